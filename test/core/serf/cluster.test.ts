@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { VirtualNetwork, type VirtualNode } from './network.ts';
+import { SerfWorld, type SerfNode } from './world.ts';
 
 /** Returns each node's view of all members, as one string per node. */
-function memberViews(nodes: readonly VirtualNode[]): string[] {
+function memberViews(nodes: readonly SerfNode[]): string[] {
   return nodes.map((node) =>
     node.serf
       .members()
@@ -13,16 +13,16 @@ function memberViews(nodes: readonly VirtualNode[]): string[] {
   );
 }
 
-function assertAllSee(nodes: readonly VirtualNode[], name: string, status: string | undefined): void {
+function assertAllSee(nodes: readonly SerfNode[], name: string, status: string | undefined): void {
   for (const node of nodes) assert.equal(node.statusOf(name), status, `${node.serf.name} of ${name}`);
 }
 
 describe('a network of Serf nodes', () => {
   for (const count of [1, 2, 3, 8, 20]) {
     it(`converges at size ${count}, with every node knowing every member's tags`, () => {
-      const net = new VirtualNetwork(count);
+      const net = new SerfWorld(count);
       const nodes = Array.from({ length: count }, (_, i) => net.add(`n${i}`, { tags: new Map([['i', String(i)]]) }));
-      const joins = nodes.slice(1).map((node) => ({ node, id: net.join(node, nodes[0] as VirtualNode) }));
+      const joins = nodes.slice(1).map((node) => ({ node, id: net.join(node, nodes[0] as SerfNode) }));
       net.run(5_000);
       for (const { node, id } of joins)
         assert.deepEqual(node.replies.get(id), { kind: 'joined', count: 1, errors: [] });
@@ -36,9 +36,9 @@ describe('a network of Serf nodes', () => {
   }
 
   it('reports a graceful leave as left rather than failed, and completes it once the intent has been sent', () => {
-    const net = new VirtualNetwork(1);
+    const net = new SerfWorld(1);
     const nodes = net.cluster(5);
-    const leaver = nodes[2] as VirtualNode;
+    const leaver = nodes[2] as SerfNode;
     const id = net.leave(leaver);
     net.run(50);
     assertAllSee(nodes, 'n3', 'leaving');
@@ -57,9 +57,9 @@ describe('a network of Serf nodes', () => {
   });
 
   it('notifies all 40 members of a leave within 250 ms', () => {
-    const net = new VirtualNetwork(1);
+    const net = new SerfWorld(1);
     const nodes = net.cluster(40);
-    const leaver = nodes[2] as VirtualNode;
+    const leaver = nodes[2] as SerfNode;
     const id = net.leave(leaver);
     net.run(250);
     assert.deepEqual(leaver.replies.get(id), { kind: 'left' });
@@ -67,8 +67,8 @@ describe('a network of Serf nodes', () => {
   });
 
   it('lets a lone node leave immediately', () => {
-    const net = new VirtualNetwork(1);
-    const [node] = net.cluster(1) as [VirtualNode];
+    const net = new SerfWorld(1);
+    const [node] = net.cluster(1) as [SerfNode];
     const id = net.leave(node);
     assert.deepEqual(node.replies.get(id), { kind: 'left' });
     const again = net.leave(node);
@@ -78,14 +78,14 @@ describe('a network of Serf nodes', () => {
   });
 
   it('marks a killed node as failed, redials it, and readmits it under its name at the same address', () => {
-    const net = new VirtualNetwork(4);
+    const net = new SerfWorld(4);
     const nodes = net.cluster(4);
     const rest = nodes.slice(0, 3);
-    net.kill(nodes[3] as VirtualNode);
+    net.kill(nodes[3] as SerfNode);
     net.run(20_000);
     assertAllSee(rest, 'n4', 'failed');
     for (const node of rest) assert.equal(node.serf.stats.membersFailed, 1);
-    const back = net.add('n4', { port: (nodes[3] as VirtualNode).address.port });
+    const back = net.add('n4', { port: (nodes[3] as SerfNode).address.port });
     // The node is not asked to join, so the others must find it by redialing. Serf's reconnect rule makes this slow.
     net.run(600_000);
     assertAllSee([...rest, back], 'n4', 'alive');
@@ -94,16 +94,16 @@ describe('a network of Serf nodes', () => {
 
   it('immediately readmits a failed or departed member at a new address', () => {
     for (const how of ['kill', 'leave'] as const) {
-      const net = new VirtualNetwork(7);
+      const net = new SerfWorld(7);
       const nodes = net.cluster(4);
       const rest = nodes.slice(0, 3);
-      if (how === 'leave') net.leave(nodes[3] as VirtualNode);
+      if (how === 'leave') net.leave(nodes[3] as SerfNode);
       net.run(how === 'leave' ? 5_000 : 0);
-      net.kill(nodes[3] as VirtualNode);
+      net.kill(nodes[3] as SerfNode);
       net.run(20_000);
       assertAllSee(rest, 'n4', how === 'leave' ? 'left' : 'failed');
       const back = net.add('n4', { port: 9_000 });
-      net.join(back, nodes[0] as VirtualNode);
+      net.join(back, nodes[0] as SerfNode);
       net.run(5_000);
       for (const node of [...rest, back]) {
         assert.equal(node.statusOf('n4'), 'alive', `${how}: ${node.serf.name}`);
@@ -114,7 +114,7 @@ describe('a network of Serf nodes', () => {
   });
 
   it('readmits a member at a new address before its failure is detected, if its data ID is the same', () => {
-    const net = new VirtualNetwork(9);
+    const net = new SerfWorld(9);
     const tags = (n: number): ReadonlyMap<string, string> =>
       new Map([
         ['fn.stamp', `dataId${n}`],
@@ -122,16 +122,16 @@ describe('a network of Serf nodes', () => {
         ['n', `${n}`],
       ]);
     const nodes = [1, 2, 3, 4].map((n) => net.add(`n${n}`, { tags: tags(n) }));
-    for (const node of nodes.slice(1)) net.join(node, nodes[0] as VirtualNode);
+    for (const node of nodes.slice(1)) net.join(node, nodes[0] as SerfNode);
     net.run(3_000);
     // Apply a few updates, so that its incarnation is higher than that of the restarted process.
     for (let i = 0; i < 5; i++) {
-      net.give(nodes[3] as VirtualNode, { kind: 'setTags', tags: new Map([...tags(4), ['round', `${i}`]]) });
+      net.give(nodes[3] as SerfNode, { kind: 'setTags', tags: new Map([...tags(4), ['round', `${i}`]]) });
       net.run(500);
     }
-    net.kill(nodes[3] as VirtualNode);
+    net.kill(nodes[3] as SerfNode);
     const back = net.add('n4', { port: 9_000, tags: tags(4) });
-    net.join(back, nodes[0] as VirtualNode);
+    net.join(back, nodes[0] as SerfNode);
     net.run(5_000);
     for (const node of [...nodes.slice(0, 3), back]) {
       assert.equal(node.statusOf('n4'), 'alive');
@@ -145,15 +145,15 @@ describe('a network of Serf nodes', () => {
 
   it('readmits a node that restarted without its data, as soon as its old process is known to be unresponsive', () => {
     for (const loss of [0, 0.1]) {
-      const net = new VirtualNetwork(12);
+      const net = new SerfWorld(12);
       net.loss = loss;
       const tags = (dataId: string): ReadonlyMap<string, string> => new Map([['fn.stamp', dataId]]);
       const nodes = [1, 2, 3, 4, 5].map((n) => net.add(`n${n}`, { tags: tags(`s${n}`) }));
-      for (const node of nodes.slice(1)) net.join(node, nodes[0] as VirtualNode);
+      for (const node of nodes.slice(1)) net.join(node, nodes[0] as SerfNode);
       net.run(5_000);
-      net.kill(nodes[4] as VirtualNode);
+      net.kill(nodes[4] as SerfNode);
       const back = net.add('n5', { port: 9_000, tags: tags('new') });
-      net.join(back, nodes[0] as VirtualNode);
+      net.join(back, nodes[0] as SerfNode);
       net.run(loss === 0 ? 2_500 : 6_000);
       for (const node of [...nodes.slice(0, 4), back]) {
         assert.equal(node.statusOf('n5'), 'alive', node.serf.name);
@@ -168,10 +168,10 @@ describe('a network of Serf nodes', () => {
 
   it('17.3: stops the second of two live agents with the same name by a vote of the others, and keeps the first', () => {
     for (const seed of [21, 22, 23]) {
-      const net = new VirtualNetwork(seed);
+      const net = new SerfWorld(seed);
       const nodes = net.cluster(4);
       const twin = net.add('n2', { port: 9_000 });
-      net.join(twin, nodes[0] as VirtualNode);
+      net.join(twin, nodes[0] as SerfNode);
       net.run(8_000);
       const [lost] = twin.events.filter((event) => event.kind === 'nameLost');
       assert.match(JSON.stringify(lost), /(\d) of \1 members voted for that process/);
@@ -183,13 +183,13 @@ describe('a network of Serf nodes', () => {
   });
 
   it('keeps the first of two processes with the same name, and reports the conflict', () => {
-    const net = new VirtualNetwork(9);
+    const net = new SerfWorld(9);
     const tags = new Map([['fn.stamp', 'one']]);
     const nodes = [1, 2, 3].map((n) => net.add(`n${n}`, { tags }));
-    for (const node of nodes.slice(1)) net.join(node, nodes[0] as VirtualNode);
+    for (const node of nodes.slice(1)) net.join(node, nodes[0] as SerfNode);
     net.run(3_000);
     const twin = net.add('n2', { port: 9_000, tags: new Map([['fn.stamp', 'two']]) });
-    net.join(twin, nodes[0] as VirtualNode);
+    net.join(twin, nodes[0] as SerfNode);
     net.run(5_000);
     for (const node of nodes) {
       assert.equal(node.serf.member('n2')?.address.port, nodes[1]?.address.port);
@@ -201,11 +201,11 @@ describe('a network of Serf nodes', () => {
   });
 
   it('force-leaves a failed node on all members, and forgets it when asked to prune', () => {
-    const net = new VirtualNetwork(5);
+    const net = new SerfWorld(5);
     const nodes = net.cluster(5);
     const rest = nodes.slice(0, 4);
-    const [first] = rest as [VirtualNode];
-    net.kill(nodes[4] as VirtualNode);
+    const [first] = rest as [SerfNode];
+    net.kill(nodes[4] as SerfNode);
     net.run(20_000);
     const forced = net.ask(first, (requestId) => ({ kind: 'forceLeave', requestId, node: 'n5', prune: false }));
     net.run(4_000);
@@ -222,12 +222,12 @@ describe('a network of Serf nodes', () => {
   });
 
   it('cannot force-leave a live node, which refutes the leave', () => {
-    const net = new VirtualNetwork(6);
+    const net = new SerfWorld(6);
     const nodes = net.cluster(5);
-    net.ask(nodes[0] as VirtualNode, (requestId) => ({ kind: 'forceLeave', requestId, node: 'n4', prune: true }));
+    net.ask(nodes[0] as SerfNode, (requestId) => ({ kind: 'forceLeave', requestId, node: 'n4', prune: true }));
     net.run(10_000);
     assertAllSee(nodes, 'n4', 'alive');
-    net.kill(nodes[3] as VirtualNode);
+    net.kill(nodes[3] as SerfNode);
     net.run(20_000);
     assertAllSee(
       nodes.filter((_, i) => i !== 3),
@@ -237,9 +237,9 @@ describe('a network of Serf nodes', () => {
   });
 
   it('propagates a tag change and reports the update', () => {
-    const net = new VirtualNetwork(8);
+    const net = new SerfWorld(8);
     const nodes = net.cluster(8);
-    net.give(nodes[5] as VirtualNode, { kind: 'setTags', tags: new Map([['role', 'db']]) });
+    net.give(nodes[5] as SerfNode, { kind: 'setTags', tags: new Map([['role', 'db']]) });
     // Gossip alone misses one node in a hundred, but the next push/pull reaches it.
     net.run(40_000);
     for (const node of nodes) {
@@ -249,7 +249,7 @@ describe('a network of Serf nodes', () => {
   });
 
   it('recovers automatically from a partition in which each half saw the other fail', () => {
-    const net = new VirtualNetwork(10);
+    const net = new SerfWorld(10);
     const nodes = net.cluster(6);
     const half = new Set(nodes.slice(0, 3));
     net.isCut = (from, to) => half.has(from) !== half.has(to);
@@ -261,7 +261,7 @@ describe('a network of Serf nodes', () => {
   });
 
   it('declares no member failed under 20% packet loss', () => {
-    const net = new VirtualNetwork(11);
+    const net = new SerfWorld(11);
     const nodes = net.cluster(10);
     net.loss = 0.2;
     net.run(180_000);
@@ -269,16 +269,16 @@ describe('a network of Serf nodes', () => {
   });
 
   it('rejects nodes that fail the merge filter, and keeps them out of all member tables', () => {
-    const net = new VirtualNetwork(12);
+    const net = new SerfWorld(12);
     const mergeFilter = (tags: ReadonlyMap<string, string>, name: string): string | undefined =>
       tags.get('cluster') === 'b' ? `${name} belongs to b` : undefined;
     const ours = [1, 2, 3].map((n) => net.add(`n${n}`, { mergeFilter, tags: new Map([['cluster', 'a']]) }));
-    for (const node of ours.slice(1)) net.join(node, ours[0] as VirtualNode);
+    for (const node of ours.slice(1)) net.join(node, ours[0] as SerfNode);
     net.run(2_000);
     const plain = net.add('plain');
-    net.join(plain, ours[0] as VirtualNode);
+    net.join(plain, ours[0] as SerfNode);
     const foreign = net.add('foreign', { tags: new Map([['cluster', 'b']]) });
-    net.join(foreign, ours[0] as VirtualNode);
+    net.join(foreign, ours[0] as SerfNode);
     net.run(5_000);
     assertAllSee(ours, 'plain', 'alive');
     assertAllSee(ours, 'foreign', undefined);
@@ -290,7 +290,7 @@ describe('a network of Serf nodes', () => {
   });
 
   it('rejects names with characters other than letters, digits, dashes and dots, if validation is enabled', () => {
-    const net = new VirtualNetwork(15);
+    const net = new SerfWorld(15);
     const strict = net.add('n1', { config: { validatesNames: true } });
     const lenient = net.add('n2');
     for (const name of ['web-1.example', 'a_b', 'a b']) net.join(net.add(name), lenient);
@@ -306,13 +306,13 @@ describe('a network of Serf nodes', () => {
   });
 
   it('tracks when a member was first seen and when it was last heard from', () => {
-    const net = new VirtualNetwork(13);
+    const net = new SerfWorld(13);
     const nodes = net.cluster(3);
-    const [first] = nodes as [VirtualNode];
+    const [first] = nodes as [SerfNode];
     net.run(30_000);
     assert.ok((first.serf.knownSince('n2') ?? Number.POSITIVE_INFINITY) < 1_000);
     assert.ok(net.now - (first.serf.lastHeard('n2') ?? 0) < 3_000);
-    net.kill(nodes[1] as VirtualNode);
+    net.kill(nodes[1] as SerfNode);
     net.run(30_000);
     assert.equal(first.serf.knownSince('n2'), undefined);
     assert.ok(net.now - (first.serf.lastHeard('n2') ?? 0) >= 30_000);
@@ -320,13 +320,13 @@ describe('a network of Serf nodes', () => {
   });
 
   it('reaps failed and departed members after their timeouts', () => {
-    const net = new VirtualNetwork(14);
+    const net = new SerfWorld(14);
     const config = { reconnectTimeoutMs: 60_000, tombstoneTimeoutMs: 90_000 };
     const nodes = net.cluster(4, { config });
-    net.leave(nodes[3] as VirtualNode);
+    net.leave(nodes[3] as SerfNode);
     net.run(5_000);
-    net.kill(nodes[3] as VirtualNode);
-    net.kill(nodes[2] as VirtualNode);
+    net.kill(nodes[3] as SerfNode);
+    net.kill(nodes[2] as SerfNode);
     net.run(30_000);
     const rest = nodes.slice(0, 2);
     assertAllSee(rest, 'n3', 'failed');
@@ -340,10 +340,10 @@ describe('a network of Serf nodes', () => {
 
   it('behaves identically for the same seed', () => {
     const run = (seed: number): string => {
-      const net = new VirtualNetwork(seed);
+      const net = new SerfWorld(seed);
       net.loss = 0.1;
       const nodes = net.cluster(5);
-      net.kill(nodes[1] as VirtualNode);
+      net.kill(nodes[1] as SerfNode);
       net.run(20_000);
       return net.trace.join('\n');
     };

@@ -10,7 +10,7 @@ import { Coordinates } from '../../../src/core/serf/coordinates.ts';
 import { distance, updateVivaldi, START } from '../../../src/core/serf/vivaldi.ts';
 import { decodeCoordinatePayload, encodeCoordinatePayload } from '../../../src/wire/serf/coordinate.ts';
 import { fromHex, hex, vectors } from '../../vectors.ts';
-import { VirtualNetwork } from './network.ts';
+import { SerfWorld } from './world.ts';
 
 interface SerfCoordinate {
   readonly Vec: readonly number[];
@@ -141,7 +141,7 @@ describe('network coordinates', () => {
   });
 
   it('estimate the round-trip times of a simulated network with two distant halves', () => {
-    const network = new VirtualNetwork(7);
+    const network = new SerfWorld(7);
     const isFar = (port: number): boolean => port % 2 === 0;
     network.delayMs = (from, to) => (isFar(from.address.port) === isFar(to.address.port) ? 2 : 40);
     const nodes = network.cluster(8);
@@ -168,7 +168,7 @@ describe('network coordinates', () => {
   });
 
   it('ignore an ack that was delayed by a pause of the local process', () => {
-    const network = new VirtualNetwork(8);
+    const network = new SerfWorld(8);
     network.delayMs = () => 100;
     const [a, b] = network.cluster(2);
     assert.ok(a !== undefined && b !== undefined);
@@ -188,7 +188,7 @@ describe('network coordinates', () => {
   });
 
   it('are removed when a member is reaped, and are available for the local node from the start', () => {
-    const network = new VirtualNetwork(9);
+    const network = new SerfWorld(9);
     const [a, b] = network.cluster(2, { config: { reconnectTimeoutMs: 1_000, reapIntervalMs: 1_000 } });
     assert.ok(a !== undefined && b !== undefined);
     network.run(5_000);
@@ -205,7 +205,7 @@ describe('network coordinates', () => {
   });
 
   it('can be disabled, in which case acks omit them and requests report this', () => {
-    const network = new VirtualNetwork(10);
+    const network = new SerfWorld(10);
     const a = network.add('a');
     const mute = network.add('mute', { config: { hasCoordinates: false } });
     network.join(a, mute);

@@ -8,31 +8,31 @@ import { KeyQueryHandler } from '../../../src/core/serf/key-query-handler.ts';
 import { KEYS_MAX, Keyring } from '../../../src/core/swim/keyring.ts';
 import { encodeSerfMessage, type Query } from '../../../src/wire/serf/messages.ts';
 import { decodeQueryPayload, encodeQueryPayload, type KeyResponse } from '../../../src/wire/serf/payloads.ts';
-import { VirtualNetwork, type VirtualNode } from './network.ts';
+import { SerfWorld, type SerfNode } from './world.ts';
 
 const K1 = new Uint8Array(16).fill(1);
 const K2 = new Uint8Array(32).fill(2);
 const K3 = new Uint8Array(24).fill(3);
 const [B1, B2] = [encodeBase64(K1), encodeBase64(K2)];
 
-function outcomeOf(net: VirtualNetwork, node: VirtualNode, operation: KeyOperation, key?: string): unknown {
+function outcomeOf(net: SerfWorld, node: SerfNode, operation: KeyOperation, key?: string): unknown {
   const request = { kind: 'keys', operation, ...(key === undefined ? {} : { key }) } as const;
   const id = net.ask(node, (requestId) => ({ ...request, requestId }));
   net.run(4_000);
   return node.replies.get(id);
 }
 
-function keys(net: VirtualNetwork, node: VirtualNode, operation: KeyOperation, key?: string): KeysOutcome {
+function keys(net: SerfWorld, node: SerfNode, operation: KeyOperation, key?: string): KeysOutcome {
   const outcome = outcomeOf(net, node, operation, key) as KeysOutcome;
   assert.equal(outcome?.kind, 'keys');
   return outcome;
 }
 
-function allAlive(nodes: readonly VirtualNode[]): boolean {
+function allAlive(nodes: readonly SerfNode[]): boolean {
   return nodes.every((node) => nodes.every((other) => node.statusOf(other.serf.name) === 'alive'));
 }
 
-function failuresOf(nodes: readonly VirtualNode[]): string[] {
+function failuresOf(nodes: readonly SerfNode[]): string[] {
   return nodes.flatMap((node) => node.heard('memberFailed'));
 }
 
@@ -63,7 +63,7 @@ describe('a keyring', () => {
 
 describe('an encrypted cluster', () => {
   it('forms, and excludes nodes with a different key, no key or a different label', () => {
-    const net = new VirtualNetwork(11);
+    const net = new SerfWorld(11);
     const nodes = net.cluster(4, { swim: { keys: [K1], label: 'blue' } });
     assert.ok(allAlive(nodes));
     const strangers = [
@@ -72,7 +72,7 @@ describe('an encrypted cluster', () => {
       net.add('other-label', { swim: { keys: [K1], label: 'green' } }),
       net.add('no-label', { swim: { keys: [K1] } }),
     ];
-    const joins = strangers.map((node) => net.join(node, nodes[0] as VirtualNode));
+    const joins = strangers.map((node) => net.join(node, nodes[0] as SerfNode));
     net.run(15_000);
     for (const [at, node] of strangers.entries()) {
       assert.match(JSON.stringify(node.replies.get(joins[at] as number)), /"count":0/, node.serf.name);
@@ -86,7 +86,7 @@ describe('an encrypted cluster', () => {
           .sort(),
         ['n1', 'n2', 'n3', 'n4'],
       );
-    const { dropped } = (nodes[0] as VirtualNode).serf.swimStats;
+    const { dropped } = (nodes[0] as SerfNode).serf.swimStats;
     assert.deepEqual(Object.keys(dropped).sort(), ['labelled', 'noKeyFits', 'notEncrypted', 'unlabelled']);
     const refusal = JSON.stringify(strangers[1]?.replies.get(joins[1] as number));
     assert.match(refusal, /the peer encrypts gossip, but this node has no key/);
@@ -94,9 +94,9 @@ describe('an encrypted cluster', () => {
 
   it('behaves identically for the same seed', () => {
     const course = (): string => {
-      const net = new VirtualNetwork(14);
+      const net = new SerfWorld(14);
       net.loss = 0.05;
-      const [n1] = net.cluster(4, { swim: { keys: [K1] } }) as [VirtualNode];
+      const [n1] = net.cluster(4, { swim: { keys: [K1] } }) as [SerfNode];
       keys(net, n1, 'install', B2);
       net.run(20_000);
       return net.trace.join('\n');
@@ -107,7 +107,7 @@ describe('an encrypted cluster', () => {
   });
 
   it('never exceeds the packet size limit, regardless of how much there is to gossip', () => {
-    const net = new VirtualNetwork(12);
+    const net = new SerfWorld(12);
     const tags = new Map([['filler', 'x'.repeat(400)]]);
     const label = 'l'.repeat(100);
     const nodes = net.cluster(12, { tags, swim: { keys: [K1], label, compression: false } });
@@ -120,7 +120,7 @@ describe('an encrypted cluster', () => {
 
   it('can be migrated from plaintext with three rolling restarts, one setting at a time, without failures', () => {
     for (const seed of [13, 15]) {
-      const net = new VirtualNetwork(seed);
+      const net = new SerfWorld(seed);
       let nodes = net.cluster(4);
       let port = 7_100;
       for (const swim of [
@@ -145,14 +145,14 @@ describe('an encrypted cluster', () => {
       assert.ok(allAlive(nodes));
       assert.deepEqual(failuresOf(nodes), []);
       const plain = net.add('plain');
-      const joined = net.join(plain, nodes[0] as VirtualNode);
+      const joined = net.join(plain, nodes[0] as SerfNode);
       net.run(5_000);
       assert.match(JSON.stringify(plain.replies.get(joined)), /"count":0/);
     }
   });
 
   it('can be migrated node by node without restarts if the nodes already have a key', () => {
-    const net = new VirtualNetwork(16);
+    const net = new SerfWorld(16);
     const nodes = net.cluster(3, { swim: { keys: [K1], verifyIncoming: false, verifyOutgoing: false } });
     for (const checks of [
       { verifyIncoming: false, verifyOutgoing: true },
@@ -167,7 +167,7 @@ describe('an encrypted cluster', () => {
     assert.ok(allAlive(nodes));
     assert.deepEqual(failuresOf(nodes), []);
     const plain = net.add('plain');
-    const joined = net.join(plain, nodes[0] as VirtualNode);
+    const joined = net.join(plain, nodes[0] as SerfNode);
     net.run(5_000);
     assert.match(JSON.stringify(plain.replies.get(joined)), /"count":0/);
   });
@@ -177,9 +177,9 @@ describe('key management', () => {
   const swim = { keys: [K1] };
 
   it('17.2: rotates the key of a running cluster from any member, without failures', () => {
-    const net = new VirtualNetwork(21);
+    const net = new SerfWorld(21);
     const nodes = net.cluster(5, { swim, config: { hasKeyringFile: true } });
-    const [n1, n2, n3] = nodes as [VirtualNode, VirtualNode, VirtualNode];
+    const [n1, n2, n3] = nodes as [SerfNode, SerfNode, SerfNode];
     assert.deepEqual([...keys(net, n1, 'list').keys], [[B1, 5]]);
     const installed = keys(net, n1, 'install', B2);
     assert.deepEqual([installed.members, installed.responses, installed.failures], [5, 5, 0]);
@@ -203,12 +203,8 @@ describe('key management', () => {
   });
 
   it('reports the members that failed because of a missing key or a disk error', () => {
-    const net = new VirtualNetwork(22);
-    const [n1, n2, n3] = net.cluster(3, { swim, config: { hasKeyringFile: true } }) as [
-      VirtualNode,
-      VirtualNode,
-      VirtualNode,
-    ];
+    const net = new SerfWorld(22);
+    const [n1, n2, n3] = net.cluster(3, { swim, config: { hasKeyringFile: true } }) as [SerfNode, SerfNode, SerfNode];
     assert.deepEqual(
       new Set(keys(net, n1, 'use', B2).messages.values()),
       new Set(['requested key is not in the keyring']),
@@ -227,9 +223,9 @@ describe('key management', () => {
   });
 
   it('completes as soon as all members have responded, and otherwise when the query times out', () => {
-    const net = new VirtualNetwork(23);
+    const net = new SerfWorld(23);
     const nodes = net.cluster(3, { swim });
-    const [n1, , n3] = nodes as [VirtualNode, VirtualNode, VirtualNode];
+    const [n1, , n3] = nodes as [SerfNode, SerfNode, SerfNode];
     const quick = net.ask(n1, (requestId) => ({ kind: 'keys', requestId, operation: 'list' }));
     net.run(1_200);
     assert.equal((n1.replies.get(quick) as KeysOutcome | undefined)?.responses, 3);
@@ -240,15 +236,15 @@ describe('key management', () => {
     net.run(2_500);
     const outcome = n1.replies.get(slow) as KeysOutcome;
     assert.deepEqual([outcome.members, outcome.responses, outcome.failures], [3, 2, 0]);
-    const alone = new VirtualNetwork(24);
+    const alone = new SerfWorld(24);
     const single = alone.add('n1', { swim });
     const asked = alone.ask(single, (requestId) => ({ kind: 'keys', requestId, operation: 'list' }));
     assert.equal((single.replies.get(asked) as KeysOutcome | undefined)?.responses, 1, 'alone it need not wait');
   });
 
   it("fails with Serf's error messages if encryption is not enabled", () => {
-    const net = new VirtualNetwork(25);
-    const [n1] = net.cluster(2) as [VirtualNode];
+    const net = new SerfWorld(25);
+    const [n1] = net.cluster(2) as [SerfNode];
     const list = keys(net, n1, 'list');
     assert.deepEqual([list.failures, list.messages.get('n2')], [2, 'Keyring is empty (encryption not enabled)']);
     const installed = keys(net, n1, 'install', B1);

@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { type NameClaim, outranks } from '../../../src/model/name-claim.ts';
 import type { OwnClaim } from '../../../src/core/serf/messages.ts';
 import { decodeNameClaim, encodeNameClaim } from '../../../src/wire/serf/name-claim.ts';
-import { VirtualNetwork, type VirtualNode } from './network.ts';
+import { SerfWorld, type SerfNode } from './world.ts';
 
 const claims: fc.Arbitrary<NameClaim> = plainRecord({
   node: fc.constant('n1'),
@@ -36,7 +36,7 @@ function tags(dataId = 'same'): ReadonlyMap<string, string> {
   ]);
 }
 
-function lossesOf(nodes: readonly VirtualNode[]): number[] {
+function lossesOf(nodes: readonly SerfNode[]): number[] {
   return nodes.map((node) => node.heard('nameLost').length);
 }
 
@@ -75,7 +75,7 @@ describe('the ranking of two processes with the same name', () => {
 describe('two live processes with the same name', () => {
   it('resolve to the serving one within a second, whether either of them or a third node notices the conflict', () => {
     for (let seed = 1; seed <= 40; seed++) {
-      const net = new VirtualNetwork(seed);
+      const net = new SerfWorld(seed);
       const third = net.add('n9', { tags: tags('third') });
       const isCopy = seed % 2 === 0;
       const first = net.add('n1', { port: 9_001, tags: tags(), ownClaim: claim(2) });
@@ -95,11 +95,11 @@ describe('two live processes with the same name', () => {
 
   it('resolve to one if they start together and meet in any order, even if their stage changes in the meantime', () => {
     for (let seed = 1; seed <= 100; seed++) {
-      const net = new VirtualNetwork(seed);
+      const net = new SerfWorld(seed);
       const stands = [0, 0];
       const nodes = [0, 1].map((n) =>
         net.add('n1', { port: 9_000 + n, tags: tags(), ownClaim: () => claim(stands[n] as number)() }),
-      ) as [VirtualNode, VirtualNode];
+      ) as [SerfNode, SerfNode];
       net.join(nodes[0], nodes[1]);
       if (seed % 2 === 0) net.join(nodes[1], nodes[0]);
       net.run(seed % 7);
@@ -116,7 +116,7 @@ describe('two live processes with the same name', () => {
   });
 
   it('remain in doubt only until the other responds or the attempt fails', () => {
-    const net = new VirtualNetwork(3);
+    const net = new SerfWorld(3);
     const third = net.add('n9', { tags: tags('third') });
     const former = net.add('n1', { port: 9_000, tags: tags(), ownClaim: claim(2) });
     net.join(former, third);
@@ -132,7 +132,7 @@ describe('two live processes with the same name', () => {
   });
 
   it('remain in doubt for as long as the other is too busy to respond', () => {
-    const net = new VirtualNetwork(5);
+    const net = new SerfWorld(5);
     const third = net.add('n9', { tags: tags('third') });
     const first = net.add('n1', { port: 9_000, tags: tags(), ownClaim: claim(2) });
     net.join(first, third);
@@ -149,7 +149,7 @@ describe('two live processes with the same name', () => {
 
   it("both keep their name if a killed process's address now belongs to a node of another cluster", () => {
     for (const stage of [0, 2]) {
-      const net = new VirtualNetwork(6);
+      const net = new SerfWorld(6);
       const third = net.add('n9', { tags: tags('third') });
       const former = net.add('n1', { port: 9_000, tags: tags(), ownClaim: claim(1) });
       net.join(former, third);
@@ -169,7 +169,7 @@ describe('two live processes with the same name', () => {
   });
 
   it('are not reported if the first is dead and the second is the same node returning without its data', () => {
-    const net = new VirtualNetwork(4);
+    const net = new SerfWorld(4);
     const third = net.add('n9', { tags: tags('third') });
     const former = net.add('n1', { port: 9_000, tags: tags(), ownClaim: claim(2) });
     net.join(former, third);

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom, shuffle } from '../../../src/base/random.ts';
 import type { SerfEvent } from '../../../src/core/serf/messages.ts';
-import { VirtualNetwork, type VirtualNode } from './network.ts';
+import { SerfWorld, type SerfNode } from './world.ts';
 
 const OUTSIDER = { host: '10.9.9.9', port: 40_000 };
 const EMPTY = new Uint8Array(0);
 
 /** Returns the events of the given kinds as strings. */
-function heard(node: VirtualNode, ...kinds: readonly SerfEvent['kind'][]): string[] {
+function heard(node: SerfNode, ...kinds: readonly SerfEvent['kind'][]): string[] {
   return node.events
     .filter(({ kind }) => kinds.includes(kind))
     .map((event) => `${event.kind} ${'member' in event ? event.member.name : 'name' in event ? event.name : ''}`)
@@ -19,8 +19,8 @@ function heard(node: VirtualNode, ...kinds: readonly SerfEvent['kind'][]): strin
 describe('a complete Serf history that is replayed in any order', () => {
   for (const seed of [1, 2, 3, 4]) {
     it(`delivers no event or query twice, and changes no member: seed ${seed}`, () => {
-      const network = new VirtualNetwork(seed);
-      const datagrams: { readonly to: VirtualNode; readonly bytes: Uint8Array }[] = [];
+      const network = new SerfWorld(seed);
+      const datagrams: { readonly to: SerfNode; readonly bytes: Uint8Array }[] = [];
       const give = network.give.bind(network);
       network.give = (node, input) => {
         if (input.kind === 'datagram') datagrams.push({ to: node, bytes: input.bytes.slice() });
@@ -60,8 +60,7 @@ describe('a complete Serf history that is replayed in any order', () => {
       ] as const;
       const before = living.map((node) => heard(node, ...kinds));
       for (const words of before) assert.equal(words.filter((word) => word.startsWith('userEvent')).length, 5);
-      const status = (node: VirtualNode): string[] =>
-        nodes.map(({ serf }) => `${serf.name} ${node.statusOf(serf.name)}`);
+      const status = (node: SerfNode): string[] => nodes.map(({ serf }) => `${serf.name} ${node.statusOf(serf.name)}`);
       const statuses = living.map(status);
       assert.ok(statuses[0]?.includes('n3 left') && statuses[0].includes('n4 failed'));
       for (const { to, bytes } of shuffle(new SeededRandom(seed), [...datagrams]))

@@ -11,7 +11,7 @@ import { encodeTags } from '../../../src/wire/serf/tags.ts';
 import { encodeUser } from '../../../src/wire/memberlist/messages.ts';
 import { encodeStreamUser } from '../../../src/wire/memberlist/stream.ts';
 import { budget } from '../../budget.ts';
-import { type NodeOptions, VirtualNetwork, type VirtualNode } from './network.ts';
+import { type NodeOptions, SerfWorld, type SerfNode } from './world.ts';
 
 const SEEDS: number = budget({ quick: 1, full: 3, long: 60 });
 
@@ -25,20 +25,20 @@ function small(mark: string): Map<string, string> {
   return new Map([[TAG_DATA_ID, mark.padEnd(16, '0')]]);
 }
 
-function cluster(net: VirtualNetwork, options: readonly NodeOptions[]): VirtualNode[] {
+function cluster(net: SerfWorld, options: readonly NodeOptions[]): SerfNode[] {
   const nodes = options.map((one, i) => net.add(`n${i + 1}`, one));
-  for (const node of nodes.slice(1)) net.join(node, nodes[0] as VirtualNode);
+  for (const node of nodes.slice(1)) net.join(node, nodes[0] as SerfNode);
   net.run(3_000);
   return nodes;
 }
 
-function seen(by: VirtualNode, of: VirtualNode): { tags: ReadonlyMap<string, string>; tagsComplete: boolean } {
+function seen(by: SerfNode, of: SerfNode): { tags: ReadonlyMap<string, string>; tagsComplete: boolean } {
   const member = by.serf.member(of.serf.name);
   assert.ok(member !== undefined);
   return member;
 }
 
-function membersReported(node: VirtualNode, kind: SerfEvent['kind']): Member[] {
+function membersReported(node: SerfNode, kind: SerfEvent['kind']): Member[] {
   return node.events.flatMap((event) => (event.kind === kind && 'member' in event ? [event.member] : []));
 }
 
@@ -47,14 +47,14 @@ function sorted(tags: ReadonlyMap<string, string>): [string, string][] {
 }
 
 /** Returns whether every node sees the complete tags of `of`. */
-function allSee(nodes: readonly VirtualNode[], of: VirtualNode, tags: ReadonlyMap<string, string>): boolean {
+function allSee(nodes: readonly SerfNode[], of: SerfNode, tags: ReadonlyMap<string, string>): boolean {
   return nodes.every((by) => {
     const { tags: shown = new Map<string, string>(), tagsComplete = false } = by.serf.member(of.serf.name) ?? {};
     return tagsComplete && JSON.stringify(sorted(shown)) === JSON.stringify(sorted(tags));
   });
 }
 
-function until(net: VirtualNetwork, holds: () => boolean, withinMs: number): number {
+function until(net: SerfWorld, holds: () => boolean, withinMs: number): number {
   const from = net.now;
   while (!holds()) {
     assert.ok(net.now - from < withinMs, `it did not come about within ${withinMs} ms`);
@@ -65,9 +65,9 @@ function until(net: VirtualNetwork, holds: () => boolean, withinMs: number): num
 
 describe('tags that are too large for gossip', () => {
   it('are fully visible to every funknode, and are not requested by other agents', () => {
-    const net = new VirtualNetwork(1);
+    const net = new SerfWorld(1);
     const nodes = cluster(net, [{ tags: large('a') }, { tags: large('b') }, { tags: small('c') }, {}]);
-    const [a, b, c, plain] = nodes as [VirtualNode, VirtualNode, VirtualNode, VirtualNode];
+    const [a, b, c, plain] = nodes as [SerfNode, SerfNode, SerfNode, SerfNode];
     for (const [owner, mark] of [
       [a, 'a'],
       [b, 'b'],
@@ -82,12 +82,12 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('are fully visible after a change, and unchanged tags never disappear in the meantime', (t) => {
-    const net = new VirtualNetwork(2);
+    const net = new SerfWorld(2);
     const nodes = cluster(net, [
       { tags: large('a') },
       ...Array.from({ length: 9 }, (_, i) => ({ tags: small(`b${i}`) })),
     ]);
-    const a = nodes[0] as VirtualNode;
+    const a = nodes[0] as SerfNode;
     for (const node of nodes) node.events.length = 0;
     const changed = large('a', [
       ['service-7', 'moved'],
@@ -109,9 +109,9 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('can shrink and grow again', () => {
-    const net = new VirtualNetwork(3);
+    const net = new SerfWorld(3);
     const nodes = cluster(net, [{ tags: large('a') }, { tags: small('b') }]);
-    const [a, b] = nodes as [VirtualNode, VirtualNode];
+    const [a, b] = nodes as [SerfNode, SerfNode];
     net.give(a, { kind: 'setTags', tags: small('a') });
     until(net, () => allSee(nodes, a, small('a')), 5_000);
     assert.equal(b.serf.stats.tags.setBytes, 0, 'what nobody names is not held');
@@ -120,9 +120,9 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('are fetched from other nodes if their owner is unreachable by stream', () => {
-    const net = new VirtualNetwork(4);
+    const net = new SerfWorld(4);
     const nodes = cluster(net, [{ tags: large('a') }, { tags: small('b') }, { tags: small('c') }]);
-    const [a, , c] = nodes as [VirtualNode, VirtualNode, VirtualNode];
+    const [a, , c] = nodes as [SerfNode, SerfNode, SerfNode];
     net.isStreamCut = (from, to) => [from, to].includes(a) && [from, to].includes(c);
     const changed = large('z');
     changed.set(TAG_DATA_ID, 'a'.padEnd(16, '0'));
@@ -132,7 +132,7 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('are never requested from a plain Serf agent, even if there is no other source', () => {
-    const net = new VirtualNetwork(15);
+    const net = new SerfWorld(15);
     // Without push/pulls and TCP pings, every stream is a tag request.
     const swim = { pushPullIntervalMs: 0, tcpPing: false };
     const nodes = cluster(net, [
@@ -140,7 +140,7 @@ describe('tags that are too large for gossip', () => {
       { tags: new Map([['role', 'db']]), swim },
       { tags: small('c'), swim },
     ]);
-    const [a, plain, c] = nodes as [VirtualNode, VirtualNode, VirtualNode];
+    const [a, plain, c] = nodes as [SerfNode, SerfNode, SerfNode];
     const opened: string[] = [];
     net.isStreamCut = (from, to) => {
       opened.push(`${from.serf.name} ${to.serf.name}`);
@@ -158,22 +158,22 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('are encrypted and labeled like all other gossip', () => {
-    const net = new VirtualNetwork(5);
+    const net = new SerfWorld(5);
     const swim = { compression: false, keys: [Uint8Array.from({ length: 32 }, (_, i) => i)], label: 'here' };
     const nodes = cluster(net, [
       { tags: large('secret'), swim },
       { tags: small('b'), swim },
     ]);
-    assert.ok(allSee(nodes, nodes[0] as VirtualNode, large('secret')));
+    assert.ok(allSee(nodes, nodes[0] as SerfNode, large('secret')));
     const sent = net.streamed.map((bytes) => new TextDecoder('latin1').decode(bytes)).join('');
     assert.ok(sent.length > 5_000);
     assert.ok(!sent.includes('service-50'), 'nothing of it in the clear');
   });
 
   it("are partly hidden if they exceed the reader's limit, which the reader reports once", () => {
-    const net = new VirtualNetwork(6);
+    const net = new SerfWorld(6);
     const config: Partial<Omit<SerfConfig, 'swim'>> = { tagsBytesMax: 2_000 };
-    const [a, b] = cluster(net, [{ tags: large('a') }, { tags: small('b'), config }]) as [VirtualNode, VirtualNode];
+    const [a, b] = cluster(net, [{ tags: large('a') }, { tags: small('b'), config }]) as [SerfNode, SerfNode];
     net.run(60_000);
     assert.ok(!seen(b, a).tagsComplete);
     assert.equal(seen(b, a).tags.get('ep.raft'), '10.0.0.1:1', 'what is well known is seen');
@@ -188,23 +188,23 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('are subject to a total limit across members, and are fetched once there is space', () => {
-    const net = new VirtualNetwork(7);
+    const net = new SerfWorld(7);
     const config: Partial<Omit<SerfConfig, 'swim'>> = { tagsHeldBytesMax: 6_000 };
     const nodes = cluster(net, [{ tags: small('r'), config }, { tags: large('a') }, { tags: large('b') }]);
-    const [reader, a, b] = nodes as [VirtualNode, VirtualNode, VirtualNode];
+    const [reader, a, b] = nodes as [SerfNode, SerfNode, SerfNode];
     net.run(5_000);
     const complete = [a, b].filter((owner) => seen(reader, owner).tagsComplete);
     assert.equal(complete.length, 1);
-    const held = complete[0] as VirtualNode;
+    const held = complete[0] as SerfNode;
     const other = held === a ? b : a;
     net.give(held, { kind: 'setTags', tags: small('h') });
     until(net, () => seen(reader, other).tagsComplete, 60_000);
   });
 
   it('are accepted only if they match the digest in gossip', () => {
-    const net = new VirtualNetwork(8);
+    const net = new SerfWorld(8);
     const swim = { compression: false };
-    const [a, b] = cluster(net, [{ tags: small('a'), swim }, { tags: small('b') }]) as [VirtualNode, VirtualNode];
+    const [a, b] = cluster(net, [{ tags: small('a'), swim }, { tags: small('b') }]) as [SerfNode, SerfNode];
     const set = encodeTags(large('a'));
     const wrong = encodeTags(large('x'));
     assert.equal(wrong.length, set.length);
@@ -227,9 +227,9 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('are not read from an oversized response', () => {
-    const net = new VirtualNetwork(9);
+    const net = new SerfWorld(9);
     const swim = { compression: false };
-    const [a, b] = cluster(net, [{ tags: small('a'), swim }, { tags: small('b') }]) as [VirtualNode, VirtualNode];
+    const [a, b] = cluster(net, [{ tags: small('a'), swim }, { tags: small('b') }]) as [SerfNode, SerfNode];
     net.forge = (from, bytes) => {
       const text = new TextDecoder('latin1').decode(bytes);
       return from === a && text.includes('Digest') ? encodeStreamUser(new Uint8Array(1_000_000)) : bytes;
@@ -242,9 +242,9 @@ describe('tags that are too large for gossip', () => {
   });
 
   it("survive their owner's failure, and are replaced when it returns with different tags", () => {
-    const net = new VirtualNetwork(10);
+    const net = new SerfWorld(10);
     const nodes = cluster(net, [{ tags: small('a') }, { tags: large('b') }, { tags: small('c') }]);
-    const [a, b] = nodes as [VirtualNode, VirtualNode];
+    const [a, b] = nodes as [SerfNode, SerfNode];
     net.kill(b);
     until(net, () => a.statusOf('n2') === 'failed', 60_000);
     assert.ok(seen(a, b).tagsComplete && seen(a, b).tags.has('service-3'));
@@ -258,14 +258,14 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('reach 50 nodes without overloading their owner', (t) => {
-    const net = new VirtualNetwork(11);
+    const net = new SerfWorld(11);
     const count = 50;
     const nodes = cluster(net, [
       { tags: large('a') },
       ...Array.from({ length: count - 1 }, (_, i) => ({ tags: small(`b${i}`) })),
     ]);
     net.run(5_000);
-    const a = nodes[0] as VirtualNode;
+    const a = nodes[0] as SerfNode;
     const changed = large('a', [['one-more', 'x']]);
     net.give(a, { kind: 'setTags', tags: changed });
     const took = until(net, () => allSee(nodes, a, changed), 20_000);
@@ -277,12 +277,12 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('are visible to query filters', () => {
-    const net = new VirtualNetwork(12);
+    const net = new SerfWorld(12);
     const [, b] = cluster(net, [{ tags: small('a') }, { tags: large('b', [['zz-last', 'yes']]) }]) as [
-      VirtualNode,
-      VirtualNode,
+      SerfNode,
+      SerfNode,
     ];
-    const a = net.nodes[0] as VirtualNode;
+    const a = net.nodes[0] as SerfNode;
     const parameters = {
       name: 'who',
       payload: new Uint8Array(0),
@@ -299,7 +299,7 @@ describe('tags that are too large for gossip', () => {
     let slowest = 0;
     let refused = 0;
     for (let seed = 100; seed < 100 + SEEDS; seed++) {
-      const net = new VirtualNetwork(seed);
+      const net = new SerfWorld(seed);
       const chance = new SeededRandom(seed);
       const options = { swim: { compression: false } };
       const nodes = cluster(
@@ -317,7 +317,7 @@ describe('tags that are too large for gossip', () => {
       for (let round = 0; round < 20; round++) {
         net.run(500 * chance.next());
         const at = randomBelow(chance, nodes.length);
-        const node = nodes[at] as VirtualNode;
+        const node = nodes[at] as SerfNode;
         if (round % 7 === 3 && at !== 0) {
           net.kill(node);
           net.nodes.splice(net.nodes.indexOf(node), 1);
@@ -325,7 +325,7 @@ describe('tags that are too large for gossip', () => {
           wanted.delete(node);
           wanted.set(again, large(`again${round}`));
           nodes[at] = again;
-          net.join(again, nodes[0] as VirtualNode);
+          net.join(again, nodes[0] as SerfNode);
         } else {
           const tags = chance.next() < 0.2 ? small(`${at}`) : large(`${at}`, [['round', `${round}`]]);
           wanted.set(node, tags);
@@ -336,7 +336,7 @@ describe('tags that are too large for gossip', () => {
       net.isStreamCut = () => false;
       net.forge = (_from, bytes) => bytes;
       // A join may also have been interrupted.
-      for (const node of nodes.slice(1)) net.join(node, nodes[0] as VirtualNode);
+      for (const node of nodes.slice(1)) net.join(node, nodes[0] as SerfNode);
       slowest = Math.max(
         slowest,
         until(net, () => [...wanted].every(([of, tags]) => allSee(nodes, of, tags)), 150_000),
@@ -350,8 +350,8 @@ describe('tags that are too large for gossip', () => {
   });
 
   it('are not sent in response to a datagram, whose sender could be spoofed', () => {
-    const net = new VirtualNetwork(14);
-    const [a, b] = cluster(net, [{ tags: large('a') }, { tags: small('b') }]) as [VirtualNode, VirtualNode];
+    const net = new SerfWorld(14);
+    const [a, b] = cluster(net, [{ tags: large('a') }, { tags: small('b') }]) as [SerfNode, SerfNode];
     const sent = net.trace.length;
     const request = {
       kind: 'tagSetRequest',
@@ -367,7 +367,7 @@ describe('tags that are too large for gossip', () => {
 
   it('produce the same trace from the same seed', () => {
     const trace = (): readonly string[] => {
-      const net = new VirtualNetwork(13);
+      const net = new SerfWorld(13);
       cluster(net, [{ tags: large('a') }, { tags: large('b') }, { tags: small('c') }]);
       net.run(2_000);
       return net.trace;

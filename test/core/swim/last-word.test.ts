@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { suspicionMinMs } from '../../../src/core/swim/suspicion.ts';
 import { alive, SwimHarness, suspect } from './harness.ts';
-import { Network } from './network.ts';
+import { RecordedWorld } from './recorded-world.ts';
 
 const MEMBERS = 20;
 
@@ -51,20 +51,20 @@ describe('a suspect', () => {
   it('repeats its refutation to a member that missed it, before being declared dead', () => {
     // Disable push/pull, and make probes so rare that none occurs during the suspicion.
     const settings = { pushPullIntervalMs: 0, probeIntervalMs: 60_000, suspicionMult: 2, suspicionMaxTimeoutMult: 1 };
-    const network = new Network({ seed: 77, settings: { ...settings, gossipToTheDeadMs: 600_000 } });
+    const network = new RecordedWorld({ seed: 77, settings: { ...settings, gossipToTheDeadMs: 600_000 } });
     network.grow(6);
     const n1 = network.nodes[0];
     assert.ok(n1 !== undefined);
-    for (const node of network.nodes.slice(1)) network.join(node, n1.endpoint);
+    for (const node of network.nodes.slice(1)) network.join(node, n1);
     network.run(5_000);
     assert.ok(network.isAllAlive(6));
     // Only n1 suspects n3. All others know the incarnation with which it refuted an earlier suspicion.
     network.partition((node) => (node === n1 ? 1 : 2));
     const n3 = network.nodes[2];
     assert.ok(n3 !== undefined);
-    network.setMeta(n3, Uint8Array.of(99));
+    network.give(n3, { kind: 'setMeta', meta: Uint8Array.of(99) });
     network.run(5_000);
-    network.hint(n1, 'n3');
+    network.give(n1, { kind: 'hint', node: 'n3', hint: 'suspect' });
     assert.equal(n1.swim.member('n3')?.state, 'suspect');
     network.run(20_000);
     network.heal();

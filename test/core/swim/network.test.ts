@@ -3,21 +3,21 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SWIM_TIMING } from '../../../src/core/swim/config.ts';
 import { suspicionSpan } from '../../../src/core/swim/suspicion.ts';
-import { Network } from './network.ts';
-import type { Node } from './network.ts';
+import type { GossipNode } from '../../sim/gossip/node.ts';
+import { RecordedWorld } from './recorded-world.ts';
 
 const SECOND = 1_000;
 const MINUTE = 60_000;
 
-function node(network: Network, n: number): Node {
-  return network.nodes[n - 1] as Node;
+function node(network: RecordedWorld, n: number): GossipNode {
+  return network.nodes[n - 1] as GossipNode;
 }
 
 /** Returns how long after `since` the last running node declared `name` dead. */
-function noticedByAllAfter(network: Network, name: string, since: number): number | undefined {
+function noticedByAllAfter(network: RecordedWorld, name: string, since: number): number | undefined {
   const noticed = new Map<string, number>();
-  for (const { at, by, event } of network.seen) {
-    if (event.kind === 'memberLeft' && event.member.name === name && at >= since) noticed.set(by, at);
+  for (const { at, observer, event } of network.seen) {
+    if (event.kind === 'memberLeft' && event.member.name === name && at >= since) noticed.set(observer.name, at);
   }
   if (network.up.some((one) => !noticed.has(one.name))) return undefined;
   return Math.max(...noticed.values()) - since;
@@ -26,10 +26,10 @@ function noticedByAllAfter(network: Network, name: string, since: number): numbe
 describe('a cluster', () => {
   for (const count of [3, 5, 10, 50]) {
     it(`of ${count} nodes that all join the same node converges, at the latest by push/pull, and then goes quiet`, (t) => {
-      const network = new Network({ seed: count });
+      const network = new RecordedWorld({ seed: count });
       network.grow(count);
-      const tookMs = network.runUntil(() => network.isAllAlive(count), 60 * SECOND);
-      assert.ok(tookMs !== undefined, `views differ: ${network.up.map((one) => one.view()).join('\n')}`);
+      const tookMs = network.runUntil(() => network.isAllAlive(count), { limitMs: 60 * SECOND });
+      assert.ok(tookMs !== undefined, `views differ: ${network.views().join('\n')}`);
       network.run(20 * SECOND);
       const before = network.datagrams;
       network.run(10 * SECOND);
@@ -45,23 +45,23 @@ describe('a cluster', () => {
   }
 
   it('propagates new metadata to all nodes within a second or two', () => {
-    const network = new Network({ seed: 4 });
+    const network = new RecordedWorld({ seed: 4 });
     network.cluster(20);
     network.run(10 * SECOND);
-    network.setMeta(node(network, 7), Uint8Array.of(200));
+    network.give(node(network, 7), { kind: 'setMeta', meta: Uint8Array.of(200) });
     const known = (): boolean => network.up.every(({ swim }) => swim.member('n7')?.meta[0] === 200);
-    const tookMs = network.runUntil(known, 10 * SECOND);
+    const tookMs = network.runUntil(known, { limitMs: 10 * SECOND });
     assert.ok(tookMs !== undefined && tookMs < 3 * SECOND);
   });
 
   it('behaves identically for the same seed, and differently for another seed', () => {
     const traceOf = (seed: number): string => {
-      const network = new Network({ seed, loss: 0.1 });
+      const network = new RecordedWorld({ seed, loss: 0.1 });
       network.cluster(7);
       network.run(20 * SECOND);
       network.kill(node(network, 3));
       network.run(20 * SECOND);
-      return `${network.trace} ${network.datagrams} ${network.up.map((one) => one.view()).join('|')}`;
+      return `${network.trace.text} ${network.datagrams} ${network.views().join('|')}`;
     };
     assert.equal(traceOf(11), traceOf(11));
     assert.notEqual(traceOf(11), traceOf(12));
@@ -75,13 +75,13 @@ describe('a killed node (G-5)', () => {
       const { probeIntervalMs } = SWIM_TIMING.lan;
       const { minMs, maxMs } = suspicionSpan(SWIM_TIMING.lan, count);
       for (let seed = 1; seed <= 10; seed++) {
-        const network = new Network({ seed: seed * 100 + count });
+        const network = new RecordedWorld({ seed: seed * 100 + count });
         network.cluster(count);
         network.run(20 * SECOND + seed * 137);
         const victim = node(network, 2);
         const since = network.now;
         network.kill(victim);
-        network.runUntil(() => noticedByAllAfter(network, victim.name, since) !== undefined, 2 * MINUTE);
+        network.runUntil(() => noticedByAllAfter(network, victim.name, since) !== undefined, { limitMs: 2 * MINUTE });
         const tookMs = noticedByAllAfter(network, victim.name, since);
         assert.ok(tookMs !== undefined, `seed ${seed}: somebody never noticed`);
         // Some node probes it within one pass of its member list, and decides at the end of the probe interval, which
@@ -99,54 +99,53 @@ describe('a killed node (G-5)', () => {
   }
 
   it('becomes a member again if it returns at the same address with incarnation 1', () => {
-    const network = new Network({ seed: 21 });
+    const network = new RecordedWorld({ seed: 21 });
     network.cluster(5);
     network.run(10 * SECOND);
     network.kill(node(network, 3));
     network.run(25 * SECOND);
-    const again = network.add('n3', 3);
-    network.join(again, node(network, 1).endpoint);
+    const again = network.start(3);
+    network.join(again, node(network, 1));
     const back = (): boolean => network.up.every(({ swim }) => swim.member('n3')?.state === 'alive');
-    assert.ok(network.runUntil(back, 20 * SECOND) !== undefined, again.view());
+    assert.ok(network.runUntil(back, { limitMs: 20 * SECOND }) !== undefined, again.view());
     network.run(10 * SECOND);
     assert.ok(network.isAllAlive(5));
   });
 
   it('is seen by all nodes within one probe round after it returns, even if most members are dead', () => {
     for (let seed = 1; seed <= 12; seed++) {
-      const network = new Network({ seed: 500 + seed, settings: { pushPullIntervalMs: 0 } });
+      const network = new RecordedWorld({ seed: 500 + seed, settings: { pushPullIntervalMs: 0 } });
       network.grow(8);
-      for (const one of network.nodes) network.join(one, node(network, 1).endpoint);
+      for (const one of network.nodes) network.join(one, node(network, 1));
       network.run(5 * SECOND);
       assert.ok(network.isAllAlive(8));
       for (const n of [2, 3, 4, 5]) network.kill(node(network, n));
       const noticed = (): boolean => network.up.every(({ swim }) => swim.presentCount === 4);
-      assert.ok(network.runUntil(noticed, MINUTE) !== undefined);
-      const again = network.add('n3', 3);
-      network.join(again, node(network, 1).endpoint);
+      assert.ok(network.runUntil(noticed, { limitMs: MINUTE }) !== undefined);
+      const again = network.start(3);
+      network.join(again, node(network, 1));
       const back = (): boolean => network.up.every(({ swim }) => swim.member('n3')?.state === 'alive');
       // Half of all gossip goes to dead members. A node that missed the message learns of the return when the restarted
       // member pings it.
-      assert.ok(network.runUntil(back, 8 * SECOND) !== undefined, `seed ${seed}`);
+      assert.ok(network.runUntil(back, { limitMs: 8 * SECOND }) !== undefined, `seed ${seed}`);
     }
   });
 
   it('reclaims its name at another port as soon as the old process is declared dead, if the delegate agrees', () => {
-    const network = new Network({ seed: 22 });
+    const network = new RecordedWorld({ seed: 22, delegate: { mayReclaim: () => true } });
     network.cluster(5);
-    for (const one of network.nodes) one.delegate.reclaims = () => true;
     network.run(10 * SECOND);
     network.kill(node(network, 3));
     network.run(500);
-    const again = network.add('n3', 3, 8_000);
-    network.join(again, node(network, 1).endpoint);
+    const again = network.start(3, { port: 8_000 });
+    network.join(again, node(network, 1));
     const back = (): boolean =>
       network.up.every(({ swim }) => {
         const row = swim.member('n3');
         return row?.state === 'alive' && row.address.port === 8_000;
       });
-    const tookMs = network.runUntil(back, MINUTE);
-    assert.ok(tookMs !== undefined, network.up.map((one) => one.view()).join('\n'));
+    const tookMs = network.runUntil(back, { limitMs: MINUTE });
+    assert.ok(tookMs !== undefined, network.views().join('\n'));
     network.run(30 * SECOND);
     assert.ok(network.isAllAlive(5));
   });
@@ -155,7 +154,7 @@ describe('a killed node (G-5)', () => {
 describe('a paused node', () => {
   it('is not declared dead after a 3 s pause, and suspects no other node when it resumes', () => {
     for (let seed = 1; seed <= 5; seed++) {
-      const network = new Network({ seed });
+      const network = new RecordedWorld({ seed });
       network.cluster(10);
       network.run(10 * SECOND);
       const sleeper = node(network, 4);
@@ -165,29 +164,31 @@ describe('a paused node', () => {
       network.run(30 * SECOND);
       assert.deepEqual(network.falseDeaths(), [], `seed ${seed}`);
       assert.ok(network.isAllAlive(10));
-      const blamed = network.seen.filter(({ by, event }) => by === sleeper.name && event.kind === 'memberSuspected');
+      const blamed = network.seen.filter(
+        ({ observer, event }) => observer === sleeper && event.kind === 'memberSuspected',
+      );
       assert.deepEqual(blamed, [], 'it could not have heard an answer');
     }
   });
 
   it('refutes a suspicion with a higher incarnation within a gossip interval or two of resuming (G-4)', () => {
-    const network = new Network({ seed: 5 });
+    const network = new RecordedWorld({ seed: 5 });
     network.cluster(5);
     network.run(10 * SECOND);
     const sleeper = node(network, 2);
     const isSuspected = (): boolean => network.up.some(({ swim }) => swim.member('n2')?.state === 'suspect');
     network.pause(sleeper);
-    assert.ok(network.runUntil(isSuspected, 20 * SECOND) !== undefined);
+    assert.ok(network.runUntil(isSuspected, { limitMs: 20 * SECOND }) !== undefined);
     network.run(500);
     network.resume(sleeper);
     const refuted = (): boolean => network.up.every(({ swim }) => (swim.member('n2')?.incarnation ?? 0) > 1);
-    const tookMs = network.runUntil(refuted, 10 * SECOND);
+    const tookMs = network.runUntil(refuted, { limitMs: 10 * SECOND });
     assert.ok(tookMs !== undefined && tookMs < 1 * SECOND, `${tookMs} ms`);
     assert.deepEqual(network.falseDeaths(), []);
   });
 
   it('rejoins automatically if it was paused long enough to be declared dead', () => {
-    const network = new Network({ seed: 6 });
+    const network = new RecordedWorld({ seed: 6 });
     network.cluster(5);
     network.run(10 * SECOND);
     const sleeper = node(network, 2);
@@ -195,7 +196,7 @@ describe('a paused node', () => {
     network.run(25 * SECOND);
     assert.equal(node(network, 1).swim.member('n2')?.state, 'dead');
     network.resume(sleeper);
-    assert.ok(network.runUntil(() => network.isAllAlive(5), 30 * SECOND) !== undefined);
+    assert.ok(network.runUntil(() => network.isAllAlive(5), { limitMs: 30 * SECOND }) !== undefined);
   });
 });
 
@@ -204,19 +205,19 @@ describe('a lossy network (G-6)', () => {
     let suspected = 0;
     for (let seed = 1; seed <= 4; seed++) {
       const tcpPing = seed % 2 === 0;
-      const network = new Network({ seed, loss: tcpPing ? 0.25 : 0.1, settings: { tcpPing } });
+      const network = new RecordedWorld({ seed, loss: tcpPing ? 0.25 : 0.1, settings: { tcpPing } });
       network.cluster(10);
       network.run(5 * MINUTE);
       assert.deepEqual(network.falseDeaths(), [], `seed ${seed}`);
       suspected += network.seen.filter(({ event }) => event.kind === 'memberSuspected').length;
       network.loss = 0;
-      assert.ok(network.runUntil(() => network.isAllAlive(10), MINUTE) !== undefined);
+      assert.ok(network.runUntil(() => network.isAllAlive(10), { limitMs: MINUTE }) !== undefined);
     }
     t.diagnostic(`${suspected} suspicions in 200 node-minutes, all refuted`);
   });
 
   it('causes no false deaths even if it drops all datagrams, because of TCP pings', () => {
-    const network = new Network({ seed: 9, settings: { pushPullIntervalMs: 5_000 } });
+    const network = new RecordedWorld({ seed: 9, settings: { pushPullIntervalMs: 5_000 } });
     network.cluster(3);
     network.run(5 * SECOND);
     network.loss = 1;
@@ -228,35 +229,35 @@ describe('a lossy network (G-6)', () => {
 
 describe('a partition', () => {
   it('has no lasting effect if it is shorter than the suspicions that it causes (G-1)', () => {
-    const network = new Network({ seed: 31 });
+    const network = new RecordedWorld({ seed: 31 });
     network.cluster(6);
     network.run(10 * SECOND);
     network.partition((one) => (Number(one.name.slice(1)) <= 3 ? 1 : 2));
     network.run(4 * SECOND);
     assert.ok(network.seen.some(({ event }) => event.kind === 'memberSuspected'));
     network.heal();
-    const tookMs = network.runUntil(() => network.isAllAlive(6), 90 * SECOND);
-    assert.ok(tookMs !== undefined, network.up.map((one) => one.view()).join('\n'));
+    const tookMs = network.runUntil(() => network.isAllAlive(6), { limitMs: 90 * SECOND });
+    assert.ok(tookMs !== undefined, network.views().join('\n'));
     assert.deepEqual(network.falseDeaths(), []);
   });
 
   it('in which the halves declared each other dead heals through gossip to the dead, once there is an update', () => {
     for (let seed = 1; seed <= 8; seed++) {
-      const network = new Network({ seed: 330 + seed, settings: { pushPullIntervalMs: 5_000 } });
+      const network = new RecordedWorld({ seed: 330 + seed, settings: { pushPullIntervalMs: 5_000 } });
       network.cluster(6);
       network.run(10 * SECOND);
       network.partition((one) => (Number(one.name.slice(1)) <= 3 ? 1 : 2));
       const isSplit = (): boolean => network.up.every(({ swim }) => swim.presentCount === 3);
-      assert.ok(network.runUntil(isSplit, MINUTE) !== undefined, `seed ${seed}: nobody died`);
+      assert.ok(network.runUntil(isSplit, { limitMs: MINUTE }) !== undefined, `seed ${seed}: nobody died`);
       network.heal();
-      network.setMeta(node(network, 1), Uint8Array.of(9));
-      const tookMs = network.runUntil(() => network.isAllAlive(6), 90 * SECOND);
-      assert.ok(tookMs !== undefined, `seed ${seed}: ${network.up.map((one) => one.view()).join('\n')}`);
+      network.give(node(network, 1), { kind: 'setMeta', meta: Uint8Array.of(9) });
+      const tookMs = network.runUntil(() => network.isAllAlive(6), { limitMs: 90 * SECOND });
+      assert.ok(tookMs !== undefined, `seed ${seed}: ${network.views().join('\n')}`);
     }
   });
 
   it('requires a join if it lasts longer, which then restores all members (G-13)', () => {
-    const network = new Network({ seed: 32 });
+    const network = new RecordedWorld({ seed: 32 });
     network.cluster(6);
     network.run(10 * SECOND);
     network.partition((one) => (Number(one.name.slice(1)) <= 3 ? 1 : 2));
@@ -267,19 +268,19 @@ describe('a partition', () => {
       'the dead were removed',
     );
     network.heal();
-    network.join(node(network, 1), node(network, 5).endpoint);
-    assert.ok(network.runUntil(() => network.isAllAlive(6), MINUTE) !== undefined);
+    network.join(node(network, 1), node(network, 5));
+    assert.ok(network.runUntil(() => network.isAllAlive(6), { limitMs: MINUTE }) !== undefined);
   });
 });
 
 describe('a leave (G-7)', () => {
   it('is seen by all nodes as left, never as dead', () => {
-    const network = new Network({ seed: 41 });
+    const network = new RecordedWorld({ seed: 41 });
     network.cluster(8);
     network.run(10 * SECOND);
     const leaver = node(network, 5);
     const request = network.leave(leaver);
-    assert.ok(network.runUntil(() => leaver.outcomes.has(request), 6 * SECOND) !== undefined);
+    assert.ok(network.runUntil(() => leaver.replies.has(request), { limitMs: 6 * SECOND }) !== undefined);
     network.kill(leaver);
     network.run(20 * SECOND);
     for (const { swim } of network.up) assert.equal(swim.member('n5')?.state ?? 'left', 'left');
@@ -288,34 +289,34 @@ describe('a leave (G-7)', () => {
   });
 
   it('is cleared on all nodes when the node returns, even if it rejoins through a node that has just restarted', () => {
-    const network = new Network({ seed: 42, settings: { pushPullIntervalMs: 0 } });
+    const network = new RecordedWorld({ seed: 42, settings: { pushPullIntervalMs: 0 } });
     network.grow(5);
-    for (const one of network.nodes) network.join(one, node(network, 1).endpoint);
+    for (const one of network.nodes) network.join(one, node(network, 1));
     network.run(5 * SECOND);
     const [helper, leaver] = [node(network, 4), node(network, 5)];
     const request = network.leave(leaver);
-    assert.ok(network.runUntil(() => leaver.outcomes.has(request), 6 * SECOND) !== undefined);
+    assert.ok(network.runUntil(() => leaver.replies.has(request), { limitMs: 6 * SECOND }) !== undefined);
     for (const one of [leaver, helper]) network.kill(one);
     network.run(3 * SECOND);
-    const [helperAgain, again] = [network.add('n4', 4), network.add('n5', 5)];
-    network.join(again, helperAgain.endpoint);
+    const [helperAgain, again] = [network.start(4), network.start(5)];
+    network.join(again, helperAgain);
     network.run(SECOND);
-    network.join(helperAgain, node(network, 1).endpoint);
+    network.join(helperAgain, node(network, 1));
     const back = (): boolean => network.up.every(({ swim }) => swim.member('n5')?.state === 'alive');
-    assert.ok(network.runUntil(back, 8 * SECOND) !== undefined, network.up.map((one) => one.view()).join('\n'));
+    assert.ok(network.runUntil(back, { limitMs: 8 * SECOND }) !== undefined, network.views().join('\n'));
   });
 });
 
 describe('two nodes with the same name (G-9)', () => {
   it('are reported as a conflict, and the first keeps the name', () => {
-    const network = new Network({ seed: 51 });
+    const network = new RecordedWorld({ seed: 51 });
     network.cluster(4);
     network.run(5 * SECOND);
-    const impostor = network.add('n2', 77);
-    network.join(impostor, node(network, 1).endpoint);
+    const impostor = network.start(77, { name: 'n2' });
+    network.join(impostor, node(network, 1));
     network.run(10 * SECOND);
     const conflicts = network.seen.filter(({ event }) => event.kind === 'nameConflict');
-    assert.ok(conflicts.some(({ by }) => by === 'n1'));
+    assert.ok(conflicts.some(({ observer }) => observer.name === 'n1'));
     for (const one of network.up) {
       if (one !== impostor) assert.equal(one.swim.member('n2')?.address.host, '10.0.0.2');
     }
@@ -325,7 +326,7 @@ describe('two nodes with the same name (G-9)', () => {
 describe('a random history', () => {
   it('of pauses, crashes, leaves, partitions and loss maintains every invariant and converges (G-1, G-3)', () => {
     for (let seed = 1; seed <= 6; seed++) {
-      const network = new Network({ seed: 900 + seed, loss: 0.05, settings: { pushPullIntervalMs: 10_000 } });
+      const network = new RecordedWorld({ seed: 900 + seed, loss: 0.05, settings: { pushPullIntervalMs: 10_000 } });
       network.cluster(7);
       network.run(5 * SECOND);
       const paused = node(network, 1 + (seed % 7));
@@ -343,8 +344,8 @@ describe('a random history', () => {
       network.loss = 0;
       const survivors = (): boolean => network.isConverged() && network.up.every(({ swim }) => swim.presentCount === 5);
       assert.ok(
-        network.runUntil(survivors, 2 * MINUTE) !== undefined,
-        `seed ${seed}: ${network.up.map((one) => one.view()).join('\n')}`,
+        network.runUntil(survivors, { limitMs: 2 * MINUTE }) !== undefined,
+        `seed ${seed}: ${network.views().join('\n')}`,
       );
       network.check();
     }

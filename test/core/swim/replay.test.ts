@@ -58,7 +58,7 @@ describe('replayed datagrams (S-2)', () => {
           events.push(`${observer.name}: ${event.kind} ${event.member.name}`);
       });
       for (const { to, bytes } of shuffle(new SeededRandom(seed), [...heard])) {
-        const target = world.up.find((node) => node.endpoint.host === to);
+        const target = world.up.find((node) => node.address.host === to);
         if (target !== undefined) world.give(target, { kind: 'datagram', from: STRANGER, bytes });
       }
       world.check();
@@ -210,7 +210,7 @@ describe('spoofed sources (S-3)', () => {
     assert.ok(n1 !== undefined && n3 !== undefined);
     const { incarnation } = n3.swim.self;
     const bytes = encodeDead({ kind: 'dead', node: 'n3', incarnation, from: 'n3' });
-    world.give(n1, { kind: 'datagram', from: n3.endpoint, bytes });
+    world.give(n1, { kind: 'datagram', from: n3.address, bytes });
     assert.equal(n1.swim.member('n3')?.state, 'left');
     const isBack = (): boolean =>
       world.up.every(({ swim }) => {

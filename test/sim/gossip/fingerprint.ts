@@ -2,7 +2,7 @@
  * A running hash (two 32-bit FNV-1a hashes) of every effect with its time and node. Two runs with the same hash have
  * the same history.
  */
-import type { NetworkEffect } from './node.ts';
+import type { NetworkEffect } from './process.ts';
 
 export class Fingerprint {
   #low = 0x811c9dc5;

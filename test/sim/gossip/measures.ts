@@ -98,7 +98,7 @@ export function measureDeath(formed: Formed, index: number): Death {
   const verdicts = new Map<string, number>();
   const ends = [
     world.sniff((_, to, bytes) => {
-      if (!Number.isNaN(seen.probedMs) || to.host !== victim.endpoint.host) return;
+      if (!Number.isNaN(seen.probedMs) || to.host !== victim.address.host) return;
       if (decodePacket(bytes).messages.some(({ kind }) => kind === 'ping')) seen.probedMs = world.now - since;
     }),
     world.watch(({ at, observer, event }) => {

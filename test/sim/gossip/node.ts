@@ -1,70 +1,23 @@
-/**
- * One machine in the gossip world, with its process's stream IDs and the socket data that is buffered while the process
- * is paused.
- */
+/** A process in the gossip world, which runs Swim with no layer above it. */
 import { EMPTY_BYTES } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import type { Endpoint } from '../../../src/model/endpoint.ts';
 import { formatEndpoint } from '../../../src/model/endpoint.ts';
-import type { StreamId } from '../../../src/model/ids.ts';
+import type { RequestId } from '../../../src/model/ids.ts';
 import type { SwimConfig } from '../../../src/core/swim/config.ts';
-import type { SwimDelegate, SwimEffect, SwimEvent, SwimInput } from '../../../src/core/swim/messages.ts';
+import type { SwimDelegate, SwimEffect, SwimInput, SwimOutcome } from '../../../src/core/swim/messages.ts';
 import { Swim } from '../../../src/core/swim/swim.ts';
+import { GossipProcess } from './process.ts';
 
-export type NetworkEffect = Exclude<SwimEffect, { readonly kind: 'reply' }>;
-
-export class GossipNode {
+export class GossipNode extends GossipProcess<SwimInput, SwimEffect> {
   readonly name: string;
-  readonly endpoint: Endpoint;
   readonly swim: Swim;
-  isUp = true;
-  /** The time at which the process exited. */
-  endedAt: number = Number.POSITIVE_INFINITY;
-  isPaused = false;
-  isClogged = false;
-  /** The number of datagrams dropped because the socket buffer was full while the process was paused. */
-  overflowed = 0;
-  #nextAccepted = 1;
-  #waiting: SwimInput[] = [];
-  #waitingBytes = 0;
-  #heldBack: NetworkEffect[] = [];
+  readonly replies: Map<RequestId, SwimOutcome> = new Map();
 
-  constructor(config: SwimConfig, seed: number, onEvent: (event: SwimEvent) => void) {
+  constructor(config: SwimConfig, seed: number, delegate: Partial<SwimDelegate>) {
+    const swim = new Swim({ config, random: new SeededRandom(seed), delegate: { ...DEFAULT_DELEGATE, ...delegate } });
+    super(swim, config.advertise);
     this.name = config.name;
-    this.endpoint = config.advertise;
-    this.swim = new Swim({ config, random: new SeededRandom(seed), delegate: createDelegate(onEvent) });
-  }
-
-  nextAccepted(): StreamId {
-    const id = this.#nextAccepted as StreamId;
-    this.#nextAccepted += 2;
-    return id;
-  }
-
-  wait(input: SwimInput, bytes: number, bytesMax: number): void {
-    if (this.#waitingBytes + bytes > bytesMax) {
-      this.overflowed += 1;
-      return;
-    }
-    this.#waitingBytes += bytes;
-    this.#waiting.push(input);
-  }
-
-  holdBack(effect: NetworkEffect): void {
-    this.#heldBack.push(effect);
-  }
-
-  takeHeldBack(): NetworkEffect[] {
-    const heldBack = this.#heldBack;
-    this.#heldBack = [];
-    return heldBack;
-  }
-
-  takeWaiting(): SwimInput[] {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    this.#waitingBytes = 0;
-    return waiting;
+    this.swim = swim;
   }
 
   /** Returns this node's view of the alive and suspect members, as sorted text. */
@@ -81,22 +34,20 @@ export class GossipNode {
   }
 }
 
-/** Creates a delegate with no layer above gossip. It has no user messages or extra state, and rejects no members. */
-function createDelegate(onEvent: (event: SwimEvent) => void): SwimDelegate {
-  return {
-    onEvent,
-    onUserMessage: () => undefined,
-    answerRequest: () => undefined,
-    localState: () => EMPTY_BYTES,
-    mergeRemoteState: () => undefined,
-    hasBroadcasts: () => false,
-    takeBroadcasts: () => [],
-    ackPayload: () => EMPTY_BYTES,
-    onAckPayload: () => undefined,
-    refuseMerge: () => undefined,
-    refuseAlive: () => undefined,
-    mayReclaim: () => false,
-    mayReplaceSilent: () => false,
-    isFunknode: () => true,
-  };
-}
+/** A delegate with no layer above gossip. It has no user messages or extra state, and rejects no members. */
+const DEFAULT_DELEGATE: SwimDelegate = {
+  onEvent: () => undefined,
+  onUserMessage: () => undefined,
+  answerRequest: () => undefined,
+  localState: () => EMPTY_BYTES,
+  mergeRemoteState: () => undefined,
+  hasBroadcasts: () => false,
+  takeBroadcasts: () => [],
+  ackPayload: () => EMPTY_BYTES,
+  onAckPayload: () => undefined,
+  refuseMerge: () => undefined,
+  refuseAlive: () => undefined,
+  mayReclaim: () => false,
+  mayReplaceSilent: () => false,
+  isFunknode: () => true,
+};

@@ -1,31 +1,30 @@
 /**
- * Simulates TCP in the gossip world. Delivery is ordered and complete, and packet loss causes delays. As on Linux, a
+ * Simulates TCP for gossip. Delivery is ordered and complete, and packet loss causes delays. As on Linux, a
  * lost connection request is retransmitted after 1, 3 and 7 s, and a lost segment after 200 ms, with the delay doubling
  * each time.
  */
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import type { StreamId } from '../../../src/model/ids.ts';
-import type { SwimEffect, SwimInput } from '../../../src/core/swim/messages.ts';
-import type { GossipNode } from './node.ts';
+import type { GossipProcess, NetworkEffect, NetworkInput } from './process.ts';
 
-export interface StreamHost {
+export interface StreamHost<Node> {
   now(): number;
   at(instant: number, act: () => void): void;
   /** Returns the one-way delay of a packet that is not lost. */
   delay(): number;
   isLost(): boolean;
-  isCut(from: GossipNode, to: GossipNode): boolean;
-  isRejected(from: GossipNode, to: GossipNode): boolean;
-  nodeAt(endpoint: Endpoint): GossipNode | undefined;
-  give(node: GossipNode, input: SwimInput): void;
+  isCut(from: Node, to: Node): boolean;
+  isRejected(from: Node, to: Node): boolean;
+  nodeAt(endpoint: Endpoint): Node | undefined;
+  give(node: Node, input: NetworkInput): void;
 }
 
-type StreamEffect = Extract<SwimEffect, { readonly kind: 'openStream' | 'sendStream' | 'closeStream' }>;
+type StreamEffect = Extract<NetworkEffect, { readonly kind: 'openStream' | 'sendStream' | 'closeStream' }>;
 
-interface End {
-  readonly node: GossipNode;
+interface End<Node> {
+  readonly node: Node;
   readonly id: StreamId;
-  other: End | undefined;
+  other: End<Node> | undefined;
   isOver: boolean;
   /** The arrival time of the last data sent to this end. Later data cannot arrive before it. */
   arrivesAt: number;
@@ -35,15 +34,15 @@ const SYN_AT_MS: readonly number[] = [0, 1_000, 3_000, 7_000];
 const RETRANSMIT_MS = 200;
 const RETRANSMITS_MAX = 8;
 
-export class VirtualStreams {
-  readonly #host: StreamHost;
-  readonly #ends: Map<GossipNode, Map<StreamId, End>> = new Map();
+export class VirtualStreams<Node extends GossipProcess> {
+  readonly #host: StreamHost<Node>;
+  readonly #ends: Map<Node, Map<StreamId, End<Node>>> = new Map();
 
-  constructor(host: StreamHost) {
+  constructor(host: StreamHost<Node>) {
     this.#host = host;
   }
 
-  perform(node: GossipNode, effect: StreamEffect): void {
+  perform(node: Node, effect: StreamEffect): void {
     if (effect.kind === 'openStream') {
       this.#open(node, effect.stream, effect.to);
       return;
@@ -61,7 +60,7 @@ export class VirtualStreams {
   }
 
   /** Resets the connections of a node whose process has exited. */
-  reset(node: GossipNode): void {
+  reset(node: Node): void {
     const ends = this.#ends.get(node);
     this.#ends.delete(node);
     for (const end of ends?.values() ?? []) {
@@ -72,7 +71,7 @@ export class VirtualStreams {
     }
   }
 
-  #open(node: GossipNode, id: StreamId, to: Endpoint): void {
+  #open(node: Node, id: StreamId, to: Endpoint): void {
     const end = this.#keep(node, id);
     for (const afterMs of SYN_AT_MS) {
       // Both the request and its response must get through.
@@ -82,7 +81,7 @@ export class VirtualStreams {
     }
   }
 
-  #onSyn(end: End, to: Endpoint): void {
+  #onSyn(end: End<Node>, to: Endpoint): void {
     if (end.isOver) return;
     const target = this.#host.nodeAt(to);
     if (target !== undefined && (!target.isUp || this.#host.isCut(end.node, target))) return;
@@ -94,12 +93,12 @@ export class VirtualStreams {
     accepted.other = end;
     end.other = accepted;
     // The caller's source port is irrelevant.
-    const from = { host: end.node.endpoint.host, port: 50_000 };
+    const from = { host: end.node.address.host, port: 50_000 };
     this.#host.give(target, { kind: 'streamAccepted', stream: accepted.id, from });
     this.#carry(accepted, end, { kind: 'streamOpened', stream: end.id });
   }
 
-  #carry(from: End, to: End, input: SwimInput): void {
+  #carry(from: End<Node>, to: End<Node>, input: NetworkInput): void {
     let delayMs = this.#host.delay();
     for (let tries = 0; tries < RETRANSMITS_MAX && this.#host.isLost(); tries++) delayMs += RETRANSMIT_MS << tries;
     to.arrivesAt = Math.max(to.arrivesAt, this.#host.now() + delayMs);
@@ -112,21 +111,21 @@ export class VirtualStreams {
     this.#host.at(this.#host.now() + afterMs + this.#host.delay(), act);
   }
 
-  #tell(end: End, input: SwimInput): void {
+  #tell(end: End<Node>, input: NetworkInput): void {
     if (end.isOver) return;
     if (input.kind === 'streamClosed') this.#forget(end);
     this.#host.give(end.node, input);
   }
 
-  #keep(node: GossipNode, id: StreamId): End {
-    const end: End = { node, id, other: undefined, isOver: false, arrivesAt: 0 };
-    const ends = this.#ends.get(node) ?? new Map<StreamId, End>();
+  #keep(node: Node, id: StreamId): End<Node> {
+    const end: End<Node> = { node, id, other: undefined, isOver: false, arrivesAt: 0 };
+    const ends = this.#ends.get(node) ?? new Map<StreamId, End<Node>>();
     ends.set(id, end);
     this.#ends.set(node, ends);
     return end;
   }
 
-  #forget(end: End): void {
+  #forget(end: End<Node>): void {
     end.isOver = true;
     this.#ends.get(end.node)?.delete(end.id);
   }
