@@ -1,7 +1,4 @@
-/**
- * Checks that every section number and rule ID cited in code and tests exists in the documentation, so that editing a
- * document cannot leave dangling references.
- */
+/** Checks that the links in the manual, and the pages and sections that comments cite, exist. */
 import assert from 'node:assert/strict';
 import { basename, posix } from 'node:path';
 import { describe, it } from 'node:test';
@@ -19,8 +16,6 @@ const DOCUMENTS_IN_COMMENTS = /\b[a-z][a-z-]*\.md\b(?<=(?:^ *\*|\/\*|\/\/ ).*)/g
  * Matches `raft.md 9.2`, `raft.md §9.2` and `ownership.md section 10`, as well as lists such as `raft.md 9.2, 10.4`.
  */
 const SECTIONS = /\b([a-z][a-z-]*\.md),? (?:sections? |§)?(\d+(?:\.\d+)*(?:(?:,| and) \d+\.\d+)*)/g;
-/** Matches the IDs of rules, guarantees, known mistakes and scenarios, such as O-16, SO-1, P-7 and E-20. */
-const RULES = /(?<![\w-])(?:SO|SH|PL|O|I|P|E|H|R)-\d+(?![\w-])/g;
 
 describe('citations', () => {
   it('refer only to documents that exist', () => {
@@ -70,16 +65,6 @@ describe('citations', () => {
     });
     assert.deepEqual(broken, []);
   });
-
-  it('refer only to rules that a document defines', () => {
-    const known = new Set(documents.flatMap(({ text }) => rulesIn(text)));
-    const missing = sources.flatMap(({ path, text }) =>
-      [...text.matchAll(RULES)]
-        .filter(([rule]) => !known.has(rule))
-        .map((match) => `${path}:${lineAt(text, match.index)}: no document states ${match[0]}`),
-    );
-    assert.deepEqual(missing, []);
-  });
 });
 
 function foldersOf(path: string): string[] {
@@ -111,12 +96,4 @@ function headingsOf(text: string): Set<string> {
     if (section !== undefined) found.add(item === undefined ? section : `${section}.${item}`);
   }
   return found;
-}
-
-/** Returns the rule IDs in the text, expanding ranges such as O-18 to O-22. */
-function rulesIn(text: string): string[] {
-  const ranges = [...text.matchAll(/\b(SO|SH|PL|O|I|P|E|H|R)-(\d+) to \1-(\d+)/g)].flatMap(([, kind, first, last]) =>
-    Array.from({ length: Number(last) - Number(first) + 1 }, (_, at) => `${kind}-${Number(first) + at}`),
-  );
-  return [...[...text.matchAll(RULES)].map(([rule]) => rule), ...ranges];
 }

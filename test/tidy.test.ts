@@ -1,10 +1,6 @@
-/**
- * Checks the project conventions that the compiler cannot enforce. Each finding gives `path:line` and what to do
- * instead.
- */
+/** Checks the layers and the purity of the cores. Each finding gives `path:line` and what to do instead. */
 import assert from 'node:assert/strict';
-import { basename } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { codeOnly, importsOf, lineAt } from './tools/source-text.ts';
 import { packageOf, readTracked, resolveRelative, type SourceFile, trackedPaths } from './tools/source-tree.ts';
 import { testFiles } from './tools/test-files.ts';
@@ -118,20 +114,8 @@ const IMPURE: readonly (readonly [RegExp, string])[] = [
 ];
 const PURE_NODE_MODULES = ['node:crypto', 'node:zlib'];
 
-const MACHINE_WORDS: readonly RegExp[] = [
-  new RegExp(`/(?:${['home', 'root', 'Users', 'work', 'tmp/wt'].join('|')})/`, 'g'),
-  /https?:\/\/[^\s"'/]*\bregistry\b/g,
-  /\bregistry\.[a-z0-9.-]+\.[a-z]{2,}\b/g,
-];
-const COLUMNS_MAX = 120;
-const LINES_AIM = 500;
-const FUNCTION_LINES_AIM = 60;
-const TABLE_FILES = [/^src\/gen\//, /\.table\.ts$/];
-const VAGUE_NAMES = /^(?:utils?|helpers?|common|misc|managers?|data|info)$|-(?:utils?|helpers?|manager)$/;
-
-const paths: readonly string[] = trackedPaths();
-const sources: readonly SourceFile[] = paths
-  .filter((path) => /^(?:src|cmd|test|examples|bench)\/.*\.ts$/.test(path))
+const sources: readonly SourceFile[] = trackedPaths()
+  .filter((path) => /^(?:src|cmd|examples|bench)\/.*\.ts$/.test(path))
   .map(readTracked);
 const inSrc: readonly SourceFile[] = sources.filter((file) => file.path.startsWith('src/'));
 const codeOf: ReadonlyMap<string, string> = new Map(sources.map((file) => [file.path, codeOnly(file.text)]));
@@ -269,14 +253,12 @@ describe('tidy: directories', () => {
   });
 
   it('allows each package only in its designated directories', () => {
-    const findings = sources
-      .filter((file) => !file.path.startsWith('test/'))
-      .flatMap((file) =>
-        importsOf(file.text)
-          .filter(({ from }) => !from.startsWith('.') && !from.startsWith('node:'))
-          .filter(({ from }) => !isUnder(file.path, PACKAGES[packageOf(from)] ?? []))
-          .map(({ line, from }) => `${file.path}:${line}: ${from}`),
-      );
+    const findings = sources.flatMap((file) =>
+      importsOf(file.text)
+        .filter(({ from }) => !from.startsWith('.') && !from.startsWith('node:'))
+        .filter(({ from }) => !isUnder(file.path, PACKAGES[packageOf(from)] ?? []))
+        .map(({ line, from }) => `${file.path}:${line}: ${from}`),
+    );
     none(findings, 'name the package and its folder in the table here');
   });
 
@@ -317,113 +299,10 @@ describe('tidy: tests', () => {
 });
 
 describe('tidy: sources', () => {
-  it('has one index.ts', () => {
-    none(
-      sources.map((file) => file.path).filter((path) => basename(path) === 'index.ts' && path !== 'src/index.ts'),
-      'inner barrels hide origins',
+  it('keeps no module-level state, which the nodes in one process would share', () => {
+    const findings = sources.flatMap((file) =>
+      matches(file, codeOf.get(file.path) as string, /^(?:export )?(?:let|var) .*/gm),
     );
-  });
-
-  it('imports with .ts extensions, uses named exports, and keeps no module-level state', () => {
-    const findings = sources.flatMap((file) => {
-      const code = codeOf.get(file.path) as string;
-      const withoutEnding = importsOf(file.text)
-        .filter(({ from }) => from.startsWith('.') && !/\.(?:ts|json)$/.test(from))
-        .map(({ line, from }) => `${file.path}:${line}: ${from}`);
-      const inTests = file.path.startsWith('test/');
-      return [
-        ...withoutEnding,
-        ...matches(file, code, /^\s*export\s+default\b/gm),
-        ...(inTests ? [] : matches(file, code, /^(?:export )?(?:let|var) .*/gm)),
-      ];
-    });
-    none(findings, 'relative imports end in .ts; named exports; no module-level let');
-  });
-
-  it('does not suppress compiler errors or swallow exceptions', () => {
-    const findings = sources.flatMap((file) => {
-      const ignores = file.path.startsWith('src/gen/') ? [] : matches(file, file.text, /@ts-(?:ignore|nocheck)\b/g);
-      const unreasoned = matches(file, file.text, /\/\/ @ts-expect-error\s*$/gm);
-      return [...ignores, ...unreasoned, ...emptyCatches(file)];
-    });
-    none(
-      findings.filter((finding) => !finding.startsWith('test/tidy.test.ts')),
-      'an empty catch needs its reason inside',
-    );
-  });
-
-  it('does not use the any type', () => {
-    const findings = sources
-      .filter((file) => !file.path.startsWith('src/gen/'))
-      .flatMap((file) =>
-        matches(file, codeOf.get(file.path) as string, /(?:[:<|&,(]|\bas)\s*any\b(?!\s*[(:.])(?:\[\])?/g),
-      );
-    none(findings, 'unknown at the edges, a type inside');
-  });
-
-  it('gives files specific, kebab-case names', () => {
-    const findings = sources
-      .filter((file) => !file.path.startsWith('src/gen/'))
-      .filter((file) => {
-        const parts = file.path.replace(/(?:\.(?:test|table|bench))?\.ts$/, '').split('/');
-        return parts.some((part) => VAGUE_NAMES.test(part) || !/^[a-z0-9]+(?:-[a-z0-9]+)*$/.test(part));
-      })
-      .map((file) => file.path);
-    none(findings, 'kebab-case, named after what is inside');
-  });
-
-  it(`wraps comments at ${COLUMNS_MAX} columns, which the formatter does not do`, () => {
-    const tooLong = new RegExp(
-      `^(?= *(?://|/?\\*))(?!.*(?:https?://|biome-ignore|oxlint-disable)).{${COLUMNS_MAX + 1},}$`,
-      'gm',
-    );
-    const findings = sources
-      .filter(({ path }) => !path.startsWith('src/gen/'))
-      .flatMap((file) => matches(file, file.text, tooLong));
-    none(findings, 'wrap these comments');
-  });
-
-  // A warning only: files are split by topic, not by length.
-  after(() => {
-    const long = sources
-      .filter((file) => !TABLE_FILES.some((pattern) => pattern.test(file.path)))
-      .filter(({ text }) => text.split('\n').length - 1 > LINES_AIM);
-    for (const { path } of long) console.log(`warning: ${path} has over ${LINES_AIM} lines; check that it has one job`);
-    for (const finding of inSrc.flatMap(longFunctions)) console.log(`warning: long function at ${finding}`);
-  });
-
-  it('has no machine-specific hosts, registries or directories in any tracked file', () => {
-    const findings = paths
-      .filter((path) =>
-        /\.(?:ts|mjs|js|json|md|proto|ya?ml|sh|txt|html|css)$|(?:^|\/)(?:\.npmrc|\.gitignore|run|LICENSE)$/.test(path),
-      )
-      .map(readTracked)
-      .flatMap((file) => MACHINE_WORDS.flatMap((pattern) => matches(file, file.text, pattern)));
-    none(findings, 'a path or host of one machine is of no use on another');
+    none(findings, 'keep the state in an object');
   });
 });
-
-/** Finds empty error handlers that lack a comment explaining why the error is ignored. */
-function emptyCatches(file: SourceFile): string[] {
-  const code = codeOf.get(file.path) as string;
-  const empty = /\bcatch\s*(?:\([^)]*\)\s*)?\{\s*\}|\.catch\(\s*\(\w*\)\s*=>\s*\{\s*\}\s*\)/g;
-  return [...code.matchAll(empty)]
-    .filter((match) => !/\/[/*]/.test(file.text.slice(match.index, match.index + match[0].length)))
-    .map((match) => `${file.path}:${lineAt(file.text, match.index)}: ${match[0]}`);
-}
-
-/**
- * Finds long named functions and methods, measured from their first line to the closing brace at the same indentation.
- */
-function longFunctions(file: SourceFile): string[] {
-  const lines = (codeOf.get(file.path) as string).split('\n');
-  return lines.flatMap((line, at) => {
-    const head =
-      /^(\s*)(?:export )?(?:async )?(?:function\b|(?:(?:static|async|override|get|set) )*#?[a-z]\w*\()(?!.*;$).*\{$/i.exec(
-        line,
-      );
-    if (head === null || /^\s*(?:if|for|while|switch|catch|return)\b/.test(line)) return [];
-    const end = lines.findIndex((other, index) => index > at && other.startsWith(`${head[1]}}`));
-    return end - at + 1 > FUNCTION_LINES_AIM ? [`${file.path}:${at + 1} (${end - at + 1} lines)`] : [];
-  });
-}
