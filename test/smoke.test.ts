@@ -1,6 +1,7 @@
 /**
  * Runs the programs as a user would. Three nodes form a cluster, one is killed, and the others take over its shards.
  */
+// Runs in its own process, because it starts real nodes.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { freshClusterName, Scratch, settled } from './e2e/node-process.ts';

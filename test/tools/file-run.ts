@@ -1,10 +1,12 @@
-/** Runs one compiled test file in its own process, and formats its result. */
+/** Runs compiled test files in a child process, and formats their results. */
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from 'node:test';
 import { spec } from 'node:test/reporters';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from './source-tree.ts';
-import { CPU_TIME } from './test-process.ts';
+import { CPU_TIME, END_OF_FILE } from './test-process.ts';
 
 /**
  * A failed test may leave processes behind that keep its file from exiting. The file is aborted after it has reported
@@ -15,7 +17,13 @@ const SILENCE_AFTER_FAILURE_MS = 120_000;
 /** The fields of Node.js test runner events that this script uses. */
 interface RunnerEvent {
   readonly type: string;
-  readonly data: { readonly message?: string; readonly skip?: string | boolean };
+  readonly data: {
+    readonly name?: string;
+    readonly message?: string;
+    readonly skip?: string | boolean;
+    readonly todo?: string | boolean;
+    readonly details?: { readonly type?: string; readonly error?: Error & { readonly failureType?: string } };
+  };
 }
 
 export const COUNTS = ['tests', 'suites', 'pass', 'fail', 'cancelled', 'skipped', 'todo'] as const;
@@ -30,34 +38,95 @@ export interface FileResult {
   readonly counts: Counts;
 }
 
-export async function runFile(name: string, timeoutMs: number): Promise<FileResult> {
-  const startedAt = performance.now();
-  const counts: Counts = { tests: 0, suites: 0, pass: 0, fail: 0, cancelled: 0, skipped: 0, todo: 0 };
-  const events: RunnerEvent[] = [];
-  const files = [join(ROOT, 'dist', name.replace(/\.ts$/, '.js'))];
-  let cpuSeconds = 0;
+const SUMMARY_LINE = new RegExp(`^(?:${COUNTS.join('|')}|duration_ms) [\\d.]+$`);
+const CANCELLATIONS: readonly unknown[] = ['cancelledByParent', 'testAborted', 'testTimeoutFailure'];
+
+/**
+ * Runs the files in one process, and yields their results in order. If the process exits early, the file that was
+ * running fails, and the later ones have no result.
+ */
+export async function* runFiles(names: readonly string[], timeoutMs: number): AsyncGenerator<FileResult> {
+  const isShared = names.length > 1;
+  const waiting = [...names];
+  let events: RunnerEvent[] = [];
+  let cpuMs = 0;
+  let start = { ms: performance.now(), cpuMs };
+  let hasEnded = !isShared;
+  const takeResult = (): FileResult => {
+    const name = waiting.shift() as string;
+    if (!hasEnded)
+      events.push({ type: 'test:stderr', data: { message: 'the process exited before the file ended\n' } });
+    const result = {
+      name,
+      hasFailed: !hasEnded || events.some(({ type }) => type === 'test:fail'),
+      seconds: (performance.now() - start.ms) / 1_000,
+      cpuSeconds: (cpuMs - start.cpuMs) / 1_000,
+      events,
+      counts: countTests(events, compiledPath(name)),
+    };
+    events = [];
+    start = { ms: performance.now(), cpuMs };
+    hasEnded = false;
+    return result;
+  };
+  for await (const event of runProcess(names.map(compiledPath), timeoutMs)) {
+    const { name, message = '' } = event.data;
+    const cpuTime = CPU_TIME.exec(message);
+    if (cpuTime === null) {
+      if (name !== END_OF_FILE && !SUMMARY_LINE.test(message)) events.push(event);
+      continue;
+    }
+    cpuMs = Number(cpuTime[1]);
+    hasEnded ||= event.type === 'test:diagnostic';
+    // The last file's result includes the exit of the process.
+    if (hasEnded && waiting.length > 1) yield takeResult();
+  }
+  yield takeResult();
+}
+
+function compiledPath(name: string): string {
+  return join(ROOT, 'dist', name.replace(/\.ts$/, '.js'));
+}
+
+async function* runProcess(paths: readonly string[], timeoutMs: number): AsyncGenerator<RunnerEvent> {
+  const files = paths.length > 1 ? [writeSharedProgram(paths)] : paths;
   const abort = new AbortController();
   const onExit = (): void => abort.abort();
   process.once('exit', onExit);
   let silence: NodeJS.Timeout | undefined;
-  const reported = run({ files, timeout: timeoutMs, signal: abort.signal }) as AsyncIterable<RunnerEvent>;
-  for await (const event of reported) {
+  for await (const event of run({ files, timeout: timeoutMs, signal: abort.signal }) as AsyncIterable<RunnerEvent>) {
     if (event.type === 'test:fail') silence ??= setTimeout(() => abort.abort(), SILENCE_AFTER_FAILURE_MS);
     silence?.refresh();
-    const cpuMs = event.type === 'test:stdout' ? CPU_TIME.exec(event.data.message ?? '')?.[1] : undefined;
-    if (cpuMs !== undefined) {
-      cpuSeconds = Number(cpuMs) / 1_000;
-      continue;
-    }
-    const [, what, count] = /^([a-z]+) (\d+)$/u.exec(event.data.message ?? '') ?? [];
-    const counted = event.type === 'test:diagnostic' ? COUNTS.find((each) => each === what) : undefined;
-    if (counted !== undefined) counts[counted] = Number(count);
-    else if (!event.data.message?.startsWith('duration_ms ')) events.push(event);
+    yield event;
   }
   clearTimeout(silence);
   process.off('exit', onExit);
-  const hasFailed = counts.fail + counts.cancelled > 0 || events.some(({ type }) => type === 'test:fail');
-  return { name, hasFailed, seconds: (performance.now() - startedAt) / 1_000, cpuSeconds, events, counts };
+}
+
+/** Writes a program that runs the files, because `run()` cannot pass arguments on Node.js 20. Returns its path. */
+function writeSharedProgram(paths: readonly string[]): string {
+  const program = join(tempDir('shared'), 'shared-process.mjs');
+  const url = JSON.stringify(new URL('shared-process.js', import.meta.url));
+  writeFileSync(program, `await (await import(${url})).runInTurn(${JSON.stringify(paths)});`);
+  return program;
+}
+
+/** Counts as the Node.js test runner does, but without the suite that stands for the file in a shared process. */
+function countTests(events: readonly RunnerEvent[], path: string): Counts {
+  const counts: Counts = { tests: 0, suites: 0, pass: 0, fail: 0, cancelled: 0, skipped: 0, todo: 0 };
+  for (const { type, data } of events) {
+    if (type !== 'test:pass' && type !== 'test:fail') continue;
+    if (data.details?.type === 'suite') {
+      if (data.name !== path) counts.suites += 1;
+      continue;
+    }
+    counts.tests += 1;
+    if (data.skip !== undefined) counts.skipped += 1;
+    else if (data.todo !== undefined) counts.todo += 1;
+    else if (type === 'test:pass') counts.pass += 1;
+    else counts[CANCELLATIONS.includes(data.details?.error?.failureType) ? 'cancelled' : 'fail'] += 1;
+  }
+  return counts;
 }
 
 /** Formats a summary such as `17 pass, 1 skipped (serf is not installed)`. */

@@ -83,6 +83,40 @@ describe('the test runner', () => {
   });
 });
 
+describe('files that share a process', () => {
+  const RECORDS_PID = "appendFileSync('runs', process.pid + '\\n')";
+
+  it('do not see the environment variables of earlier files, and are counted separately', () => {
+    const { status, output, runs } = createProject({
+      'unit/a': `${RECORDS_PID}; process.env.LEFT = '1'`,
+      'unit/b': `${RECORDS_PID}; if (process.env.LEFT) ${FAILS}`,
+      'unit/c': `\n// Runs in its own process, because it asks to.\n${RECORDS_PID}`,
+    })('run');
+    assert.equal(status, 0, output);
+    assert.equal(new Set(runs.filter(Number)).size, 2);
+    assert.match(output, /ℹ tests 3\nℹ suites 0\nℹ pass 3\n/);
+  });
+
+  for (const [what, body, message] of [
+    ['cannot be loaded', 'not JavaScript', /SyntaxError/],
+    ['throws after its test', `setTimeout(() => { ${FAILS} }, 50)`, /a planned failure/],
+    ['never settles', 'await new Promise(() => {})', /still pending|exited before/],
+    ['exits', 'process.exit(0)', /exited before/],
+    ['is killed', "process.kill(process.pid, 'SIGKILL')", /exited before/],
+  ] as const)
+    it(`all run once, and only the one that ${what} fails`, () => {
+      const { status, output, runs } = createProject({ 'unit/a': '', 'unit/b': body, 'unit/c': '' })('run');
+      assert.equal(status, 1, output);
+      assert.deepEqual(
+        runs.filter((run) => run !== 'unit/b 1'),
+        ['unit/a 1', 'unit/c 1'],
+        output,
+      );
+      assert.deepEqual(output.match(/(?<=replay: .*)test\/.*/g), ['test/unit/b.test.ts'], output);
+      assert.match(output, message);
+    });
+});
+
 /**
  * Starts a daemon with its own session and an empty environment, which shares the file's output. As root, it runs in a
  * named network namespace.

@@ -14,7 +14,14 @@ const REAL_DIRECTORIES = /^test\/(?:compat|e2e|examples|install|integration|peer
 const COMMAND_LINE = /^\/\/ Command: npm (?:run )?test(?::(proofs|real))?$/m;
 const IMPORTS_BUDGET = /^import .* from '(?:\.\.?\/)+budget\.ts';$/m;
 /** These files start first in their stage, so that shorter ones fill the remaining time. */
-const SLOW = /^test\/(?:sim\/(?:many-seeds|planted-bugs)|examples\/matrix|tidy|smoke)/;
+const SLOW = /^test\/(?:sim\/(?:many-seeds|planted-bugs)|examples\/matrix|smoke)/;
+const OWN_PROCESS_LINE = /^\/\/ Runs in its own process, because /m;
+/** In `npm test`, files share the process of the first pattern that they match. They use mostly the same modules. */
+const SHARED_PROCESSES: readonly RegExp[] = [
+  /^test\/(?:base|core|model|sim|wire)\//,
+  /^test\/(?:api|client|io\/grpc|io\/transport|servers)\//,
+  /^test\//,
+];
 
 export interface TestFile {
   /** The path of the file, such as `test/core/raft/log.test.ts`. */
@@ -22,6 +29,7 @@ export interface TestFile {
   readonly part: 'quick' | 'proofs' | 'real';
   /** Whether `npm test` runs this quick file with smaller counts than the other commands do. */
   readonly isSampled: boolean;
+  readonly needsOwnProcess: boolean;
 }
 
 /** Stages run one after another, so that simulations never take CPU time away from real processes. */
@@ -29,6 +37,8 @@ export interface Stage {
   readonly title: string;
   readonly concurrency: number;
   readonly files: readonly string[];
+  /** Files with the same number share a process. A file without a number has its own. */
+  readonly groupOf?: (name: string) => number | undefined;
 }
 
 export function testFiles(directory = 'test'): TestFile[] {
@@ -43,7 +53,12 @@ function testFile(name: string, text: string): TestFile {
   const line = COMMAND_LINE.exec(text);
   const part =
     line === null ? (REAL_DIRECTORIES.test(name) ? 'real' : 'quick') : ((line[1] ?? 'quick') as TestFile['part']);
-  return { name, part, isSampled: part === 'quick' && IMPORTS_BUDGET.test(text) };
+  return {
+    name,
+    part,
+    isSampled: part === 'quick' && IMPORTS_BUDGET.test(text),
+    needsOwnProcess: OWN_PROCESS_LINE.test(text),
+  };
 }
 
 /**
@@ -70,9 +85,12 @@ function unfilteredStages(selection: Selection, includesSlowTests: boolean): Sta
   const simulations = { title: 'simulations', concurrency: 2, files: where(({ part }) => part === 'proofs') };
   const processes = { title: 'real processes', concurrency: 3, files: where(({ part }) => part === 'real') };
   const slow = paths(GATE_SLOW_TESTS);
+  const alone = [...slow, ...where(({ needsOwnProcess }) => needsOwnProcess)];
+  const groupOf = (name: string): number | undefined =>
+    alone.includes(name) ? undefined : SHARED_PROCESSES.findIndex((pattern) => pattern.test(name));
   switch (selection) {
     case 'quick':
-      return [{ ...quick, files: quick.files.filter((name) => includesSlowTests || !slow.includes(name)) }];
+      return [{ ...quick, groupOf, files: quick.files.filter((name) => includesSlowTests || !slow.includes(name)) }];
     case 'gate':
       return [
         {

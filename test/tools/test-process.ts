@@ -19,6 +19,10 @@ const TICK_MS = 10;
 export const LOGS_VARIABLE = 'FUNK_TEST_LOGS';
 /** The file in the log directory that holds the ID of the test file's process. */
 export const PID_FILE = 'pid';
+/** The title of the test that follows each file in a shared process, and reports the CPU time so far. */
+export const END_OF_FILE = 'the end of the file';
+
+const logs: string | undefined = process.env[LOGS_VARIABLE];
 
 /** Returns the log directory for a source or compiled test file, such as `test/e2e/backup.test.ts`. */
 export function logDirectoryOf(parent: string, name: string): string {
@@ -36,18 +40,18 @@ function childrenMs(): number {
   }
 }
 
-async function prepare(file: string): Promise<void> {
-  process.once('exit', () => {
-    const { user, system } = process.cpuUsage();
-    writeSync(process.stdout.fd, `cpu_ms ${Math.round((user + system) / 1_000) + childrenMs()}\n`);
-  });
-  const logs = process.env[LOGS_VARIABLE];
+export function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return Math.round((user + system) / 1_000) + childrenMs();
+}
+
+/** Called before a compiled test file is loaded. */
+export async function prepareFile(file: string): Promise<void> {
   if (logs !== undefined) {
     const directory = logDirectoryOf(logs, relative(join(ROOT, 'dist'), file));
     process.env[LOGS_VARIABLE] = directory;
     writeFileSync(join(directory, PID_FILE), String(process.pid));
   }
-  markProcess(process.pid);
   if (!readFileSync(file, 'utf8').includes("from 'fast-check'")) return;
   const { default: fc } = await import('fast-check');
   fc.configureGlobal({ seed: TEST_SEED });
@@ -57,5 +61,7 @@ const options: string = process.env['NODE_OPTIONS'] ?? '';
 if (isMainThread && options.includes(PRELOAD)) {
   // Programs that the tests start must not load this module.
   process.env['NODE_OPTIONS'] = options.replace(PRELOAD, '').trim();
-  await prepare(process.argv[1] ?? '');
+  process.once('exit', () => writeSync(process.stdout.fd, `cpu_ms ${cpuMs()}\n`));
+  markProcess(process.pid);
+  if (process.argv[1]?.endsWith('.test.js')) await prepareFile(process.argv[1]);
 }

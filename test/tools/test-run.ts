@@ -4,7 +4,7 @@ import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SEED_VARIABLE, type Selection } from '../budget.ts';
 import { tempDir } from '../support/temp-dir.ts';
-import { COUNTS, type FileResult, formatCounts, formatEvents, runFile } from './file-run.ts';
+import { COUNTS, type FileResult, formatCounts, formatEvents, runFiles } from './file-run.ts';
 import { removeLeftoversOf, startCleanup } from './leftovers.ts';
 import { isolateTestFiles } from './network-isolation.ts';
 import type { Stage } from './test-files.ts';
@@ -54,14 +54,17 @@ export async function runStages(stages: readonly Stage[], options: TestRunOption
     [LOGS_VARIABLE]: logs,
   });
   const results: FileResult[] = [];
-  for (const { title, concurrency, files } of stages) {
+  for (const { title, concurrency, files, groupOf } of stages) {
     if (options.isOver?.()) break;
     console.log(`\n${title}: ${files.length} files, seed ${options.seed}`);
     const startedAt = performance.now();
-    const queue = [...files];
+    const queue = groupFiles(files, groupOf);
     const work = async (): Promise<void> => {
-      for (let name = queue.shift(); name !== undefined && !options.isOver?.(); name = queue.shift())
-        results.push(await runAndReport(name, logDirectoryOf(logs, name), options));
+      for (let group = queue.shift(); group !== undefined && !options.isOver?.(); group = queue.shift()) {
+        const finished = await runGroup(group, logs, options);
+        results.push(...finished);
+        if (finished.length < group.length) queue.unshift(group.slice(finished.length));
+      }
     };
     await Promise.all(Array.from({ length: concurrency }, work));
     console.log(`${title} took ${((performance.now() - startedAt) / 1_000).toFixed(0)} s`);
@@ -70,13 +73,35 @@ export async function runStages(stages: readonly Stage[], options: TestRunOption
   return results;
 }
 
-async function runAndReport(name: string, logs: string, options: TestRunOptions): Promise<FileResult> {
+/** Returns the files of each process. Shared processes take longest, so they come first. */
+function groupFiles(files: readonly string[], groupOf: Stage['groupOf']): string[][] {
+  const groups = new Map<string | number, string[]>();
+  for (const name of files) {
+    const key = groupOf?.(name) ?? name;
+    groups.set(key, [...(groups.get(key) ?? []), name]);
+  }
+  return [...groups.values()].sort((a, b) => b.length - a.length);
+}
+
+/** Runs files in one process. Returns fewer results than there are files if the process exits early. */
+async function runGroup(names: readonly string[], logs: string, options: TestRunOptions): Promise<FileResult[]> {
+  for (const name of names) mkdirSync(logDirectoryOf(logs, name), { recursive: true });
+  const results: FileResult[] = [];
+  for await (const result of runFiles(names, (options.selection === 'long' ? 180 : 30) * 60_000)) {
+    const directory = logDirectoryOf(logs, result.name);
+    const pidFile = join(directory, PID_FILE);
+    const pid = existsSync(pidFile) ? Number(readFileSync(pidFile, 'utf8')) : 0;
+    results.push(result);
+    // After an early exit, the periodic sweep removes the leftovers.
+    if (pid > 0 && results.length === names.length) await removeLeftoversOf(pid);
+    await report(result, directory, options);
+  }
+  return results;
+}
+
+async function report(result: FileResult, logs: string, options: TestRunOptions): Promise<void> {
   const { selection, seed, isVerbose, onResult } = options;
-  mkdirSync(logs);
-  const result = await runFile(name, (selection === 'long' ? 180 : 30) * 60_000);
-  const pidFile = join(logs, PID_FILE);
-  const pid = existsSync(pidFile) ? Number(readFileSync(pidFile, 'utf8')) : 0;
-  if (pid > 0) await removeLeftoversOf(pid);
+  const { name } = result;
   if (isVerbose) process.stdout.write((await formatEvents(result)).tests);
   const times = `${result.seconds.toFixed(1)} s (CPU ${result.cpuSeconds.toFixed(1)} s)`;
   console.log(`${result.hasFailed ? '✖' : '✔'} ${name}  ${formatCounts(result)}  ${times}`);
@@ -88,7 +113,6 @@ async function runAndReport(name: string, logs: string, options: TestRunOptions)
     removeLogs(logs);
     onResult?.(result, undefined);
   }
-  return result;
 }
 
 function removeLogs(directory: string): void {
