@@ -556,8 +556,8 @@ describe('the management client', () => {
   it('distinguishes a timed-out call from a rejected one', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1' })));
     node.handle.answers.drain = () => new Promise(() => undefined);
-    const client = await connectManagement(node.address, { timeoutMs: 100 });
-    await assert.rejects(client.drain(), (error) => error instanceof TimedOutError);
+    const client = await connectManagement(node.address);
+    await assert.rejects(client.drain({ timeoutMs: 100 }), (error) => error instanceof TimedOutError);
     const aborted = AbortSignal.abort(new Error('never mind'));
     await assert.rejects(client.status({ signal: aborted }), { message: 'never mind' });
     await assert.rejects(connectManagement(node.address, { signal: aborted }), { message: 'never mind' });
