@@ -3,7 +3,7 @@
  * here, so slow ones come first. Tests with latency limits or long waits belong only in the soak.
  */
 
-/** Files that would belong to `npm test`, but would make it take more than two minutes. */
+/** Files that would belong to `npm test`, but need several seconds each. */
 export const GATE_SLOW_TESTS: readonly string[] = [
   'sim/fixed-seeds',
   'core/sharding/outcome',
@@ -25,6 +25,12 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'node/security/secured-node',
   'node/security/revocation-year',
   'servers/console/token-login',
+  'node/failing-callbacks',
+  'core/sharding/placement/load-balancer',
+  'recipes/concurrency',
+  'testing/placement-by-load',
+  'entities/hosting/stray-errors',
+  'io/grpc/conforming-peers',
   'core/raft/simulation',
   'core/serf/coordinates',
   'core/cluster/kv/store-requests',

@@ -1,5 +1,4 @@
 /** Errors of an unexpected shape, and work that arrives late, must not end the process. */
-// Runs in its own process, because it installs a global tracer.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { trace } from '@opentelemetry/api';
