@@ -19,6 +19,7 @@ interface RunnerEvent {
   readonly type: string;
   readonly data: {
     readonly name?: string;
+    readonly file?: string;
     readonly message?: string;
     readonly skip?: string | boolean;
     readonly todo?: string | boolean;
@@ -143,6 +144,7 @@ export function formatCounts({ counts, events }: FileResult): string {
  * detail.
  */
 export async function formatEvents({
+  name,
   events,
 }: FileResult): Promise<{ readonly tests: string; readonly failures: string }> {
   const reporter = new spec();
@@ -153,7 +155,10 @@ export async function formatEvents({
     texts[part] += piece.toString();
   });
   // In later versions of Node.js, a summary event makes the reporter print the failures and then discard them.
-  for (const event of events) if (event.type !== 'test:summary') reporter.write(event);
+  for (const { type, data } of events.filter((event) => event.type !== 'test:summary')) {
+    // Node.js 20.9 reports a crashed process without the file that its reporter requires.
+    reporter.write({ type, data: { ...data, file: data.file ?? name } });
+  }
   await new Promise(setImmediate);
   part = 'failures';
   reporter.end();

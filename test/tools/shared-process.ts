@@ -2,26 +2,31 @@
  * Runs several test files one after another, so that their modules are loaded and optimized only once. Each file
  * becomes a suite, which confines its hooks. The next file starts when a process of its own would have exited.
  */
+import { once } from 'node:events';
 import { describe, it, mock } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { cpuMs, END_OF_FILE, prepareFile } from './test-process.ts';
 
-const IDLE_MS_MAX = 10_000;
-const POLL_MS = 2;
+const IDLE_MS_MAX = 30_000;
 
-/** Returns what keeps the process alive, apart from its standard streams. */
-function activeResources(): string[] {
-  return process.getActiveResourcesInfo().filter((type) => type !== 'PipeWrap');
+function fail(...problems: unknown[]): never {
+  console.error(...problems);
+  process.exit(1);
 }
 
+/** Resolves when nothing keeps the process alive. This is hidden from node:test, which would end its report. */
 async function untilIdle(): Promise<void> {
-  const deadline = performance.now() + IDLE_MS_MAX;
-  do {
-    await sleep(POLL_MS);
-    // The timer counts as active until its callback has returned.
-    await new Promise(setImmediate);
-  } while (activeResources().length > 0 && performance.now() < deadline);
+  const listeners = process.listeners('beforeExit');
+  process.removeAllListeners('beforeExit');
+  const deadline = setTimeout(
+    () => fail('the file left something open:', process.getActiveResourcesInfo()),
+    IDLE_MS_MAX,
+  );
+  deadline.unref();
+  await once(process, 'beforeExit');
+  clearTimeout(deadline);
+  await new Promise(setImmediate);
+  for (const listener of listeners) process.on('beforeExit', listener);
 }
 
 export async function runInTurn(files: readonly string[]): Promise<void> {
@@ -44,11 +49,7 @@ async function runAsSuite(file: string, problems: unknown[]): Promise<void> {
     it(END_OF_FILE, async (context) => {
       mock.reset();
       await untilIdle();
-      if (activeResources().length > 0) problems.push(`the file left these open: ${activeResources().join(', ')}`);
-      if (problems.length > 0) {
-        console.error(...problems);
-        process.exit(1);
-      }
+      if (problems.length > 0) fail(...problems);
       context.diagnostic(`cpu_ms ${cpuMs()}`);
       resolve();
     });
