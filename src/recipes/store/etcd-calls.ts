@@ -22,7 +22,7 @@ import {
 } from '../../io/etcd-client/etcd-rpc.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { StoreRefusedError } from '../errors.ts';
-import { EtcdLeader } from './etcd-leader.ts';
+import { EtcdLeader } from '../../io/etcd-client/etcd-leader.ts';
 import { type Attempt, EtcdProgress, type TimedCall } from './etcd-progress.ts';
 import type { ResolvedSource } from './source.ts';
 import { encodeText, type Silence } from './store.ts';

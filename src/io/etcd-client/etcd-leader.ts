@@ -2,8 +2,8 @@
  * Finds the leader among a busy client's endpoints, so that a follower does not have to forward its writes. The result
  * is only a hint, because every endpoint accepts writes.
  */
-import type { EtcdMember, EtcdMembers } from '../../io/etcd-client/etcd-members.ts';
-import { type CallResult, callEtcd } from '../../io/etcd-client/etcd-rpc.ts';
+import type { EtcdMember, EtcdMembers } from './etcd-members.ts';
+import { type CallResult, callEtcd } from './etcd-rpc.ts';
 
 const STATUS = '/etcdserverpb.Maintenance/Status';
 const STATUS_TIMEOUT_MS = 1_000;

@@ -6,7 +6,7 @@ import { FunkNode } from '../../../src/index.ts';
 import { type Coordination, coordination } from '../../../src/recipes.ts';
 import { freePort } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
-import { SlowLink } from '../slow-link.ts';
+import { SlowLink } from '../../recipes/slow-link.ts';
 
 const WAIT_MS = 60_000;
 const WRITES = 10;
