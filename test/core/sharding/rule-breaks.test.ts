@@ -246,8 +246,8 @@ const BREAKS: readonly Break[] = [
     mistake: 'a slow release is not reported',
     change: {
       file: 'src/core/sharding/sharding.js',
-      rule: 'this.#shards.isReleasingSlowly && {',
-      broken: 'false && {',
+      rule: 'return { releasedVersion, isReleasing,',
+      broken: 'return { releasedVersion, isReleasing: false,',
     },
     tests: ['core/sharding/slow-release'],
   },
