@@ -20,24 +20,34 @@ export function openAddressChannel(
   experimental.registerResolver(SCHEME, AddressResolver);
   // TLS credentials look the scheme up in the application's copy of grpc-js, which under a test runner is another one.
   grpc.experimental.registerResolver(SCHEME, AddressResolver);
-  let attempts = new AbortController();
-  const address = { host: at.host, port: at.port, signal: attempts.signal };
+  let attempt: AbortController | undefined;
+  let isClosed = false;
+  const address = {
+    host: at.host,
+    port: at.port,
+    /** Read once for each socket. Sockets cannot share a signal, because they never remove their listeners from it. */
+    get signal(): AbortSignal {
+      // grpc-js still retries when its backoff ends, and a socket would connect despite an aborted signal.
+      if (isClosed) throw new Error('the channel is closed');
+      attempt = new AbortController();
+      return attempt.signal;
+    },
+  };
   const own = { 'grpc.use_local_subchannel_pool': 1, [ADDRESS_OPTION]: address };
   const channel = new Channel(`${SCHEME}:///${formatEndpoint(at)}`, credentials, { ...options, ...own });
   const onState = (): void => {
     const state = channel.getConnectivityState(false);
     // The signal of an established connection is never aborted, so that its calls can finish.
-    if (state === READY) attempts = new AbortController();
-    address.signal = attempts.signal;
+    if (state === READY) attempt = undefined;
     if (state !== SHUTDOWN) channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, onState);
   };
   onState();
   const close = channel.close.bind(channel);
   channel.close = () => {
-    const state = channel.getConnectivityState(false);
+    if (channel.getConnectivityState(false) === READY) attempt = undefined;
     close();
-    // grpc-js may be about to create a socket, which would connect despite a signal that is already aborted.
-    if (state !== READY && state !== SHUTDOWN) setImmediate(() => attempts.abort());
+    isClosed = true;
+    attempt?.abort();
   };
   return channel;
 }
