@@ -252,16 +252,17 @@ for (const thread of ['own', 'caller'] as const) {
       const a = await operational({ thread, shards: 2, raftProfile: 'steady' });
       using router = new ShardRouter(a, { service: 'slow' });
       const ask = { method: 'GET', bytes: 0, until: router.waitUntil(), signal: new AbortController().signal };
-      const served = await router.place({ ...ask, shardOf: () => 0, hops: 0, map: undefined, wantsRedirect: false });
+      const served = await router.place({ ...ask, shardOf: () => 1, hops: 0, map: undefined, wantsRedirect: false });
       assert.ok(served.kind === 'here');
       const join = formatEndpoint(a.view().endpoints.get('ep.serf') ?? assert.fail());
       const { clusterName } = a;
       const b = new FunkNode(options({ thread, clusterName, nodeId: 'b', bootstrap: false, role: 'non-voter', join }));
       await b.start();
-      await until(() => a.owns(0) === undefined && a.state === 'Operational');
-      assert.deepEqual([served.ownership.signal.aborted, a.owns(1)?.shard, b.owns(0)], [false, 1, undefined]);
+      const ownedWhenReady = b.ready().then(() => b.owns(1)?.shard);
+      await until(() => a.owns(1) === undefined && a.state === 'Operational');
+      assert.deepEqual([served.ownership.signal.aborted, a.owns(0)?.shard, b.owns(1)], [false, 0, undefined]);
       served.end();
-      await until(() => b.owns(0) !== undefined);
+      assert.equal(await ownedWhenReady, 1);
       assert.deepEqual(
         [served.ownership.signal.reason.reason, a.handle.stats().sharding.acknowledgementsOverdue],
         ['released', 0],

@@ -161,6 +161,21 @@ describe('a leader with a slow loser', () => {
     assert.equal(rig.owners(), 'aaadbdbbccdc');
   });
 
+  it('O-31: does not list a joining node while all its shards are waiting for the release', () => {
+    const rig = new Rig({ config: { shardCount: 3 } });
+    const listed = (): string | undefined =>
+      rig.machine
+        .activeMap()
+        ?.owners.map(({ node }) => node)
+        .join('');
+    rig.propose(AB, [0, 1, 1]).commit().lead();
+    assert.equal(run(rig, 200, { b: 'mute', c: 'prompt' }).length, 1);
+    assert.deepEqual(run(rig, 10_000, { b: 'slow', c: 'prompt' }), []);
+    assert.deepEqual([listed(), rig.owners()], ['ab', 'abb']);
+    run(rig, 25, { b: 'prompt', c: 'prompt' });
+    assert.deepEqual([listed(), [...rig.owners()].sort().join('')], ['abc', 'abc']);
+  });
+
   it('O-31: moves the shards of a dead node as soon as its lease has expired', () => {
     const rig = leaderWithSlowLoser();
     run(rig, 2_000, { b: 'slow', c: 'prompt', d: 'prompt' });

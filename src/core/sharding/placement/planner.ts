@@ -140,7 +140,8 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
     yield 6 * ownerOf.length;
   }
   const rest = ownerOf === wanted ? {} : { goal: { owners: named, ownerOf: wanted } };
-  const isEmptied = hasLeavers ? dropEmptied(targets, ownerOf) : undefined;
+  const awaited = ownerOf === wanted || isPaused ? undefined : countLoads(wanted, targets.length);
+  const isEmptied = hasLeavers || awaited !== undefined ? dropEmptied(targets, ownerOf, awaited) : undefined;
   const left = isEmptied === undefined ? targets : targets.filter((_, i) => !isEmptied(i));
   const owners = isEmptied === undefined ? named : named.filter((_, i) => !isEmptied(i));
   if (settings.replicas === 0) return { owners, ownerOf, ...rest };
@@ -373,12 +374,20 @@ export function isSameColumn(column: Uint16Array, other: Uint16Array): boolean {
 }
 
 /**
- * Removes leaving owners that have no shards, and renumbers the targets in `ownerOf` in place. Returns undefined if
- * there are no such owners.
+ * Removes the targets without shards that are leaving, or that are new and have `awaited` shards. The latter would
+ * report that they are ready if the map listed them (O-31). Renumbers the targets in `ownerOf` in place. Returns
+ * undefined if there are no such targets.
  */
-function dropEmptied(targets: readonly Target[], ownerOf: Uint16Array): ((target: number) => boolean) | undefined {
+function dropEmptied(
+  targets: readonly Target[],
+  ownerOf: Uint16Array,
+  awaited: Uint32Array | undefined,
+): ((target: number) => boolean) | undefined {
   const loads = countLoads(ownerOf, targets.length);
-  const isEmptied = (target: number): boolean => targets[target]?.kind === 'leaving' && loads[target] === 0;
+  const isEmptied = (target: number): boolean => {
+    const { kind, from } = targets[target] as Target;
+    return loads[target] === 0 && (kind === 'leaving' || (from < 0 && (awaited?.[target] ?? 0) > 0));
+  };
   let next = 0;
   const numbers = targets.map((_, i) => (isEmptied(i) ? NO_STANDBY : next++));
   if (next === targets.length) return undefined;
