@@ -60,6 +60,10 @@ function generateMessage(values: AwkwardValues, type: protobuf.Type, rate: numbe
   return Object.fromEntries(
     fields.map((field) => {
       const one = (): unknown => generateValue(values, field.resolve() as protobuf.Field, rate);
+      if (field instanceof protobuf.MapField) {
+        const key = (): unknown => generateValue(values, new protobuf.Field('key', 1, field.keyType), rate);
+        return [field.name, Object.fromEntries(Array.from({ length: values.below(4) }, () => [key(), one()]))];
+      }
       if (!field.repeated) return [field.name, one()];
       const items = Array.from({ length: 1 + values.below(3) }, one);
       // A long list repeats a few items, which must be small.
