@@ -13,7 +13,7 @@ import { HttpRouting, type Ownership, ShardRouter } from 'funknode/routing';
 
 const HOST = '127.0.0.1';
 const STEP_TIMEOUT_MS = 20_000;
-const NAMES = ['ada', 'grace', 'edsger', 'barbara'];
+const NAMES = ['ada', 'grace', 'alan', 'donald'];
 
 const common: NodeOptions = {
   clusterName: `routing-${process.pid}`,

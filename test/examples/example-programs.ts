@@ -16,6 +16,8 @@ export interface Program {
   readonly args?: string;
   /** Patterns that the output must match. */
   readonly prints: readonly RegExp[];
+  /** A warning that the program is right to cause. */
+  readonly warns?: RegExp;
   /** For a program that runs until Ctrl-C, the output after which it is interrupted. */
   readonly interruptAfter?: string;
   /** For a server that runs until Ctrl-C, the port that must respond before it is interrupted. */
@@ -83,6 +85,7 @@ export function readPrograms(root: string): Program[] {
       file: `manual/${name.replace(/\W/gu, '-')}.${language}`,
       text,
       prints: promisedLines(text),
+      ...(text.includes('bootstrap: true') && SELF_CONTAINED),
       ...(text.includes("'funknode/testing'") && TEST_CLUSTER),
       ...(text.includes('ownShards(') && BESIDE_PROGRAM),
       // This is a module rather than a program. test/install/nextjs.test.ts runs it in Next.js.
@@ -137,7 +140,9 @@ export async function runProgram(project: string, cell: Cell, program: Program):
          background await example '${program.interruptAfter}'; kill -INT $!; wait $!; cat example.log`;
   const outcome = await machine.run(script);
   const missing = program.prints.filter((line) => !line.test(outcome.out));
-  const errors = outcome.errors.replace(IS_SOAK ? OPEN_PORTS_WARNING : OPERATOR_WARNINGS, '');
+  const errors = outcome.errors
+    .replace(program.warns ?? '', '')
+    .replace(IS_SOAK ? OPEN_PORTS_WARNING : OPERATOR_WARNINGS, '');
   if (outcome.code !== 0 || errors !== '' || missing.length > 0)
     assert.fail(`${missing.map((line) => `not printed: ${line}\n`).join('')}${await machine.report(script, outcome)}`);
 }
@@ -152,7 +157,9 @@ async function prepare(machine: Machine, project: string, cell: Cell, program: P
   if (createsNode(text)) {
     // The example's node must own all shards, as it does when it runs alone.
     const hash = text.includes("shardHash: 'murmur3'") && { 'shard-hash': 'murmur3' };
-    await machine.startCluster({ nodes: 1, settings: { zeroconf: true, 'no-shards': true, ...hash } });
+    const [, shards] = /\bshards: (\d+)/u.exec(text) ?? [];
+    const count = shards !== undefined && { shards: Number(shards) };
+    await machine.startCluster({ nodes: 1, settings: { zeroconf: true, 'no-shards': true, ...hash, ...count } });
     if (cell.security === 'secured') machine.env['EXAMPLE_TOKEN'] = await machine.createToken();
     return `node ${built}`;
   }
