@@ -140,8 +140,8 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
     yield 6 * ownerOf.length;
   }
   const rest = ownerOf === wanted ? {} : { goal: { owners: named, ownerOf: wanted } };
-  const awaited = ownerOf === wanted || isPaused ? undefined : countLoads(wanted, targets.length);
-  const isEmptied = hasLeavers || awaited !== undefined ? dropEmptied(targets, ownerOf, awaited) : undefined;
+  const awaited = releasing.size > 0 ? countLoads(wanted, targets.length) : undefined;
+  const isEmptied = hasLeavers ? dropEmptied(targets, ownerOf, awaited) : undefined;
   const left = isEmptied === undefined ? targets : targets.filter((_, i) => !isEmptied(i));
   const owners = isEmptied === undefined ? named : named.filter((_, i) => !isEmptied(i));
   if (settings.replicas === 0) return { owners, ownerOf, ...rest };
