@@ -2,6 +2,7 @@
  * Finds the leader among a busy client's endpoints, so that a follower does not have to forward its writes. The result
  * is only a hint, because every endpoint accepts writes.
  */
+import { type EtcdFailure, OLD_TOKEN } from './etcd-failures.ts';
 import type { EtcdMember, EtcdMembers } from './etcd-members.ts';
 import { type CallResult, callEtcd } from './etcd-rpc.ts';
 
@@ -72,8 +73,7 @@ export class EtcdLeader {
       if (status.kind === 'answer') {
         const { leader, header, raftTerm } = status.response;
         if (leader === header?.memberId && raftTerm === this.#term) this.#member ??= member;
-      } else if (!status.isRefused && !status.isUnsupported && term === this.#term)
-        this.#searchAt = performance.now() + RETRY_MS;
+      } else if (isTemporary(status) && term === this.#term) this.#searchAt = performance.now() + RETRY_MS;
       if (member !== this.#member) member.closeDirect();
     };
     this.#isSearching = true;
@@ -83,6 +83,10 @@ export class EtcdLeader {
     if (this.#member === undefined) await Promise.all(others.map(check));
     this.#isSearching = false;
   }
+}
+
+function isTemporary({ isRefused, isUnsupported, reason }: EtcdFailure): boolean {
+  return !(isRefused || isUnsupported) || OLD_TOKEN.test(reason);
 }
 
 function askStatus(

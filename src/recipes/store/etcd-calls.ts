@@ -108,7 +108,9 @@ export class EtcdCalls {
   #currentAskedAt = 0;
   /** While there are any, the leader is not preferred, because its responses would hide a frozen upload. */
   #largeCalls = 0;
+  /** An expired token is sent until it has been replaced, because a request without one would be refused for good. */
   #token: string | undefined;
+  #isTokenExpired = false;
   #hasResponded = false;
   #isClosed = false;
 
@@ -175,10 +177,13 @@ export class EtcdCalls {
   async #retry<Path extends EtcdPath>(call: PendingCall<Path>, isWrite: boolean): Promise<Answered<ResponseFor<Path>>> {
     for (let retries = 0; ; retries++) {
       const { address } = await this.#open();
-      const answer = (await this.#logIn(address, call)) ?? (await this.#attemptOnce(call));
+      const loginFailure = await this.#logIn(address, call);
+      const token = this.#token;
+      const answer = loginFailure ?? (await this.#attemptOnce(call));
       if (answer.kind === 'answer')
         return { response: answer.response, isRepeated: call.doubtful > 1, wasDelayed: retries > 0 };
-      if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
+      if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined)
+        this.#isTokenExpired ||= token === this.#token;
       else if (answer.isRefused && isWrite && call.doubtful > 0)
         throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);
       else if (answer.isRefused && answer.isUnsupported) {
@@ -276,7 +281,8 @@ export class EtcdCalls {
       logger: NO_LOG,
       onMoved,
       onReplaced: this.#onReplaced,
-      identify: (...probe) => identifyEtcd(...probe, { token: this.#token, user, password }),
+      identify: (...probe) =>
+        identifyEtcd(...probe, { token: this.#isTokenExpired ? undefined : this.#token, user, password }),
     });
     return members;
   }
@@ -286,13 +292,14 @@ export class EtcdCalls {
    * if there is one.
    */
   #logIn({ user, password = '' }: ResolvedSource, call: TimedCall): Promise<EtcdFailure | undefined> | undefined {
-    if (user === undefined || this.#token !== undefined) return undefined;
+    if (user === undefined || (this.#token !== undefined && !this.#isTokenExpired)) return undefined;
     // Concurrent calls share one login, because checking a password is deliberately slow.
     const login = { ...call, path: RPC.authenticate, request: { name: user, password }, bytes: 0, doubtful: 0 };
     this.#loggingIn ??= this.#attemptOnce({ ...login, traffic: 'urgent', prefersLeader: false })
       .then((answer) => {
         if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
         this.#token = answer.response.token;
+        this.#isTokenExpired = false;
         return undefined;
       })
       .finally(() => {
@@ -356,7 +363,8 @@ export class EtcdCalls {
     connection: EtcdConnection,
     onEnd: (result: CallResult<Path>) => void,
   ): Attempt {
-    const options = { deadline: Number.POSITIVE_INFINITY, token: this.#token };
+    const token = call.path === RPC.authenticate ? undefined : this.#token;
+    const options = { deadline: Number.POSITIVE_INFINITY, token };
     const sent = callEtcd(connection, call.path, call.request, options, (received) => {
       const result = received.kind === 'failed' && attempt.hasTimedOut ? TIMED_OUT : received;
       const hasResponded = result.kind === 'answer' || result.isRefused;

@@ -1,0 +1,59 @@
+/** Tests a client whose token expires, against two scripted endpoints with etcd's error messages. */
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { it } from 'node:test';
+import { coordination } from '../../../src/recipes.ts';
+
+const HEADERS = { ':status': 200, 'content-type': 'application/grpc' };
+/** Field 1 of every response: a header with cluster ID 1, revision 1 and term 1. */
+const RESPONSE_HEADER = [10, 6, 8, 1, 24, 1, 32, 1];
+
+function respond(stream: ServerHttp2Stream, ...fields: readonly number[]): void {
+  if (stream.destroyed) return;
+  const message = [...RESPONSE_HEADER, ...fields];
+  stream.respond(HEADERS, { waitForTrailers: true });
+  stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': 0 }));
+  stream.end(Buffer.of(0, 0, 0, 0, message.length, ...message));
+}
+
+function refuse(stream: ServerHttp2Stream, status: number, message: string): void {
+  stream.respond({ ...HEADERS, 'grpc-status': status, 'grpc-message': `etcdserver: ${message}` }, { endStream: true });
+}
+
+it('completes a read that moves to another endpoint during a new login', { timeout: 60_000 }, async (t) => {
+  const events = new EventEmitter();
+  const [stalled, repeated] = [once(events, 'attempt 1'), once(events, 'attempt 2')];
+  let attempts = 0;
+  const serve = async (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, body: Buffer): Promise<void> => {
+    const { ':path': path = '', token } = headers;
+    // The first attempt gets no response, and the token expires. The next login lasts until the second attempt.
+    const valid = attempts === 0 ? 'a' : 'b';
+    if (body.includes('stalled')) events.emit(`attempt ${++attempts}`);
+    if (body.includes('stalled') && attempts === 1) return;
+    if (!/KV|Authenticate/.test(path)) respond(stream);
+    else if (token !== undefined && token !== valid) refuse(stream, 16, 'invalid auth token');
+    else if (path.endsWith('/Authenticate')) {
+      if (attempts > 0) await repeated;
+      respond(stream, 18, 1, valid.charCodeAt(0));
+    } else if (token === undefined) refuse(stream, 3, 'user name is empty');
+    else respond(stream);
+  };
+  const listen = async (): Promise<string> => {
+    const server = createServer().listen(0, '127.0.0.1');
+    server.on('stream', (stream: ServerHttp2Stream, headers) => {
+      stream.on('error', () => undefined).once('data', (body: Buffer) => void serve(stream, headers, body));
+    });
+    server.on('session', (session) => t.after(() => session.destroy()));
+    t.after(() => void server.close());
+    await once(server, 'listening');
+    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  };
+  const endpoints = [await listen(), await listen()];
+  await using shared = coordination({ endpoints, user: 'ann', password: 'secret' }, { namespace: 'shop' });
+
+  const first = shared.counter('stalled').get();
+  await stalled;
+  assert.deepEqual(await Promise.all([first, shared.counter('other').get()]), [0, 0]);
+});
