@@ -4,12 +4,13 @@
  *
  * A number is a major version, which is installed from the npm package `node` into a temporary directory. A path is an
  * existing Node.js binary. Any other argument filters the tests by path. The default versions are 22, 24 and 26.
+ * Each runs all test files, which takes as long as the soak, unless `FUNKNODE_TESTS` selects `quick` or `gate`.
  *
  * The script exits with 1 if any run fails. All versions, including the one that runs the script, must also produce the
  * same trace hashes for the simulator's seeds.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -21,6 +22,8 @@ const isPath = (word) => word.includes('/') && statSync(word, { throwIfNoEntry: 
 const wanted = words.filter((word) => isVersion(word) || isPath(word));
 const parts = words.filter((word) => !isVersion(word) && !isPath(word));
 const scratch = mkdtempSync(join(tmpdir(), 'funknode-matrix-'));
+// Some tests run Node.js as another user.
+chmodSync(scratch, 0o755);
 
 /**
  * Installs a major version and returns its binary, which the package provides as an optional dependency for this
