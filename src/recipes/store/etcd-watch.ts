@@ -3,6 +3,7 @@
  * store is reachable, and then ends with the outcome `reconnected`.
  */
 import { backoffMs } from '../../base/backoff.ts';
+import { OLD_TOKEN } from '../../io/etcd-client/etcd-failures.ts';
 import type { EtcdMember } from '../../io/etcd-client/etcd-members.ts';
 import { type WatchEnd, watchEtcd } from '../../io/etcd-client/etcd-rpc.ts';
 import type { WatchRequest } from '../../model/store-request.ts';
@@ -85,6 +86,8 @@ export class EtcdWatch implements Caller {
   #onStreamEnd(end: WatchEnd): void {
     this.#cancel = undefined;
     if (end.kind === 'compacted') this.#end({ kind: 'compacted', compacted: end.revision });
+    // The read that precedes the next attempt logs in again.
+    else if (end.kind === 'refused' && OLD_TOKEN.test(end.reason)) this.#openLater();
     else if (end.kind === 'refused') this.#end({ kind: 'ended', reason: end.reason });
     else if (end.failure.isUnsupported) this.#end({ kind: 'ended', reason: end.failure.reason });
     else this.#openLater();

@@ -1,9 +1,9 @@
-/** Tests a client whose token expires, against two scripted endpoints with etcd's error messages. */
+/** Tests a client whose token expires, against scripted endpoints with etcd's error messages. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
-import { it } from 'node:test';
+import { it, type TestContext } from 'node:test';
 import { coordination } from '../../../src/recipes.ts';
 
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc' };
@@ -22,11 +22,29 @@ function refuse(stream: ServerHttp2Stream, status: number, message: string): voi
   stream.respond({ ...HEADERS, 'grpc-status': status, 'grpc-message': `etcdserver: ${message}` }, { endStream: true });
 }
 
+type Handler = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, body: Buffer) => unknown;
+
+async function listen(t: TestContext, serve: Handler): Promise<string> {
+  const server = createServer().listen(0, '127.0.0.1');
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
+    stream.on('error', () => undefined).once('data', (body: Buffer) => void serve(stream, headers, body));
+  });
+  server.on('session', (session) => t.after(() => session.destroy()));
+  t.after(() => void server.close());
+  await once(server, 'listening');
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** Encodes a length-delimited field of less than 128 bytes. */
+function field(number: number, bytes: Uint8Array | readonly number[]): number[] {
+  return [number * 8 + 2, bytes.length, ...bytes];
+}
+
 it('completes a read that moves to another endpoint during a new login', { timeout: 60_000 }, async (t) => {
   const events = new EventEmitter();
   const [stalled, repeated] = [once(events, 'attempt 1'), once(events, 'attempt 2')];
   let attempts = 0;
-  const serve = async (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, body: Buffer): Promise<void> => {
+  const serve: Handler = async (stream, headers, body) => {
     const { ':path': path = '', token } = headers;
     // The first attempt gets no response, and the token expires. The next login lasts until the second attempt.
     const valid = attempts === 0 ? 'a' : 'b';
@@ -40,20 +58,40 @@ it('completes a read that moves to another endpoint during a new login', { timeo
     } else if (token === undefined) refuse(stream, 3, 'user name is empty');
     else respond(stream);
   };
-  const listen = async (): Promise<string> => {
-    const server = createServer().listen(0, '127.0.0.1');
-    server.on('stream', (stream: ServerHttp2Stream, headers) => {
-      stream.on('error', () => undefined).once('data', (body: Buffer) => void serve(stream, headers, body));
-    });
-    server.on('session', (session) => t.after(() => session.destroy()));
-    t.after(() => void server.close());
-    await once(server, 'listening');
-    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  };
-  const endpoints = [await listen(), await listen()];
+  const endpoints = [await listen(t, serve), await listen(t, serve)];
   await using shared = coordination({ endpoints, user: 'ann', password: 'secret' }, { namespace: 'shop' });
 
   const first = shared.counter('stalled').get();
   await stalled;
   assert.deepEqual(await Promise.all([first, shared.counter('other').get()]), [0, 0]);
 });
+
+for (const [status, reason] of [
+  [16, 'invalid auth token'],
+  [3, 'revision of auth store is old'],
+] as const) {
+  it(`logs in again if a new watch is canceled with "${reason}"`, { timeout: 60_000 }, async (t) => {
+    // `created`, `canceled` and `cancel_reason`.
+    const canceled = [24, 1, 32, 1, ...field(6, Buffer.from(`etcdserver: ${reason}`))];
+    // An event whose key has `mod_revision` 2.
+    const put = field(11, field(2, [...field(1, Buffer.from('shop/prices/tea')), 24, 2]));
+    let valid = 'a';
+    const endpoint = await listen(t, (stream, { ':path': path = '', token }) => {
+      if (path.endsWith('/Authenticate')) respond(stream, ...field(2, Buffer.from(valid)));
+      else if (path.endsWith('/Watch')) {
+        valid = 'b';
+        respond(stream, ...(token === valid ? put : canceled));
+      } else if (path.includes('KV') && token !== valid) refuse(stream, status, reason);
+      else respond(stream);
+    });
+    const source = { endpoints: [endpoint], user: 'ann', password: 'secret' };
+    await using shared = coordination(source, { namespace: 'shop' });
+
+    const kinds: string[] = [];
+    for await (const { kind } of shared.observe('prices/')) {
+      kinds.push(kind);
+      if (kind === 'put') break;
+    }
+    assert.deepEqual(kinds, ['list', 'put']);
+  });
+}
