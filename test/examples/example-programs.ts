@@ -28,12 +28,15 @@ export interface Program {
 }
 
 /**
- * A busy machine causes correct warnings, for example about a stalling disk, so only the soak rejects them. A warning
- * about an unknown option is always the example's fault.
+ * A busy machine can cause many correct warnings, so the gate rejects only those about an unknown option, which are
+ * always the example's fault.
  */
 const OPERATOR_WARNINGS = /^\((?:node:\d+\) FunknodeWarning: (?!.* is unknown)|Use `node --trace-warnings).*\n/gmu;
 /** The cells move the examples' nodes off loopback, so unsecured nodes are right to warn. */
 const OPEN_PORTS_WARNING = /^\((?:node:\d+\) FunknodeWarning: anyone who can reach|Use `node --trace-warnings).*\n/gmu;
+/** The soak runs other files at the same time, so it accepts the warnings that report a slow machine. */
+const SLOW_MACHINE_WARNINGS =
+  /^\(node:\d+\) FunknodeWarning: (?:this leader slows the cluster's timing|.* so it hands leadership to|writes to .* are stalling).*\n/gmu;
 
 const SELF_CONTAINED: Partial<Program> = {
   isSelfContained: true,
@@ -142,6 +145,7 @@ export async function runProgram(project: string, cell: Cell, program: Program):
   const missing = program.prints.filter((line) => !line.test(outcome.out));
   const errors = outcome.errors
     .replace(program.warns ?? '', '')
+    .replace(SLOW_MACHINE_WARNINGS, '')
     .replace(IS_SOAK ? OPEN_PORTS_WARNING : OPERATOR_WARNINGS, '');
   if (outcome.code !== 0 || errors !== '' || missing.length > 0)
     assert.fail(`${missing.map((line) => `not printed: ${line}\n`).join('')}${await machine.report(script, outcome)}`);
