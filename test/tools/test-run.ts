@@ -12,6 +12,16 @@ import { LOGS_VARIABLE, logDirectoryOf, PID_FILE, PRELOAD } from './test-process
 
 const SLOWEST_COUNT = 10;
 
+/** The time limit of a test process. The soak's longest files take about half an hour on two 2 GHz cores. */
+const LIMIT_MINUTES: Readonly<Record<Selection, number>> = {
+  quick: 30,
+  gate: 30,
+  proofs: 60,
+  real: 60,
+  all: 60,
+  long: 180,
+};
+
 export interface TestRunOptions {
   readonly selection: Selection;
   readonly seed: number;
@@ -87,7 +97,7 @@ function groupFiles(files: readonly string[], groupOf: Stage['groupOf']): string
 async function runGroup(names: readonly string[], logs: string, options: TestRunOptions): Promise<FileResult[]> {
   for (const name of names) mkdirSync(logDirectoryOf(logs, name), { recursive: true });
   const results: FileResult[] = [];
-  for await (const result of runFiles(names, (options.selection === 'long' ? 180 : 30) * 60_000)) {
+  for await (const result of runFiles(names, LIMIT_MINUTES[options.selection] * 60_000)) {
     const directory = logDirectoryOf(logs, result.name);
     const pidFile = join(directory, PID_FILE);
     const pid = existsSync(pidFile) ? Number(readFileSync(pidFile, 'utf8')) : 0;
