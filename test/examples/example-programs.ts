@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { IS_SOAK } from '../budget.ts';
+import { withoutSlowMachineWarnings } from '../support/slow-machine.ts';
 import type { Cell, Restriction } from './cells.ts';
 import { Machine } from './machine.ts';
 import { readBlocks } from './manual-blocks.ts';
@@ -34,9 +35,6 @@ export interface Program {
 const OPERATOR_WARNINGS = /^\((?:node:\d+\) FunknodeWarning: (?!.* is unknown)|Use `node --trace-warnings).*\n/gmu;
 /** The cells move the examples' nodes off loopback, so unsecured nodes are right to warn. */
 const OPEN_PORTS_WARNING = /^\((?:node:\d+\) FunknodeWarning: anyone who can reach|Use `node --trace-warnings).*\n/gmu;
-/** The soak runs other files at the same time, so it accepts the warnings that report a slow machine. */
-const SLOW_MACHINE_WARNINGS =
-  /^\(node:\d+\) FunknodeWarning: (?:this leader slows the cluster's timing|.* so it hands leadership to|writes to .* are stalling).*\n/gmu;
 
 const SELF_CONTAINED: Partial<Program> = {
   isSelfContained: true,
@@ -143,9 +141,8 @@ export async function runProgram(project: string, cell: Cell, program: Program):
          background await example '${program.interruptAfter}'; kill -INT $!; wait $!; cat example.log`;
   const outcome = await machine.run(script);
   const missing = program.prints.filter((line) => !line.test(outcome.out));
-  const errors = outcome.errors
+  const errors = withoutSlowMachineWarnings(outcome.errors)
     .replace(program.warns ?? '', '')
-    .replace(SLOW_MACHINE_WARNINGS, '')
     .replace(IS_SOAK ? OPEN_PORTS_WARNING : OPERATOR_WARNINGS, '');
   if (outcome.code !== 0 || errors !== '' || missing.length > 0)
     assert.fail(`${missing.map((line) => `not printed: ${line}\n`).join('')}${await machine.report(script, outcome)}`);

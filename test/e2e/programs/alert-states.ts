@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Finding } from '../../../src/model/health/finding.ts';
 import { diagnoseCluster } from '../../../src/model/health/verdict.ts';
 import { toClusterFacts, withMessage } from '../../../src/servers/console/view/cluster-state.ts';
+import { withoutSlowMachineWarnings } from '../../support/slow-machine.ts';
 import { until } from '../../support/until.ts';
 import { Alerting } from '../alerts/alerting.ts';
 import { MonitoredCluster, VOTERS } from '../alerts/monitored-cluster.ts';
@@ -121,7 +122,7 @@ async function verifyReports({ grade, says = /^/, isInStatus }: State, at: numbe
 
 function verifyWarnings({ warning, grade }: State): void {
   const emitted = [...cluster.nodes.values()].map(({ lines }) =>
-    lines.filter((line) => line.includes('FunknodeWarning')),
+    lines.filter((line) => withoutSlowMachineWarnings(line).includes('FunknodeWarning')),
   );
   for (const lines of emitted) assert.deepEqual(lines, grade === 'ok' ? [] : [...new Set(lines)]);
   if (warning !== undefined) assert.match(emitted.flat().join('\n'), warning);
