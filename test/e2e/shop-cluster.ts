@@ -25,6 +25,7 @@ export class Shop implements AsyncDisposable {
   readonly #options: Map<string, NodeOptions> = new Map();
   readonly #requests: Map<number, (reply: { value?: unknown; error?: string }) => void> = new Map();
   #lastRequest = 0;
+  #isDisposed = false;
 
   constructor(postgres?: string, isSecured = false) {
     this.#postgres = postgres;
@@ -56,6 +57,8 @@ export class Shop implements AsyncDisposable {
   /** Starts or restarts a node, and waits until it is ready. */
   async start(id: string, settings: Partial<ShopSettings> = {}): Promise<void> {
     const node = this.#options.get(id) ?? (await this.#createOptions(id, settings.node));
+    // Another start may have failed in the meantime, and then nothing would stop this process.
+    assert.ok(!this.#isDisposed, 'the test has ended');
     this.#options.set(id, node);
     const all: ShopSettings = { root: PACKAGE, version: 1, postgres: this.#postgres, ...settings, node };
     const spawned = new SpawnedProcess(process.execPath, [PROGRAM, JSON.stringify(all)], {
@@ -96,6 +99,7 @@ export class Shop implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#isDisposed = true;
     await Promise.all(this.processes.map((one) => one[Symbol.asyncDispose]()));
   }
 
