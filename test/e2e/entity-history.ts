@@ -8,7 +8,7 @@ export type Entry = readonly [id: string, token: number, process: number];
 export type Operation = { readonly key: string; readonly start: number; readonly end: number } & (
   | { readonly kind: 'append'; readonly id: string; readonly length: number }
   | { readonly kind: 'read'; readonly length: number }
-  | { readonly kind: 'failed'; readonly id: string; readonly code: string }
+  | { readonly kind: 'failed'; readonly id: string; readonly code: string; readonly reason?: string }
   /** A method has started that appends `id` to this ledger by a nested call. Its caller may have given up. */
   | { readonly kind: 'started'; readonly id: string }
   /** One run of the method that serves the call `id` has got this outcome from a nested call. */
@@ -60,7 +60,10 @@ function* checkLedger(operations: readonly Operation[], entries: readonly Entry[
   for (const operation of operations) {
     if (operation.kind === 'append' && entries[operation.length - 1]?.[0] !== operation.id)
       yield `${operation.id} was acknowledged, but is lost`;
-    if (operation.kind === 'started' && !ids.has(operation.id)) yield `${operation.id} has started, but did not finish`;
+    if (operation.kind === 'started' && !ids.has(operation.id)) {
+      const steps = operations.filter((other) => 'id' in other && other.id.split(' ')[0] === operation.id);
+      yield `${operation.id} has started, but did not finish: ${JSON.stringify(steps)}`;
+    }
     if (operation.kind === 'failed' && operation.code !== 'FUNK_OUTCOME_UNKNOWN' && ids.has(operation.id))
       yield `${operation.id} failed with ${operation.code}, but was applied`;
   }

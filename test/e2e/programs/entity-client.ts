@@ -160,7 +160,7 @@ async function callOnce(key: string): Promise<void> {
     // The nested call is not rolled back when the outer one fails.
     const isUnknown = dice < 0.5 || options.signal?.aborted === true;
     const code = isUnknown ? 'FUNK_OUTCOME_UNKNOWN' : String((error as { readonly code?: string }).code);
-    record({ kind: 'failed', key, id, start, code, end: now() });
+    record({ kind: 'failed', key, id, start, code, reason: String(error), end: now() });
   }
 }
 
