@@ -154,11 +154,12 @@ export class OutgoingCall {
     this.#attempt?.cancel('withdrawn');
   }
 
-  /** Ends the call at once, because this node is closing. */
+  /**
+   * Ends the call at once, because this node is closing. The report of an incomplete method cannot be left to the
+   * owner, which may not have received the attempt, or may have just asked for a retry.
+   */
   stop(what: string): void {
-    // An owner that has the call finishes it, or reports its failure.
-    if (this.#isSettled && this.#attempt !== undefined) this.#end();
-    else this.refuse(this.#explain('FUNK_STOPPED', what));
+    this.refuse(this.#explain('FUNK_STOPPED', what));
     this.#timer.cancel();
   }
 

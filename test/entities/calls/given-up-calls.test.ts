@@ -293,6 +293,23 @@ describe('a method whose caller has stopped', () => {
     await Promise.all([code, bank.cluster.advance(100)]);
     assert.match(bank.errors.join('\n'), /the call to run of Transfer\/.*the store is down/);
   });
+
+  it('is reported by that caller if the owner has just asked for a retry', async (t) => {
+    const bank = await startBank(t);
+    const web = await bank.cluster.add({ role: 'non-member' });
+    const [controller, loaded] = [new AbortController(), gate()];
+    const code = codeOf(bank.transfer(controller, web).run());
+    await bank.halfway;
+    await bank.cluster.advance(20);
+    controller.abort();
+    bank.failLoads(loaded.opened);
+    await bank.cluster.kill(bank.owner);
+    await bank.cluster.advance(2_000);
+    loaded.open();
+    await Promise.all([code, bank.on(web).close()]);
+    assert.deepEqual(await bank.finish(), [-30, 0]);
+    assert.match(bank.errors.join('\n'), /the call to run of Transfer\/.*may be incomplete.*have been closed/);
+  });
 });
 
 describe('a caller that has only asked an owner for its classes', () => {
