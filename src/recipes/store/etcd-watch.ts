@@ -24,6 +24,16 @@ export interface WatchDependencies {
   readonly onOutcome: (outcome: StoreWatchOutcome) => void;
 }
 
+/** Where a stream was started, and with which token. */
+interface Attempt {
+  readonly member: EtcdMember;
+  readonly token: string | undefined;
+}
+
+interface TokenRefusal extends Attempt {
+  readonly reason: string;
+}
+
 export class EtcdWatch implements Caller {
   readonly #request: WatchRequest;
   readonly #deps: WatchDependencies;
@@ -61,9 +71,12 @@ export class EtcdWatch implements Caller {
     this.#cancel?.();
   }
 
-  async #open(): Promise<void> {
+  async #open(refusal?: TokenRefusal): Promise<void> {
     try {
       const found = await this.#deps.member(this);
+      // The read has replaced an expired token. If nothing has changed, the next watch would be refused too.
+      if (refusal?.member === found.member && refusal.token === this.#deps.token())
+        return this.#end({ kind: 'ended', reason: refusal.reason });
       if (this.#wasInterrupted || found.mayBeRestored) return this.#end({ kind: 'reconnected' });
       if (!this.#isOver) this.#startStream(found.member);
     } catch (error) {
@@ -74,29 +87,29 @@ export class EtcdWatch implements Caller {
   }
 
   #startStream(member: EtcdMember): void {
+    const token = this.#deps.token();
     this.#cancel = watchEtcd(member.bulk, this.#request, {
-      token: this.#deps.token(),
+      token,
       // This makes the endpoint cancel the watch if it is partitioned from the other members.
       requiresLeader: true,
       onEvents: (events, revision) => this.#deps.onOutcome({ kind: 'events', revision, events }),
-      onEnd: (end) => this.#onStreamEnd(end),
+      onEnd: (end) => this.#onStreamEnd(end, { member, token }),
     });
   }
 
-  #onStreamEnd(end: WatchEnd): void {
+  #onStreamEnd(end: WatchEnd, attempt: Attempt): void {
     this.#cancel = undefined;
     if (end.kind === 'compacted') this.#end({ kind: 'compacted', compacted: end.revision });
-    // The read that precedes the next attempt logs in again.
-    else if (end.kind === 'refused' && OLD_TOKEN.test(end.reason)) this.#openLater();
+    else if (end.kind === 'refused' && OLD_TOKEN.test(end.reason)) this.#openLater({ ...attempt, reason: end.reason });
     else if (end.kind === 'refused') this.#end({ kind: 'ended', reason: end.reason });
     else if (end.failure.isUnsupported) this.#end({ kind: 'ended', reason: end.failure.reason });
     else this.#openLater();
   }
 
-  #openLater(): void {
+  #openLater(refusal?: TokenRefusal): void {
     if (this.#isOver) return;
     this.#wasInterrupted = true;
-    this.#retryTimer = setTimeout(() => void this.#open(), backoffMs(this.#retries++, RETRY_MS, RETRY_MS_MAX));
+    this.#retryTimer = setTimeout(() => void this.#open(refusal), backoffMs(this.#retries++, RETRY_MS, RETRY_MS_MAX));
   }
 
   #end(outcome: StoreWatchOutcome): void {

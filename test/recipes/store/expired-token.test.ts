@@ -40,6 +40,11 @@ function field(number: number, bytes: Uint8Array | readonly number[]): number[] 
   return [number * 8 + 2, bytes.length, ...bytes];
 }
 
+/** Encodes `created`, `canceled` and `cancel_reason` of a watch response. */
+function canceled(reason: string): number[] {
+  return [24, 1, 32, 1, ...field(6, Buffer.from(`etcdserver: ${reason}`))];
+}
+
 it('completes a read that moves to another endpoint during a new login', { timeout: 60_000 }, async (t) => {
   const events = new EventEmitter();
   const [stalled, repeated] = [once(events, 'attempt 1'), once(events, 'attempt 2')];
@@ -71,8 +76,6 @@ for (const [status, reason] of [
   [3, 'revision of auth store is old'],
 ] as const) {
   it(`logs in again if a new watch is canceled with "${reason}"`, { timeout: 60_000 }, async (t) => {
-    // `created`, `canceled` and `cancel_reason`.
-    const canceled = [24, 1, 32, 1, ...field(6, Buffer.from(`etcdserver: ${reason}`))];
     // An event whose key has `mod_revision` 2.
     const put = field(11, field(2, [...field(1, Buffer.from('shop/prices/tea')), 24, 2]));
     let valid = 'a';
@@ -80,7 +83,7 @@ for (const [status, reason] of [
       if (path.endsWith('/Authenticate')) respond(stream, ...field(2, Buffer.from(valid)));
       else if (path.endsWith('/Watch')) {
         valid = 'b';
-        respond(stream, ...(token === valid ? put : canceled));
+        respond(stream, ...(token === valid ? put : canceled(reason)));
       } else if (path.includes('KV') && token !== valid) refuse(stream, status, reason);
       else respond(stream);
     });
@@ -95,3 +98,20 @@ for (const [status, reason] of [
     assert.deepEqual(kinds, ['list', 'put']);
   });
 }
+
+it('fails a watch whose token is refused although reads accept it', { timeout: 20_000 }, async (t) => {
+  let watches = 0;
+  const endpoint = await listen(t, (stream, { ':path': path = '' }) => {
+    if (path.endsWith('/Authenticate')) respond(stream, ...field(2, Buffer.from('a')));
+    else if (path.endsWith('/Watch')) {
+      watches += 1;
+      respond(stream, ...canceled('invalid auth token'));
+    } else respond(stream);
+  });
+  await using shared = coordination({ endpoints: [endpoint], user: 'ann', password: 'secret' }, { namespace: 'shop' });
+
+  await assert.rejects(async () => {
+    for await (const { kind } of shared.observe('prices/', { signal: t.signal })) assert.equal(kind, 'list');
+  }, /invalid auth token/);
+  assert.equal(watches, 1);
+});
