@@ -156,7 +156,9 @@ async function callOnce(key: string): Promise<void> {
       record({ kind: 'append', key, id, start, length, end: now() });
     }
   } catch (error) {
-    if (isPatient) onError(error, `Clerk/${id}`);
+    // The rejection is the report, unless the call had been given up.
+    const wasStopped = (error as { readonly cause?: { readonly code?: string } }).cause?.code === 'FUNK_STOPPED';
+    if (isPatient || wasStopped) onError(error, `Clerk/${id}`);
     // The nested call is not rolled back when the outer one fails.
     const isUnknown = dice < 0.5 || options.signal?.aborted === true;
     const code = isUnknown ? 'FUNK_OUTCOME_UNKNOWN' : String((error as { readonly code?: string }).code);
