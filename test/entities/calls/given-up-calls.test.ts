@@ -276,7 +276,8 @@ describe('a method whose caller has stopped', () => {
     assert.match(bank.errors.join('\n'), /the call to alone of Transfer\/.*the disk has failed/);
   });
 
-  it('is reported if the next owner cannot load the entity', async (t) => {
+  /** Aborts a transfer halfway and kills its owner. The next owner's load fails when `loaded` opens. */
+  async function abortAndFailOver(t: TestContext) {
     const bank = await startBank(t);
     const web = await bank.cluster.add({ role: 'non-member' });
     const [controller, loaded] = [new AbortController(), gate()];
@@ -287,6 +288,11 @@ describe('a method whose caller has stopped', () => {
     bank.failLoads(loaded.opened);
     await bank.cluster.kill(bank.owner);
     await bank.cluster.advance(2_000);
+    return { bank, web, loaded, code };
+  }
+
+  it('is reported if the next owner cannot load the entity', async (t) => {
+    const { bank, web, loaded, code } = await abortAndFailOver(t);
     await bank.on(web).close();
     await bank.cluster.advance(100);
     loaded.open();
@@ -295,16 +301,7 @@ describe('a method whose caller has stopped', () => {
   });
 
   it('is reported by that caller if the owner has just asked for a retry', async (t) => {
-    const bank = await startBank(t);
-    const web = await bank.cluster.add({ role: 'non-member' });
-    const [controller, loaded] = [new AbortController(), gate()];
-    const code = codeOf(bank.transfer(controller, web).run());
-    await bank.halfway;
-    await bank.cluster.advance(20);
-    controller.abort();
-    bank.failLoads(loaded.opened);
-    await bank.cluster.kill(bank.owner);
-    await bank.cluster.advance(2_000);
+    const { bank, web, loaded, code } = await abortAndFailOver(t);
     loaded.open();
     await Promise.all([code, bank.on(web).close()]);
     assert.deepEqual(await bank.finish(), [-30, 0]);
