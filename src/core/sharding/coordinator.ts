@@ -25,7 +25,7 @@ import type { OwnerStatus, Grants, Candidates, HolderReport } from './leases/gra
 import { ApplicationHealth } from './placement/failing-applications.ts';
 import { LoadBalancer } from './placement/load-balancer.ts';
 import { findLosers, Losers, type ReleaseState } from './losers.ts';
-import type { MapState } from './map-state.ts';
+import { indexOfOwner, type MapState } from './map-state.ts';
 import type { ShardCommand, ShardingEffect, WrittenShardCommand } from './messages.ts';
 import { conditionsOf, describeConditions } from './placement/plan-conditions.ts';
 import { explainPlan } from './placement/plan-report.ts';
@@ -354,13 +354,18 @@ export class Coordinator {
       return true;
     }
     this.#wake(changeAt);
+    const lagMs = this.#hasFollowingLoser ? this.#config.followLagMs : 0;
+    const overdueAt = this.#acksFrom + ackWaitMs(this.#config) + lagMs;
     if (state === 'slow') {
+      // Holds keep ending, so a larger map could otherwise replace each one before it is acknowledged (O-33).
+      if (this.#isRestDue && now < overdueAt && losers.list('slow', now).every((one) => this.#keepsHeldShards(one))) {
+        this.#wake(overdueAt);
+        return true;
+      }
       if (slowCount !== this.#slowCount) this.#grants.noteChange();
       this.#slowCount = slowCount;
       return false;
     }
-    const lagMs = this.#hasFollowingLoser ? this.#config.followLagMs : 0;
-    const overdueAt = this.#acksFrom + ackWaitMs(this.#config) + lagMs;
     if (now >= overdueAt) {
       for (const loser of losers.list('waiting', now)) {
         this.#grants.leaveOut(loser, now);
@@ -373,6 +378,14 @@ export class Coordinator {
     this.#wake(overdueAt);
     // Only an earlier leader's proposal may be replaced while it is waiting for acknowledgements (O-21).
     return !this.#isInherited || this.#isFirstPlanMade;
+  }
+
+  /** Returns true if the pending map takes none of the shards that a slow loser has listed as held. */
+  #keepsHeldShards(loser: OwnerPair): boolean {
+    const [{ pending }, held] = [this.#maps, this.#reportOf(loser)?.held];
+    if (pending === undefined || held === undefined) return false;
+    const owner = indexOfOwner(pending.owners, loser);
+    return held.every((shard) => pending.ownerOf[shard] === owner);
   }
 
   #releaseState(loser: OwnerPair, version: LogIndex, now: number): ReleaseState {

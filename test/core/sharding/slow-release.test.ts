@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ShardId } from '../../../src/model/ids.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
-import { AB, index, ownersOf, Rig } from './rig.ts';
+import { AB, boot, index, node, ownersOf, Rig } from './rig.ts';
 
 const SLOW = { releaseTimeoutMs: 30_000 };
 const ABC = [...AB, ['c', 1]] as const;
@@ -189,6 +189,48 @@ describe('a leader with a slow loser', () => {
     run(rig, 1_000, { b: 'mute', c: 'prompt', d: 'prompt' });
     assert.equal(rig.machine.stats.acknowledgementsOverdue, 1);
     assert.ok(rig.machine.stats.grantsRefused > 0);
+  });
+});
+
+describe('a leader whose loser ends one hold during each append', () => {
+  /** `b` must give 30 shards to `c`, and holds all but one. Returns the number that have moved after each 300 ms. */
+  function countMoves(isAcknowledging: boolean): { moved: number[]; proposals: number } {
+    // The rig's log always counts as settled, so a slow append would otherwise be taken for a rejected one.
+    const rig = new Rig({ config: { shardCount: 90, appendRetryMs: 1_000 } });
+    const ownerOf = Array.from({ length: 90 }, (_, shard) => Number(shard >= 30));
+    rig.propose(ABC, ownerOf).commit().lead();
+    let [pending = ''] = run(rig, 200, { b: 'mute', c: 'prompt' });
+    const held = [...pending].flatMap((owner, shard) => (owner === 'c' ? [shard as ShardId] : []));
+    assert.equal(held.length, 30);
+    const moved: number[] = [];
+    while (held.length > 10) {
+      held.pop();
+      const isReleased = isAcknowledging && held.every((shard) => pending[shard] === 'b');
+      for (let ms = 0; ms < 300; ms += 50) {
+        // The acknowledgement takes 50 ms to arrive.
+        const releasedVersion = index(isReleased && ms >= 50 ? (rig.machine.pendingVersion ?? 0) : 0);
+        rig.hear('c').hear('b', { releasedVersion, isReleasing: true });
+        rig.receive({ kind: 'holds', node: node('b'), boot: boot(1), shards: [...held] }).pass(50);
+      }
+      if (rig.unapplied !== undefined) pending = ownersOf(rig.applyAppended());
+      moved.push([...rig.owners()].filter((owner) => owner === 'c').length);
+    }
+    return { moved, proposals: rig.machine.stats.proposals };
+  }
+
+  it('O-33: commits the free shards instead of replacing each proposal with a larger one', () => {
+    const { moved } = countMoves(true);
+    // A round takes three appends, and a shard may just have missed one.
+    assert.ok(
+      moved.every((count, step) => count >= step - 5),
+      moved.join(),
+    );
+  });
+
+  it('O-33: plans again if the acknowledgement does not arrive in time', () => {
+    const { moved, proposals } = countMoves(false);
+    assert.equal(moved.at(-1), 0);
+    assert.ok(proposals > 5, `${proposals} proposals`);
   });
 });
 
