@@ -100,6 +100,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/secured',
   'e2e/backup',
   'entities/real-nodes',
+  'integration/stalled-start',
   'peers/etcdctl',
   'peers/serf-cli',
   'cmd/funkctl',

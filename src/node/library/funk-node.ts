@@ -146,7 +146,11 @@ export class FunkNode implements AsyncDisposable {
     options.signal?.throwIfAborted();
     const started = this.#starting.then(() => this.handle);
     const refusal = (): Error | undefined => [...entityServicesOf(this).values()].find((one) => one.refusal)?.refusal;
-    await whenReady(started, options, (text) => this.#report('warn', 'ready', text), refusal);
+    await whenReady(started, options, {
+      warn: (text) => this.#report('warn', 'ready', text),
+      refusal,
+      isResumeDue: () => this.#ownerships?.isResumeDue === true,
+    });
   }
 
   /**

@@ -3,6 +3,8 @@ import { FunkError } from '../../base/errors.ts';
 import { StoppedError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
+import type { ShardId } from '../../model/ids.ts';
+import type { NodeView } from '../../model/node-view.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
@@ -27,15 +29,20 @@ const STATE_POLL_MS = 500;
 const WARN_AFTER_MS = 5_000;
 const WARN_EVERY_MS_MAX = 60_000;
 
-/**
- * Resolves when the node is ready. `starting` rejects if the node fails to start. `warn` receives the reason for a long
- * wait. `refusal` returns an error if the node cannot become ready with its current settings.
- */
+interface ReadyDependencies {
+  /** Receives the reason for a long wait. */
+  readonly warn: (text: string) => void;
+  /** Returns an error if the node cannot become ready with its current settings. */
+  readonly refusal: () => Error | undefined;
+  /** Returns true if `onResume` has yet to be called for shards that are served again. */
+  readonly isResumeDue: () => boolean;
+}
+
+/** Resolves when the node is ready. `starting` rejects if the node fails to start. */
 export async function whenReady(
   starting: Promise<NodeHandle>,
   { timeoutMs, signal }: ReadyOptions,
-  warn: (text: string) => void,
-  refusal: () => Error | undefined = () => undefined,
+  { warn, refusal, isResumeDue }: ReadyDependencies,
 ): Promise<void> {
   let handle: NodeHandle | undefined;
   let unsubscribe: (() => void) | undefined;
@@ -67,8 +74,10 @@ export async function whenReady(
         pollTimer?.cancel();
         const refused = refusal();
         if (refused !== undefined) return reject(refused);
-        const isOperational = node.view().state === 'Operational';
-        if (isOperational && node.stats().sharding.shardsLoading === 0) resolve();
+        const view = node.view();
+        const isOperational = view.state === 'Operational';
+        const hasLoaded = isOperational && node.stats().sharding.shardsLoading === 0;
+        if (hasLoaded && !hasStoppedServing(node, view) && !isResumeDue()) resolve();
         else if (!isOver)
           pollTimer = timersOf(node).after(isOperational ? LOADING_POLL_MS : STATE_POLL_MS, () => check(node));
       };
@@ -93,14 +102,25 @@ export async function whenReady(
   }
 }
 
+/** A view is a snapshot, so the lease that it shows may have expired during a stall. Only `owns` reads the clock. */
+function hasStoppedServing(node: NodeHandle, { id, boot, holdsLease, shardMap }: NodeView): boolean {
+  if (!holdsLease || shardMap === undefined) return false;
+  const { owners, ownerOf } = shardMap;
+  const self = owners.findIndex((owner) => owner.node === id && owner.boot === boot);
+  const isServed = (owner: number, slot: number): boolean => owner === self && node.owns(slot as ShardId) !== undefined;
+  return ownerOf.includes(self) && !ownerOf.some(isServed);
+}
+
 function describeWait(handle: NodeHandle | undefined): string {
   if (handle === undefined) return 'it is still starting';
-  const { state, waiting, leader } = handle.view();
+  const view = handle.view();
+  const { state, waiting, leader } = view;
   if (waiting !== undefined) return `the node is ${state}; ${waiting.advice}`;
   if (state === 'Operational') {
     const { shardsLoading } = handle.stats().sharding;
-    if (shardsLoading === 0) return 'the node became Operational just now';
-    return `onAcquire has not completed for ${shardsLoading} of this node's shards`;
+    if (shardsLoading > 0) return `onAcquire has not completed for ${shardsLoading} of this node's shards`;
+    if (hasStoppedServing(handle, view)) return "the node's lease has expired";
+    return 'the node became Operational just now';
   }
   if (state === 'Joining') return 'the node is Joining and is looking for other nodes in its cluster';
   return `the node is ${state}; ${leader === undefined ? 'its cluster has no leader' : 'shards are being assigned to their owners'}`;

@@ -172,13 +172,22 @@ export class Ownerships {
     this.#resume();
   }
 
-  #resume(): void {
-    this.#resumeCheck?.cancel();
-    if (this.#lost.size === 0 || !this.#hasLease) return;
-    const served = listShards(this.#lost).filter(
+  /** Whether lost shards are served again, and `onResume` has not been called for them yet. */
+  get isResumeDue(): boolean {
+    return this.#listResumable().length > 0;
+  }
+
+  #listResumable(): OwnedSlot[] {
+    return listShards(this.#lost).filter(
       ({ shard, epoch }) =>
         this.#acquisitions.get(shard)?.isResolved !== false && this.#host?.servedEpoch(shard) === epoch,
     );
+  }
+
+  #resume(): void {
+    this.#resumeCheck?.cancel();
+    if (this.#lost.size === 0 || !this.#hasLease) return;
+    const served = this.#listResumable();
     for (const { shard, epoch } of served) {
       this.#lost.delete(shard);
       this.#assigned.set(shard, epoch);
