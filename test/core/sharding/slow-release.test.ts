@@ -183,6 +183,15 @@ describe('a leader with a slow loser', () => {
     assert.match(rig.owners(), /^[ad]{4}bbbb[abd]{4}$/);
   });
 
+  it('O-33: does not rely on a list of held shards that the loser has stopped sending', () => {
+    const rig = leaderWithSlowLoser();
+    run(rig, 2_000, { b: 'slow', c: 'prompt', d: 'prompt' });
+    rig.receive({ kind: 'holds', node: node('b'), boot: boot(1), shards: [] });
+    run(rig, 2_000, { b: 'slow', c: 'prompt', d: 'prompt', e: 'prompt' });
+    run(rig, 950, { b: 'slow', d: 'prompt', e: 'prompt' });
+    assert.match(rig.owners(), /^[ade]{4}bbbb[abde]{4}$/);
+  });
+
   it('O-20: leaves the loser out as soon as it no longer reports a release', () => {
     const rig = leaderWithSlowLoser();
     run(rig, 2_000, { b: 'slow', c: 'prompt', d: 'prompt' });

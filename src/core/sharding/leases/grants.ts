@@ -16,6 +16,9 @@ import type { PriorLeaseHolder, ShardingEffect } from '../messages.ts';
 import type { LockHolder, OwnerPair, OwnershipRules } from '../rules.ts';
 import type { Strain } from './strain.ts';
 
+/** A list of held shards follows each renewal. It remains valid for this many renewals, in case one list is lost. */
+const HELD_AGE_MAX = 2;
+
 /** The information that this leader has at the time of its election. */
 export interface Election {
   readonly term: Term;
@@ -242,6 +245,7 @@ export class Grants {
       return;
     }
     if (heard.isNew || wasSilent || hasNews) this.#hasChanged = true;
+    this.#expireHeld(holder);
     this.#answer(holder, renew, now, effects);
   }
 
@@ -274,8 +278,19 @@ export class Grants {
   /** An outdated report is harmless, because it only shapes a proposal that the holder must still acknowledge. */
   onHolds(pair: OwnerPair, shards: readonly ShardId[]): void {
     const holder = this.#holders.find(pair);
-    if (holder?.isReleasing !== true || holder.held?.join() === shards.join()) return;
+    if (holder?.isReleasing !== true) return;
+    holder.heldAge = 0;
+    if (holder.held?.join() === shards.join()) return;
     holder.held = shards;
+    this.noteChange();
+  }
+
+  /** A holder stops sending its list when a wider release starts, which then delays all its moves again (O-33). */
+  #expireHeld(holder: Holder): void {
+    if (holder.held === undefined) return;
+    holder.heldAge = (holder.heldAge ?? 0) + 1;
+    if (holder.heldAge <= HELD_AGE_MAX) return;
+    holder.held = undefined;
     this.noteChange();
   }
 

@@ -30,6 +30,8 @@ export interface Holder {
   isStopping?: boolean;
   /** The shards that the slow release is still waiting for, if the holder has reported them (O-33). */
   held?: readonly ShardId[] | undefined;
+  /** The number of renewals since the holder last sent that list. */
+  heldAge?: number;
   exitedBoot: Boot | undefined;
   wantsShards: boolean;
   /** The time of the last grant (O-10), or undefined if there has not been one yet. */
