@@ -16,6 +16,11 @@ import type { Ballot, RaftState } from './state.ts';
  */
 const RETRY_FROM = 0.4;
 
+/** A voter may have to finish another sync before it syncs its vote. */
+const VOTE_SYNCS = 2;
+/** Limits the extra wait for votes, because one long stall of this node's disk says little about the others. */
+const VOTE_WAIT_MS_MAX = 5_000;
+
 /**
  * Starts a pre-vote when the election timer fires. The term is not incremented until a quorum has granted the pre-vote.
  */
@@ -44,6 +49,16 @@ export function startCampaign(state: RaftState, transferSeq: number): void {
   // would be lost in a crash (P-4).
   for (const voter of voters) state.sendDurably(voter, request);
   state.outbox.hold({ kind: 'selfVote', term: state.term });
+}
+
+/**
+ * Restarts the election timer after the term or the vote has taken `syncMs` to become durable. A candidate also waits
+ * for the voters' disks. Otherwise, two candidates would keep granting each other pre-votes for the next term while the
+ * deciding vote is being synced (raft.md 4.8).
+ */
+export function onSlowVoteDurable(state: RaftState, syncMs: number): void {
+  state.restartTimer();
+  if (state.role.kind === 'candidate') state.role.diskWaitMs = Math.min(VOTE_SYNCS * syncMs, VOTE_WAIT_MS_MAX);
 }
 
 /**
@@ -89,7 +104,8 @@ function tallyVotes(state: RaftState): void {
   switch (voteOutcome(state.configuration, role.votes)) {
     case 'won':
       if (role.kind === 'preCandidate') startCampaign(state, 0);
-      else becomeLeader(state);
+      // Votes may also be late if a slow disk has extended the timeout.
+      else becomeLeader(state, role.diskWaitMs === undefined ? 0 : state.config.electionMs);
       return;
     case 'lost':
       becomeFollower(state, { term: state.term, leader: undefined, reason: 'lost the election' });

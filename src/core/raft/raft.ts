@@ -26,7 +26,14 @@ import type { Random } from '../../base/random.ts';
 import type { LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
 import type { Configuration, RecoveredLog } from '../../model/log.ts';
 import type { RaftStats } from '../../model/node-stats.ts';
-import { onPreVoteResp, onVote, onVoterUnreachable, startCampaign, startPreVote } from './candidate.ts';
+import {
+  onPreVoteResp,
+  onSlowVoteDurable,
+  onVote,
+  onVoterUnreachable,
+  startCampaign,
+  startPreVote,
+} from './candidate.ts';
 import type { RaftConfig } from './config.ts';
 import { becomeFollower, onAppend, onHeartbeat } from './follower.ts';
 import type { RaftEffect, RaftInput, RaftMessage, RaftStatusView, RaftRole } from './messages.ts';
@@ -471,7 +478,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     const { underTerm, held } = state.outbox.persisted(batchSeq);
     state.syncs.onPersisted(state.clock.healthyMs, state.outbox.batchesInFlight > 0);
     if (state.voteUnsyncedSince !== undefined && state.outbox.isHardStateDurable) {
-      if (state.isVoteDelayed) state.restartTimer();
+      if (state.isVoteDelayed) onSlowVoteDurable(state, state.clock.healthyMs - state.voteUnsyncedSince);
       state.voteUnsyncedSince = undefined;
     }
     this.#release(held);

@@ -43,6 +43,8 @@ export interface Ballot {
   readonly votes: Map<MemberId, boolean>;
   /** The voters to which the request may be sent a second time. */
   readonly mayAskAgain: Set<MemberId>;
+  /** The time that a candidate adds to its timeout, if its own sync was slow (raft.md 4.8). */
+  diskWaitMs?: number;
 }
 
 export type Role =
@@ -212,7 +214,9 @@ export class RaftState {
   /** The number of milliseconds until the election timer fires, as measured by `HealthyClock`. */
   get timerLeftMs(): number {
     const factor = this.timeoutFactor * (this.diskSpace === 'low' ? LOW_SPACE_FACTOR : 1);
-    return Math.max(this.timerStartedAt + this.timeoutMs * factor, this.abstainsUntil) - this.clock.healthyMs;
+    const diskWaitMs = this.role.kind === 'candidate' ? (this.role.diskWaitMs ?? 0) : 0;
+    const firesAt = this.timerStartedAt + this.timeoutMs * factor + diskWaitMs;
+    return Math.max(firesAt, this.abstainsUntil) - this.clock.healthyMs;
   }
 
   /**

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { MemberId, Term } from '../../../src/model/ids.ts';
 import { at, codeOf, granted, leadingCore, logOf, N2, N3, SingleCore, THREE } from './single-core.ts';
+import { CALM_WORLD, World } from './world.ts';
 
 function candidate(hasFastDisk: boolean): SingleCore {
   const core = new SingleCore(logOf(THREE, []));
@@ -19,17 +20,35 @@ function grantVote(core: SingleCore, from: MemberId, term: number = core.raft.te
 }
 
 describe('an election on slow disks', () => {
-  it('does not time out on the candidate until its term has been durable for a while', () => {
-    const core = candidate(false);
-    core.pass(2_000);
-    core.sync();
-    core.pass(90);
-    assert.deepEqual(
-      core.take().map(({ message }) => message.kind),
-      ['voteReq', 'voteReq'],
-    );
-    core.pass(200);
-    assert.equal(core.raft.role, 'preCandidate');
+  for (const [syncMs, waitMs] of [
+    [2_000, 4_000],
+    [60_000, 5_000],
+  ] as const)
+    it(`gives the voters ${waitMs} ms more if the candidate's own sync took ${syncMs} ms`, () => {
+      const core = candidate(false);
+      core.pass(syncMs);
+      core.sync();
+      core.pass(waitMs + 90);
+      assert.deepEqual(
+        core.take().map(({ message }) => message.kind),
+        ['voteReq', 'voteReq'],
+      );
+      core.pass(200);
+      assert.equal(core.raft.role, 'preCandidate');
+    });
+
+  it('is not restarted by two candidates while the third voter syncs the deciding vote', () => {
+    for (let seed = 1; seed <= 30; seed++) {
+      const world = new World({ ...CALM_WORLD, seed, delayMs: [1, 30], diskMs: [2_000, 2_040] });
+      let firstWonTerm: Term | undefined;
+      world.filter = (_from, _to, message) => {
+        if (message.kind === 'voteResp' && message.granted) firstWonTerm ??= message.term;
+        return true;
+      };
+      world.found(['n1', 'n2', 'n3']);
+      world.advance(15_000);
+      assert.equal(world.leader()?.raft?.term ?? 'no leader', firstWonTerm, `seed ${seed}`);
+    }
   });
 
   it('is not disturbed by a voter that is still syncing its vote', () => {

@@ -65,7 +65,7 @@ describe('mutants', () => {
 
   it('that break behavior are killed by a named test', async () => {
     const list = generateMutants(built, ['src/core/raft/candidate.js']);
-    const deadly = list.mutants.filter(({ key }) => key.includes('becomeLeader(state); → ;'));
+    const deadly = list.mutants.filter(({ key }) => /becomeLeader\(state, role\.diskWaitMs.* → ;/.test(key));
     const harmless = list.mutants.filter(({ key }) => key.includes('state.counters.electionsStarted += 2'));
     const verdicts: Verdict[] = [];
     const folders = ['test/core/raft', 'test/sim', 'test/tools/mutants'];
