@@ -140,7 +140,8 @@ export class Wine {
   #spawn(command: readonly string[], cwd: string, stdin: 'ignore' | 'pipe'): WineProcess {
     const outputFile = join(this.#directory, `output-${this.#outputs++}`);
     const fd = openSync(outputFile, 'a');
-    const args = [`--net=/proc/${this.#keeper.pid}/ns/net`, ...command];
+    // A randomly placed heap can overlap the fixed addresses that Wine needs.
+    const args = [`--net=/proc/${this.#keeper.pid}/ns/net`, 'setarch', '--addr-no-randomize', ...command];
     const child = spawn('nsenter', args, { cwd, env: this.#env, stdio: [stdin, fd, fd] });
     closeSync(fd);
     return new WineProcess(child, outputFile);
