@@ -15,6 +15,8 @@ const COMMAND_LINE = /^\/\/ Command: npm (?:run )?test(?::(proofs|real))?$/m;
 const IMPORTS_BUDGET = /^import .* from '(?:\.\.?\/)+budget\.ts';$/m;
 /** These files start first in their stage, so that shorter ones fill the remaining time. */
 const SLOW = /^test\/(?:sim\/(?:many-seeds|planted-bugs)|examples\/matrix|smoke)/;
+/** These files run alone, because what they check does not hold on a saturated machine. */
+const NEEDS_IDLE_MACHINE = /^test\/e2e\/slow-links\./;
 const OWN_PROCESS_LINE = /^\/\/ Runs in its own process, because /m;
 /** In `npm test`, files share the process of the first pattern that they match. They use mostly the same modules. */
 const SHARED_PROCESSES: readonly RegExp[] = [
@@ -84,6 +86,10 @@ function unfilteredStages(selection: Selection, includesSlowTests: boolean): Sta
   const quick = { title: 'quick tests', concurrency: 3, files: where(({ part }) => part === 'quick') };
   const simulations = { title: 'simulations', concurrency: 2, files: where(({ part }) => part === 'proofs') };
   const processes = { title: 'real processes', concurrency: 3, files: where(({ part }) => part === 'real') };
+  const real = [
+    { ...processes, files: processes.files.filter((name) => !NEEDS_IDLE_MACHINE.test(name)) },
+    { ...processes, concurrency: 1, files: processes.files.filter((name) => NEEDS_IDLE_MACHINE.test(name)) },
+  ];
   const slow = paths(GATE_SLOW_TESTS);
   const alone = [...slow, ...where(({ needsOwnProcess }) => needsOwnProcess)];
   const groupOf = (name: string): number | undefined =>
@@ -104,9 +110,9 @@ function unfilteredStages(selection: Selection, includesSlowTests: boolean): Sta
     case 'proofs':
       return [simulations, { ...quick, files: where(({ isSampled }) => isSampled) }];
     case 'real':
-      return [processes];
+      return real;
     case 'all':
     case 'long':
-      return [simulations, processes, quick];
+      return [simulations, ...real, quick];
   }
 }
