@@ -21,15 +21,18 @@ import type { CallResult, EtcdPath } from './etcd-rpc.ts';
  * The delay before the preferred member is tried first again. The client switches back to it if it responds in time.
  */
 const RETURN_MS = 15_000;
-/** On a slow link, a ping waits behind the data that is being uploaded. */
-const UPLOAD_PING_TIMEOUT_MS = 30_000;
+/**
+ * A ping waits behind an upload on a slow link, and behind other responses in a busy process. Dropping the connection
+ * would leave its writes with unknown outcomes, and requests have their own timeouts.
+ */
+const REQUEST_PING_TIMEOUT_MS = 30_000;
 /** The minimum time between two lookups of a name. */
 const LOOKUP_INTERVAL_MS = 500;
 /** How long the first request waits for the names to be looked up. */
 const FIRST_LOOKUP_MS = 1_000;
 /**
- * If the only member has sent nothing during a failed request that took this long, the client connects again. Its
- * address may be a load balancer's, which sends the new connections to another server.
+ * If a member has sent nothing during a failed request that took this long, the client connects again. A firewall may
+ * have forgotten the connection, or a load balancer may send the new one to another server.
  */
 const RECONNECT_AFTER_MS = 1_000;
 
@@ -53,7 +56,7 @@ export class EtcdMember {
 
   /** The connection for lease renewals and other short messages. */
   get brief(): EtcdConnection {
-    this.#connections.brief ??= this.#connect();
+    this.#connections.brief ??= this.#connect(REQUEST_PING_TIMEOUT_MS);
     return this.#connections.brief;
   }
 
@@ -71,13 +74,13 @@ export class EtcdMember {
 
   /** The connection for the recipes' writes of large values. */
   get upload(): EtcdConnection {
-    this.#connections.upload ??= this.#connect(UPLOAD_PING_TIMEOUT_MS);
+    this.#connections.upload ??= this.#connect(REQUEST_PING_TIMEOUT_MS);
     return this.#connections.upload;
   }
 
   /** The connection for writes to a leader that is not the current member. It lasts until {@link closeDirect}. */
   get direct(): EtcdConnection {
-    this.#connections.direct ??= this.#connect();
+    this.#connections.direct ??= this.#connect(REQUEST_PING_TIMEOUT_MS);
     return this.#connections.direct;
   }
 
@@ -262,7 +265,7 @@ export class EtcdMembers {
       member.unansweredSince = Math.min(member.unansweredSince, now);
       if (this.#hasNames || asked.size < this.all.length)
         hedge = setTimeout(onSlow, Math.max(0, hedgeMs - silentMs)).unref();
-      const bytesRead = this.all.length === 1 ? member.bytesRead : 0;
+      const { bytesRead } = member;
       try {
         askMember(member, deadline, (answer) => {
           const wasSilent = bytesRead > 0 && isFailure(answer) && member.bytesRead === bytesRead;
