@@ -96,6 +96,11 @@ export class EtcdMember {
     this.#credentials = credentials;
   }
 
+  closeBrief(): void {
+    this.#connections.brief?.close();
+    delete this.#connections.brief;
+  }
+
   closeDirect(): void {
     this.#connections.direct?.close();
     delete this.#connections.direct;
@@ -269,7 +274,7 @@ export class EtcdMembers {
       try {
         askMember(member, deadline, (answer) => {
           const wasSilent = bytesRead > 0 && isFailure(answer) && member.bytesRead === bytesRead;
-          if (wasSilent && performance.now() - now >= RECONNECT_AFTER_MS) member.reconnect(this.#credentials);
+          if (wasSilent && performance.now() - now >= RECONNECT_AFTER_MS) this.#onSilent(member);
           onEnd(member, answer);
         });
       } catch (error) {
@@ -278,6 +283,12 @@ export class EtcdMembers {
       }
     };
     askNext();
+  }
+
+  /** Only `brief` is known to be silent. The other connections are kept if their requests can go to another member. */
+  #onSilent(member: EtcdMember): void {
+    if (this.all.length === 1) member.reconnect(this.#credentials);
+    else member.closeBrief();
   }
 
   /**

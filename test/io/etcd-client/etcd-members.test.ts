@@ -62,3 +62,21 @@ it('connects again when its only endpoint is silent, because a load balancer may
   assert.ok(members.current.brief !== connection);
   assert.equal((await read(60_000)).kind, 'answer');
 });
+
+it('keeps the connection for watches when one of several endpoints is silent', async (t) => {
+  using members = new EtcdMembers(['http://127.0.0.1:1', 'http://127.0.0.1:2'], credentials.createInsecure(), {
+    logger: SILENT,
+    onMoved: () => undefined,
+  });
+  const { current } = members;
+  const { brief, bulk } = current;
+  t.mock.getter(brief, 'bytesRead', () => 100);
+  await new Promise((resolve) => {
+    members.ask<EtcdAnswer>(
+      { hedgeMs: 60_000, limitMs: 60_000 },
+      (member, _deadline, onEnd) => void setTimeout(onEnd, member === current ? 1_100 : 0, FAILURE),
+      resolve,
+    );
+  });
+  assert.deepEqual([current.brief === brief, current.bulk === bulk], [false, true]);
+});
