@@ -31,6 +31,15 @@ for (const thread of ['own', 'caller'] as const) {
       assert.equal(node.owns(3)?.shard, 3);
     });
 
+    it('waits if the node has not noticed yet that its lease has expired', async () => {
+      await using node = new FunkNode(options);
+      await node.start();
+      await node.ready({ timeoutMs: 60_000 });
+      stall();
+      await node.ready({ timeoutMs: 60_000 });
+      assert.equal(node.owns(3)?.shard, 3);
+    });
+
     it('waits until onResume has restarted the work', async () => {
       for (let round = 0; round < 4; round++) {
         let jobs = 0;
