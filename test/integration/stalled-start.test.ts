@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
 import { describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode, type NodeOptions } from '../../src/index.ts';
 
 const SHARDS = 16;
@@ -35,6 +36,17 @@ for (const thread of ['own', 'caller'] as const) {
       await using node = new FunkNode(options);
       await node.start();
       await node.ready({ timeoutMs: 60_000 });
+      stall();
+      await node.ready({ timeoutMs: 60_000 });
+      assert.equal(node.owns(3)?.shard, 3);
+    });
+
+    it('waits for the lease while shard moves are paused', async () => {
+      await using node = new FunkNode(options);
+      await node.start();
+      await node.ready({ timeoutMs: 60_000 });
+      await node.handle.ask('pause', { holder: 'ann', reason: 'update', forMs: 600_000 });
+      while (node.handle.view().pauses?.length !== 1) await sleep(20);
       stall();
       await node.ready({ timeoutMs: 60_000 });
       assert.equal(node.owns(3)?.shard, 3);

@@ -103,9 +103,8 @@ export async function whenReady(
 }
 
 /** A view is a snapshot, so the lease that it shows may have expired during a stall. Only `owns` reads the clock. */
-function hasStoppedServing(node: NodeHandle, { id, boot, holdsLease, pauses = [], shardMap }: NodeView): boolean {
-  // During a pause, a node is Operational without a lease.
-  if ((!holdsLease && pauses.length > 0) || shardMap === undefined) return false;
+function hasStoppedServing(node: NodeHandle, { id, boot, shardMap }: NodeView): boolean {
+  if (shardMap === undefined) return false;
   const { owners, ownerOf } = shardMap;
   const self = owners.findIndex((owner) => owner.node === id && owner.boot === boot);
   const isServed = (owner: number, slot: number): boolean => owner === self && node.owns(slot as ShardId) !== undefined;
