@@ -84,6 +84,8 @@ export interface WatchOptions {
    * If true, the member cancels the watch when it has no leader, for example because it is partitioned from the others.
    */
   readonly requiresLeader?: boolean;
+  /** Called for each response that does not cancel the watch, starting with the one that confirms its creation. */
+  readonly onAccepted?: () => void;
   /** Called with each batch of events. `revision` is the revision of the newest event. */
   readonly onEvents: (events: readonly KvEvent[], revision: number) => void;
   /** Called at most once, when the watch terminates. No events are delivered afterward. */
@@ -96,7 +98,7 @@ export interface WatchOptions {
 export function watchEtcd(
   client: Client,
   request: WatchRequest,
-  { token, requiresLeader = false, onEvents, onEnd }: WatchOptions,
+  { token, requiresLeader = false, onAccepted, onEvents, onEnd }: WatchOptions,
 ): () => void {
   const { encode, decode } = clientCodecFor(RPC.watch);
   const metadata = createMetadata(token, requiresLeader);
@@ -112,8 +114,10 @@ export function watchEtcd(
     onEnd(how);
   };
   stream.on('data', ({ canceled, compactRevision, cancelReason, events }: ResponseFor<typeof RPC.watch>) => {
-    if (canceled) end(classifyCancellation(compactRevision, cancelReason));
-    else if (!isOver && events.length > 0)
+    if (isOver) return;
+    if (canceled) return end(classifyCancellation(compactRevision, cancelReason));
+    onAccepted?.();
+    if (events.length > 0)
       onEvents(
         events.map(toKvEvent),
         events.reduce((newest, { kv }) => Math.max(newest, kv?.modRevision ?? 0), 0),

@@ -164,6 +164,11 @@ export class EtcdCalls {
     return this.#token;
   }
 
+  /** Makes the next request log in again, unless the token has been replaced already. */
+  expireToken(token: string | undefined): void {
+    this.#isTokenExpired ||= token === this.#token;
+  }
+
   close(): void {
     this.#isClosed = true;
     const close = ({ members, tls }: OpenConnection): void => {
@@ -182,8 +187,7 @@ export class EtcdCalls {
       const answer = loginFailure ?? (await this.#attemptOnce(call));
       if (answer.kind === 'answer')
         return { response: answer.response, isRepeated: call.doubtful > 1, wasDelayed: retries > 0 };
-      if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined)
-        this.#isTokenExpired ||= token === this.#token;
+      if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.expireToken(token);
       else if (answer.isRefused && isWrite && call.doubtful > 0)
         throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);
       else if (answer.isRefused && answer.isUnsupported) {
@@ -282,7 +286,11 @@ export class EtcdCalls {
       onMoved,
       onReplaced: this.#onReplaced,
       identify: (...probe) =>
-        identifyEtcd(...probe, { token: this.#isTokenExpired ? undefined : this.#token, user, password }),
+        identifyEtcd(...probe, {
+          token: user !== undefined && this.#isTokenExpired ? undefined : this.#token,
+          user,
+          password,
+        }),
     });
     return members;
   }

@@ -28,6 +28,7 @@ import {
   type TxnAnswer,
   UNREACHABLE_AFTER_MS,
 } from './store.ts';
+import { TokenRefusals } from './token-refusals.ts';
 
 const DEFAULT_OPTIONS: EtcdCallOptions = { limitMs: UNREACHABLE_AFTER_MS };
 /** Revoking uses a shorter timeout, so that it does not delay shutdown. */
@@ -50,6 +51,7 @@ export class EtcdStore implements Store {
   onReplaced?: () => void;
   readonly #calls: EtcdCalls;
   readonly #watches: Set<EtcdWatch> = new Set();
+  readonly #tokenRefusals: TokenRefusals = new TokenRefusals();
   readonly #flow: FlowControl<Queued> = new FlowControl(() => performance.now());
   #isClosed = false;
 
@@ -153,7 +155,8 @@ export class EtcdStore implements Store {
         const isBehind = (response.header?.revision ?? 0) < request.startRevision - 1;
         return { member: await this.#calls.member(), mayBeRestored: wasDelayed || isBehind };
       },
-      token: () => this.#calls.token,
+      login: this.#calls,
+      refusals: this.#tokenRefusals,
       onOutage,
       onOutcome: (outcome) => {
         if (outcome.kind !== 'events') this.#watches.delete(watch);

@@ -8,7 +8,9 @@ import type { EtcdMember } from '../../io/etcd-client/etcd-members.ts';
 import { type WatchEnd, watchEtcd } from '../../io/etcd-client/etcd-rpc.ts';
 import type { WatchRequest } from '../../model/store-request.ts';
 import { StoreRefusedError } from '../errors.ts';
+import type { EtcdCalls } from './etcd-calls.ts';
 import type { Caller, StoreWatchOutcome } from './store.ts';
+import type { TokenRefusals } from './token-refusals.ts';
 
 const RETRY_MS = 100;
 const RETRY_MS_MAX = 2_000;
@@ -19,19 +21,10 @@ export interface WatchDependencies {
    * time.
    */
   readonly member: (caller: Caller) => Promise<{ readonly member: EtcdMember; readonly mayBeRestored: boolean }>;
-  readonly token: () => string | undefined;
+  readonly login: Pick<EtcdCalls, 'token' | 'expireToken'>;
+  readonly refusals: TokenRefusals;
   readonly onOutage: ((error: unknown) => void) | undefined;
   readonly onOutcome: (outcome: StoreWatchOutcome) => void;
-}
-
-/** Where a stream was started, and with which token. */
-interface Attempt {
-  readonly member: EtcdMember;
-  readonly token: string | undefined;
-}
-
-interface TokenRefusal extends Attempt {
-  readonly reason: string;
 }
 
 export class EtcdWatch implements Caller {
@@ -71,12 +64,9 @@ export class EtcdWatch implements Caller {
     this.#cancel?.();
   }
 
-  async #open(refusal?: TokenRefusal): Promise<void> {
+  async #open(): Promise<void> {
     try {
       const found = await this.#deps.member(this);
-      // The read has replaced an expired token. If nothing has changed, the next watch would be refused too.
-      if (refusal?.member === found.member && refusal.token === this.#deps.token())
-        return this.#end({ kind: 'ended', reason: refusal.reason });
       if (this.#wasInterrupted || found.mayBeRestored) return this.#end({ kind: 'reconnected' });
       if (!this.#isOver) this.#startStream(found.member);
     } catch (error) {
@@ -87,29 +77,37 @@ export class EtcdWatch implements Caller {
   }
 
   #startStream(member: EtcdMember): void {
-    const token = this.#deps.token();
+    const { token } = this.#deps.login;
     this.#cancel = watchEtcd(member.bulk, this.#request, {
       token,
       // This makes the endpoint cancel the watch if it is partitioned from the other members.
       requiresLeader: true,
+      onAccepted: () => this.#deps.refusals.onAccepted(),
       onEvents: (events, revision) => this.#deps.onOutcome({ kind: 'events', revision, events }),
-      onEnd: (end) => this.#onStreamEnd(end, { member, token }),
+      onEnd: (end) => this.#onStreamEnd(end, token),
     });
   }
 
-  #onStreamEnd(end: WatchEnd, attempt: Attempt): void {
+  #onStreamEnd(end: WatchEnd, token: string | undefined): void {
     this.#cancel = undefined;
     if (end.kind === 'compacted') this.#end({ kind: 'compacted', compacted: end.revision });
-    else if (end.kind === 'refused' && OLD_TOKEN.test(end.reason)) this.#openLater({ ...attempt, reason: end.reason });
+    else if (end.kind === 'refused' && OLD_TOKEN.test(end.reason)) this.#onTokenRefused(token, end.reason);
     else if (end.kind === 'refused') this.#end({ kind: 'ended', reason: end.reason });
     else if (end.failure.isUnsupported) this.#end({ kind: 'ended', reason: end.failure.reason });
     else this.#openLater();
   }
 
-  #openLater(refusal?: TokenRefusal): void {
+  #onTokenRefused(token: string | undefined, reason: string): void {
+    this.#deps.login.expireToken(token);
+    const delayMs = this.#deps.refusals.onRefused(performance.now());
+    if (delayMs === undefined) this.#end({ kind: 'ended', reason });
+    else this.#openLater(delayMs);
+  }
+
+  #openLater(delayMs: number = backoffMs(this.#retries++, RETRY_MS, RETRY_MS_MAX)): void {
     if (this.#isOver) return;
     this.#wasInterrupted = true;
-    this.#retryTimer = setTimeout(() => void this.#open(refusal), backoffMs(this.#retries++, RETRY_MS, RETRY_MS_MAX));
+    this.#retryTimer = setTimeout(() => void this.#open(), delayMs);
   }
 
   #end(outcome: StoreWatchOutcome): void {

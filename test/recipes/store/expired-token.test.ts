@@ -40,6 +40,9 @@ function field(number: number, bytes: Uint8Array | readonly number[]): number[] 
   return [number * 8 + 2, bytes.length, ...bytes];
 }
 
+/** An event whose key has `mod_revision` 2. */
+const PUT: readonly number[] = field(11, field(2, [...field(1, Buffer.from('shop/prices/tea')), 24, 2]));
+
 /** Encodes `created`, `canceled` and `cancel_reason` of a watch response. */
 function canceled(reason: string): number[] {
   return [24, 1, 32, 1, ...field(6, Buffer.from(`etcdserver: ${reason}`))];
@@ -76,14 +79,12 @@ for (const [status, reason] of [
   [3, 'revision of auth store is old'],
 ] as const) {
   it(`logs in again if a new watch is canceled with "${reason}"`, { timeout: 60_000 }, async (t) => {
-    // An event whose key has `mod_revision` 2.
-    const put = field(11, field(2, [...field(1, Buffer.from('shop/prices/tea')), 24, 2]));
     let valid = 'a';
     const endpoint = await listen(t, (stream, { ':path': path = '', token }) => {
       if (path.endsWith('/Authenticate')) respond(stream, ...field(2, Buffer.from(valid)));
       else if (path.endsWith('/Watch')) {
         valid = 'b';
-        respond(stream, ...(token === valid ? put : canceled(reason)));
+        respond(stream, ...(token === valid ? PUT : canceled(reason)));
       } else if (path.includes('KV') && token !== valid) refuse(stream, status, reason);
       else respond(stream);
     });
@@ -99,7 +100,27 @@ for (const [status, reason] of [
   });
 }
 
-it('fails a watch whose token is refused although reads accept it', { timeout: 20_000 }, async (t) => {
+it('logs in again each time that only the server of its watches has lost a token', { timeout: 60_000 }, async (t) => {
+  let logins = 0;
+  let lost = 1;
+  const endpoint = await listen(t, (stream, { ':path': path = '', token }) => {
+    if (path.endsWith('/Authenticate')) respond(stream, ...field(2, Buffer.from(`${++logins}`)));
+    else if (path.endsWith('/Watch')) respond(stream, ...(Number(token) > lost ? PUT : canceled('invalid auth token')));
+    else respond(stream);
+  });
+  await using shared = coordination({ endpoints: [endpoint], user: 'ann', password: 'secret' }, { namespace: 'shop' });
+
+  const firstChange = async (): Promise<string | undefined> => {
+    for await (const { kind } of shared.observe('prices/')) if (kind !== 'list') return kind;
+    return undefined;
+  };
+  for (; lost <= 12; lost++) {
+    assert.deepEqual(await Promise.all(Array.from({ length: 20 }, firstChange)), Array(20).fill('put'));
+    assert.equal(logins, lost + 1);
+  }
+});
+
+it('fails a watch if every new token is refused although reads accept it', { timeout: 60_000 }, async (t) => {
   let watches = 0;
   const endpoint = await listen(t, (stream, { ':path': path = '' }) => {
     if (path.endsWith('/Authenticate')) respond(stream, ...field(2, Buffer.from('a')));
@@ -113,5 +134,5 @@ it('fails a watch whose token is refused although reads accept it', { timeout: 2
   await assert.rejects(async () => {
     for await (const { kind } of shared.observe('prices/', { signal: t.signal })) assert.equal(kind, 'list');
   }, /invalid auth token/);
-  assert.equal(watches, 1);
+  assert.ok(watches > 1 && watches < 20, `${watches} watches`);
 });
