@@ -84,7 +84,7 @@ export interface WatchOptions {
    * If true, the member cancels the watch when it has no leader, for example because it is partitioned from the others.
    */
   readonly requiresLeader?: boolean;
-  /** Called for each response that does not cancel the watch, starting with the one that confirms its creation. */
+  /** Called when the member confirms that it has created the watch. */
   readonly onAccepted?: () => void;
   /** Called with each batch of events. `revision` is the revision of the newest event. */
   readonly onEvents: (events: readonly KvEvent[], revision: number) => void;
@@ -113,10 +113,10 @@ export function watchEtcd(
     cancel();
     onEnd(how);
   };
-  stream.on('data', ({ canceled, compactRevision, cancelReason, events }: ResponseFor<typeof RPC.watch>) => {
+  stream.on('data', ({ created, canceled, compactRevision, cancelReason, events }: ResponseFor<typeof RPC.watch>) => {
     if (isOver) return;
     if (canceled) return end(classifyCancellation(compactRevision, cancelReason));
-    onAccepted?.();
+    if (created) onAccepted?.();
     if (events.length > 0)
       onEvents(
         events.map(toKvEvent),

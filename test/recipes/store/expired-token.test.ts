@@ -5,17 +5,22 @@ import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from '
 import type { AddressInfo } from 'node:net';
 import { it, type TestContext } from 'node:test';
 import { coordination } from '../../../src/recipes.ts';
+import { TokenRefusals } from '../../../src/recipes/store/token-refusals.ts';
 
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc' };
 /** Field 1 of every response: a header with cluster ID 1, revision 1 and term 1. */
 const RESPONSE_HEADER = [10, 6, 8, 1, 24, 1, 32, 1];
 
+function frame(fields: readonly number[]): Buffer {
+  const message = [...RESPONSE_HEADER, ...fields];
+  return Buffer.of(0, 0, 0, 0, message.length, ...message);
+}
+
 function respond(stream: ServerHttp2Stream, ...fields: readonly number[]): void {
   if (stream.destroyed) return;
-  const message = [...RESPONSE_HEADER, ...fields];
   stream.respond(HEADERS, { waitForTrailers: true });
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': 0 }));
-  stream.end(Buffer.of(0, 0, 0, 0, message.length, ...message));
+  stream.end(frame(fields));
 }
 
 function refuse(stream: ServerHttp2Stream, status: number, message: string): void {
@@ -40,12 +45,14 @@ function field(number: number, bytes: Uint8Array | readonly number[]): number[] 
   return [number * 8 + 2, bytes.length, ...bytes];
 }
 
+/** The field `created` of a watch response. */
+const CREATED: readonly number[] = [24, 1];
 /** An event whose key has `mod_revision` 2. */
 const PUT: readonly number[] = field(11, field(2, [...field(1, Buffer.from('shop/prices/tea')), 24, 2]));
 
 /** Encodes `created`, `canceled` and `cancel_reason` of a watch response. */
 function canceled(reason: string): number[] {
-  return [24, 1, 32, 1, ...field(6, Buffer.from(`etcdserver: ${reason}`))];
+  return [...CREATED, 32, 1, ...field(6, Buffer.from(`etcdserver: ${reason}`))];
 }
 
 it('completes a read that moves to another endpoint during a new login', { timeout: 60_000 }, async (t) => {
@@ -105,7 +112,8 @@ it('logs in again each time that only the server of its watches has lost a token
   let lost = 1;
   const endpoint = await listen(t, (stream, { ':path': path = '', token }) => {
     if (path.endsWith('/Authenticate')) respond(stream, ...field(2, Buffer.from(`${++logins}`)));
-    else if (path.endsWith('/Watch')) respond(stream, ...(Number(token) > lost ? PUT : canceled('invalid auth token')));
+    else if (path.endsWith('/Watch'))
+      respond(stream, ...(Number(token) > lost ? [...CREATED, ...PUT] : canceled('invalid auth token')));
     else respond(stream);
   });
   await using shared = coordination({ endpoints: [endpoint], user: 'ann', password: 'secret' }, { namespace: 'shop' });
@@ -122,17 +130,33 @@ it('logs in again each time that only the server of its watches has lost a token
 
 it('fails a watch if every new token is refused although reads accept it', { timeout: 60_000 }, async (t) => {
   let watches = 0;
+  let accepted: ServerHttp2Stream | undefined;
   const endpoint = await listen(t, (stream, { ':path': path = '' }) => {
     if (path.endsWith('/Authenticate')) respond(stream, ...field(2, Buffer.from('a')));
     else if (path.endsWith('/Watch')) {
+      // The first watch is accepted, and keeps receiving events while the others are refused.
+      if (accepted === undefined) stream.respond(HEADERS);
+      accepted ??= stream;
+      accepted.write(frame(PUT));
+      if (stream === accepted) return;
       watches += 1;
       respond(stream, ...canceled('invalid auth token'));
     } else respond(stream);
   });
   await using shared = coordination({ endpoints: [endpoint], user: 'ann', password: 'secret' }, { namespace: 'shop' });
 
+  const earlier = shared.observe('prices/')[Symbol.asyncIterator]();
+  await earlier.next();
+  await earlier.next();
   await assert.rejects(async () => {
-    for await (const { kind } of shared.observe('prices/', { signal: t.signal })) assert.equal(kind, 'list');
+    for await (const { kind } of shared.observe('stock/', { signal: t.signal })) assert.equal(kind, 'list');
   }, /invalid auth token/);
   assert.ok(watches > 1 && watches < 20, `${watches} watches`);
+});
+
+it('retries a refused watch an hour after it has given up on another', () => {
+  const refusals = new TokenRefusals();
+  for (let now = 0; now < 20_000; now += 100) refusals.onRefused(now);
+  assert.equal(refusals.onRefused(20_000), undefined);
+  assert.equal(refusals.onRefused(3_600_000), 100);
 });
