@@ -13,6 +13,7 @@ import { EtcdCalls, type EtcdCallOptions } from './etcd-calls.ts';
 import { toKeyValue, rangeRequest, toKvResult, txnRequest } from '../../io/etcd-client/etcd-messages.ts';
 import { EtcdWatch } from './etcd-watch.ts';
 import { type Call, FlowControl, type Permit } from './flow-control.ts';
+import { Pacer } from './pacer.ts';
 import type { ResolvedSource } from './source.ts';
 import {
   type Caller,
@@ -52,6 +53,7 @@ export class EtcdStore implements Store {
   readonly #calls: EtcdCalls;
   readonly #watches: Set<EtcdWatch> = new Set();
   readonly #tokenRefusals: TokenRefusals = new TokenRefusals();
+  readonly #pacer: Pacer = new Pacer();
   readonly #flow: FlowControl<Queued> = new FlowControl(() => performance.now());
   #isClosed = false;
 
@@ -185,11 +187,14 @@ export class EtcdStore implements Store {
   async #inTurn<T>(request: Request<T>): Promise<T> {
     const queued: Queued = { key: request.key, bytes: request.bytes, start: undefined };
     let { limitMs } = request;
-    let permit = this.#flow.admit(queued);
+    const admitted = this.#flow.admit(queued);
+    // An admitted request must not overtake those that are about to start.
+    let permit = this.#pacer.hasWaiting ? undefined : admitted;
     if (permit === undefined) {
       const queuedAt = performance.now();
       permit = await new Promise<Permit<Queued>>((resolve) => {
-        queued.start = resolve;
+        queued.start = (granted) => this.#pacer.add(() => resolve(granted));
+        if (admitted !== undefined) queued.start(admitted);
       });
       // The wait counts only while the store was silent, so that an outage fails all calls at about the same time.
       limitMs -= Math.min(performance.now() - queuedAt, this.silence().ms);
