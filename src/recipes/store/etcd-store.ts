@@ -192,12 +192,17 @@ export class EtcdStore implements Store {
     let permit = this.#pacer.hasWaiting ? undefined : admitted;
     if (permit === undefined) {
       const queuedAt = performance.now();
+      // The wait counts only while the store was silent, so that an outage fails all calls at about the same time.
+      const leftMs = (): number => request.limitMs - Math.min(performance.now() - queuedAt, this.silence().ms);
       permit = await new Promise<Permit<Queued>>((resolve) => {
-        queued.start = (granted) => this.#pacer.add(() => resolve(granted));
+        queued.start = (granted) => {
+          const isAbandoned = this.#isClosed || request.caller?.isOver() === true || leftMs() <= 0;
+          if (isAbandoned) resolve(granted);
+          else this.#pacer.add(() => resolve(granted));
+        };
         if (admitted !== undefined) queued.start(admitted);
       });
-      // The wait counts only while the store was silent, so that an outage fails all calls at about the same time.
-      limitMs -= Math.min(performance.now() - queuedAt, this.silence().ms);
+      limitMs = leftMs();
     }
     try {
       if (request.caller?.isOver() === true) throw request.caller.giveUp();
