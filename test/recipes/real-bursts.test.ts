@@ -11,6 +11,8 @@ import { skipWithout } from '../peers/peer.ts';
 
 const CALLS = budget({ quick: 300, full: 2_000, long: 10_000 });
 const TIMEOUT_MS = 600_000;
+/** On a busy machine, the embedded node adapts its timing. That does not concern the recipes' lease. */
+const SLOWER_TIMING = /slows the cluster's timing down/;
 
 type Burst = (shared: Coordination, at: number, signal: AbortSignal) => Promise<unknown>;
 
@@ -82,7 +84,7 @@ function testBursts(source: () => StoreSource): void {
       await Promise.all(Array.from({ length: CALLS }, (_, at) => call(shared, at, signal)));
       assert.ok(lock.held(), lock.signal.reason);
       assert.deepEqual(
-        warned.mock.calls.map((one) => one.arguments[0]),
+        warned.mock.calls.map((one) => String(one.arguments[0])).filter((text) => !SLOWER_TIMING.test(text)),
         [],
       );
     });
