@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { TestContext } from 'node:test';
 import { parseAllDocuments } from 'yaml';
+import { until } from '../../support/until.ts';
 import { buildPythonImage, startKubernetes, succeeds, useNamespace } from '../kubernetes-cluster.ts';
 import type { HttpReport } from '../programs/http-load.ts';
 import type { StoreReport } from '../programs/store-load.ts';
@@ -82,6 +83,18 @@ async function hasVoters(count: number): Promise<void> {
     grep -q '^State: *Operational' <<<"$status"
     grep -q '^Voters: *${count}: ${(count - 1) / 2} can fail' <<<"$status"`,
   );
+}
+
+/**
+ * Deletes pods of the StatefulSet, and waits until their UIDs are gone. `kubectl delete` 1.34 can wait forever for a
+ * replacement that has the same name.
+ */
+async function deletePods(pods: string, options = ''): Promise<void> {
+  const uids = async (selection: string): Promise<string[]> =>
+    (await sh(`kubectl get pods ${selection} --no-headers -o custom-columns=:metadata.uid`)).trim().split('\n');
+  const deleted = await uids(pods);
+  await sh(`kubectl delete pods --wait=false ${pods} ${options}`);
+  await until(`the deletion of ${pods}`, async () => !(await uids('')).some((uid) => deleted.includes(uid)));
 }
 
 async function assertNoRestarts(app: string): Promise<void> {
@@ -224,7 +237,7 @@ for (const variant of ['plain', 'tls']) {
     const assertKept = await remember('before-deletion');
     // Restart permits make the pods stop one by one, unless they get no time to wait.
     for (const option of ['', '--grace-period 1']) {
-      await sh(`kubectl delete pods --selector app=membership ${option}`);
+      await deletePods('--selector app=membership', option);
       await hasVoters(3);
       await assertKept();
     }
@@ -233,7 +246,8 @@ for (const variant of ['plain', 'tls']) {
   voters('a pod whose volume is lost copies the data', async (t) => {
     const assertKept = await remember('before-volume-loss');
     await losesNothing(t, async () => {
-      await sh('kubectl delete --wait=false pvc data-membership-1 && kubectl delete pod membership-1');
+      await sh('kubectl delete --wait=false pvc data-membership-1');
+      await deletePods('membership-1');
       await hasVoters(3);
     });
     await assertKept();
@@ -252,8 +266,8 @@ for (const variant of ['plain', 'tls']) {
   voters('a survivor recovers from a lost majority', async () => {
     const assertKept = await remember('before-majority-loss');
     await assertKept();
-    await sh(`kubectl delete --wait=false pvc data-membership-0 data-membership-1
-      kubectl delete --grace-period 1 pod membership-0 membership-1`);
+    await sh('kubectl delete --wait=false pvc data-membership-0 data-membership-1');
+    await deletePods('membership-0 membership-1', '--grace-period 1');
     // The new, empty pods must neither restore the quorum nor create a cluster.
     await succeeds(`for pod in 0 1; do ${funkctl('members', 'membership-$pod')} | grep membership-2; done`);
     assert.notEqual((await attempt(funkctl('kv put without-majority x', 'membership-2'))).code, 0);
