@@ -37,6 +37,8 @@ const server = createServer((request, response) => {
   const length = via === undefined ? journals.get(key).append(node.id) : journals.get(via).forward(key, node.id);
   void length.then(String, String).then((text) => response.end(text));
 });
+// A stalled client would not notice that an idle connection has timed out, and its next request would fail.
+server.keepAliveTimeout = 0;
 server.listen(
   Number(port),
   '127.0.0.1',
@@ -47,8 +49,7 @@ process.once('SIGTERM', () => {
   // Hand over the shards first, while requests are still being accepted.
   void node.stop().then(() => {
     router?.close();
-    server.close();
-    server.closeIdleConnections();
-    setTimeout(() => process.exit(0), 500);
+    server.close(() => process.exit(0));
+    setInterval(() => server.closeIdleConnections(), 500);
   });
 });
