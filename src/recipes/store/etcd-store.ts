@@ -109,7 +109,7 @@ export class EtcdStore implements Store {
   async grant(lease: LeaseId, ttlSeconds: number): Promise<number> {
     const send = (limitMs: number) => this.#calls.ask(RPC.leaseGrant, { ID: lease, TTL: ttlSeconds }, { limitMs });
     try {
-      // Each TTL is a flow, so that a new session does not wait behind a burst of timers.
+      // Each TTL is a flow, so that a new session waits only for the pacer, not for a whole burst of timers.
       const { response } = await this.#inTurn({ key: `/.lease/${ttlSeconds}/`, bytes: 0, ...DEFAULT_OPTIONS, send });
       return response.TTL;
     } catch (error) {
