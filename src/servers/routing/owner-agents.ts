@@ -12,7 +12,8 @@ import type { ShardRouter } from './shard-router.ts';
 
 /**
  * The idle timeout. It is shorter than the 5 s after which Node.js servers close an idle connection, so that a request
- * is never sent on a connection that is being closed.
+ * is not sent on a connection that is being closed. A stall that outlasts the server's timeout can still cause that,
+ * and the request then fails with `broken`.
  */
 const IDLE_MS = 2_000;
 
