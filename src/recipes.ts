@@ -6,6 +6,7 @@ export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';
 export { TimedOutError, UnreachableError } from './client/client-errors.ts';
 export { OutcomeUnknownError } from './api/handle-errors.ts';
+export { BusyError } from './api/kv/kv-errors.ts';
 export type { KvBytes } from './api/kv/kv-arguments.ts';
 export { type Coordination, coordination, type CoordinationOptions } from './recipes/coordination.ts';
 export type { Counter } from './recipes/counter.ts';

@@ -28,6 +28,8 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'node/failing-callbacks',
   'core/sharding/placement/load-balancer',
   'recipes/concurrency',
+  'recipes/ordered-writes',
+  'core/cluster/kv/write-order',
   'testing/placement-by-load',
   'entities/hosting/stray-errors',
   'io/grpc/conforming-peers',

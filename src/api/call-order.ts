@@ -2,81 +2,83 @@
  * Makes the calls that use the same keys take turns, in the order in which they were made. Sending them in that order
  * would not be enough: requests use several connections, are retried, and are handled concurrently by the server.
  */
+import { PipelineWindow } from './pipeline-window.ts';
+import { Turn } from './turn.ts';
 
 /** A key, or the keys from `start` up to but excluding `end`. */
 export type Span = string | { readonly start: string; readonly end: string };
 
 /** The latest calls that use a span. They wait for the earlier ones, which later calls can therefore ignore. */
-interface Users {
+interface Users<Id> {
   readonly span: Span;
-  writer: Turn | undefined;
-  readers: Set<Turn> | undefined;
+  writer: Turn<Id> | undefined;
+  readers: Set<Turn<Id>> | undefined;
+  /** The number of writers that have not left yet, including the earlier ones. */
+  writers: number;
+  /** How long the last writer that has left took. */
+  lagMs: number;
 }
 
-export class Turn {
-  /** Resolves when the earlier calls have ended, with an error that one has passed on. Undefined if there are none. */
-  ready: Promise<Error | undefined> | undefined;
-  readonly #onEnded: () => void;
-  #ended: Promise<Error | undefined> | undefined;
-  #resolve: ((error: Error | undefined) => void) | undefined;
+/** `Id` identifies an attempt of a pipelined write. */
+export class CallOrder<Id> {
+  readonly window: PipelineWindow;
+  readonly #now: () => number;
+  readonly #keys: Map<string, Users<Id>> = new Map();
+  readonly #ranges: Map<string, Users<Id>> = new Map();
 
-  constructor(earlier: readonly Turn[], onEnded: () => void) {
-    this.#onEnded = onEnded;
-    if (earlier.length > 0)
-      this.ready = Promise.all(earlier.map((turn) => turn.#whenEnded())).then((errors) => {
-        this.ready = undefined;
-        return errors.find((error) => error !== undefined);
-      });
+  constructor(now: () => number) {
+    this.#now = now;
+    this.window = new PipelineWindow(now);
   }
-
-  /** If the call ends before its turn, later calls still wait for the earlier ones. */
-  end(error?: Error): void {
-    if (this.ready !== undefined) return void this.ready.then((earlier) => this.end(error ?? earlier));
-    this.#onEnded();
-    this.#resolve?.(error);
-  }
-
-  #whenEnded(): Promise<Error | undefined> {
-    this.#ended ??= new Promise((resolve) => {
-      this.#resolve = resolve;
-    });
-    return this.#ended;
-  }
-}
-
-export class CallOrder {
-  readonly #keys: Map<string, Users> = new Map();
-  readonly #ranges: Map<string, Users> = new Map();
 
   /** Registers a call, which must end its turn. Calls that only read the same keys do not wait for each other. */
-  enter(writes: readonly Span[], reads: readonly Span[] = []): Turn {
-    const earlier: Turn[] = [];
+  enter(writes: readonly Span[], reads: readonly Span[] = []): Turn<Id> {
+    const earlier: Turn<Id>[] = [];
     for (const span of writes) this.#collect(span, true, earlier);
     for (const span of reads) this.#collect(span, false, earlier);
-    const turn: Turn = new Turn(earlier, () => {
-      for (const span of writes) this.#leave(span, turn);
+    const written = writes.map((span) => this.#usersOf(span));
+    const enteredAt = this.#now();
+    const turn: Turn<Id> = new Turn(earlier, this.window, () => {
+      for (const users of written) {
+        users.writers -= 1;
+        users.lagMs = this.#now() - enteredAt;
+        this.#leave(users.span, turn);
+      }
       for (const span of reads) this.#leave(span, turn);
     });
     for (const span of reads) {
-      const users = this.#mapOf(span).get(nameOf(span)) ?? { span, writer: undefined, readers: undefined };
-      users.readers = (users.readers ?? new Set<Turn>()).add(turn);
-      this.#mapOf(span).set(nameOf(span), users);
+      const users = this.#usersOf(span);
+      users.readers = (users.readers ?? new Set<Turn<Id>>()).add(turn);
     }
-    for (const span of writes) this.#mapOf(span).set(nameOf(span), { span, writer: turn, readers: undefined });
+    for (const users of written) {
+      users.writer = turn;
+      users.readers = undefined;
+      users.writers += 1;
+    }
     return turn;
   }
 
-  /** Returns a turn that is ready when the current calls have ended. Later calls do not wait for it. */
-  afterAll(): Turn {
+  /** Returns a turn that is first when the current calls have ended. Later calls do not wait for it. */
+  afterAll(): Turn<Id> {
     const users = [...this.#keys.values(), ...this.#ranges.values()];
-    return new Turn(
-      users.flatMap(({ writer, readers = [] }) => [...(writer ? [writer] : []), ...readers]),
-      () => undefined,
-    );
+    const current = users.flatMap(({ writer, readers = [] }) => [...(writer ? [writer] : []), ...readers]);
+    return new Turn(current, this.window, () => undefined);
   }
 
-  #collect(span: Span, isWrite: boolean, earlier: Turn[]): void {
-    const add = (users: Users | undefined): void => {
+  /** Returns the number of unfinished writes to a key, and how long the last finished one took. */
+  backlogOf(key: string): { readonly writers: number; readonly lagMs: number } {
+    return this.#keys.get(key) ?? { writers: 0, lagMs: 0 };
+  }
+
+  #usersOf(span: Span): Users<Id> {
+    const all = this.#mapOf(span);
+    const users = all.get(nameOf(span)) ?? { span, writer: undefined, readers: undefined, writers: 0, lagMs: 0 };
+    all.set(nameOf(span), users);
+    return users;
+  }
+
+  #collect(span: Span, isWrite: boolean, earlier: Turn<Id>[]): void {
+    const add = (users: Users<Id> | undefined): void => {
       if (users === undefined || !overlaps(span, users.span)) return;
       if (users.writer !== undefined) earlier.push(users.writer);
       if (isWrite) for (const reader of users.readers ?? []) earlier.push(reader);
@@ -86,7 +88,7 @@ export class CallOrder {
     this.#ranges.forEach(add);
   }
 
-  #leave(span: Span, turn: Turn): void {
+  #leave(span: Span, turn: Turn<Id>): void {
     const users = this.#mapOf(span).get(nameOf(span));
     if (users === undefined) return;
     if (users.writer === turn) users.writer = undefined;
@@ -94,7 +96,7 @@ export class CallOrder {
     if (users.writer === undefined && (users.readers?.size ?? 0) === 0) this.#mapOf(span).delete(nameOf(span));
   }
 
-  #mapOf(span: Span): Map<string, Users> {
+  #mapOf(span: Span): Map<string, Users<Id>> {
     return typeof span === 'string' ? this.#keys : this.#ranges;
   }
 }

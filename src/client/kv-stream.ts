@@ -17,7 +17,7 @@ import type { KvExchangeResponse__Output } from '../gen/funk/v1/KvExchangeRespon
 import type { KvTold__Output } from '../gen/funk/v1/KvTold.ts';
 import { optionFields } from '../io/option-fields.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
-import type { KvRequest } from '../model/kv.ts';
+import { type KvRequest, mapSessions } from '../model/kv.ts';
 import { abortable } from '../api/abortable.ts';
 import { KvClient, type KvTryOptions } from '../api/kv/kv-client.ts';
 import { BusyError, kvErrorFromCode, type KvDone, SessionExpiredError } from '../api/kv/kv-errors.ts';
@@ -65,6 +65,8 @@ interface Connection {
   asks: AskMessage[];
   /** Whether the connection has failed and is about to be abandoned. */
   hasFailed: boolean;
+  /** Whether the node has reported that it supports pipelined writes. */
+  keepsOrder: boolean;
 }
 
 class KvStream implements Disposable {
@@ -96,13 +98,21 @@ class KvStream implements Disposable {
     this.#method = loadProtos().kv.Exchange;
   }
 
+  get keepsOrder(): boolean {
+    return this.#connection?.keepsOrder === true;
+  }
+
   ask(request: KvRequest, options: KvTryOptions): Promise<KvDone> {
     if (request.kind === 'openSession') return this.#openSession(options);
     if (request.kind === 'closeSession')
       return this.#inSession(request.session, (session) => ({ ...request, session }), options);
     if (request.kind === 'read' || request.session === undefined) return this.#send(request, options);
     const mark = request.session;
-    return this.#inSession(mark.session, (session) => ({ ...request, session: { ...mark, session } }), options);
+    // The connection or a session may have been replaced since the caller decided to pipeline the write.
+    if (mark.after?.some(({ session }) => !this.keepsOrder || !this.#sessions.has(session)))
+      return Promise.reject(new BusyError('an earlier write to the same key must be sent again first'));
+    const toClusterId = (local: number): number => this.#sessions.get(local) as number;
+    return this.#inSession(mark.session, () => ({ ...request, session: mapSessions(mark, toClusterId) }), options);
   }
 
   async #openSession(options: KvTryOptions): Promise<KvDone> {
@@ -172,10 +182,20 @@ class KvStream implements Disposable {
       responseDeserialize,
       authorizationMetadata(this.#credentials.value),
     );
-    const connection: Connection = { at, address, client, stream, waiting: new Map(), asks: [], hasFailed: false };
+    const connection: Connection = {
+      at,
+      address,
+      client,
+      stream,
+      waiting: new Map(),
+      asks: [],
+      hasFailed: false,
+      keepsOrder: false,
+    };
     this.#connection = connection;
     stream.on('data', (message: KvExchangeResponse__Output) => {
       this.#credentials.onUse(at);
+      connection.keepsOrder ||= message.keepsOrder;
       for (const answer of message.answers)
         if (answer.error?.code === 'FUNK_STOPPED') this.#abandon(connection, 'the node is stopping');
         else onAnswer(connection, answer);
@@ -296,5 +316,7 @@ export function connectKv(
   return new KvClient(
     (request, options) => stream.ask(request, options),
     () => stream[Symbol.dispose](),
+    undefined,
+    () => stream.keepsOrder,
   );
 }

@@ -512,6 +512,23 @@ export const DEFINITIONS: object = {
         "ackedBelow": {
          "type": "uint64",
          "id": 3
+        },
+        "after": {
+         "rule": "repeated",
+         "type": "KvWriteId",
+         "id": 4
+        }
+       }
+      },
+      "KvWriteId": {
+       "fields": {
+        "session": {
+         "type": "uint64",
+         "id": 1
+        },
+        "seq": {
+         "type": "uint64",
+         "id": 2
         }
        }
       },
@@ -893,6 +910,10 @@ export const DEFINITIONS: object = {
          "rule": "repeated",
          "type": "KvTold",
          "id": 1
+        },
+        "keepsOrder": {
+         "type": "bool",
+         "id": 2
         }
        }
       },

@@ -17,6 +17,8 @@ import type { NodeId } from './ids.ts';
  * `murmur3` makes that the cluster's shard hash. Only the entry that creates the cluster enables it.
  * `long-selectors` covers avoid rules whose selector is too long for a node ID (node-selector.ts).
  * `resize` covers the commit that gives every shard a new epoch at the end of a resize (O-40).
+ * `pipelining` covers forwarded writes that name earlier writes (raft.md 6.4). It adds nothing to the log, so it is
+ * never enabled.
  */
 export type FeatureName =
   | 'store'
@@ -28,7 +30,8 @@ export type FeatureName =
   | 'applications'
   | 'murmur3'
   | 'long-selectors'
-  | 'resize';
+  | 'resize'
+  | 'pipelining';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -48,6 +51,7 @@ export const FEATURES: readonly Feature[] = [
   { name: 'murmur3', number: 8, since: '0.6.0' },
   { name: 'long-selectors', number: 9, since: '0.6.0' },
   { name: 'resize', number: 10, since: '0.6.0' },
+  { name: 'pipelining', number: 11, since: '0.7.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */

@@ -181,6 +181,30 @@ export interface SessionMark {
   readonly session: number;
   readonly seq: number;
   readonly ackedBelow: number;
+  /**
+   * Up to 16 unacknowledged writes that this one must follow. Unless they reach the leader first, it is rejected as
+   * `BUSY`. Default: none.
+   */
+  readonly after?: readonly WriteId[];
+}
+
+/** Identifies a write by its session and its sequence number. */
+export interface WriteId {
+  readonly session: number;
+  readonly seq: number;
+}
+
+/** The maximum number of writes that a pipelined write follows directly. */
+export const EARLIER_WRITES_MAX = 16;
+
+/** Returns the mark with each of its session IDs translated. */
+export function mapSessions(mark: SessionMark, translate: (session: number) => number): SessionMark {
+  const own = translate(mark.session);
+  const after = mark.after?.map(({ session, seq }) => ({
+    session: session === mark.session ? own : translate(session),
+    seq,
+  }));
+  return { ...mark, session: own, ...(after && { after }) };
 }
 
 /**

@@ -14,7 +14,7 @@ import type { ScheduleDefinition } from './schedule/schedule.ts';
 import { manyListeners, Session } from './session.ts';
 import { stallReporter } from './stall-reports.ts';
 import { type Caller, reading, type Store } from './store/store.ts';
-import type { Committed, Write } from './store/write-batches.ts';
+import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
 
 /** The largest range that `randomInt` supports. */
 const LEASE_IDS = 2 ** 48 - 1;
@@ -47,7 +47,7 @@ export class Context {
   readonly store: Store;
   /** A human-readable name for this process. It is stored as the value of the keys that the process holds. */
   readonly me: string = `${hostname()}:${process.pid}`;
-  readonly order: CallOrder = new CallOrder();
+  readonly order: CallOrder<LaneWrite> = new CallOrder(() => this.clocks.monotonic());
   readonly #warnedOf: Set<string> = new Set();
   readonly #deps: ContextDependencies;
   readonly #closed: AbortController = manyListeners(new AbortController());
@@ -169,7 +169,8 @@ export class Context {
     caller?: Caller,
   ): Promise<T> {
     const turn = this.order.enter(writes, reads);
-    let outage = turn.ready && (await turn.ready);
+    if (!turn.isFirst) await turn.untilFirst();
+    let { outage } = turn;
     try {
       if (outage !== undefined) throw outage;
       return await work();

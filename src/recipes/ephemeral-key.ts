@@ -7,6 +7,7 @@ import type { Context } from './context.ts';
 import type { LostError } from './errors.ts';
 import { callGuarded } from './failure-reports.ts';
 import { Hold } from './hold.ts';
+import { isOverloaded, writeInOrder } from './ordered-writes.ts';
 import { pause } from './store/outage-retry.ts';
 import type { Session } from './session.ts';
 import { stallReporter } from './stall-reports.ts';
@@ -26,14 +27,8 @@ export interface EphemeralOptions extends WaitOptions {
   readonly onRestored?: () => void;
 }
 
-/** Beyond this many waiting values, a new one replaces the last, so that a fast caller cannot build up a backlog. */
-const WAITING_MAX = 256;
-
-interface WaitingValue {
-  value: Uint8Array;
-  readonly hold: Hold;
-  written?: Promise<void>;
-}
+/** Beyond this many waiting values, only the latest is kept, so that a fast caller cannot exhaust the memory. */
+const WAITING_MAX = 10_000;
 
 export class EphemeralKey implements AsyncDisposable {
   static {
@@ -47,8 +42,8 @@ export class EphemeralKey implements AsyncDisposable {
   #value: Uint8Array;
   #session: Session | undefined;
   #hold: Hold | undefined;
-  /** The value that is being written, and those that are waiting for it. */
-  readonly #waiting: WaitingValue[] = [];
+  /** While the key is overloaded, the write of the latest value that follows the backlog. */
+  #afterBacklog: Promise<void> | undefined;
 
   /** Resolves when the key has been created. If another process holds the key, this waits until it is removed. */
   static async make(
@@ -76,29 +71,32 @@ export class EphemeralKey implements AsyncDisposable {
   /** Changes the value. If the key is currently lost, it gets the latest value when it is recreated. */
   async set(value: KvBytes): Promise<void> {
     this.#value = toKvBytes(value);
-    const [session, hold] = [this.#session, this.#hold];
-    if (session === undefined || hold?.held() !== true) return;
-    const last = this.#waiting.at(-1);
-    const next: WaitingValue =
-      this.#waiting.length > WAITING_MAX && last?.hold === hold ? last : { value: this.#value, hold };
-    next.value = this.#value;
-    next.written ??= this.#write(session, next);
-    await next.written;
+    const isFull = this.#context.order.backlogOf(this.key).writers >= WAITING_MAX;
+    if (isFull || isOverloaded(this.#context, this.key)) this.#afterBacklog ??= this.#writeAfterBacklog();
+    await (this.#afterBacklog ?? this.#write());
   }
 
-  async #write(session: Session, next: WaitingValue): Promise<void> {
-    const write = (): Promise<unknown> =>
-      session.write({
-        compares: [created(this.key, next.hold.token)],
-        operations: [putting(this.key, next.value, session.lease)],
-      });
-    this.#waiting.push(next);
+  async #writeAfterBacklog(): Promise<void> {
+    this.#context.warnOnce(
+      'ephemeral backlog',
+      `${this.#what} is set faster than the store can apply the values, so only the latest one is written until it has caught up`,
+    );
+    const turn = this.#context.order.enter([], [this.key]);
+    await turn.untilFirst();
+    turn.end();
+    this.#afterBacklog = undefined;
+    await this.#write();
+  }
+
+  async #write(): Promise<void> {
+    const session = this.#session;
+    if (session === undefined || this.#hold?.held() !== true) return;
+    const compares = [created(this.key, this.#hold.token)];
+    const operations = [putting(this.key, this.#value, session.lease)];
     try {
-      await this.#context.inOrder([this.key], [], write);
+      await writeInOrder(this.#context, { writes: [this.key] }, { compares, operations, session });
     } catch (error) {
       if (!session.signal.aborted) throw error;
-    } finally {
-      this.#waiting.shift();
     }
   }
 

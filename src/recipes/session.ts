@@ -1,24 +1,13 @@
 /** A session keeps one of this process's leases alive, and manages everything that is attached to it. */
 import { setMaxListeners } from 'node:events';
-import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
 import { type Clocks, LeaseClock } from './lease-clock.ts';
-import {
-  created,
-  decodeText,
-  deleting,
-  firstIn,
-  getting,
-  putting,
-  reading,
-  type Store,
-  type TxnAnswer,
-  unchanged,
-} from './store/store.ts';
+import { canceling, inLane, type Lane, outcomeIn } from './store/lane-records.ts';
+import { created, decodeText, deleting, firstIn, reading, type Store, type TxnAnswer } from './store/store.ts';
 import { type Committed, type Write, WriteBatches } from './store/write-batches.ts';
 
 /** The lease is renewed when this fraction of its TTL has passed. */
@@ -27,7 +16,6 @@ const RENEW_AFTER = 1 / 3;
 const RETRY_MS = 250;
 /** The maximum number of attempts per write. Each attempt may take the lease's whole remaining time. */
 const WRITE_ATTEMPTS_MAX = 3;
-const CANCELED: Uint8Array = utf8('canceled');
 const NO_LEASE_TEXT = /requested lease not found/;
 
 export interface SessionParts {
@@ -40,15 +28,6 @@ export interface SessionParts {
   readonly lanes: string;
   /** Receives the error if the store refuses to delete a key, which then continues to block other processes. */
   readonly onRefused: (error: StoreRefusedError) => void;
-}
-
-/**
- * A key that sequences writes. Each write modifies it, so a retried or delayed copy of a write finds it changed and has
- * no effect.
- */
-interface Lane {
-  readonly key: string;
-  revision: Revision;
 }
 
 interface Guard {
@@ -67,6 +46,7 @@ export class Session {
   readonly #audit: SessionAudit = new SessionAudit();
   #isAuditing = false;
   #keyCount = 0;
+  #writeCount = 0;
   /** The waiter numbers up to `#numberCount` that are available for reuse. */
   readonly #numbers: number[] = [];
   #numberCount = 0;
@@ -197,21 +177,20 @@ export class Session {
     return this.signal.reason as LostError;
   }
 
-  async #send({ compares, operations, otherwise = [], isIdempotent = false }: Write): Promise<Committed> {
+  async #send(write: Write): Promise<Committed> {
+    const { compares, operations, otherwise = [], isIdempotent = false } = write;
     if (!this.held()) throw this.#reason;
     if (isIdempotent) {
       const transaction = { kind: 'txn', compares, success: operations, failure: otherwise } as const;
       return await this.#txn(transaction);
     }
-    const lane = this.#lanes.pop() ?? { key: this.newKey(this.#deps.lanes), revision: 0 };
-    const transaction: StoreTransaction = {
-      kind: 'txn',
-      compares: [unchanged(lane.key, lane.revision), ...compares],
-      success: [...operations, putting(lane.key, EMPTY_BYTES, this.lease)],
-      failure: [...otherwise, getting(lane.key)],
-    };
+    const lane = this.#lanes.pop() ?? { key: this.newKey(this.#deps.lanes), lease: this.lease, revision: 0 };
+    this.#writeCount += 1;
+    const transaction = inLane(lane, this.#writeCount, write);
+    write.pipeline?.onSent({ lane: lane.key, number: this.#writeCount });
+    const isPipelined = write.pipeline?.isAlone === false;
     const createsKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
-    const answer = await this.#untilAnswered(transaction, createsKey).catch((error: unknown) => {
+    const answer = await this.#untilAnswered(transaction, { createsKey, isPipelined }).catch((error: unknown) => {
       // After any other error, the lane is not reused, because a delayed copy of the write may still arrive.
       if (error instanceof StoreRefusedError) this.#lanes.push(lane);
       throw error;
@@ -223,8 +202,8 @@ export class Session {
     return committed;
   }
 
-  #txn(transaction: StoreTransaction): Promise<TxnAnswer> {
-    return this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()), true);
+  #txn(transaction: StoreTransaction, isPipelined = false): Promise<TxnAnswer> {
+    return this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()), true, isPipelined);
   }
 
   /** Finds out why a write's conditions failed. The result has the lane's current revision. */
@@ -232,21 +211,19 @@ export class Session {
     let stored = firstIn(results.at(-1));
     if (isRepeated && (stored?.modRevision ?? 0) === lane.revision) {
       // A delayed copy of the write could still arrive when its conditions hold, so change the lane first.
-      const compares = [unchanged(lane.key, lane.revision)];
-      const success = [putting(lane.key, CANCELED, this.lease), getting(lane.key)];
-      const cancellation = { kind: 'txn', compares, success, failure: [getting(lane.key)] } as const;
       const doubt = new OutcomeUnknownError('an attempt got no response, and could not be canceled');
-      stored = firstIn((await this.#untilAnswered(cancellation, createsKey, doubt)).results.at(-1));
+      stored = firstIn((await this.#untilAnswered(canceling(lane), { createsKey }, doubt)).results.at(-1));
     }
-    // If the lane has changed, then an earlier copy of this write succeeded, the lane was deleted with the lease, or
-    // the store was restored.
+    // If the lane has changed, then a copy of this write has recorded its outcome, the lane was deleted with the lease,
+    // or the store was restored.
     const revision = stored?.modRevision ?? 0;
     if (revision < lane.revision) {
       this.#lose(revision === 0 ? GONE : RESTORED);
       throw isRepeated ? new OutcomeUnknownError('the lease ended while the write was being retried') : this.#reason;
     }
-    const succeeded = revision > lane.revision && stored?.value.length === 0;
-    return { succeeded, revision, results: succeeded ? [] : results.slice(0, -1) };
+    const outcome = stored !== undefined && revision > lane.revision ? outcomeIn(stored.value) : undefined;
+    if (outcome === 'done') return { succeeded: true, revision, results: [] };
+    return { succeeded: false, revision, results: results.slice(0, -1), isFailureRecorded: outcome === 'failed' };
   }
 
   /**
@@ -255,13 +232,13 @@ export class Session {
    */
   async #untilAnswered(
     transaction: StoreTransaction,
-    createsKey: boolean,
+    { createsKey, isPipelined }: { readonly createsKey: boolean; readonly isPipelined?: boolean },
     doubt?: OutcomeUnknownError,
   ): Promise<TxnAnswer> {
     let unknownOutcome = doubt;
     for (let tries = 1; ; tries++) {
       try {
-        const answer = await this.#txn(transaction);
+        const answer = await this.#txn(transaction, isPipelined);
         return unknownOutcome === undefined ? answer : { ...answer, isRepeated: true };
       } catch (error) {
         if (error instanceof OutcomeUnknownError) unknownOutcome = error;

@@ -4,10 +4,12 @@ import { checkArguments } from '../api/checked-methods.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
+import { BusyError } from '../api/kv/kv-errors.ts';
 import type { KeyValue, Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError } from './hold.ts';
+import { isOverloaded, writeInOrder } from './ordered-writes.ts';
 import { pause } from './store/outage-retry.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
 import { SharedByName } from './shared-by-name.ts';
@@ -134,10 +136,15 @@ class OpenTransaction implements Transaction {
     );
     // The comparisons already order the writes to keys that were read, so those commits can be concurrent.
     const unread = [...this.#written.keys()].filter((key) => !this.#read.has(key));
-    const { succeeded, results } = await this.#context.inOrder(
-      unread.map((key) => this.#context.key(key)),
-      read.map(([key]) => this.#context.key(key)),
-      () => this.#context.commit({ compares, operations, otherwise, caller: this.#caller }),
+    const overloaded = unread.find((key) => isOverloaded(this.#context, this.#context.key(key)));
+    if (overloaded !== undefined)
+      throw new BusyError(
+        `transactions write ${JSON.stringify(overloaded)} faster than the store can apply them in order, so this one was not committed: write that key less often`,
+      );
+    const { succeeded, results } = await writeInOrder(
+      this.#context,
+      { writes: unread.map((key) => this.#context.key(key)), reads: read.map(([key]) => this.#context.key(key)) },
+      { compares, operations, otherwise, caller: this.#caller },
     );
     if (succeeded) return undefined;
     return read.find(([, entry], at) => entry?.modRevision !== firstIn(results[at])?.modRevision)?.[0] ?? '';

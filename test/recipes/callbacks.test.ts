@@ -148,15 +148,6 @@ it('does not fail a waiter because a single attempt before it has given up', asy
   assert.equal((await outcomes).map(({ status }) => status).join(), 'fulfilled,rejected,fulfilled');
 });
 
-it('ends a burst of values for an ephemeral key with the last one, after a bounded number of writes', async () => {
-  await using world = new FakeWorld();
-  const { shared } = world.start();
-  const key = await shared.ephemeral('progress', '');
-  await Promise.all(Array.from({ length: 5_000 }, (_, at) => key.set(`${at}`)));
-  const entry = await shared.transaction((tx) => tx.get('progress'));
-  assert.deepEqual([entry?.text, (entry?.version ?? 0) < 300], ['4999', true]);
-});
-
 it('aborts the work that earlier runs of a service or a schedule have left behind', async () => {
   await using world = new FakeWorld();
   const { shared } = world.start();

@@ -136,9 +136,11 @@ export class FakeStore {
   }
 
   holds({ key, target, operand, relation }: StoreCompare): boolean {
-    if (target === 'value' || target === 'lease' || relation === 'notEqual') throw new Error('no recipe compares this');
-    const found = this.keys.get(binaryText(key))?.[target] ?? 0;
-    return Math.sign(found - operand) === { less: -1, equal: 0, greater: 1 }[relation];
+    if (target === 'lease' || relation === 'notEqual') throw new Error('no recipe compares this');
+    const found = this.keys.get(binaryText(key));
+    const sign = { less: -1, equal: 0, greater: 1 }[relation];
+    if (target === 'value') return found !== undefined && Buffer.compare(found.value, operand) === sign;
+    return Math.sign((found?.[target] ?? 0) - operand) === sign;
   }
 
   apply(operations: readonly StoreOperation[]): KvResult[] {

@@ -4,7 +4,14 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { connectManagement, type Credential, logIn, type ManagementClient, readCredential } from '../../src/client.ts';
+import {
+  connectKv,
+  connectManagement,
+  type Credential,
+  logIn,
+  type ManagementClient,
+  readCredential,
+} from '../../src/client.ts';
 import { type Endpoint, FunkNode, formatEndpoint } from '../../src/index.ts';
 import { readCredentials, storeCredential } from '../../src/io/tls/credential-file.ts';
 import { type Coordination, coordination } from '../../src/recipes.ts';
@@ -69,6 +76,20 @@ describe('recipes in a secured cluster', () => {
     await admin.changeUser('ann', { change: 'password', password: 'a long secret' });
     const login = { user: 'ann', password: 'a long secret' };
     await exercise(coordination({ endpoints, credentials: { ...trust, login } }, { namespace: 'shop' }));
+  });
+
+  it('keep the order of pipelined writes, as do both key-value clients', async () => {
+    await using remote = connectKv(addressOf(voter, 'ep.clusterfunk.management'), { credentials: ann });
+    await using shared = coordination(endpoints, { namespace: 'shop', credentials: ann });
+    const values = Array.from({ length: 300 }, (_, at) => `order-${at}`);
+    await Promise.all(values.map((value) => shared.transaction((tx) => tx.put('latest', value))));
+    for (const kv of [remote, voter.kv]) {
+      const results = await Promise.all(values.map((value) => kv.put('shop/latest', value)));
+      assert.deepEqual(
+        results.map(({ prev }) => prev?.text),
+        [values.at(-1), ...values.slice(0, -1)],
+      );
+    }
   });
 
   it('work with certificate files', async () => {

@@ -105,11 +105,13 @@ function createKvChecks(part: Check, rest: (check: Check) => Check): KvChecks {
 const given: KvChecks = createKvChecks(textOrBytes, optional);
 const complete: KvChecks = createKvChecks(bytes, (check) => check);
 
+const writeId: Check = fields({ session: count, seq: count });
+
 /** Checks a request in its normalized form. */
 export const kvRequest: Check = kinds({
   mutate: fields({
     mutation: complete.mutation,
-    session: optional(fields({ session: count, seq: count, ackedBelow: count })),
+    session: optional(fields({ session: count, seq: count, ackedBelow: count, after: optional(listOf(writeId)) })),
   }),
   read: fields({ query: fields(complete.query), consistency: oneOf('linearizable', 'stale') }),
   openSession: fields({}),

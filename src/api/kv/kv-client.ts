@@ -6,10 +6,10 @@
 import { callback, checkCall, optional } from '../../base/arguments.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { binaryText } from '../../base/bytes.ts';
-import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { abortable, withTimeLimit } from '../abortable.ts';
-import { CallOrder, type Span, type Turn } from '../call-order.ts';
+import { CallOrder, type Span } from '../call-order.ts';
+import type { Turn } from '../turn.ts';
 import { checkArguments } from '../checked-methods.ts';
 import { assert } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
@@ -22,6 +22,7 @@ import type {
   KvRequest,
   KvResult,
   Revision,
+  WriteId,
 } from '../../model/kv.ts';
 import { OutcomeUnknownError } from '../handle-errors.ts';
 import {
@@ -34,10 +35,11 @@ import {
   toKvMutation,
   toKeyRange,
 } from './kv-arguments.ts';
+import { Deadline } from './kv-deadline.ts';
 import { toKvEntries, toKvEntry, type KvOperationResult, type KvText, toOperationResult } from './kv-entries.ts';
 import { BusyError, type KvDone, NoLeaderError } from './kv-errors.ts';
 import type { NodeHandle } from '../node-handle.ts';
-import { type Lane, Lanes, QUEUE_MAX, type Ticket } from './kv-sessions.ts';
+import { type Lane, Lanes, type Ticket, WRITES_MAX } from './kv-sessions.ts';
 import { SystemRandom } from '../../io/system-random.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
@@ -128,12 +130,8 @@ const DEFINITIVE_CODES: ReadonlySet<string> = new Set([
 ]);
 const OUTCOME_UNKNOWN_ADVICE =
   'the write may have taken effect, or may still take effect: read the key before writing again';
-const TIMEOUT_MS = 10_000;
-/** The timeout for a single attempt. It is longer than the time that a node waits for a leader. */
-const ATTEMPT_TIMEOUT_MS = 5_000;
 /** The timeout for closing a session. A session that stays open expires automatically. */
 const CLOSE_TIMEOUT_MS = 1_000;
-const TIMER_STEP_MS = 50;
 /**
  * The fraction of an attempt's timeout that the node may spend waiting for a leader. The remainder leaves time for its
  * response to arrive.
@@ -159,16 +157,24 @@ export class KvClient implements AsyncDisposable {
   readonly #timers: () => Timers;
   readonly #sessions: Lanes = new Lanes();
   readonly #random: SystemRandom = new SystemRandom();
-  readonly #order: CallOrder = new CallOrder();
-  /** The number of writes that are waiting for earlier writes to their keys. */
+  readonly #order: CallOrder<WriteId> = new CallOrder(() => this.#timers().now());
+  /** Returns true if `ask` supports `SessionMark.after`. Otherwise, a write waits for the previous one's response. */
+  readonly #canPipeline: () => boolean;
+  /** The number of unfinished writes that were called while an earlier write to their keys was unfinished. */
   #queuedWrites = 0;
   #completedWrites = 0;
 
-  constructor(ask: KvAsk, end: () => void = () => undefined, timers: () => Timers = () => SYSTEM_TIMERS) {
+  constructor(
+    ask: KvAsk,
+    end: () => void = () => undefined,
+    timers: () => Timers = () => SYSTEM_TIMERS,
+    canPipeline: () => boolean = () => false,
+  ) {
     checkCall({ ask: callback, end: optional(callback) }, ask, end);
     this.#ask = ask;
     this.#end = end;
     this.#timers = timers;
+    this.#canPipeline = canPipeline;
   }
 
   /** Writes a key. Resolves with the revision of the write and the previous entry. */
@@ -260,9 +266,7 @@ export class KvClient implements AsyncDisposable {
 
   /** Closes the client's sessions on a best-effort basis. Sessions that cannot be closed expire after an hour. */
   async close(): Promise<void> {
-    // Writes that remain report their own errors.
-    if (this.#queuedWrites > 0)
-      await this.#awaitTurn(this.#order.afterAll(), { timeoutMs: CLOSE_TIMEOUT_MS }, true).catch(() => undefined);
+    if (this.#queuedWrites > 0) await this.#drain();
     for (const lane of this.#sessions.all) {
       const session = await lane.opened();
       if (session === undefined) continue;
@@ -275,48 +279,46 @@ export class KvClient implements AsyncDisposable {
     await this.close();
   }
 
+  /** Waits for the current writes, for as long as they make progress. Writes that remain report their own errors. */
+  async #drain(): Promise<void> {
+    const turn = this.#order.afterAll();
+    const deadline = new Deadline({ timeoutMs: CLOSE_TIMEOUT_MS }, this.#timers(), () => this.#completedWrites);
+    while (!turn.isFirst && deadline.leftMs > 0) await deadline.waitInLine(turn.changed());
+  }
+
   async #mutate(mutation: KvMutation, options: KvCallOptions = {}): Promise<KvDone> {
     const turn = this.#order.enter(...spansOf(mutation));
-    let ticket: Ticket | undefined;
+    const isQueued = !turn.isFirst;
+    const progress = options.timeoutMs === undefined ? () => this.#completedWrites : undefined;
+    const write: Write = { mutation, turn, deadline: new Deadline(options, this.#timers(), progress) };
+    if (isQueued) this.#queuedWrites += 1;
     try {
-      if (turn.ready !== undefined && this.#queuedWrites >= QUEUE_MAX)
+      if (isQueued && this.#queuedWrites > WRITES_MAX)
         throw new BusyError(
-          `${QUEUE_MAX} writes from this client are already waiting for earlier writes to their keys`,
+          `${WRITES_MAX} writes from this client are already waiting for earlier writes to their keys`,
         );
-      const deadline =
-        turn.ready === undefined
-          ? new Deadline(options, this.#timers())
-          : await this.#awaitTurn(turn, options, options.timeoutMs === undefined);
-      const taken = this.#sessions.take();
-      ticket = taken instanceof Promise ? await this.#waitFor(taken, deadline) : taken;
-      const done = await this.#mutateInSession(ticket, mutation, deadline);
+      const done = await this.#mutateInSession(write);
       this.#completedWrites += 1;
       return done;
     } finally {
-      if (ticket !== undefined) this.#sessions.release(ticket);
+      if (isQueued) this.#queuedWrites -= 1;
+      if (write.ticket !== undefined) this.#sessions.release(write.ticket);
       turn.end();
     }
   }
 
-  /**
-   * Waits for the earlier writes to the same keys, and returns the call's deadline. With `restartsTimeout`, the timeout
-   * starts again if writes have completed in the meantime, so that a burst is slow instead of failing.
-   */
-  async #awaitTurn(turn: Turn, options: KvCallOptions, restartsTimeout: boolean): Promise<Deadline> {
-    const busy = (): Error => new BusyError('an earlier write to the same key is still waiting for its response');
-    let deadline = new Deadline(options, this.#timers());
-    this.#queuedWrites += 1;
-    try {
-      while (turn.ready !== undefined) {
-        const completed = this.#completedWrites;
-        const [wait] = await Promise.allSettled([deadline.within(turn.ready, busy)]);
-        options.signal?.throwIfAborted();
-        if (restartsTimeout && this.#completedWrites > completed) deadline = new Deadline(options, this.#timers());
-        else if (wait.status === 'rejected') throw wait.reason;
-      }
-      return deadline;
-    } finally {
-      this.#queuedWrites -= 1;
+  /** Begins an attempt, and returns the writes that it follows. Returns undefined if the write has to wait. */
+  #begin({ mutation, turn }: Write): readonly WriteId[] | undefined {
+    return turn.isFirst || this.#canPipeline() ? turn.begin(valueBytes(mutation)) : undefined;
+  }
+
+  /** Waits until an attempt has begun. Resolves with undefined on timeout. */
+  async #awaitTurn(write: Write): Promise<readonly WriteId[] | undefined> {
+    for (;;) {
+      await write.deadline.waitInLine(write.turn.changed());
+      if (write.deadline.leftMs <= 0) return undefined;
+      const after = this.#begin(write);
+      if (after !== undefined) return after;
     }
   }
 
@@ -332,12 +334,24 @@ export class KvClient implements AsyncDisposable {
     }
   }
 
-  async #mutateInSession(ticket: Ticket, mutation: KvMutation, deadline: Deadline): Promise<KvDone> {
+  async #mutateInSession(write: Write): Promise<KvDone> {
+    const { turn, deadline } = write;
     // Whether an earlier attempt may have taken effect.
     let isUncertain = false;
-    for (let retries = 0; ; retries++) {
-      const tried = await this.#attemptInSession(ticket, mutation, deadline);
-      if (tried.kind === 'done') return tried.done;
+    let retries = 0;
+    for (;;) {
+      const after = this.#begin(write) ?? (await this.#awaitTurn(write));
+      if (after === undefined)
+        throw timeoutError(
+          isUncertain,
+          new BusyError('an earlier write to the same key is still waiting for its response'),
+        );
+      const tried = await this.#attemptInSession(write, after);
+      if (tried.kind === 'done') {
+        turn.applied();
+        return tried.done;
+      }
+      turn.failed();
       const { error } = tried;
       if (tried.kind === 'failed') {
         if (!isUncertain || DEFINITIVE_CODES.has(codeOf(error))) throw error;
@@ -352,16 +366,33 @@ export class KvClient implements AsyncDisposable {
           cause: error,
         });
       if (tried.kind === 'uncertain') isUncertain = true;
-      await this.#backOff(retries, deadline, isUncertain, error);
+      if (after.length === 0) {
+        await this.#backOff(retries, deadline, isUncertain, error);
+        retries += 1;
+      } else {
+        // Only the first write backs off, because the others wait for it.
+        deadline.renew();
+        if (deadline.leftMs <= 0) throw timeoutError(isUncertain, error);
+      }
     }
   }
 
-  async #attemptInSession({ lane, seq }: Ticket, mutation: KvMutation, deadline: Deadline): Promise<AttemptResult> {
+  /** Never rejects. */
+  async #attemptInSession(write: Write, after: readonly WriteId[]): Promise<AttemptResult> {
+    const { mutation, turn, deadline } = write;
+    try {
+      // The leader can put a write into the same log entry as the previous one only if they share a session.
+      const taken = write.ticket ?? this.#sessions.take(after[0]?.session);
+      write.ticket = taken instanceof Promise ? await this.#waitFor(taken, deadline) : taken;
+    } catch (error) {
+      return { kind: 'failed', error };
+    }
+    const { lane, seq } = write.ticket;
     let session: number;
     try {
       session = lane.known ?? (await this.#openSession(lane, deadline));
     } catch (error) {
-      deadline.signal?.throwIfAborted();
+      if (deadline.signal?.aborted === true) return { kind: 'failed', error: deadline.signal.reason };
       // The session could not be opened, so the write has not been sent.
       return {
         kind: NOT_APPLIED_CODES.has(codeOf(error)) || UNCERTAIN_CODES.has(codeOf(error)) ? 'notDone' : 'failed',
@@ -369,7 +400,8 @@ export class KvClient implements AsyncDisposable {
       };
     }
     try {
-      const mark = { session, seq, ackedBelow: lane.ackedBelow };
+      const mark = { session, seq, ackedBelow: lane.ackedBelow, ...(after.length > 0 && { after }) };
+      turn.sent({ session, seq });
       return { kind: 'done', done: await this.#try({ kind: 'mutate', mutation, session: mark }, deadline) };
     } catch (error) {
       const code = codeOf(error);
@@ -411,10 +443,7 @@ export class KvClient implements AsyncDisposable {
   async #backOff(retries: number, deadline: Deadline, isUncertain: boolean, cause: unknown): Promise<void> {
     deadline.signal?.throwIfAborted();
     const pauseMs = backoffMs(retries, BACKOFF_MIN_MS, BACKOFF_MAX_MS) * (0.5 + this.#random.next());
-    if (deadline.leftMs <= pauseMs) {
-      if (isUncertain) throw new OutcomeUnknownError(`timed out; ${OUTCOME_UNKNOWN_ADVICE}`, { cause });
-      throw cause;
-    }
+    if (deadline.leftMs <= pauseMs) throw timeoutError(isUncertain, cause);
     await abortable<void>(deadline.signal, (resolve) => {
       const timer = this.#timers().after(pauseMs, resolve);
       return () => timer.cancel();
@@ -438,6 +467,14 @@ export class KvClient implements AsyncDisposable {
   }
 }
 
+interface Write {
+  readonly mutation: KvMutation;
+  readonly turn: Turn<WriteId>;
+  readonly deadline: Deadline;
+  /** It is taken for the first attempt, so that waiting writes do not use up the sessions. */
+  ticket?: Ticket;
+}
+
 type AttemptResult =
   | { readonly kind: 'done'; readonly done: KvDone }
   /**
@@ -449,49 +486,6 @@ type AttemptResult =
 /** Returns the timeouts for one attempt, such that the node responds before the client gives up. */
 function attemptTimeouts(timeoutMs: number): Pick<KvTryOptions, 'timeoutMs' | 'leaderWaitMs'> {
   return { timeoutMs, leaderWaitMs: Math.floor(timeoutMs * LEADER_WAIT_FRACTION) };
-}
-
-class Deadline {
-  readonly signal: AbortSignal | undefined;
-  readonly #at: number;
-  readonly #timers: Timers;
-
-  constructor({ timeoutMs = TIMEOUT_MS, signal }: KvCallOptions, timers: Timers) {
-    this.#timers = timers;
-    this.#at = timers.now() + timeoutMs;
-    this.signal = signal;
-  }
-
-  get leftMs(): number {
-    return this.#at - this.#timers.now();
-  }
-
-  /**
-   * The timeout for a single attempt. It is rounded up to a multiple of `TIMER_STEP_MS`, because Node.js groups timers
-   * that have the same duration.
-   */
-  get tryMs(): number {
-    return Math.min(ATTEMPT_TIMEOUT_MS, Math.max(1, Math.ceil(this.leftMs / TIMER_STEP_MS)) * TIMER_STEP_MS);
-  }
-
-  /** Like `tryMs`, but for reading a range, which can take long enough that every short attempt would time out. */
-  get rangeTryMs(): number {
-    return Math.max(this.tryMs, Math.min(TIMER_MS_MAX, Math.floor(this.leftMs / 2 / TIMER_STEP_MS) * TIMER_STEP_MS));
-  }
-
-  /**
-   * Waits for `work`. Rejects with `createTimeoutError()` if the deadline passes first, or with the signal's reason if
-   * it is aborted. The work is not canceled.
-   */
-  within<T>(work: Promise<T>, createTimeoutError: () => Error): Promise<T> {
-    return withTimeLimit(
-      work,
-      Math.min(TIMER_MS_MAX, Math.max(0, this.leftMs)),
-      createTimeoutError,
-      this.signal,
-      this.#timers,
-    );
-  }
 }
 
 /** Returns the keys that a mutation may change, and the others that it reads. */
@@ -507,6 +501,16 @@ function spanOf({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd
   if (rangeEnd === undefined || rangeEnd.length === 0) return binaryText(key);
   const end = binaryText(rangeEnd);
   return { start: binaryText(key), end: end === '\0' ? END_OF_KEYS : end };
+}
+
+function valueBytes(operation: KvMutation | KvOperation): number {
+  if (operation.kind !== 'txn') return operation.kind === 'put' ? operation.value.length : 0;
+  const compared = operation.compares.reduce((sum, one) => sum + (one.target === 'value' ? one.operand.length : 0), 0);
+  return [...operation.success, ...operation.failure].reduce((sum, part) => sum + valueBytes(part), compared);
+}
+
+function timeoutError(isUncertain: boolean, cause: unknown): unknown {
+  return isUncertain ? new OutcomeUnknownError(`timed out; ${OUTCOME_UNKNOWN_ADVICE}`, { cause }) : cause;
 }
 
 function isRangeRead(request: KvRequest): boolean {

@@ -12,7 +12,7 @@ export class NoLeaderError extends FunkError {
   readonly code = 'FUNK_NO_LEADER';
 }
 
-/** Too many requests are pending on this node or in the log. The request had no effect, so retry it later. */
+/** Too many requests are pending in the client, the node or the log. The request had no effect, so retry it later. */
 export class BusyError extends FunkError {
   readonly code = 'FUNK_BUSY';
 }

@@ -11,7 +11,9 @@ import { BusyError } from './kv-errors.ts';
  */
 const WINDOW = 60;
 const LANES_MAX = 32;
-export const QUEUE_MAX = 10_000;
+const QUEUE_MAX = 10_000;
+/** The maximum number of writes that are in flight or waiting. */
+export const WRITES_MAX: number = LANES_MAX * WINDOW + QUEUE_MAX;
 
 export class Lane {
   readonly #unanswered: Set<number> = new Set();
@@ -92,9 +94,11 @@ export class Lanes {
 
   /**
    * Reserves a sequence number, either immediately or when a lane has one available. Throws {@link BusyError} if too
-   * many requests are waiting.
+   * many requests are waiting. The lane of the `preferred` session is used if it has capacity.
    */
-  take(): Ticket | Promise<Ticket> {
+  take(preferred?: number): Ticket | Promise<Ticket> {
+    const lane = preferred === undefined ? undefined : this.#lanes.find(({ known }) => known === preferred);
+    if (lane?.hasCapacity === true) return { lane, seq: lane.take() };
     const ticket = this.#takeFree();
     if (ticket !== undefined) return ticket;
     if (this.#waiting.length >= QUEUE_MAX)

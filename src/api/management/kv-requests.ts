@@ -5,14 +5,15 @@ import type { KvMark__Output } from '../../gen/funk/v1/KvMark.ts';
 import type { KvOperation as OperationMessage, KvOperation__Output } from '../../gen/funk/v1/KvOperation.ts';
 import type { KvRangeRequest, KvRangeRequest__Output } from '../../gen/funk/v1/KvRangeRequest.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
-import type {
-  KvCompare,
-  KvMutation,
-  KvOperation,
-  KvRelation,
-  KvRequest,
-  RangeQuery,
-  SessionMark,
+import {
+  EARLIER_WRITES_MAX,
+  type KvCompare,
+  type KvMutation,
+  type KvOperation,
+  type KvRelation,
+  type KvRequest,
+  type RangeQuery,
+  type SessionMark,
 } from '../../model/kv.ts';
 import { InvalidRequestError } from './errors.ts';
 
@@ -59,9 +60,12 @@ function mutating(mutation: KvMutation, { mark }: { readonly mark: KvMark__Outpu
   return { kind: 'mutate', mutation, session: mark === null ? undefined : parseSessionMark(mark) };
 }
 
-function parseSessionMark({ session, seq, ackedBelow }: KvMark__Output): SessionMark {
-  if (![session, seq, ackedBelow].every(isSafe)) throw new InvalidRequestError('a session number is too large');
-  return { session, seq, ackedBelow };
+function parseSessionMark({ session, seq, ackedBelow, after }: KvMark__Output): SessionMark {
+  if (after.length > EARLIER_WRITES_MAX)
+    throw new InvalidRequestError(`a write can follow at most ${EARLIER_WRITES_MAX} others`);
+  const numbers = [session, seq, ackedBelow, ...after.flatMap((write) => [write.session, write.seq])];
+  if (!numbers.every(isSafe)) throw new InvalidRequestError('a session number is too large');
+  return after.length === 0 ? { session, seq, ackedBelow } : { session, seq, ackedBelow, after };
 }
 
 function parseQuery({ key, rangeEnd, limit, keysOnly, countOnly }: KvRangeRequest__Output): RangeQuery {
@@ -105,7 +109,8 @@ export function toKvRequestMessage(id: number, request: KvRequest): KvAsk {
     case 'closeSession':
       return { id, closeSession: { session: request.session } };
     case 'mutate': {
-      const { mutation, session: mark = null } = request;
+      const { mutation, session } = request;
+      const mark = session === undefined ? null : { ...session, after: [...(session.after ?? [])] };
       if (mutation.kind === 'txn') {
         const { compares, success, failure } = mutation;
         const parts = { success: success.map(operationMessage), failure: failure.map(operationMessage) };

@@ -33,6 +33,7 @@ import type {
   Revision,
   StoreOperation,
   StoreQuery,
+  WriteId,
 } from '../../model/kv.ts';
 import { SMALL_RESULT_BYTES } from '../../model/item-list.ts';
 import { NO_LEASE } from '../../model/kv.ts';
@@ -192,6 +193,11 @@ export class Kv {
   idleMs(nowMs: number): number {
     const oldest = this.#sessions.oldestActiveMs;
     return oldest === undefined ? 0 : Math.max(0, nowMs - oldest);
+  }
+
+  /** Returns true if the write has been applied, and its client has not acknowledged the reply yet. */
+  hasReply(write: WriteId): boolean {
+    return this.#sessions.hasReply(write);
   }
 
   /** Returns one reply per request, in order. A write whose result was not built gets the reply {@link replyGone}. */

@@ -4,7 +4,7 @@
  * all replicas.
  */
 import { listBehind } from '../../model/item-list.ts';
-import type { KeyValue, KvReply, KvResult, Revision, SessionMark } from '../../model/kv.ts';
+import type { KeyValue, KvReply, KvResult, Revision, SessionMark, WriteId } from '../../model/kv.ts';
 
 export const SESSIONS_MAX = 10_000;
 export const REPLIES_MAX = 64;
@@ -104,7 +104,7 @@ export class Sessions {
   }
 
   /** Returns true if the request has already been applied and its reply is still cached. */
-  hasReply({ session, seq }: SessionMark): boolean {
+  hasReply({ session, seq }: WriteId): boolean {
     return this.#sessions.get(session)?.replies.has(seq) === true;
   }
 

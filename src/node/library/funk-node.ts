@@ -386,6 +386,7 @@ export class FunkNode implements AsyncDisposable {
     askHandle(() => this.handle),
     undefined,
     () => timersOf(this.#runner?.handle),
+    () => true,
   );
 
   /**

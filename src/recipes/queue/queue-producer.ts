@@ -1,14 +1,15 @@
-/** Adds a process's items to one queue in the order of the calls, one batch at a time. */
-import type { Turn } from '../../api/call-order.ts';
+/** Adds a process's items to one queue in the order of the calls, in pipelined batches. */
+import type { Turn } from '../../api/turn.ts';
 import { UnreachableError } from '../../client/client-errors.ts';
 import type { Revision, StoreOperation } from '../../model/kv.ts';
 import { LARGE_ITEM_BYTES } from '../../model/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { StoreRefusedError } from '../errors.ts';
+import { writeAlone, writeInTurn } from '../ordered-writes.ts';
 import { isUnusedId, type QueueKeys, queueKeys, timerKey } from './queue-keys.ts';
 import { puttingItem } from './queue-log.ts';
 import { encodeText, putting } from '../store/store.ts';
-import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../store/write-batches.ts';
+import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, type Committed, type LaneWrite } from '../store/write-batches.ts';
 
 /** The size that the due time of a large delayed item is padded to. It exceeds the size of the item's first log. */
 const PADDED_DUE_BYTES = 128;
@@ -29,7 +30,7 @@ export interface Addition {
 
 interface Pending {
   readonly item: NewItem;
-  readonly turn: Turn;
+  readonly turn: Turn<LaneWrite>;
   readonly resolve: (addition: Addition) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -46,12 +47,17 @@ export class QueueProducer {
   readonly #onIdle: () => void;
   readonly #waiting: Pending[] = [];
   #batchItemsMax: number = BATCH_PARTS_MAX;
+  #isScheduled = false;
+  #unfinishedBatches = 0;
+  /** The turn of the newest batch, until it has been sent. Items that are added meanwhile share the next batch. */
+  #unsent: Turn<LaneWrite> | undefined;
+  #sentAt = 0;
+  #roundTripMs: number = Number.POSITIVE_INFINITY;
 
   constructor(context: Context, name: string, onIdle: () => void) {
     this.#context = context;
     this.#keys = queueKeys(context, name);
     this.#onIdle = onIdle;
-    context.timers.soon(() => void this.#run());
   }
 
   /** The item also waits for earlier calls that free its ID or clear the queue. */
@@ -60,50 +66,96 @@ export class QueueProducer {
     const turn = this.#context.order.enter([], item.mayBeDuplicate ? [all, items + item.id] : [all]);
     return new Promise((resolve, reject) => {
       this.#waiting.push({ item, turn, resolve, reject });
+      this.#schedule();
     });
   }
 
-  async #run(): Promise<void> {
-    const [first] = this.#waiting;
-    if (first === undefined) return this.#onIdle();
-    await first.turn.ready;
-    const { operations, starts } = this.#nextBatch();
-    try {
-      const subject = this.#keys.items + first.item.id;
-      const { revision, results } = await this.#context.commit({ compares: [], operations, subject });
-      this.#batchItemsMax = Math.min(BATCH_PARTS_MAX, 2 * this.#batchItemsMax);
-      for (const [at, { turn, resolve }] of this.#waiting.splice(0, starts.length).entries()) {
-        const start = starts[at];
-        const result = start === undefined ? false : results[start];
-        turn.end();
-        resolve({ added: result && (result.kind !== 'txn' || result.succeeded), revision });
+  /** Lets the callers add their next items first. */
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#context.timers.soon(() => {
+      this.#isScheduled = false;
+      const [first] = this.#waiting;
+      if (first === undefined) {
+        if (this.#unfinishedBatches === 0) this.#onIdle();
+      } else if (!first.turn.isFirst) void first.turn.changed().then(() => this.#schedule());
+      else if (this.#isBatchDue()) void this.#sendBatch();
+    });
+  }
+
+  /** A batch that is not full waits for half a round trip, so that a busy queue needs few requests. */
+  #isBatchDue(): boolean {
+    if (this.#unfinishedBatches === 0) return true;
+    if (this.#unsent !== undefined) return false;
+    if (this.#context.clocks.monotonic() - this.#sentAt >= this.#roundTripMs / 2) return true;
+    if (this.#waiting.length >= this.#batchItemsMax) return true;
+    return this.#waiting.reduce((bytes, { item }) => bytes + item.value.length, 0) >= BATCH_BYTES_MAX;
+  }
+
+  async #sendBatch(): Promise<void> {
+    let batch = this.#batchOf(this.#waiting);
+    const members = this.#waiting.splice(0, batch.starts.length);
+    const turn = this.#context.order.enter([`batches of ${this.#keys.items}`]);
+    this.#unfinishedBatches += 1;
+    this.#unsent = turn;
+    while (members.length > 0) {
+      const count = batch.starts.length;
+      try {
+        const committed = await this.#write(batch, turn, members);
+        this.#onAdded(members.splice(0, count), batch, committed);
+      } catch (error) {
+        // A refusal is narrowed down to one item. An outage fails all waiting items at the same time.
+        if (error instanceof StoreRefusedError && count > 1) this.#batchItemsMax = count >> 1;
+        else if (error instanceof UnreachableError) {
+          turn.outage = error;
+          fail([...members.splice(0), ...this.#waiting.splice(0)], error, error);
+        } else fail(members.splice(0, count), error);
       }
-    } catch (error) {
-      this.#onFailed(starts.length, error);
+      batch = this.#batchOf(members);
     }
-    // Let the callers add their next items first.
-    this.#context.timers.soon(() => void this.#run());
+    turn.end();
+    this.#unfinishedBatches -= 1;
+    this.#allowNext(turn);
   }
 
-  /** A refusal is narrowed down to one item. An outage fails all waiting items at the same time. */
-  #onFailed(count: number, error: unknown): void {
-    if (error instanceof StoreRefusedError && count > 1) {
-      this.#batchItemsMax = count >> 1;
-      return;
-    }
-    const outage = error instanceof UnreachableError ? error : undefined;
-    for (const { turn, reject } of this.#waiting.splice(0, outage === undefined ? count : this.#waiting.length)) {
-      turn.end(outage);
-      reject(error);
+  /** If a batch has been split, the next one may follow only its last part. */
+  async #write({ operations, starts }: Batch, turn: Turn<LaneWrite>, members: readonly Pending[]): Promise<Committed> {
+    const { clocks } = this.#context;
+    const write = { compares: [], operations, subject: this.#keys.items + members[0]?.item.id };
+    if (starts.length < members.length) return await writeAlone(this.#context, turn, write);
+    let sentAt = clocks.monotonic();
+    const onSent = (): void => {
+      sentAt = clocks.monotonic();
+      this.#sentAt = sentAt;
+      this.#allowNext(turn);
+    };
+    const committed = await writeInTurn(this.#context, turn, { ...write, onSent });
+    this.#roundTripMs = clocks.monotonic() - sentAt;
+    return committed;
+  }
+
+  #allowNext(turn: Turn<LaneWrite>): void {
+    if (this.#unsent === turn) this.#unsent = undefined;
+    this.#schedule();
+  }
+
+  #onAdded(members: readonly Pending[], { starts }: Batch, { revision, results }: Committed): void {
+    this.#batchItemsMax = Math.min(BATCH_PARTS_MAX, 2 * this.#batchItemsMax);
+    for (const [at, { turn, resolve }] of members.entries()) {
+      const start = starts[at];
+      const result = start === undefined ? false : results[start];
+      turn.end();
+      resolve({ added: result && (result.kind !== 'txn' || result.succeeded), revision });
     }
   }
 
-  #nextBatch(): Batch {
+  #batchOf(candidates: readonly Pending[]): Batch {
     const { operations, starts }: Batch = { operations: [], starts: [] };
     const ids = new Set<string>();
     let [bytes, rank, lastId] = [0, 0, ''];
-    for (const { item, turn } of this.#waiting) {
-      if (turn.ready !== undefined || starts.length >= this.#batchItemsMax) break;
+    for (const { item, turn } of candidates) {
+      if (!turn.isFirst || starts.length >= this.#batchItemsMax) break;
       if (ids.has(item.id)) {
         starts.push(undefined);
         continue;
@@ -130,5 +182,12 @@ export class QueueProducer {
     // The conditions are nested, so that a duplicate does not fail its batch. With the padding, they also make a
     // delayed item's request larger than the one that later moves it, so an item that is too large is rejected now.
     return [{ kind: 'txn', compares: isUnusedId(keys, id), success, failure: [] }];
+  }
+}
+
+function fail(members: readonly Pending[], error: unknown, outage?: Error): void {
+  for (const { turn, reject } of members) {
+    turn.end(outage);
+    reject(error);
   }
 }

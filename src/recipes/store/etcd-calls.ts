@@ -61,6 +61,8 @@ export interface EtcdCallOptions {
   readonly isWrite?: boolean;
   /** Whether there are watches, which rely on requests to detect that the current endpoint has frozen. */
   readonly isWatching?: boolean;
+  /** A pipelined write is not used for that check, because it would be overtaken. A read is sent instead. */
+  readonly isPipelined?: boolean;
 }
 
 export interface Answered<Response> {
@@ -128,7 +130,7 @@ export class EtcdCalls {
   async ask<Path extends EtcdPath>(
     path: Path,
     request: RequestFor<Path>,
-    { limitMs, bytes = 0, key, traffic, isWrite = false, isWatching = false }: EtcdCallOptions,
+    { limitMs, bytes = 0, key, traffic, isWrite = false, isWatching = false, isPipelined = false }: EtcdCallOptions,
   ): Promise<Answered<ResponseFor<Path>>> {
     const until = performance.now() + limitMs;
     const isLarge = bytes > LEADER_WRITE_BYTES_MAX;
@@ -140,7 +142,8 @@ export class EtcdCalls {
         if (key !== undefined && call.doubtful === 1) void this.#probe(key);
       };
       const isCheckDue = isWatching && performance.now() - this.#currentAskedAt >= CHECK_WATCHED_MS;
-      const prefersLeader = isWrite && this.#largeCalls === 0 && !isCheckDue;
+      const prefersLeader = isWrite && this.#largeCalls === 0 && (!isCheckDue || isPipelined);
+      if (prefersLeader && isCheckDue && key !== undefined) void this.#probe(key);
       const timed = { bytes, limitMs, until, stallMsMax: STALL_MS, onSilentUpload };
       const call = { path, request, traffic, prefersLeader, doubtful: 0, ...timed };
       return await this.#retry(call, isWrite);

@@ -84,7 +84,12 @@ export class EtcdStore implements Store {
     });
   }
 
-  txn(transaction: StoreTransaction, limitMs: number = UNREACHABLE_AFTER_MS, isAdmitted = false): Promise<TxnAnswer> {
+  txn(
+    transaction: StoreTransaction,
+    limitMs: number = UNREACHABLE_AFTER_MS,
+    isAdmitted = false,
+    isPipelined = false,
+  ): Promise<TxnAnswer> {
     const bytes = requestBytes([transaction]);
     const key = firstKey(transaction.success);
     const send = async (leftMs: number): Promise<TxnAnswer> => {
@@ -97,6 +102,7 @@ export class EtcdStore implements Store {
         traffic,
         isWrite: !isReadOnly(transaction),
         isWatching,
+        isPipelined,
       } as const;
       const { response, isRepeated } = await this.#calls.ask(RPC.txn, txnRequest(transaction), callOptions);
       const { succeeded, responses, header } = response;

@@ -21,8 +21,11 @@ import { StoreRefusedError } from '../errors.ts';
 export interface Store {
   /** Reads keys. The result includes every write that was acknowledged earlier. */
   read(query: StoreQuery, limitMs?: number, caller?: Caller): Promise<ReadAnswer>;
-  /** With `isAdmitted`, the transaction has already passed its session's flow control, and is sent immediately. */
-  txn(transaction: StoreTransaction, limitMs?: number, isAdmitted?: boolean): Promise<TxnAnswer>;
+  /**
+   * With `isAdmitted`, the transaction has already passed its session's flow control, and is sent immediately. With
+   * `isPipelined`, it takes the same route as the transactions around it, so that they arrive in order.
+   */
+  txn(transaction: StoreTransaction, limitMs?: number, isAdmitted?: boolean, isPipelined?: boolean): Promise<TxnAnswer>;
   /** Resolves with the granted TTL in seconds. If the lease already exists, it is renewed. */
   grant(lease: LeaseId, ttlSeconds: number): Promise<number>;
   /** Resolves with the lease's new TTL in seconds, or 0 if there is no such lease. */

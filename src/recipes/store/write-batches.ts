@@ -20,12 +20,28 @@ export interface Write {
    * Lets the write share a transaction, and thus a revision, with writes that have other subjects. They must be
    * independent, because all comparisons are evaluated first. Omit it if the comparisons often fail.
    */
-  readonly subject?: string;
+  readonly subject?: string | undefined;
   /** The operations to perform if a comparison fails. They must be safe to repeat, and exclude a `subject`. */
   readonly otherwise?: readonly StoreOperation[];
   /** Whether a second copy of the write has no effect, so that it needs no duplicate detection. */
   readonly isIdempotent?: boolean;
   readonly caller?: Caller | undefined;
+  /** Set if the write is ordered with others that are in flight. */
+  readonly pipeline?: Pipeline;
+}
+
+/** Identifies a transaction by the lane in which it records its outcome (lane-records.ts). */
+export interface LaneWrite {
+  readonly lane: string;
+  readonly number: number;
+}
+
+export interface Pipeline {
+  /** The transactions that must have been evaluated before this one. If there are any, it cannot have a `subject`. */
+  readonly after: readonly LaneWrite[];
+  /** Whether it has neither earlier nor later writes so far. */
+  readonly isAlone: boolean;
+  onSent(write: LaneWrite): void;
 }
 
 export interface Committed {
@@ -38,6 +54,8 @@ export interface Committed {
    * whose response was lost.
    */
   readonly results: readonly KvResult[];
+  /** Whether a pipelined write was evaluated in its turn, and has recorded that its comparisons failed. */
+  readonly isFailureRecorded?: boolean;
 }
 
 interface Pending extends Call {
@@ -99,14 +117,15 @@ export class WriteBatches {
 
   async #settle(members: readonly Pending[], permit: Permit<Pending>): Promise<void> {
     try {
-      const { succeeded, revision, results } = await this.#send(combine(members));
+      const committed = await this.#send(combine(members));
+      const { succeeded, results } = committed;
       if (succeeded || members.length === 1) {
         let at = 0;
         for (const member of members) {
           const own = members.length === 1 ? results : results.slice(at, at + member.write.operations.length);
           at += own.length;
           permit.received(member, responseBytes(own));
-          member.resolve({ succeeded, revision, results: own });
+          member.resolve({ ...committed, results: own });
         }
         return;
       }
@@ -157,5 +176,11 @@ function combine(members: readonly Pending[]): Write {
     compares.push(...write.compares);
     operations.push(...write.operations);
   }
-  return { compares, operations, isIdempotent: members.every(({ write }) => write.isIdempotent === true) };
+  const isIdempotent = members.every(({ write }) => write.isIdempotent === true);
+  if (members.every(({ write }) => write.pipeline === undefined)) return { compares, operations, isIdempotent };
+  const onSent = (sent: LaneWrite): void => {
+    for (const { write } of members) write.pipeline?.onSent(sent);
+  };
+  // The batch counts as alone, so that it does not record a failure: its writes would still be sent again.
+  return { compares, operations, pipeline: { after: [], isAlone: true, onSent } };
 }

@@ -6,7 +6,7 @@ import { type KvDone, ReplyGoneError, SessionExpiredError } from '../../api/kv/k
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Caller } from '../../model/access.ts';
 import { isLargeResult, type ListDelivery } from '../../model/item-list.ts';
-import type { KvRequest } from '../../model/kv.ts';
+import { type KvRequest, mapSessions } from '../../model/kv.ts';
 import { KV_SERVICE } from '../../api/management/protos.ts';
 import type { HandlerContext } from './rpc.ts';
 import { createHmac } from 'node:crypto';
@@ -136,7 +136,7 @@ export function markedSession(session: number, { name, keys }: SessionOwner): nu
 export function withOwnSession(request: KvRequest, owner: SessionOwner): KvRequest {
   if (request.kind === 'closeSession') return { ...request, session: unmarkSession(request.session, owner) };
   if (request.kind !== 'mutate' || request.session === undefined) return request;
-  return { ...request, session: { ...request.session, session: unmarkSession(request.session.session, owner) } };
+  return { ...request, session: mapSessions(request.session, (session) => unmarkSession(session, owner)) };
 }
 
 function unmarkSession(marked: number, { name, keys, logIndex }: SessionOwner): number {

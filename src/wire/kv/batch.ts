@@ -264,6 +264,12 @@ function readItem(reader: ByteReader): KvItem {
   }
 }
 
+/** Returns the session mark of an encoded item, if it has one. */
+export function sessionMarkOf(item: Uint8Array): SessionMark | undefined {
+  const reader = new ByteReader(item);
+  return reader.u8() === MUTATE_IN_SESSION ? readSessionMark(reader) : undefined;
+}
+
 function readSessionMark(reader: ByteReader): SessionMark {
   return { session: reader.varint(), seq: reader.varint(), ackedBelow: reader.varint() };
 }

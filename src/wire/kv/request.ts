@@ -2,7 +2,7 @@
 import { unreachable } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { KvRequest, StoreOperation } from '../../model/kv.ts';
+import { EARLIER_WRITES_MAX, type KvRequest, type StoreOperation, type WriteId } from '../../model/kv.ts';
 import type { StoreRequest } from '../../model/store-request.ts';
 import { decodeKvItem, encodeKvItem, isEtcd35Item, isStoreItem, type KvItem } from './batch.ts';
 import { readLease, writeLease } from './lease.ts';
@@ -18,6 +18,8 @@ const RENEW_LEASE = 4;
 const READ_LEASE = 5;
 const LIST_LEASES = 6;
 const READ_AUTH = 7;
+/** Requires the `pipelining` feature. */
+const PIPELINED_ITEM = 8;
 
 /** The size of the largest read that always fits in a frame for version 0.2.0. */
 const OLD_READ_BYTES_MAX: number = 4 * 1024 * 1024;
@@ -27,7 +29,8 @@ export type LeaderLeaseRequest = Extract<StoreRequest, { kind: 'renewLease' | 'r
 
 /** A forwarded request. A write is kept in its encoded form, exactly as it will appear in the log entry. */
 export type ForwardedKvRequest =
-  | { readonly kind: 'item'; readonly item: Uint8Array }
+  /** `after` lists the writes that this one must follow. It is not part of the log entry. */
+  | { readonly kind: 'item'; readonly item: Uint8Array; readonly after?: readonly WriteId[] }
   | Extract<KvRequest, { kind: 'read' }>
   /** The operation is read-only. */
   | Extract<StoreRequest, { kind: 'store' }>
@@ -52,7 +55,7 @@ export function isEtcd35Request(request: ForwardedKvRequest): boolean {
 
 /** Returns the approximate size of an encoded request. */
 export function estimateSize(request: ForwardedKvRequest): number {
-  if (request.kind === 'item') return request.item.length;
+  if (request.kind === 'item') return request.item.length + 16 * (request.after?.length ?? 0);
   if (request.kind === 'read') return sizeOfRange(request.query);
   return request.kind === 'store' ? sizeOfRead(request.operation) : 16;
 }
@@ -73,7 +76,8 @@ function sizeOfRange({ key, rangeEnd }: { readonly key: Uint8Array; readonly ran
 export function writeForwardedRequest(out: ByteWriter, request: ForwardedKvRequest): void {
   switch (request.kind) {
     case 'item':
-      out.u8(ITEM).blob(request.item);
+      out.u8(request.after === undefined ? ITEM : PIPELINED_ITEM).blob(request.item);
+      if (request.after !== undefined) writeWriteIds(out, request.after);
       return;
     case 'read':
       out.u8(READ).bool(request.consistency === 'stale');
@@ -106,11 +110,12 @@ export function writeForwardedRequest(out: ByteWriter, request: ForwardedKvReque
 export function readCarried(reader: ByteReader): ForwardedKvRequest {
   const form = reader.u8();
   switch (form) {
-    case ITEM: {
+    case ITEM:
+    case PIPELINED_ITEM: {
       const item = reader.blob();
       const read = decodeKvItem(item);
       if (!isAllowedFromPeer(read)) throw new DecodeError(`a peer must not send requests of type ${read.kind}`);
-      return { kind: 'item', item };
+      return form === ITEM ? { kind: 'item', item } : { kind: 'item', item, after: readWriteIds(reader) };
     }
     case READ: {
       const consistency = reader.bool() ? 'stale' : 'linearizable';
@@ -135,6 +140,21 @@ export function readCarried(reader: ByteReader): ForwardedKvRequest {
     default:
       throw new DecodeError(`unknown key-value request type ${form}`);
   }
+}
+
+function writeWriteIds(out: ByteWriter, writes: readonly WriteId[]): void {
+  out.varint(writes.length);
+  for (const { session, seq } of writes) out.varint(session).varint(seq);
+}
+
+function readWriteIds(reader: ByteReader): WriteId[] {
+  const length = reader.varint();
+  checkWriteCount(length);
+  return Array.from({ length }, () => ({ session: reader.varint(), seq: reader.varint() }));
+}
+
+function checkWriteCount(count: number): void {
+  if (count > EARLIER_WRITES_MAX) throw new DecodeError(`a write can follow at most ${EARLIER_WRITES_MAX} others`);
 }
 
 /** Returns whether a peer may submit this item. Only the leader writes the other items. */
@@ -171,5 +191,10 @@ export function checkForwardedRequest(request: ForwardedKvRequest): void {
 
 /** Converts a request to the form in which it is written to the log or forwarded to the leader. */
 export function toForwardedRequest(request: KvRequest): ForwardedKvRequest {
-  return request.kind === 'read' ? request : { kind: 'item', item: encodeKvItem(request) };
+  if (request.kind === 'read') return request;
+  const item = encodeKvItem(request);
+  const after = request.kind === 'mutate' ? request.session?.after : undefined;
+  if (after === undefined || after.length === 0) return { kind: 'item', item };
+  checkWriteCount(after.length);
+  return { kind: 'item', item, after };
 }

@@ -27,6 +27,7 @@ import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { beyondQuota } from './quota.ts';
 import { StoreSpace, type StoreSpaceContext } from './store-space.ts';
+import { type LogContents, WriteOrder } from './write-order.ts';
 
 /** The maximum total size of the requests in one entry, unless a single request is larger. */
 const BATCH_BYTES = 512 * 1024;
@@ -53,6 +54,7 @@ export class KvProposals {
   readonly #context: KvProposalsContext;
   readonly #pending: PendingRequests;
   readonly #pace: Pace = new Pace();
+  readonly #order: WriteOrder;
   readonly limits: ResultLimits;
   readonly space: StoreSpace;
   #queued: OpenRequest[] = [];
@@ -80,6 +82,14 @@ export class KvProposals {
     this.#pending = pending;
     this.limits = new ResultLimits(context.config.resultKeysMax);
     this.space = new StoreSpace(context, pending, (request) => this.add(request));
+    const log: LogContents = {
+      isApplied: (write) => context.ownMember.replica.state.kv.hasReply(write),
+      proposed: () =>
+        [...this.#proposed.values()]
+          .filter(({ term }) => term === context.ownMember.replica.raft?.term)
+          .map(({ requests }) => requests),
+    };
+    this.#order = new WriteOrder(log, pending);
   }
 
   /** Returns the time at which {@link flush} should be called. */
@@ -139,11 +149,20 @@ export class KvProposals {
     const gathered = this.#withinQuota(admitted);
     for (let from = 0; from < gathered.length; ) {
       const to = endOfBatch(gathered, from);
-      const requests = from === 0 && to === gathered.length ? gathered : gathered.slice(from, to);
+      const requests = this.#order.admit(from === 0 && to === gathered.length ? gathered : gathered.slice(from, to));
       const share = shares.size === 0 ? 0 : requests.reduce((sum, request) => sum + (shares.get(request) ?? 0), 0);
-      this.#propose({ requests, share }, now, effects);
+      if (requests.length > 0) this.#propose({ requests, share }, now, effects);
       from = to;
     }
+    // Raft may have rejected the writes that others are waiting for.
+    if (this.#proposed.size === 0) this.#resumeDeferred();
+  }
+
+  #resumeDeferred(): void {
+    const deferred = this.#order.takeDeferred();
+    if (deferred.length === 0) return;
+    this.#queued = [...deferred, ...this.#queued];
+    this.#waitingShare = 0;
   }
 
   /** Dequeues, in order, the requests that can be proposed now, and rejects those that exceed the limits. */
@@ -231,6 +250,7 @@ export class KvProposals {
     const batch = this.#proposed.get(index);
     if (batch === undefined) return [];
     this.#proposed.delete(index);
+    this.#resumeDeferred();
     for (const [at, { asker, rejects }] of batch.requests.entries()) {
       const reply = replies[at];
       const isOurs = batch.term === term && reply !== undefined;
@@ -253,6 +273,7 @@ export class KvProposals {
 
   /** Fails all requests when this node leaves the cluster. */
   end(reason: string): void {
+    this.#resumeDeferred();
     for (const { asker } of this.#queued.splice(0)) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
     for (const [index] of this.#proposed.entries()) this.#giveUp(index, reason);
     this.#indexOf.clear();
@@ -326,6 +347,7 @@ export class KvProposals {
   #giveUp(index: LogIndex, reason: string): void {
     const batch = this.#proposed.get(index);
     this.#proposed.delete(index);
+    this.#resumeDeferred();
     for (const { asker } of batch?.requests ?? []) this.#pending.answer(asker, unknown(reason));
   }
 }

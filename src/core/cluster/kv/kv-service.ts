@@ -419,6 +419,11 @@ export class KvService {
       this.#pending.answer(open.asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
       return true;
     }
+    const isPipelined = request.kind === 'item' && request.after !== undefined;
+    if (isPipelined && features.refusalBy(to, 'pipelining') !== undefined) {
+      this.#pending.answer(open.asker, refused('BUSY', 'a node with an older version cannot order pipelined writes'));
+      return true;
+    }
     this.#forwarding.forward(isStale && !mayRegress ? this.#monotonic.forForwarding(open) : open, to, now, effects);
     return true;
   }

@@ -78,7 +78,7 @@ export class StoreSpace {
     // In a session, the store's error code promises that no attempt takes effect. The replicas reject a put without a
     // key and remember that, unless an earlier attempt has succeeded, in which case they return its reply.
     const mutation = { kind: 'put', key: EMPTY_BYTES, value: EMPTY_BYTES, prevKv: false } as const;
-    const placeholder = { kind: 'item', item: encodeKvItem({ ...item, mutation }) } as const;
+    const placeholder = { ...request, kind: 'item', item: encodeKvItem({ ...item, mutation }) } as const;
     return { ...open, request: placeholder, rejects: { original: open, answer } };
   }
 

@@ -223,12 +223,14 @@ export class Features {
     if (state.creation === undefined) return [];
     // No upgrade enables `murmur3` in an existing cluster, so no node is holding it back.
     const possible = FEATURES.filter(({ name }) => name !== 'murmur3' || state.shardHash === name);
-    return possible.map(({ name, number, since }) => ({
+    const states = possible.map(({ name, number, since }) => ({
       name,
       since,
       isOn: state.features.has(number),
       lagging: this.#laggards(number).map(({ node }) => node),
     }));
+    // `pipelining` works without being enabled, so it is listed only while older nodes hold it back.
+    return states.filter(({ name, lagging }) => name !== 'pipelining' || lagging.length > 0);
   }
 
   #firstVersionWith(number: number): string {

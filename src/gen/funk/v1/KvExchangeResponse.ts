@@ -4,8 +4,10 @@ import type { KvTold as _funk_v1_KvTold, KvTold__Output as _funk_v1_KvTold__Outp
 
 export interface KvExchangeResponse {
   'answers'?: (_funk_v1_KvTold)[];
+  'keepsOrder'?: (boolean);
 }
 
 export interface KvExchangeResponse__Output {
   'answers': (_funk_v1_KvTold__Output)[];
+  'keepsOrder': (boolean);
 }

@@ -162,7 +162,8 @@ class Exchange {
     if (this.#isOver) return;
     const answers = this.#answers;
     this.#answers = [];
-    for (const message of splitBySize(answers)) if (!this.#call.write({ answers: message })) this.#call.pause();
+    for (const message of splitBySize(answers))
+      if (!this.#call.write({ answers: message, keepsOrder: true })) this.#call.pause();
     this.#endWhenAnswered();
   }
 

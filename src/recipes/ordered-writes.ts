@@ -1,0 +1,102 @@
+/** Pipelines the writes that must take effect in the order of their calls (api/turn.ts). */
+import type { Turn } from '../api/turn.ts';
+import { UnreachableError } from '../client/client-errors.ts';
+import type { Context } from './context.ts';
+import { LostError, StoreRefusedError } from './errors.ts';
+import type { Session } from './session.ts';
+import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
+
+/** A key is overloaded if this many writes are waiting, and they take this long. A burst of any size is accepted. */
+const BACKLOG_WRITES = 1_000;
+const BACKLOG_MS = 10_000;
+/**
+ * etcd handles each request in its own goroutine, so requests that arrive together often overtake each other. If that
+ * keeps happening, writes are sent with a gap between them.
+ */
+const GAP_MS = 1;
+const REJECTIONS_BEFORE_GAP = 1.5;
+const OVER_LIMIT = /too many operations|too large|larger than max/;
+
+export interface OrderedWrite extends Omit<Write, 'pipeline'> {
+  /** The session that the write depends on. Default: any live session. */
+  readonly session?: Session;
+  readonly onSent?: () => void;
+}
+
+/** Returns true if writes to the key have been arriving faster than the store applies them. */
+export function isOverloaded({ order }: Context, key: string): boolean {
+  const { writers, lagMs } = order.backlogOf(key);
+  return writers >= BACKLOG_WRITES && lagMs >= BACKLOG_MS;
+}
+
+/** Like `Context.inOrder`, for a single write. It does not wait for the responses to the earlier writes. */
+export async function writeInOrder(
+  context: Context,
+  keys: { readonly writes: readonly string[]; readonly reads?: readonly string[] },
+  write: OrderedWrite,
+): Promise<Committed> {
+  const turn = context.order.enter(keys.writes, keys.reads);
+  try {
+    return await writeInTurn(context, turn, write);
+  } catch (error) {
+    if (error instanceof UnreachableError) turn.outage = error;
+    throw error;
+  } finally {
+    turn.end();
+  }
+}
+
+/** Applies the write exactly once, after the writes before its turn. The caller must end the turn. */
+export async function writeInTurn(context: Context, turn: Turn<LaneWrite>, write: OrderedWrite): Promise<Committed> {
+  for (;;) {
+    if (turn.outage !== undefined) throw turn.outage;
+    // The session's flow control already limits the bytes in flight.
+    const after = turn.begin(0);
+    if (after === undefined) {
+      await turn.changed();
+      continue;
+    }
+    try {
+      const committed = await attempt(context, turn, write, after);
+      const isEvaluated = committed.succeeded || committed.isFailureRecorded === true;
+      if (isEvaluated) turn.applied();
+      else turn.failed();
+      if (isEvaluated || after.length === 0) return committed;
+    } catch (error) {
+      turn.failed();
+      // The additional comparisons may have pushed the request over one of the store's limits.
+      if (error instanceof StoreRefusedError && OVER_LIMIT.test(error.message))
+        return await writeAlone(context, turn, write);
+      // If the lease expired before the write, nothing has changed.
+      const needsNewSession = error instanceof LostError && write.session === undefined && !context.closed.aborted;
+      if (!needsNewSession) throw error;
+    }
+  }
+}
+
+async function attempt(
+  context: Context,
+  turn: Turn<LaneWrite>,
+  write: OrderedWrite,
+  after: readonly LaneWrite[],
+): Promise<Committed> {
+  if (after.length > 0 && context.order.window.recentRejections > REJECTIONS_BEFORE_GAP)
+    await new Promise<void>((resolve) => {
+      context.timers.after(GAP_MS, resolve);
+    });
+  const session = write.session ?? (await context.session());
+  const onSent = (sent: LaneWrite): void => {
+    turn.sent(sent);
+    write.onSent?.();
+  };
+  const isAlone = after.length === 0 && !turn.hasLater;
+  const subject = after.length === 0 ? write.subject : undefined;
+  return await session.write({ ...write, subject, pipeline: { after, isAlone, onSent } });
+}
+
+/** Like {@link writeInTurn}, but the write is sent only when it is first, and later writes do not follow it. */
+export async function writeAlone(context: Context, turn: Turn<LaneWrite>, write: OrderedWrite): Promise<Committed> {
+  await turn.untilFirst();
+  if (turn.outage !== undefined) throw turn.outage;
+  return await (write.session?.write(write) ?? context.commit(write));
+}
