@@ -5,9 +5,9 @@
  */
 
 /** A write counts as its size plus this. */
-const WRITE_BYTES = 1_024;
-const INITIAL_BYTES: number = 256 * WRITE_BYTES;
-const BYTES_MAX: number = 8_192 * WRITE_BYTES;
+const WRITE_BYTES = 128;
+const INITIAL_BYTES: number = 32 * 1_024;
+const BYTES_MAX: number = 8 * 1_024 * 1_024;
 const PROMPT_MS = 1_000;
 /** The weight of a past rejection halves after about 700 accepted writes. */
 const REJECTION_DECAY = 0.999;
@@ -17,8 +17,11 @@ export interface WindowSlot {
 }
 
 export class PipelineWindow {
+  /** How long the last accepted write took. */
+  roundTripMs = 0;
   readonly #now: () => number;
-  readonly #waiting: Set<() => void> = new Set();
+  /** The callbacks of the writes that wait for space, and how much they need. */
+  readonly #waiting: Map<() => void, number> = new Map();
   #size: number = INITIAL_BYTES;
   #used = 0;
   #rejections = 0;
@@ -32,23 +35,17 @@ export class PipelineWindow {
     return this.#rejections;
   }
 
-  /** Returns undefined if the window is full, and calls `onOpen` later. The last write may exceed the window. */
+  /** Returns undefined if the write does not fit, and may then call `onOpen` later. */
   take(bytes: number, onOpen: () => void): WindowSlot | undefined {
-    if (this.#used >= this.#size) {
-      this.#waiting.add(onOpen);
-      return undefined;
-    }
     const charge = bytes + WRITE_BYTES;
-    const takenAt = this.#now();
-    this.#used += charge;
-    this.#wakeNext();
-    return {
-      release: (isAccepted) => {
-        if (isAccepted) this.#onAccepted(charge, this.#now() - takenAt);
-        this.#used -= charge;
-        this.#wakeNext();
-      },
-    };
+    if (this.#used + charge <= this.#size) return this.#slot(charge, this.#used + charge);
+    if (charge <= this.#size) this.#waiting.set(onOpen, charge);
+    return undefined;
+  }
+
+  /** A write that follows no other needs no space, but it shows what the link can carry. */
+  bypass(bytes: number): WindowSlot {
+    return this.#slot(0, bytes + WRITE_BYTES);
   }
 
   stopWaiting(onOpen: () => void): void {
@@ -57,19 +54,41 @@ export class PipelineWindow {
 
   onRejected(): void {
     this.#rejections += 1;
-    this.#size = Math.max(WRITE_BYTES, this.#size / 2);
+    this.shrink();
   }
 
-  #onAccepted(charge: number, tookMs: number): void {
+  shrink(): void {
+    this.#size /= 2;
+  }
+
+  /** `carried` is the size of the write and of those that are in flight before it. */
+  #slot(charge: number, carried: number): WindowSlot {
+    const takenAt = this.#now();
+    this.#used += charge;
+    return {
+      release: (isAccepted) => {
+        if (isAccepted) this.#onAccepted(carried, this.#now() - takenAt);
+        this.#used -= charge;
+        this.#wakeNext();
+      },
+    };
+  }
+
+  #onAccepted(carried: number, tookMs: number): void {
+    this.roundTripMs = tookMs;
     this.#rejections *= REJECTION_DECAY;
-    const needsMore = tookMs < PROMPT_MS && 2 * this.#used >= this.#size;
-    if (needsMore || this.#size < INITIAL_BYTES) this.#size = Math.min(BYTES_MAX, this.#size + charge);
+    // The window also recovers while it is not used, so that the next burst is not slow.
+    const recovered = Math.min(INITIAL_BYTES, this.#size + WRITE_BYTES);
+    this.#size = Math.min(tookMs < PROMPT_MS ? BYTES_MAX : INITIAL_BYTES, Math.max(this.#size, recovered, 2 * carried));
   }
 
   #wakeNext(): void {
-    const [onOpen] = this.#waiting;
-    if (onOpen === undefined || this.#used >= this.#size) return;
-    this.#waiting.delete(onOpen);
-    onOpen();
+    let free = this.#size - this.#used;
+    for (const [onOpen, charge] of this.#waiting) {
+      free -= charge;
+      if (free < 0) return;
+      this.#waiting.delete(onOpen);
+      onOpen();
+    }
   }
 }

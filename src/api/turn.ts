@@ -16,6 +16,9 @@
 import { EARLIER_WRITES_MAX } from '../model/kv.ts';
 import type { PipelineWindow, WindowSlot } from './pipeline-window.ts';
 
+/** The search for the writes to follow gives up after this many calls, so that mass timeouts stay cheap. */
+const SEARCH_MAX = 64;
+
 type Phase<Id> = { readonly kind: 'waiting' | 'starting' | 'rejected' } | { readonly kind: 'sent'; readonly id: Id };
 
 export class Turn<Id = unknown> {
@@ -27,8 +30,9 @@ export class Turn<Id = unknown> {
   readonly #window: PipelineWindow;
   readonly #onLeft: () => void;
   #phase: Phase<Id> = { kind: 'waiting' };
-  /** Set while an attempt that follows other writes is in flight. */
-  #slot: WindowSlot | undefined;
+  #attempt: { readonly slot: WindowSlot; readonly isFollowing: boolean } | undefined;
+  /** Whether the last attempt has failed, and has taken later writes with it. */
+  #hasFailedOthers = false;
   #hasEnded = false;
   #onChanged: (() => void) | undefined;
   readonly #wake = (): void => this.#onChanged?.();
@@ -70,16 +74,13 @@ export class Turn<Id = unknown> {
       if (!this.isFirst) return undefined;
       this.#window.onRejected();
     }
-    if (this.#earlier.size > EARLIER_WRITES_MAX) return undefined;
-    const ids: Id[] = [];
-    for (const turn of this.#earlier) {
-      if (turn.#phase.kind !== 'sent') return undefined;
-      ids.push(turn.#phase.id);
-    }
-    if (!this.isFirst) {
-      this.#slot = this.#window.take(bytes, this.#wake);
-      if (this.#slot === undefined) return undefined;
-    }
+    const isFollowing = !this.isFirst;
+    const ids = isFollowing ? this.#earlierIds() : [];
+    if (ids === undefined) return undefined;
+    const slot = isFollowing ? this.#window.take(bytes, this.#wake) : this.#window.bypass(bytes);
+    if (slot === undefined) return undefined;
+    this.#attempt = { slot, isFollowing };
+    this.#hasFailedOthers = false;
     this.#phase = { kind: 'starting' };
     return ids;
   }
@@ -88,26 +89,27 @@ export class Turn<Id = unknown> {
   sent(id: Id): void {
     if (this.#phase.kind !== 'starting') return;
     this.#phase = { kind: 'sent', id };
-    for (const turn of this.#later) turn.#wake();
+    if (this.hasLater) this.#wakeLater();
   }
 
   /** Reports that the store has accepted the attempt, and will accept the writes that follow it. */
   applied(): void {
-    this.#slot?.release(true);
-    this.#slot = undefined;
+    this.#attempt?.slot.release(true);
+    this.#attempt = undefined;
   }
 
   failed(): void {
-    const isFirstFailure = this.#slot !== undefined && this.#phase.kind !== 'waiting';
-    this.#slot?.release(false);
-    this.#slot = undefined;
+    const isFirstFailure = this.#attempt?.isFollowing === true && this.#phase.kind !== 'waiting';
+    this.#attempt?.slot.release(false);
+    this.#attempt = undefined;
     this.#phase = { kind: isFirstFailure ? 'rejected' : 'waiting' };
     // New writes must not follow attempts that are bound to fail, or every write would be sent twice from now on.
-    const behind = [...this.#later];
+    const behind = new Set(this.#later);
     for (const turn of behind) {
-      if (turn.#phase.kind === 'waiting') continue;
+      if (turn.#phase.kind === 'waiting' && !turn.#hasEnded) continue;
+      this.#hasFailedOthers ||= !turn.#hasEnded;
       turn.#phase = { kind: 'waiting' };
-      for (const next of turn.#later) behind.push(next);
+      for (const next of turn.#later) behind.add(next);
     }
   }
 
@@ -116,6 +118,8 @@ export class Turn<Id = unknown> {
     this.outage = outage ?? this.outage;
     this.#hasEnded = true;
     this.#window.stopWaiting(this.#wake);
+    if (this.#hasFailedOthers) this.#window.shrink();
+    if (!this.isFirst) this.#wakeLater();
     const leaving: Turn<Id>[] = this.isFirst ? [this] : [];
     for (const turn of leaving) {
       turn.#onLeft();
@@ -123,9 +127,37 @@ export class Turn<Id = unknown> {
         next.#earlier.delete(turn);
         next.outage ??= turn.outage;
         if (next.#hasEnded && next.isFirst) leaving.push(next);
+        else if (next.#hasEnded) next.#wakeLater();
         else next.#wake();
       }
       turn.#later = [];
+    }
+  }
+
+  /** Later writes skip a call that has ended without success, and follow the writes before it. */
+  get #isSkipped(): boolean {
+    return this.#hasEnded && this.#phase.kind !== 'sent';
+  }
+
+  /** Returns undefined if an earlier write has not been sent, or if there are too many. */
+  #earlierIds(): Id[] | undefined {
+    const ids: Id[] = [];
+    const searched = new Set<Turn<Id>>([this]);
+    for (const turn of searched) {
+      if (turn === this || turn.#isSkipped) {
+        if (searched.size + turn.#earlier.size > SEARCH_MAX) return undefined;
+        for (const earlier of turn.#earlier) searched.add(earlier);
+      } else if (turn.#phase.kind === 'sent') ids.push(turn.#phase.id);
+      else return undefined;
+    }
+    return ids.length <= EARLIER_WRITES_MAX ? ids : undefined;
+  }
+
+  #wakeLater(): void {
+    const behind = new Set(this.#later);
+    for (const turn of behind) {
+      if (!turn.#isSkipped) turn.#wake();
+      else if (behind.size < SEARCH_MAX) for (const next of turn.#later) behind.add(next);
     }
   }
 }

@@ -7,7 +7,7 @@ import type { Context } from './context.ts';
 import type { LostError } from './errors.ts';
 import { callGuarded } from './failure-reports.ts';
 import { Hold } from './hold.ts';
-import { isOverloaded, writeInOrder } from './ordered-writes.ts';
+import { BACKLOG_WRITES_MAX, isOverloaded, writeInOrder } from './ordered-writes.ts';
 import { pause } from './store/outage-retry.ts';
 import type { Session } from './session.ts';
 import { stallReporter } from './stall-reports.ts';
@@ -27,8 +27,7 @@ export interface EphemeralOptions extends WaitOptions {
   readonly onRestored?: () => void;
 }
 
-/** Beyond this many waiting values, only the latest is kept, so that a fast caller cannot exhaust the memory. */
-const WAITING_MAX = 10_000;
+const BACKLOG_BYTES_MAX: number = 64 * 1_024 * 1_024;
 
 export class EphemeralKey implements AsyncDisposable {
   static {
@@ -71,7 +70,8 @@ export class EphemeralKey implements AsyncDisposable {
   /** Changes the value. If the key is currently lost, it gets the latest value when it is recreated. */
   async set(value: KvBytes): Promise<void> {
     this.#value = toKvBytes(value);
-    const isFull = this.#context.order.backlogOf(this.key).writers >= WAITING_MAX;
+    const { writers } = this.#context.order.backlogOf(this.key);
+    const isFull = writers >= BACKLOG_WRITES_MAX || writers * this.#value.length >= BACKLOG_BYTES_MAX;
     if (isFull || isOverloaded(this.#context, this.key)) this.#afterBacklog ??= this.#writeAfterBacklog();
     await (this.#afterBacklog ?? this.#write());
   }

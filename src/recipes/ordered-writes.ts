@@ -1,14 +1,17 @@
 /** Pipelines the writes that must take effect in the order of their calls (api/turn.ts). */
+import { BusyError } from '../api/kv/kv-errors.ts';
 import type { Turn } from '../api/turn.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import type { Context } from './context.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
 import type { Session } from './session.ts';
+import { isNoSpace } from './store/store.ts';
 import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
 
 /** A key is overloaded if this many writes are waiting, and they take this long. A burst of any size is accepted. */
 const BACKLOG_WRITES = 1_000;
 const BACKLOG_MS = 10_000;
+export const BACKLOG_WRITES_MAX = 10_000;
 /**
  * etcd handles each request in its own goroutine, so requests that arrive together often overtake each other. If that
  * keeps happening, writes are sent with a gap between them.
@@ -29,12 +32,22 @@ export function isOverloaded({ order }: Context, key: string): boolean {
   return writers >= BACKLOG_WRITES && lagMs >= BACKLOG_MS;
 }
 
+/** Warns if the key is overloaded, and throws a {@link BusyError} if its backlog is also full. */
+export function checkBacklog(context: Context, key: string): void {
+  if (!isOverloaded(context, key)) return;
+  const { writers } = context.order.backlogOf(key);
+  const problem = `${writers} writes to the key ${JSON.stringify(key)} are waiting, because they have arrived faster than the store could apply them in order`;
+  if (writers >= BACKLOG_WRITES_MAX) throw new BusyError(`${problem}, so this call was rejected`);
+  context.warnOnce('backlog', `${problem}; from ${BACKLOG_WRITES_MAX}, further calls fail with FUNK_BUSY`);
+}
+
 /** Like `Context.inOrder`, for a single write. It does not wait for the responses to the earlier writes. */
 export async function writeInOrder(
   context: Context,
   keys: { readonly writes: readonly string[]; readonly reads?: readonly string[] },
   write: OrderedWrite,
 ): Promise<Committed> {
+  for (const key of keys.writes) checkBacklog(context, key);
   const turn = context.order.enter(keys.writes, keys.reads);
   try {
     return await writeInTurn(context, turn, write);
@@ -67,6 +80,8 @@ export async function writeInTurn(context: Context, turn: Turn<LaneWrite>, write
       // The additional comparisons may have pushed the request over one of the store's limits.
       if (error instanceof StoreRefusedError && OVER_LIMIT.test(error.message))
         return await writeAlone(context, turn, write);
+      // The earlier writes may free some space.
+      if (after.length > 0 && isNoSpace(error)) continue;
       // If the lease expired before the write, nothing has changed.
       const needsNewSession = error instanceof LostError && write.session === undefined && !context.closed.aborted;
       if (!needsNewSession) throw error;

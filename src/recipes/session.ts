@@ -184,10 +184,12 @@ export class Session {
       const transaction = { kind: 'txn', compares, success: operations, failure: otherwise } as const;
       return await this.#txn(transaction);
     }
-    const lane = this.#lanes.pop() ?? { key: this.newKey(this.#deps.lanes), lease: this.lease, revision: 0 };
+    // The most recently used lanes come last, because writes that are in flight may still compare them.
+    const lane = this.#lanes.shift() ?? { key: this.newKey(this.#deps.lanes), lease: this.lease, revision: 0 };
     this.#writeCount += 1;
     const transaction = inLane(lane, this.#writeCount, write);
-    write.pipeline?.onSent({ lane: lane.key, number: this.#writeCount });
+    const sent = { lane: lane.key, number: this.#writeCount, isEvaluated: false };
+    write.pipeline?.onSent(sent);
     const isPipelined = write.pipeline?.isAlone === false;
     const createsKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
     const answer = await this.#untilAnswered(transaction, { createsKey, isPipelined }).catch((error: unknown) => {
@@ -195,7 +197,8 @@ export class Session {
       if (error instanceof StoreRefusedError) this.#lanes.push(lane);
       throw error;
     });
-    const committed = answer.succeeded ? answer : await this.#resolveFailure(lane, answer, createsKey);
+    const committed: Committed = answer.succeeded ? answer : await this.#resolveFailure(lane, answer, createsKey);
+    sent.isEvaluated = committed.succeeded || committed.isFailureRecorded === true;
     lane.revision = committed.revision;
     this.#audit.wrote(lane.key, lane.revision);
     this.#lanes.push(lane);

@@ -4,12 +4,11 @@ import { checkArguments } from '../api/checked-methods.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
-import { BusyError } from '../api/kv/kv-errors.ts';
 import type { KeyValue, Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError } from './hold.ts';
-import { isOverloaded, writeInOrder } from './ordered-writes.ts';
+import { writeInOrder } from './ordered-writes.ts';
 import { pause } from './store/outage-retry.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
 import { SharedByName } from './shared-by-name.ts';
@@ -136,11 +135,6 @@ class OpenTransaction implements Transaction {
     );
     // The comparisons already order the writes to keys that were read, so those commits can be concurrent.
     const unread = [...this.#written.keys()].filter((key) => !this.#read.has(key));
-    const overloaded = unread.find((key) => isOverloaded(this.#context, this.#context.key(key)));
-    if (overloaded !== undefined)
-      throw new BusyError(
-        `transactions write ${JSON.stringify(overloaded)} faster than the store can apply them in order, so this one was not committed: write that key less often`,
-      );
     const { succeeded, results } = await writeInOrder(
       this.#context,
       { writes: unread.map((key) => this.#context.key(key)), reads: read.map(([key]) => this.#context.key(key)) },

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { Coordination, FunkError } from '../../src/recipes.ts';
+import type { Coordination } from '../../src/recipes.ts';
 import { reading } from '../../src/recipes/store/store.ts';
 import { budget, TEST_SEED } from '../budget.ts';
 import { type FakeProcess, FakeWorld, sleep } from './fake-world.ts';
@@ -153,17 +153,33 @@ describe('pipelined transactions', () => {
     assert.deepEqual(seen, values(200));
   });
 
-  it('are accepted in a burst, but rejected while the backlog of their key is long and old', async () => {
+  it('are sent once each while writes to other keys compete for the connection', async () => {
+    await using world = new FakeWorld();
+    const { shared } = distant(world, 10);
+    const calls = values(600).map((value, at) => shared.transaction((tx) => tx.put(`carts/${at % 200}`, value)));
+    await finish(world, Promise.all(calls));
+    assert.equal(world.store.requests, 601);
+  });
+
+  it('are accepted in a burst, but rejected while the backlog of their key is long and old', async (t) => {
+    const warned = t.mock.method(process, 'emitWarning', () => undefined);
     await using world = new FakeWorld();
     const { shared } = distant(world, 6_000);
-    const burst = Promise.all(values(1_200).map((value) => putLatest(shared, value)));
+    const errors: unknown[] = [];
+    const put = (value: string): void => void putLatest(shared, value).catch((error: unknown) => errors.push(error));
+    for (const value of values(10_200)) put(value);
     await world.pass(13_000, 1_000);
-    await assert.rejects(putLatest(shared, 'late'), ({ code, message }: FunkError) => {
-      return code === 'FUNK_BUSY' && message.includes('"latest"');
-    });
-    await finish(world, Promise.all([burst, shared.transaction((tx) => tx.put('other', ''))]), 1_000);
-    await finish(world, putLatest(shared, 'later'), 1_000);
-    assert.equal(world.store.keys.get('test/latest')?.version, 1_201);
+    await assert.rejects(putLatest(shared, 'late'), { code: 'FUNK_BUSY', message: /"test\/latest"/ });
+    await finish(
+      world,
+      shared.transaction((tx) => tx.put('other', '')),
+      1_000,
+    );
+    await world.pass(13_000, 1_000);
+    put('later');
+    await world.pass(1_000, 1_000);
+    assert.deepEqual(errors, []);
+    assert.match(String(warned.mock.calls.at(-1)?.arguments[0]), /writes to the key "test\/latest" are waiting/);
   });
 });
 

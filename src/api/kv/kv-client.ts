@@ -267,11 +267,11 @@ export class KvClient implements AsyncDisposable {
   /** Closes the client's sessions on a best-effort basis. Sessions that cannot be closed expire after an hour. */
   async close(): Promise<void> {
     if (this.#queuedWrites > 0) await this.#drain();
-    for (const lane of this.#sessions.all) {
+    const closing = this.#sessions.all.map(async (lane) => {
       const session = await lane.opened();
-      if (session === undefined) continue;
-      await this.#ask({ kind: 'closeSession', session }, attemptTimeouts(CLOSE_TIMEOUT_MS)).catch(() => undefined);
-    }
+      if (session !== undefined) await this.#ask({ kind: 'closeSession', session }, attemptTimeouts(CLOSE_TIMEOUT_MS));
+    });
+    await Promise.allSettled(closing);
     this.#end();
   }
 

@@ -16,18 +16,24 @@ const QUEUE_MAX = 10_000;
 export const WRITES_MAX: number = LANES_MAX * WINDOW + QUEUE_MAX;
 
 export class Lane {
+  /** Whether the lane is kept for pipelined writes, which are faster the longer they stay in one session. */
+  readonly isForPipelines: boolean;
   readonly #unanswered: Set<number> = new Set();
   #session: Promise<number> | undefined;
   #known: number | undefined;
   #nextSeq = 1;
+
+  constructor(isForPipelines: boolean) {
+    this.isForPipelines = isForPipelines;
+  }
 
   /** The session's ID, once it is open. */
   get known(): number | undefined {
     return this.#known;
   }
 
-  get hasCapacity(): boolean {
-    return this.#nextSeq - this.ackedBelow < WINDOW;
+  get capacity(): number {
+    return WINDOW - (this.#nextSeq - this.ackedBelow);
   }
 
   /** The sequence number below which all requests have completed. */
@@ -94,12 +100,10 @@ export class Lanes {
 
   /**
    * Reserves a sequence number, either immediately or when a lane has one available. Throws {@link BusyError} if too
-   * many requests are waiting. The lane of the `preferred` session is used if it has capacity.
+   * many requests are waiting. A pipelined write passes the session of the write that it follows.
    */
-  take(preferred?: number): Ticket | Promise<Ticket> {
-    const lane = preferred === undefined ? undefined : this.#lanes.find(({ known }) => known === preferred);
-    if (lane?.hasCapacity === true) return { lane, seq: lane.take() };
-    const ticket = this.#takeFree();
+  take(followed?: number): Ticket | Promise<Ticket> {
+    const ticket = this.#takeFree(followed);
     if (ticket !== undefined) return ticket;
     if (this.#waiting.length >= QUEUE_MAX)
       throw new BusyError(`${QUEUE_MAX} requests from this client are already pending`);
@@ -117,12 +121,24 @@ export class Lanes {
     }
   }
 
-  #takeFree(): Ticket | undefined {
-    let lane = this.#lanes.find((one) => one.hasCapacity);
-    if (lane === undefined && this.#lanes.length < LANES_MAX) {
-      lane = new Lane();
-      this.#lanes.push(lane);
-    }
+  #takeFree(followed?: number): Ticket | undefined {
+    const lane =
+      this.#bestLane(followed) ?? this.#addLane(followed !== undefined) ?? this.#lanes.find((one) => one.capacity > 0);
     return lane === undefined ? undefined : { lane, seq: lane.take() };
+  }
+
+  #bestLane(followed: number | undefined): Lane | undefined {
+    if (followed === undefined) return this.#lanes.find((lane) => !lane.isForPipelines && lane.capacity > 0);
+    return (
+      this.#lanes.find((lane) => lane.known === followed && lane.capacity > 0) ??
+      this.#lanes.find((lane) => lane.isForPipelines && lane.capacity >= WINDOW / 2)
+    );
+  }
+
+  #addLane(isForPipelines: boolean): Lane | undefined {
+    if (this.#lanes.length >= LANES_MAX) return undefined;
+    const lane = new Lane(isForPipelines);
+    this.#lanes.push(lane);
+    return lane;
   }
 }

@@ -2,6 +2,7 @@
 import type { Turn } from '../../api/turn.ts';
 import { UnreachableError } from '../../client/client-errors.ts';
 import type { Revision, StoreOperation } from '../../model/kv.ts';
+import type { Timer } from '../../model/ports/timers.ts';
 import { LARGE_ITEM_BYTES } from '../../model/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { StoreRefusedError } from '../errors.ts';
@@ -13,6 +14,7 @@ import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, type Committed, type LaneWrite } from
 
 /** The size that the due time of a large delayed item is padded to. It exceeds the size of the item's first log. */
 const PADDED_DUE_BYTES = 128;
+const LINGER_MS_MIN = 5;
 
 export interface NewItem {
   readonly id: string;
@@ -51,8 +53,8 @@ export class QueueProducer {
   #unfinishedBatches = 0;
   /** The turn of the newest batch, until it has been sent. Items that are added meanwhile share the next batch. */
   #unsent: Turn<LaneWrite> | undefined;
-  #sentAt = 0;
-  #roundTripMs: number = Number.POSITIVE_INFINITY;
+  /** Runs while a batch that is not full waits for more items. */
+  #linger: Timer | undefined;
 
   constructor(context: Context, name: string, onIdle: () => void) {
     this.#context = context;
@@ -84,11 +86,9 @@ export class QueueProducer {
     });
   }
 
-  /** A batch that is not full waits for half a round trip, so that a busy queue needs few requests. */
   #isBatchDue(): boolean {
-    if (this.#unfinishedBatches === 0) return true;
     if (this.#unsent !== undefined) return false;
-    if (this.#context.clocks.monotonic() - this.#sentAt >= this.#roundTripMs / 2) return true;
+    if (this.#linger === undefined) return true;
     if (this.#waiting.length >= this.#batchItemsMax) return true;
     return this.#waiting.reduce((bytes, { item }) => bytes + item.value.length, 0) >= BATCH_BYTES_MAX;
   }
@@ -116,23 +116,34 @@ export class QueueProducer {
     }
     turn.end();
     this.#unfinishedBatches -= 1;
+    if (this.#unfinishedBatches === 0) this.#endLinger();
     this.#allowNext(turn);
   }
 
   /** If a batch has been split, the next one may follow only its last part. */
   async #write({ operations, starts }: Batch, turn: Turn<LaneWrite>, members: readonly Pending[]): Promise<Committed> {
-    const { clocks } = this.#context;
     const write = { compares: [], operations, subject: this.#keys.items + members[0]?.item.id };
     if (starts.length < members.length) return await writeAlone(this.#context, turn, write);
-    let sentAt = clocks.monotonic();
     const onSent = (): void => {
-      sentAt = clocks.monotonic();
-      this.#sentAt = sentAt;
+      this.#startLinger();
       this.#allowNext(turn);
     };
-    const committed = await writeInTurn(this.#context, turn, { ...write, onSent });
-    this.#roundTripMs = clocks.monotonic() - sentAt;
-    return committed;
+    return await writeInTurn(this.#context, turn, { ...write, onSent });
+  }
+
+  /** The next batch collects items for half a round trip, so that a busy queue needs few requests. */
+  #startLinger(): void {
+    const { order, timers } = this.#context;
+    this.#linger?.cancel();
+    this.#linger = timers.after(Math.max(LINGER_MS_MIN, Math.ceil(order.window.roundTripMs / 2)), () =>
+      this.#endLinger(),
+    );
+  }
+
+  #endLinger(): void {
+    this.#linger?.cancel();
+    this.#linger = undefined;
+    this.#schedule();
   }
 
   #allowNext(turn: Turn<LaneWrite>): void {

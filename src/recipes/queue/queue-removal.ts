@@ -4,15 +4,13 @@ import { OutcomeUnknownError } from '../../api/handle-errors.ts';
 import type { KeyValue, Revision, StoreOperation } from '../../model/kv.ts';
 import { BACK_OFF } from '../../model/recipe-keys.ts';
 import type { Context } from '../context.ts';
-import { StoreRefusedError } from '../errors.ts';
 import { pause } from '../store/outage-retry.ts';
 import { deletingItem, itemIdFromKey, notWrittenAfter, parseTimerKey, type QueueKeys, timerKey } from './queue-keys.ts';
 import { conflictBackoffMs } from '../retry-policy.ts';
 import type { Session } from '../session.ts';
-import { created, decodeText, deleting, firstIn, reading, unchanged } from '../store/store.ts';
+import { created, decodeText, deleting, firstIn, isNoSpace, reading, unchanged } from '../store/store.ts';
 import { BATCH_PARTS_MAX, type Committed, type Write } from '../store/write-batches.ts';
 
-const NO_SPACE = /database space exceeded/;
 /** `clear` lists this many items at a time, and removes them in concurrent writes. */
 const PAGE_ITEMS: number = 16 * BATCH_PARTS_MAX;
 
@@ -25,7 +23,7 @@ export async function commitDeletion(context: Context, write: Write, session?: S
   try {
     return await (session?.write(write) ?? context.commit(write));
   } catch (error) {
-    if (!(error instanceof StoreRefusedError && NO_SPACE.test(error.message))) throw error;
+    if (!isNoSpace(error)) throw error;
   }
   const { compares, operations } = write;
   const answer = await context.store.txn({ kind: 'txn', compares, success: operations, failure: [] });

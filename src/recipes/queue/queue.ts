@@ -25,6 +25,7 @@ import type { KeyValue, StoreOperation } from '../../model/kv.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { queueCountQueries, type QueueCounts, toQueueCounts } from '../../model/recipe-keys.ts';
 import type { Context } from '../context.ts';
+import { checkBacklog } from '../ordered-writes.ts';
 import { describeError, errorReporter } from '../failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from '../follow.ts';
 import { retryDuringOutage } from '../store/outage-retry.ts';
@@ -335,10 +336,11 @@ export class Queue implements AsyncIterable<QueueItem> {
     };
   }
 
-  #inOrder<T>(id: string, work: () => Promise<T>): Promise<T> {
+  async #inOrder<T>(id: string, work: () => Promise<T>): Promise<T> {
     const { items, all } = this.#settings.keys;
     CLEARS.find(this.#context, this.name)?.stopSharing();
-    return this.#context.inOrder([items + id], [all], work);
+    checkBacklog(this.#context, items + id);
+    return await this.#context.inOrder([items + id], [all], work);
   }
 
   #write(id: string, value: KvBytes, { id: given, delayMs = 0 }: QueuePutOptions = {}): Promise<Addition> {

@@ -47,7 +47,8 @@ export function outcomeIn(value: Uint8Array): 'done' | 'failed' | 'canceled' {
 }
 
 /** Tests the lane's value for the prefix `17:`. The semicolon is the next character after the colon. */
-function wasEvaluated({ lane, number }: LaneWrite): StoreCompare[] {
+function wasEvaluated({ lane, number, isEvaluated }: LaneWrite): StoreCompare[] {
+  if (isEvaluated) return [];
   const key = encodeText(lane);
   return [
     { key, target: 'value', relation: 'greater', operand: encodeText(`${number}:`) },

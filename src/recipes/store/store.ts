@@ -98,6 +98,10 @@ export function isMissingRevision(error: unknown): boolean {
   return error instanceof StoreRefusedError && /required revision (has been compacted|is a future)/.test(error.message);
 }
 
+export function isNoSpace(error: unknown): boolean {
+  return error instanceof StoreRefusedError && /database space exceeded/.test(error.message);
+}
+
 /** Returns the size of the operations' keys and values. */
 export function requestBytes(operations: readonly StoreOperation[]): number {
   let bytes = 0;

@@ -34,6 +34,8 @@ export interface Write {
 export interface LaneWrite {
   readonly lane: string;
   readonly number: number;
+  /** Once this is known, later writes must not compare the lane, because it may have been reused. */
+  isEvaluated: boolean;
 }
 
 export interface Pipeline {

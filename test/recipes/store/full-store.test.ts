@@ -79,6 +79,19 @@ describe('a full funknode store', () => {
       assert.equal(runs, count + refilled + 2);
     });
 
+  it('accepts no more than its quota from a burst of pipelined writes', async () => {
+    await using node = await startNode({ quotaBackendBytes: MIB });
+    await using shared = coordination(node, SHOP);
+    const orders = Array.from({ length: 80 }, (_, at) =>
+      shared.transaction((tx) => {
+        tx.put(`orders/${at}`, new Uint8Array(20_000));
+        tx.put('latest', `${at}`);
+      }),
+    );
+    const accepted = (await Promise.allSettled(orders)).filter(({ status }) => status === 'fulfilled').length;
+    assert.ok(accepted >= 50 && accepted * 20_000 <= MIB, `${accepted} were accepted`);
+  });
+
   it('is drained by a worker of version 0.4.0', { skip: !IS_SOAK }, async (t) => {
     const build = releasedBuildOrSkip(t, '0.4.0');
     if (build === undefined) return;

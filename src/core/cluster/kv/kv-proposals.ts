@@ -126,9 +126,10 @@ export class KvProposals {
     return raft?.term !== term || raft.lastIndex !== last || state.appliedIndex < after;
   }
 
-  /** Returns the requests that have been proposed at a matching time, but not applied on this node yet. */
+  /** Returns the unapplied requests that were proposed at a matching time, and those that wait for a proposal. */
   unapplied(matches: (proposedAt: MonotonicMs) => boolean = () => true): OpenRequest[] {
-    return [...this.#proposed.values()].flatMap(({ proposedAt, requests }) => (matches(proposedAt) ? requests : []));
+    const batches = [...this.#proposed.values()].filter(({ proposedAt }) => matches(proposedAt));
+    return [...batches.flatMap(({ requests }) => requests), ...this.#order.deferred];
   }
 
   add(request: OpenRequest): void {

@@ -3,7 +3,8 @@
  * all replicas check. They come from the leader's own settings and version, so the leader must reject a write before it
  * enters the log.
  */
-import type { StoreOperation } from '../../../model/kv.ts';
+import { binaryText } from '../../../base/bytes.ts';
+import type { StoreCompare, StoreOperation } from '../../../model/kv.ts';
 import { decodeKvItem, isEtcd35Item } from '../../../wire/kv/batch.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import { KEY_OVERHEAD_BYTES, type Kv } from '../../kv/kv.ts';
@@ -40,7 +41,15 @@ export function beyondQuota(
   const earlier = [...unapplied].map((batch) => batch.requests);
   // If the store is far from the quota, nothing needs to be decoded.
   if (earlier.reduce((sum, batch) => sum + maxGrowthBy(batch), maxGrowthBy(requests)) <= free) return [];
-  const costOf = ({ request }: OpenRequest): Cost => measure(kv, request, historyBytes !== undefined);
+  const changing = new ChangingKeys();
+  const costOf = ({ request }: OpenRequest): Cost => {
+    const item = request.kind === 'item' ? decodeKvItem(request.item) : undefined;
+    if (item?.kind !== 'mutate' && item?.kind !== 'store') return { growth: 0, share: 0 };
+    const operation = item.kind === 'mutate' ? item.mutation : item.operation;
+    const cost = measure(kv, worstCase(operation, changing), historyBytes !== undefined);
+    changing.add(operation);
+    return cost;
+  };
   for (const open of earlier.flat()) free -= Math.max(0, costOf(open).growth);
   return requests.filter((open) => {
     const { growth, share } = costOf(open);
@@ -50,10 +59,34 @@ export function beyondQuota(
   });
 }
 
-function measure(kv: Kv, request: ForwardedKvRequest, chargesHistory: boolean): Cost {
-  const item = request.kind === 'item' ? decodeKvItem(request.item) : undefined;
-  if (item?.kind !== 'mutate' && item?.kind !== 'store') return { growth: 0, share: 0 };
-  const operation = item.kind === 'mutate' ? item.mutation : item.operation;
+/** The keys that earlier requests may still change. */
+class ChangingKeys {
+  readonly #keys: Set<string> = new Set();
+  #hasRange = false;
+
+  add(operation: StoreOperation): void {
+    if (operation.kind === 'txn') for (const part of [...operation.success, ...operation.failure]) this.add(part);
+    else if (operation.kind === 'delete' && operation.rangeEnd.length > 0) this.#hasRange = true;
+    else if (operation.kind !== 'range') this.#keys.add(binaryText(operation.key));
+  }
+
+  mayAffect({ key, rangeEnd }: StoreCompare): boolean {
+    if (this.#hasRange) return true;
+    return rangeEnd !== undefined && rangeEnd.length > 0 ? this.#keys.size > 0 : this.#keys.has(binaryText(key));
+  }
+}
+
+/** The applied state cannot decide a comparison of a key that is about to change, so the larger branch is assumed. */
+function worstCase(operation: StoreOperation, changing: ChangingKeys): StoreOperation {
+  if (operation.kind !== 'txn') return operation;
+  const success = operation.success.map((part) => worstCase(part, changing));
+  const failure = operation.failure.map((part) => worstCase(part, changing));
+  const compares = operation.compares.filter((compare) => !changing.mayAffect(compare));
+  const assumesFailure = compares.length < operation.compares.length && branchBytes(failure) > branchBytes(success);
+  return { kind: 'txn', compares, success: assumesFailure ? failure : success, failure };
+}
+
+function measure(kv: Kv, operation: StoreOperation, chargesHistory: boolean): Cost {
   const changes = kv.changesBy(operation);
   if (changes === undefined) return { growth: putBytes(operation), share: 0 };
   if (chargesHistory) return { growth: putBytes(operation), share: reserveShare(changes) };
@@ -73,8 +106,11 @@ function maxGrowthBy(requests: readonly OpenRequest[]): number {
 function putBytes(operation: StoreOperation): number {
   if (operation.kind === 'put') return operation.key.length + operation.value.length + KEY_OVERHEAD_BYTES;
   if (operation.kind !== 'txn') return 0;
-  const sum = (branch: readonly StoreOperation[]): number => branch.reduce((total, part) => total + putBytes(part), 0);
-  return Math.max(sum(operation.success), sum(operation.failure));
+  return Math.max(branchBytes(operation.success), branchBytes(operation.failure));
+}
+
+function branchBytes(branch: readonly StoreOperation[]): number {
+  return branch.reduce((total, part) => total + putBytes(part), 0);
 }
 
 function sizeOf(request: ForwardedKvRequest): number {

@@ -70,6 +70,10 @@ export class StoreSpace {
   reject(open: OpenRequest): OpenRequest | undefined {
     const answer = this.#refusal();
     const { request } = open;
+    if (request.kind === 'item' && request.after !== undefined) {
+      this.#pending.answer(open.asker, refused('BUSY', 'the store is full, unless the earlier writes free some space'));
+      return undefined;
+    }
     const item = answer.kind === 'reply' && request.kind === 'item' ? decodeKvItem(request.item) : undefined;
     if (answer.kind !== 'reply' || item?.kind !== 'mutate' || item.session === undefined) {
       this.#pending.answer(open.asker, answer);
@@ -78,7 +82,7 @@ export class StoreSpace {
     // In a session, the store's error code promises that no attempt takes effect. The replicas reject a put without a
     // key and remember that, unless an earlier attempt has succeeded, in which case they return its reply.
     const mutation = { kind: 'put', key: EMPTY_BYTES, value: EMPTY_BYTES, prevKv: false } as const;
-    const placeholder = { ...request, kind: 'item', item: encodeKvItem({ ...item, mutation }) } as const;
+    const placeholder = { kind: 'item', item: encodeKvItem({ ...item, mutation }) } as const;
     return { ...open, request: placeholder, rejects: { original: open, answer } };
   }
 

@@ -41,11 +41,15 @@ export class WriteOrder {
         admitted.push(open);
         admittedNames.add(nameOf(own));
       } else if (unapplied.every((write) => isProposed(write) || this.#deferredNames.has(nameOf(write)))) {
-        this.#deferred.push(open.rejects?.original ?? open);
+        this.#deferred.push(open);
         this.#deferredNames.add(nameOf(own));
       } else this.#pending.answer(open.asker, refused('BUSY', 'a write that this one must follow has not arrived'));
     }
     return admitted;
+  }
+
+  get deferred(): readonly OpenRequest[] {
+    return this.#deferred;
   }
 
   /** Removes and returns the deferred writes. They must be checked again whenever a proposal has ended. */

@@ -70,6 +70,24 @@ test('a quota counts the requests that are in the log but not yet applied', () =
   assert.deepEqual(refusals(new Kv(), [ofEtcd(put('b', 50_000)), ofEtcd(put('c', 30_000))], QUOTA, { unapplied }), [0]);
 });
 
+test('a quota assumes the larger branch if an earlier request can change a comparison', () => {
+  const compares = [{ key: utf8('flag'), target: 'version', relation: 'greater', operand: 0 }] as const;
+  const ifSet: StoreOperation = { kind: 'txn', compares, success: [put('a', 2 * QUOTA)], failure: [] };
+  const unlessUnset: StoreOperation = {
+    kind: 'txn',
+    compares: [{ ...compares[0], relation: 'equal' }],
+    success: [],
+    failure: [ifSet],
+  };
+  const items = [ofEtcd(ifSet), ofEtcd(unlessUnset)];
+  assert.deepEqual(refusals(new Kv(), [ofEtcd(put('other', 1)), ...items]), []);
+  assert.deepEqual(refusals(new Kv(), [ofEtcd(put('flag', 1)), ...items]), [1, 2]);
+  assert.deepEqual(
+    refusals(new Kv(), items, QUOTA, { unapplied: [{ requests: toRequests([ofEtcd(put('flag', 1))]) }] }),
+    [0, 1],
+  );
+});
+
 describe('the reserve of a full store', () => {
   const QUEUE = 'shop/.queue/mail/';
   const leased = (key: string, size: number): StoreOperation => ({ ...put(key, size), lease: '7' }) as StoreOperation;

@@ -24,6 +24,8 @@ type Fate = number | 'request lost' | 'response lost';
 class Link implements Timers {
   readonly client: KvClient;
   writes = 0;
+  bytesPerMs: number = Number.POSITIVE_INFINITY;
+  #freeAt = 0;
   fates: Fate[] = [];
   readonly #simulation: Simulation;
   #now = 0;
@@ -34,7 +36,11 @@ class Link implements Timers {
     const ask: KvAsk = async (request, { timeoutMs, leaderWaitMs, signal }) => {
       const fate = request.kind === 'mutate' ? this.fates.shift() : undefined;
       if (request.kind === 'mutate') this.writes += 1;
-      await this.sleep(roundTripMs / 2 + (typeof fate === 'number' ? fate : 0));
+      const bytes = request.kind === 'mutate' && request.mutation.kind === 'put' ? request.mutation.value.length : 0;
+      this.#freeAt = Math.max(this.#now, this.#freeAt) + bytes / this.bytesPerMs;
+      const uploadMs = this.#freeAt - this.#now;
+      assert.ok(uploadMs < timeoutMs, 'the attempt times out behind earlier uploads');
+      await this.sleep(uploadMs + roundTripMs / 2 + (typeof fate === 'number' ? fate : 0));
       if (fate === 'request lost') throw new OutcomeUnknownError(fate);
       const response = new Promise<KvAnswer>((resolve) => machine.process?.askKv(request, resolve, leaderWaitMs));
       const timedOut = (): Error => new OutcomeUnknownError('no response');
@@ -118,6 +124,46 @@ describe("a client's writes to one key", () => {
     const link = new Link(simulation, followerOf(simulation), 100);
     assert.ok(Math.max(...(await link.putInOrder(1_000, 0))) < 1_500);
     assert.equal(link.writes, 1_000);
+  });
+
+  it('do not wait for each other because some calls were aborted', async () => {
+    const simulation = cluster(6, { voters: 1 });
+    const link = new Link(simulation, leaderOf(simulation), 300);
+    const calls = Array.from(
+      { length: 50 },
+      (_, at): Promise<unknown> =>
+        at % 5 === 1
+          ? assert.rejects(link.client.put('a', '', { signal: AbortSignal.abort() }))
+          : link.client.put('a', ''),
+    );
+    await link.finish(calls);
+    assert.ok(link.now() < 900, `${link.now()} ms`);
+  });
+
+  it('do not time out behind each other on a slow link', async () => {
+    const simulation = cluster(7, { voters: 1 });
+    for (const [length, bytes] of [
+      [3, 140_000],
+      [15, 20_000],
+    ] as const) {
+      const link = new Link(simulation, leaderOf(simulation), 10);
+      link.bytesPerMs = 40;
+      await link.finish(Array.from({ length }, () => link.client.put('a', new Uint8Array(bytes))));
+      assert.equal(link.writes, length);
+    }
+  });
+
+  it('can use the space that earlier ones free, and no more', async () => {
+    const simulation = cluster(8, { voters: 1, settings: [{ quotaBytes: 30_000 }] });
+    const link = new Link(simulation, leaderOf(simulation), 10);
+    const put = (key: string, bytes = 20_000): Promise<unknown> => link.client.put(key, new Uint8Array(bytes));
+    await link.finish([put('cache/old'), put('cache/old'), put('cache/old')]);
+    const cleared = link.client.delete({ prefix: 'cache/' });
+    await link.finish([
+      cleared,
+      put('cache/new'),
+      assert.rejects(put('cache/new', 31_000), { code: 'FUNK_STORAGE_FULL' }),
+    ]);
   });
 
   for (const how of ['is killed', 'stops'])
