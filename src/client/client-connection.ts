@@ -1,5 +1,6 @@
 /** A management client's connection. The channel is replaced when the credentials are renewed or a call times out. */
 import { type ChannelOptions, type Client, connectivityState } from '@grpc/grpc-js';
+import { isSettingUp } from '../io/channels/channel.ts';
 import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
@@ -97,6 +98,8 @@ export class ClientConnection {
     if (this.#isClosed || client !== this.#cachedClient?.client) return;
     // A channel that is connecting already follows the name, and closing it would fail the calls that wait for it.
     if (client.getChannel().getConnectivityState(false) !== connectivityState.READY) return;
+    // The call has spent its time waiting for this connection, and the next call would do the same.
+    if (isSettingUp(client)) return;
     this.#cachedClient = undefined;
     client.close();
   }

@@ -6,11 +6,14 @@ import type { ClientMaterial } from '../io/tls/secure-options.ts';
 export interface ConnectOptions {
   /** The timeout for each call, in milliseconds. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** The connection timeout, in milliseconds. It is capped at `timeoutMs`. Default: 3,000. */
+  /**
+   * The timeout for each step of connecting (TCP, TLS and HTTP/2), in milliseconds. `timeoutMs` limits the total.
+   * Default: 3,000.
+   */
   readonly connectTimeoutMs?: number;
   /**
    * Keepalive settings for detecting an unreachable host. A ping is sent every `timeMs` milliseconds and must be
-   * answered within `timeoutMs`. Default: 10,000 and 3,000, respectively.
+   * answered within `timeoutMs` plus two round trips. Default: 10,000 and 3,000, respectively.
    */
   readonly keepalive?: { readonly timeMs: number; readonly timeoutMs: number };
   /**

@@ -6,13 +6,16 @@
 import { backoffMs } from '../base/backoff.ts';
 import { Listeners } from '../base/listeners.ts';
 import { type Random, shuffle } from '../base/random.ts';
+import { handshakeOf } from '../io/channels/channel.ts';
 import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { namedEndpoint } from '../io/host-names.ts';
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
+import type { ClientConnection } from './client-connection.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { ManagementClient, managementEndpoint } from './client.ts';
-import { CallRefusedError, WrongClusterError } from './client-errors.ts';
+import { CallRefusedError, UnreachableError, WrongClusterError } from './client-errors.ts';
+import { type Connected, ConnectionAttempts } from './connection-attempts.ts';
 import { openConnection } from './management-calls.ts';
 import { identifyNode } from './node-identity.ts';
 import { WatchedCluster } from './watched-cluster.ts';
@@ -45,13 +48,13 @@ export interface ClusterWatchStats {
   readonly watches: number;
 }
 
-/**
- * The connection timeout. It is short because a nearby node responds within milliseconds and there are other nodes to
- * try.
- */
-const CONNECT_TIMEOUT_MS = 1_000;
-/** The time allowed between connecting and receiving `synced`. */
+/** After this long without a connection, the next node is tried as well. */
+const NEXT_NODE_AFTER_MS = 1_000;
+/** The total time for a connection attempt that keeps making progress. */
+const CONNECT_TIMEOUT_MS = 15_000;
+/** The time allowed between connecting and receiving `synced`, in addition to the round trips. */
 const SYNC_TIMEOUT_MS = 3_000;
+const SYNC_ROUND_TRIPS = 10;
 /** The keepalive settings. An unreachable host is detected after `timeMs` plus `timeoutMs`. */
 const KEEPALIVE = { timeMs: 2_000, timeoutMs: 1_000 };
 /** The back-off after a round of attempts in which no node responded. It doubles each round, with jitter. */
@@ -70,6 +73,13 @@ const SURVEYED_MAX = 5;
 export class ClusterWatch implements ClusterSource {
   readonly #options: ClusterWatchOptions;
   readonly #home: HomeCluster;
+  readonly #attempts: ConnectionAttempts = new ConnectionAttempts(
+    (address, signal) => this.#connect(address, signal),
+    (error) => {
+      this.#lastError = this.#home.rejection ?? error;
+      this.#home.rejection = undefined;
+    },
+  );
   readonly #listeners: Listeners = new Listeners();
   /**
    * The management addresses of members that were alive when last seen. Members that have a shard map are preferred.
@@ -80,7 +90,6 @@ export class ClusterWatch implements ClusterSource {
   #isClosed = false;
   /** Aborts the current watch. AbortSignal.any is avoided because it leaks on Node.js 20. */
   #watchAborter: AbortController | undefined;
-  #cancelBackOff: () => void = () => undefined;
   #watched: string | undefined;
   #lastError: Error | undefined;
   #watches = 0;
@@ -107,7 +116,7 @@ export class ClusterWatch implements ClusterSource {
     this.#isClosed = true;
     this.#home.close();
     this.#watchAborter?.abort();
-    this.#cancelBackOff();
+    this.#attempts.cancel();
     this.#listeners.clear();
     await this.#running;
   }
@@ -143,8 +152,11 @@ export class ClusterWatch implements ClusterSource {
       const startedAt = performance.now();
       let hasSynced = false;
       for (const address of this.#candidates(last)) {
-        hasSynced = await this.#follow(address);
-        last = address;
+        const connected = await this.#attempts.connect(address, NEXT_NODE_AFTER_MS);
+        if (this.#isClosed) return connected?.connection.close();
+        if (connected === undefined) this.#lastError ??= new UnreachableError(`cannot connect to ${address}`);
+        else hasSynced = await this.#follow(connected);
+        last = connected?.address ?? address;
         // A synced watch has refreshed the list of candidates, so start over.
         if (hasSynced || this.#isClosed) break;
       }
@@ -158,7 +170,7 @@ export class ClusterWatch implements ClusterSource {
       const delayMs = backoffMs(retries++, ROUND_BACKOFF_MS_MIN, ROUND_BACKOFF_MS_MAX);
       // A round that has waited for timeouts needs no further delay.
       const roundMs = performance.now() - startedAt;
-      await this.#backOff(Math.max(0, delayMs * (0.5 + this.#options.random.next()) - roundMs));
+      await this.#attempts.wait(Math.max(0, delayMs * (0.5 + this.#options.random.next()) - roundMs));
     }
   }
 
@@ -178,33 +190,36 @@ export class ClusterWatch implements ClusterSource {
     for (const address of order) {
       const startedAt = performance.now();
       yield address;
-      const hasTimedOut = performance.now() - startedAt >= CONNECT_TIMEOUT_MS / 2;
+      const hasTimedOut = performance.now() - startedAt >= NEXT_NODE_AFTER_MS / 2;
       if (hasTimedOut && names.length > 0 && !names.includes(address)) yield names[turn++ % names.length] as string;
     }
+  }
+
+  async #connect(address: string, signal: AbortSignal): Promise<ClientConnection> {
+    const credentials = this.#options.credentials?.();
+    const options = {
+      timeoutMs: CONNECT_TIMEOUT_MS,
+      keepalive: KEEPALIVE,
+      signal,
+      ...(credentials && { credentials }),
+    };
+    return await openConnection(managementEndpoint(address), options, this.#home);
   }
 
   /**
    * Watches one node, and resolves with true if the watch reached `synced`. It never rejects, because any error just
    * means that another node is tried.
    */
-  async #follow(address: string): Promise<boolean> {
+  async #follow({ address, connection }: Connected): Promise<boolean> {
     const aborter = new AbortController();
     const { signal } = aborter;
     this.#watchAborter = aborter;
     this.#home.rejection = undefined;
-    let client: ManagementClient | undefined;
+    const client = new ManagementClient(connection);
     const cluster = new WatchedCluster();
     const timers = new WatchTimers((error) => aborter.abort(error));
     try {
-      const credentials = this.#options.credentials?.();
-      const options = {
-        connectTimeoutMs: CONNECT_TIMEOUT_MS,
-        keepalive: KEEPALIVE,
-        signal,
-        ...(credentials && { credentials }),
-      };
-      client = new ManagementClient(await openConnection(managementEndpoint(address), options, this.#home));
-      timers.expectSync(address);
+      timers.expectSync(address, handshakeOf(connection.client)?.roundTripMs ?? 0);
       for await (const change of client.watch({ signal })) {
         cluster.take(change);
         this.#checkCluster(cluster);
@@ -217,7 +232,7 @@ export class ClusterWatch implements ClusterSource {
       if (!this.#isClosed) this.#lastError = this.#home.rejection ?? (error as Error);
     } finally {
       timers.clear();
-      client?.close();
+      client.close();
       this.#watched = undefined;
     }
     return cluster.isSynced;
@@ -254,16 +269,6 @@ export class ClusterWatch implements ClusterSource {
     if (status === undefined || wanted === undefined || status.clusterName === wanted) return;
     throw new WrongClusterError(`${status.nodeId} belongs to cluster "${status.clusterName}", not "${wanted}"`);
   }
-
-  #backOff(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, ms);
-      this.#cancelBackOff = () => {
-        clearTimeout(timer);
-        resolve();
-      };
-    });
-  }
 }
 
 /**
@@ -284,8 +289,9 @@ class WatchTimers {
     this.#end = end;
   }
 
-  expectSync(address: string): void {
-    this.#sync = setTimeout(() => this.#end(new Error(`${address} did not send its state in time`)), SYNC_TIMEOUT_MS);
+  expectSync(address: string, roundTripMs: number): void {
+    const timeoutMs = SYNC_TIMEOUT_MS + SYNC_ROUND_TRIPS * roundTripMs;
+    this.#sync = setTimeout(() => this.#end(new Error(`${address} did not send its state in time`)), timeoutMs);
   }
 
   onSynced(): void {

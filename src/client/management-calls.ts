@@ -1,7 +1,8 @@
 /** The gRPC side of the management client: connecting, reading streams, and converting errors. */
-import { type ClientDuplexStream, status as grpcStatus } from '@grpc/grpc-js';
+import { type Client, type ClientDuplexStream, status as grpcStatus } from '@grpc/grpc-js';
+import { handshakeOf } from '../io/channels/channel.ts';
 import type { HomeCluster } from '../io/channels/home-cluster.ts';
-import { deadlineIn, earlierDeadline } from '../io/deadlines.ts';
+import { deadlineIn } from '../io/deadlines.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { connected, ConnectionFailedError } from '../api/management/channel-ready.ts';
 import { CHANNEL_OPTIONS, keepaliveOptions } from '../api/management/grpc-options.ts';
@@ -22,12 +23,11 @@ export async function openConnection(
   const { credentials, timeoutMs = 10_000 } = options;
   const channelOptions = { ...CHANNEL_OPTIONS, ...(options.keepalive && keepaliveOptions(options.keepalive)) };
   const connection = new ClientConnection(endpoint, { ...channelOptions, credentials, timeoutMs }, home);
-  const deadline = earlierDeadline(deadlineIn(timeoutMs), deadlineIn(options.connectTimeoutMs ?? 3_000));
   const onAbort = (): void => connection.close();
   options.signal?.addEventListener('abort', onAbort, { once: true });
   const { credentials: presented, client } = connection;
   try {
-    await connected(client, deadline);
+    await connectedInSteps(client, options.connectTimeoutMs ?? 3_000, timeoutMs);
   } catch (error) {
     connection.close();
     options.signal?.throwIfAborted();
@@ -38,6 +38,23 @@ export async function openConnection(
     options.signal?.removeEventListener('abort', onAbort);
   }
   return connection;
+}
+
+/** Allows `stepMs` for each step of the handshake. The check of the cluster is a call, which only `totalMs` limits. */
+async function connectedInSteps(client: Client, stepMs: number, totalMs: number): Promise<void> {
+  const endAt = performance.now() + totalMs;
+  let waitMs = Math.min(stepMs, totalMs);
+  for (;;) {
+    try {
+      return await connected(client, deadlineIn(waitMs));
+    } catch (error) {
+      const handshake = handshakeOf(client);
+      if (error instanceof ConnectionFailedError || handshake === undefined) throw error;
+      const until = handshake.isEstablished ? endAt : Math.min(endAt, handshake.steppedAt + stepMs);
+      waitMs = until - performance.now();
+      if (waitMs < 1) throw error;
+    }
+  }
 }
 
 export async function* readStream<Request, Response>(

@@ -1,6 +1,6 @@
 /** Finds out which cluster a management endpoint belongs to. */
 import { type Client, status } from '@grpc/grpc-js';
-import { CLUSTER_ID_KEY, HAS_LEADER_KEY } from '../api/management/grpc-options.ts';
+import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, TERM_KEY } from '../api/management/grpc-options.ts';
 import { loadProtos } from '../api/management/protos.ts';
 import { callUnary } from '../api/management/unary-call.ts';
 import { callEmpty, HEALTH_CHECK } from '../io/channels/dial.ts';
@@ -16,6 +16,9 @@ const NO_RESPONSE: readonly status[] = [status.UNAVAILABLE, status.DEADLINE_EXCE
 interface NodeIdentity {
   readonly id: string;
   readonly hasLeader: boolean;
+  /** It is 0 if the node does not know or report it. */
+  readonly createdMs: number;
+  readonly term: number;
 }
 
 /** If `clusterName` returns a name, a node in a cluster with another name is rejected with `WrongClusterError`. */
@@ -33,7 +36,7 @@ export function identifyNode(
       if (error instanceof WrongClusterError || NO_RESPONSE.includes(statusOf(error).code)) throw error;
     }
     if (needsLeader && node?.hasLeader !== true) throw new Error('the node has no leader');
-    return node?.id;
+    return { id: node?.id, lineage: node?.createdMs ? node : undefined };
   };
 }
 
@@ -43,7 +46,12 @@ async function fromHealthCheck(client: Client, signal: AbortSignal): Promise<Nod
   request.set(CLUSTER_ID_KEY, '?');
   const headers = (await callEmpty(client, HEALTH_CHECK, request, signal)).getMap();
   if (headers[HAS_LEADER_KEY] === undefined) return undefined;
-  return { id: String(headers[CLUSTER_ID_KEY] ?? ''), hasLeader: headers[HAS_LEADER_KEY] === 'true' };
+  return {
+    id: String(headers[CLUSTER_ID_KEY] ?? ''),
+    hasLeader: headers[HAS_LEADER_KEY] === 'true',
+    createdMs: Number(headers[CREATED_KEY] ?? 0),
+    term: Number(headers[TERM_KEY] ?? 0),
+  };
 }
 
 async function fromStatus(
@@ -58,5 +66,5 @@ async function fromStatus(
   if (node === null) return undefined;
   if (name !== undefined && node.clusterName !== name)
     throw new WrongClusterError(`${node.nodeId} belongs to cluster "${node.clusterName}", not "${name}"`);
-  return { id: node.clusterId, hasLeader: node.leaderId !== '' };
+  return { id: node.clusterId, hasLeader: node.leaderId !== '', createdMs: node.createdMs, term: node.term };
 }

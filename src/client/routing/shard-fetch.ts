@@ -2,6 +2,7 @@
 import { channel } from 'node:diagnostics_channel';
 import { FunkError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
+import { settledWithin } from '../../io/with-timeout.ts';
 import type { ClusterSource } from '../../model/cluster-source.ts';
 import { httpEnd, pathOf, RequestTrace, type TracedRequest, type WaitCause } from '../../api/routing/request-trace.ts';
 import {
@@ -305,10 +306,12 @@ function readRouteHeaders(response: Response): RouteAnswer {
 }
 
 /**
- * The connection timeout. A live host responds within milliseconds, and a dead host's shards are reassigned within a
- * second or two.
+ * How long a request waits for a connection before it chooses a node again. A dead host's shards are reassigned within
+ * a second or two.
  */
-const CONNECT_TIMEOUT_MS = 1_000;
+const CONNECT_WAIT_MS = 1_000;
+/** The attempt continues for this long, so that the request's next try can use a distant host. */
+const CONNECT_TIMEOUT_MS = 3_000;
 /**
  * How long to skip the check after a response from the address. `fetch` keeps the connection open for four seconds
  * after a response, so it does not need to reconnect during that time.
@@ -331,7 +334,7 @@ class ListeningCheck {
     if (performance.now() - (this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY) < SKIP_CHECK_MS)
       return Promise.resolve(true);
     const asked =
-      this.#pendingChecks.get(address) ?? canConnect(endpoint).finally(() => this.#pendingChecks.delete(address));
+      this.#pendingChecks.get(address) ?? this.#check(endpoint).finally(() => this.#pendingChecks.delete(address));
     this.#pendingChecks.set(address, asked);
     return asked;
   }
@@ -339,6 +342,19 @@ class ListeningCheck {
   onAnswer(address: string): void {
     if (this.#answeredAt.size >= ADDRESSES_MAX) this.#answeredAt.clear();
     this.#answeredAt.set(address, performance.now());
+  }
+
+  async #check(endpoint: Endpoint): Promise<boolean> {
+    const connecting = canConnect(endpoint);
+    const isInTime = await settledWithin(
+      connecting.then(() => undefined),
+      CONNECT_WAIT_MS,
+    );
+    if (isInTime) return await connecting;
+    void connecting.then((isConnected) => {
+      if (isConnected) this.onAnswer(formatEndpoint(endpoint));
+    });
+    return false;
   }
 }
 

@@ -10,6 +10,7 @@ import { errorMessage } from '../../model/text/error-text.ts';
 import { statusOf } from '../grpc-status.ts';
 import { lookUpAddresses } from '../host-names.ts';
 import { dial, type DialOptions } from './dial.ts';
+import { Handshake } from './handshake.ts';
 import { type HomeCluster, labelOf } from './home-cluster.ts';
 
 /** The delay before the next address is tried, and before a slow lookup gives way to the last known addresses. */
@@ -18,8 +19,11 @@ const STEP_MS = 250;
 const RETRY_MS = 1_000;
 /** How long a slow lookup is awaited if the last known addresses have failed. */
 const SLOW_LOOKUP_MS = 3_000;
-/** The time for a connected server to identify its cluster. */
+/** The time for a connected server to identify its cluster, in addition to the round trips. */
 const ADMISSION_MS = 10_000;
+const ADMISSION_ROUND_TRIPS = 4;
+/** How many connections that close before they are admitted are replaced, as when a proxy reloads. */
+const REDIALS_MAX = 3;
 /** The start of the error for a call that was never sent, in the words of grpc-js. */
 const NOT_CONNECTED = 'No connection established';
 
@@ -39,17 +43,19 @@ export interface Connection {
   readonly channel: ChannelInterface;
   /** It is aborted to close the connection, and when the connection is lost. Calls in flight continue. */
   readonly lifetime: AbortController;
+  readonly handshake: Handshake;
 }
 
 export class AddressRace {
   readonly #to: Destination;
   readonly #onEnd: (result: Connection | string) => void;
-  readonly #pending: Map<string, AbortController> = new Map();
+  readonly #pending: Map<string, Omit<Connection, 'channel'>> = new Map();
   readonly #failedAt: Map<string, number> = new Map();
   readonly #timer: NodeJS.Timeout = setInterval(() => this.#onTick(), STEP_MS);
   readonly #startedAt: number = performance.now();
   #lookUpAt = Number.POSITIVE_INFINITY;
   #lookups = 0;
+  #redials = 0;
   #failure = '';
   #isOver = false;
 
@@ -63,7 +69,12 @@ export class AddressRace {
   cancel(): void {
     this.#isOver = true;
     clearInterval(this.#timer);
-    for (const attempt of this.#pending.values()) attempt.abort();
+    for (const attempt of this.#pending.values()) attempt.lifetime.abort();
+  }
+
+  /** The handshake that has most recently made progress. */
+  get handshake(): Handshake | undefined {
+    return [...this.#pending.values()].map((one) => one.handshake).sort((a, b) => b.steppedAt - a.steppedAt)[0];
   }
 
   get #addresses(): readonly string[] {
@@ -84,7 +95,7 @@ export class AddressRace {
     if (typeof found === 'string') this.#failure ||= `Name resolution failed for ${at.host}: ${found}`;
     else if (isIP(at.host) === 0) known.set(at.host, found);
     this.#lookUpAt = performance.now() + backoffMs(this.#lookups++, STEP_MS, RETRY_MS) - STEP_MS;
-    for (const [address, attempt] of this.#pending) if (!this.#addresses.includes(address)) attempt.abort();
+    for (const [address, attempt] of this.#pending) if (!this.#addresses.includes(address)) attempt.lifetime.abort();
     if (this.#pending.size === 0) this.#advance();
   }
 
@@ -103,25 +114,34 @@ export class AddressRace {
   async #try(address: string): Promise<void> {
     const { at, home, options, surveyWith: credentials = this.#to.credentials } = this.#to;
     const lifetime = new AbortController();
-    this.#pending.set(address, lifetime);
+    const handshake = new Handshake();
+    this.#pending.set(address, { lifetime, handshake });
     let timeout: NodeJS.Timeout | undefined;
+    let isClosedByServer = false;
     try {
-      const client = await dial(at, address, this.#to, lifetime.signal);
+      const how = { credentials: handshake.observe(this.#to.credentials), options: handshake.extendPings(options) };
+      home?.onConnecting({ credentials, options });
+      const client = await dial(at, address, how, lifetime.signal);
+      handshake.onEstablished();
       const channel = client.getChannel();
       // grpc-js would reconnect by itself, to whichever server has the address by then.
-      channel.watchConnectivityState(connectivityState.READY, Number.POSITIVE_INFINITY, () => lifetime.abort());
-      timeout = setTimeout(() => lifetime.abort(), ADMISSION_MS);
-      await home?.admit(client, labelOf({ at, address }), { credentials, options }, lifetime);
+      channel.watchConnectivityState(connectivityState.READY, Number.POSITIVE_INFINITY, () => {
+        isClosedByServer = !lifetime.signal.aborted;
+        lifetime.abort();
+      });
+      timeout = setTimeout(() => lifetime.abort(), ADMISSION_MS + ADMISSION_ROUND_TRIPS * handshake.roundTripMs);
+      await home?.admit(client, labelOf({ at, address }), handshake, lifetime);
       lifetime.signal.throwIfAborted();
       this.#pending.delete(address);
-      this.#end({ channel, lifetime });
+      this.#end({ channel, lifetime, handshake });
     } catch (error) {
       const reason = lifetime.signal.aborted ? 'the connection was closed or timed out' : statusOf(error).details;
       this.#failure = reason.startsWith(NOT_CONNECTED) ? reason : `${NOT_CONNECTED}. Last error: ${reason}`;
       home?.onFailed(labelOf({ at, address }), reason);
       lifetime.abort();
       this.#pending.delete(address);
-      this.#failedAt.set(address, performance.now());
+      if (isClosedByServer && this.#redials < REDIALS_MAX) this.#redials += 1;
+      else this.#failedAt.set(address, performance.now());
       this.#advance();
     } finally {
       clearTimeout(timeout);

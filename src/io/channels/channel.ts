@@ -1,6 +1,7 @@
 /**
  * A gRPC channel that looks its host name up for every new connection, and verifies the connection before a call uses
  * it. A channel of grpc-js does neither: it reconnects to the addresses that it has, and sends its calls immediately.
+ * This channel therefore also takes over the resending of calls that a closing connection has not accepted.
  */
 import * as grpc from '@grpc/grpc-js';
 import { backoffMs } from '../../base/backoff.ts';
@@ -10,11 +11,21 @@ import { grpcForChannels } from '../grpc-channel.ts';
 import { namedEndpoint } from '../host-names.ts';
 import { openAddressChannel } from './address-channel.ts';
 import { AddressRace, type Connection, type Destination } from './address-race.ts';
-import { type Call, WaitingCall } from './waiting-call.ts';
+import type { Handshake } from './handshake.ts';
+import { type Call, CHANNEL_CLOSED, ResendableCall } from './resendable-call.ts';
 
 const { IDLE, CONNECTING, READY, TRANSIENT_FAILURE, SHUTDOWN } = grpc.connectivityState;
 const BACKOFF_MS = 100;
 const BACKOFF_MS_MAX = 1_000;
+/** Calls are no longer sent again after this many consecutive connections have accepted none of theirs. */
+const REFUSING_CONNECTIONS_MAX = 3;
+
+interface Request {
+  readonly call: ResendableCall;
+  readonly args: Parameters<grpc.ChannelInterface['createCall']>;
+  readonly order: number;
+  stopWaiting?: () => void;
+}
 
 /** Creates a channel that connects on its first call. `target` uses gRPC's syntax, such as `dns:///NAME:PORT`. */
 export function openChannel(
@@ -31,37 +42,46 @@ export function openChannel(
   return new VerifiedChannel({ at, credentials, options, ...checks, known: checks.home?.addresses ?? new Map() });
 }
 
+/** Returns the handshake of a client's connection, or of the attempt that has most recently made progress. */
+export function handshakeOf(client: grpc.Client): Handshake | undefined {
+  const channel = client.getChannel();
+  return channel instanceof VerifiedChannel ? channel.handshake : undefined;
+}
+
+/** Returns true if a slow link explains why a new connection has not delivered a response yet. */
+export function isSettingUp(client: grpc.Client): boolean {
+  const handshake = handshakeOf(client);
+  return handshake !== undefined && performance.now() - handshake.steppedAt < 2 * handshake.roundTripMs;
+}
+
 class VerifiedChannel implements grpc.ChannelInterface {
   readonly #to: Destination;
-  readonly #watchers: Set<() => void> = new Set();
+  /** The callbacks for the next change of state, each with its position among them. */
+  readonly #watchers: Map<() => void, number> = new Map();
   #state: grpc.connectivityState = IDLE;
   #race: AddressRace | undefined;
   #connection: Connection | undefined;
   #backOff: NodeJS.Timeout | undefined;
   #failures = 0;
   #failure = '';
+  #requests = 0;
+  /** The calls on the latest connection. */
+  #calls = { sent: 0, refused: 0 };
+  #refusingConnections = 0;
 
   constructor(to: Destination) {
     this.#to = to;
   }
 
-  createCall(...args: Parameters<grpc.ChannelInterface['createCall']>): Call {
-    const [method, deadline] = args;
-    if (this.#connection !== undefined && this.#to.home?.allows(this.#connection.lifetime, method) !== false)
-      return this.#connection.channel.createCall(...args);
+  get handshake(): Handshake | undefined {
+    return this.#state === CONNECTING ? this.#race?.handshake : this.#connection?.handshake;
+  }
+
+  createCall(...args: Request['args']): Call {
     if (this.#state === SHUTDOWN) throw new Error('Channel has been shut down');
-    let stopWaiting: (() => void) | undefined;
-    const call = new WaitingCall(() => stopWaiting?.());
-    const proceed = (error?: Error): void => {
-      if (error !== undefined) call.cancelWithStatus(grpc.status.DEADLINE_EXCEEDED, error.message);
-      else if (this.#connection === undefined) call.cancelWithStatus(grpc.status.UNAVAILABLE, this.#failure);
-      else if (this.#to.home?.allows(this.#connection.lifetime, method) === false)
-        call.cancelWithStatus(grpc.status.UNAVAILABLE, "the node has not joined this client's cluster");
-      else call.continueAs(this.#connection.channel.createCall(...args));
-    };
-    if (this.getConnectivityState(true) === CONNECTING) stopWaiting = this.#onNextState(deadline, proceed);
-    else proceed();
-    return call;
+    const request: Request = { call: new ResendableCall(() => request.stopWaiting?.()), args, order: this.#requests++ };
+    this.#send(request);
+    return request.call;
   }
 
   getConnectivityState(tryToConnect: boolean): grpc.connectivityState {
@@ -93,13 +113,41 @@ class VerifiedChannel implements grpc.ChannelInterface {
 
   close(): void {
     clearTimeout(this.#backOff);
-    this.#failure = 'Channel closed before call started';
+    this.#failure = CHANNEL_CLOSED;
     this.#enter(SHUTDOWN);
     this.#race?.cancel();
     this.#connection?.lifetime.abort();
   }
 
+  #send(request: Request): void {
+    const { call, args, order } = request;
+    const [method, deadline] = args;
+    const state = this.getConnectivityState(true);
+    if (state === CONNECTING) {
+      const proceed = (error?: Error): void =>
+        error === undefined ? this.#send(request) : call.cancelWithStatus(grpc.status.DEADLINE_EXCEEDED, error.message);
+      request.stopWaiting = this.#onNextState(deadline, proceed, order);
+      return;
+    }
+    const connection = this.#connection;
+    if (connection === undefined) return call.cancelWithStatus(grpc.status.UNAVAILABLE, this.#failure);
+    if (this.#to.home?.allows(connection.lifetime, method) === false)
+      return call.cancelWithStatus(grpc.status.UNAVAILABLE, "the node has not joined this client's cluster");
+    const calls = this.#calls;
+    calls.sent += 1;
+    call.continueAs(connection.channel.createCall(...args), () => {
+      calls.refused += 1;
+      // On a connection that remains open, grpc-js has already sent the call again.
+      if (connection === this.#connection || this.#refusingConnections >= REFUSING_CONNECTIONS_MAX) return false;
+      this.#send(request);
+      return true;
+    });
+  }
+
   #onConnected(connection: Connection): void {
+    const { sent, refused } = this.#calls;
+    this.#refusingConnections = sent > 0 && refused === sent ? this.#refusingConnections + 1 : 0;
+    this.#calls = { sent: 0, refused: 0 };
     this.#connection = connection;
     this.#failures = 0;
     connection.lifetime.signal.addEventListener('abort', () => {
@@ -120,12 +168,13 @@ class VerifiedChannel implements grpc.ChannelInterface {
   #enter(state: grpc.connectivityState): void {
     if (this.#state === SHUTDOWN) return;
     this.#state = state;
-    // A watcher may add another, which waits for the next change.
-    for (const watcher of Array.from(this.#watchers)) if (this.#watchers.has(watcher)) watcher();
+    // The oldest calls go first, or a server that limits the calls per connection could refuse them indefinitely.
+    const watchers = [...this.#watchers].sort(([, a], [, b]) => a - b);
+    for (const [watcher] of watchers) if (this.#watchers.has(watcher)) watcher();
   }
 
   /** Returns a function that cancels the callback. */
-  #onNextState(deadline: grpc.Deadline, callback: (error?: Error) => void): () => void {
+  #onNextState(deadline: grpc.Deadline, callback: (error?: Error) => void, order = this.#requests): () => void {
     const cancel = (): void => {
       clearTimeout(timer);
       this.#watchers.delete(watcher);
@@ -137,7 +186,7 @@ class VerifiedChannel implements grpc.ChannelInterface {
     const onLate = (): void => watcher(new Error('Deadline exceeded while connecting'));
     const leftMs = Math.max(0, Number(deadline) - Date.now());
     const timer = leftMs > TIMER_MS_MAX ? undefined : setTimeout(onLate, leftMs);
-    this.#watchers.add(watcher);
+    this.#watchers.set(watcher, order);
     return cancel;
   }
 }

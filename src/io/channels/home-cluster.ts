@@ -3,14 +3,14 @@
  * that leads to another cluster is rejected. The client then surveys its configured endpoints, and moves to the other
  * cluster only if they lead there. The manual states the rule in timing.md.
  */
-import { once } from 'node:events';
-import { connect, isIP } from 'node:net';
+import { isIP } from 'node:net';
 import type { Client } from '@grpc/grpc-js';
 import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import { lookUpAddresses } from '../host-names.ts';
 import { settledWithin } from '../with-timeout.ts';
 import { dial, type DialOptions } from './dial.ts';
+import type { Handshake } from './handshake.ts';
+import { type Identity, type Sighting, Survey } from './survey.ts';
 
 /** How long the cluster may be restarting, or a DNS cache may list its former addresses, as Kubernetes' does. */
 const FOLLOW_AFTER_MS = 30_000;
@@ -18,11 +18,15 @@ const FOLLOW_AFTER_MS = 30_000;
 const RECHECK_INTERVAL_MS = 10_000;
 const SURVEY_INTERVAL_MS = 1_000;
 const SURVEY_TIMEOUT_MS = 5_000;
-/** The first request waits for the first survey, which is therefore smaller and shorter. */
-const FIRST_SURVEY = { timeoutMs: 700, addressesMax: 5 };
-/** The first survey of a client that cannot correct its choice. It ends before its first request times out. */
-const FINAL_SURVEY = { ...FIRST_SURVEY, timeoutMs: 1_400 };
-const SURVEY = { timeoutMs: SURVEY_TIMEOUT_MS, addressesMax: 64 };
+/** A probe's round trips: TCP, TLS, HTTP/2 and two calls. */
+const PROBE_ROUND_TRIPS = 5;
+const SURVEYED_MAX = 64;
+/** The first survey runs while the client connects, and is smaller because the first request waits for it. */
+const FIRST_SURVEY = { timeoutMs: 10_000, addressesMax: 5 };
+/** How long the first survey continues once the client's own connection has been identified. */
+const CHOICE_MS = 700;
+/** The same for a client that cannot correct its choice. It ends before its first request times out. */
+const FINAL_CHOICE_MS = 1_400;
 /** How long a connection waits for a survey that may admit it. */
 const VERDICT_WAIT_MS = 1_000;
 /** The limit on remembered warnings and foreign clusters. */
@@ -35,11 +39,10 @@ const UNKNOWN_CA =
 export const NO_CLUSTER = '';
 
 /**
- * Resolves with the ID of the server's cluster, or with undefined if the server does not reveal it. Rejects if the
- * server does not respond, or if `needsLeader` is set and it has no leader. A `FunkError` means that its cluster is
- * the wrong one regardless of its ID.
+ * Rejects if the server does not respond, or if `needsLeader` is set and it has no leader. A `FunkError` means that its
+ * cluster is the wrong one regardless of its ID.
  */
-export type Identify = (client: Client, signal: AbortSignal, needsLeader: boolean) => Promise<string | undefined>;
+export type Identify = (client: Client, signal: AbortSignal, needsLeader: boolean) => Promise<Identity>;
 
 export interface HomeClusterOptions {
   /** Returns the endpoints that the client was given. */
@@ -57,13 +60,6 @@ export interface HomeClusterOptions {
   readonly refusesTie?: boolean;
   /** The methods that may be called on a node that has no cluster, and so may yet join another. Default: none. */
   readonly diagnostics?: readonly string[];
-}
-
-interface Sighting {
-  readonly at: Endpoint;
-  readonly address: string;
-  /** Undefined unless the address has responded with a cluster ID. */
-  id?: string | undefined;
 }
 
 export class HomeCluster {
@@ -94,7 +90,10 @@ export class HomeCluster {
   #how: DialOptions | undefined;
   #choosing: Promise<void> | undefined;
   #reviewing: Promise<void> | undefined;
-  #surveying: AbortController | undefined;
+  #firstSurvey: Survey | undefined;
+  #latestSurvey: Survey | undefined;
+  #lineage: Identity['lineage'];
+  #roundTripMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #isReachable = false;
   #isClosed = false;
@@ -103,18 +102,27 @@ export class HomeCluster {
     this.#options = options;
   }
 
-  /** Rejects with the reason if a new connection must not be used. `label` names its address in messages. */
-  async admit(client: Client, label: string, how: DialOptions, connection: AbortController): Promise<void> {
-    const { signal } = connection;
+  /** Must be called when a connection attempt starts. `how` is used for the connections of surveys. */
+  onConnecting(how: DialOptions): void {
     this.#how = how;
-    const id = await this.#options.identify(client, signal, false).catch((error: unknown) => {
+    if (this.id === undefined && this.#hasChoice)
+      this.#firstSurvey ??= this.#survey(this.#options.endpoints(), FIRST_SURVEY);
+  }
+
+  /** Rejects with the reason if a new connection must not be used. `label` names its address in messages. */
+  async admit(client: Client, label: string, handshake: Handshake, connection: AbortController): Promise<void> {
+    const { signal } = connection;
+    const { id, lineage } = await this.#options.identify(client, signal, false).catch((error: unknown) => {
       if (error instanceof FunkError) {
         this.rejection = error;
         this.#reportForeign(label);
       }
       throw error;
     });
+    handshake.onIdentified();
+    this.#roundTripMs = handshake.roundTripMs;
     if (this.id === undefined && id) await this.#choose(id);
+    else if (this.#choosing === undefined) this.#firstSurvey?.endIn(FINAL_CHOICE_MS);
     if (this.id !== undefined && id !== this.id) {
       const isReachable = await this.#findHome();
       if (id && id !== this.id) throw new Error(this.#reportForeign(label));
@@ -123,10 +131,11 @@ export class HomeCluster {
       if (!id && !isUsable) throw new Error(`${label} has not shown that it belongs to this client's cluster`);
     }
     signal.throwIfAborted();
+    if (id) this.#lineage = lineage;
     if (id) this.#formerAddresses = [...this.addresses.values()].flat();
     if (id === NO_CLUSTER && this.id !== undefined) this.#restricted.add(connection);
     else this.#restricted.delete(connection);
-    if (id === NO_CLUSTER) this.#admitLater(client, label, how, connection);
+    if (id === NO_CLUSTER) this.#admitLater(client, label, handshake, connection);
     if (id === undefined && this.id !== undefined) this.#unidentified.add(connection);
     this.#recheckLater();
     if (this.#connections.has(connection)) return;
@@ -154,7 +163,17 @@ export class HomeCluster {
     this.#isClosed = true;
     clearTimeout(this.#timer);
     clearTimeout(this.#recheckTimer);
-    this.#surveying?.abort();
+    this.#firstSurvey?.end();
+    this.#latestSurvey?.end();
+  }
+
+  get #addressCount(): number {
+    return this.#options.endpoints().reduce((sum, { host }) => sum + (this.addresses.get(host)?.length ?? 1), 0);
+  }
+
+  /** Whether the other addresses could overrule the one that responds first. */
+  get #hasChoice(): boolean {
+    return this.#addressCount >= (this.#options.refusesTie ? 2 : 3);
   }
 
   /** Surveys the endpoints, at most once a second, and resolves with true if one of them leads to this cluster. */
@@ -182,25 +201,21 @@ export class HomeCluster {
   }
 
   /** Learns which cluster a starting node has joined. */
-  #admitLater(client: Client, label: string, how: DialOptions, connection: AbortController): void {
+  #admitLater(client: Client, label: string, handshake: Handshake, connection: AbortController): void {
     const check = async (): Promise<void> => {
       if (connection.signal.aborted) return;
-      const id = await this.#options.identify(client, AbortSignal.timeout(SURVEY_TIMEOUT_MS), false);
+      const { id } = await this.#options.identify(client, AbortSignal.timeout(SURVEY_TIMEOUT_MS), false);
       if (id === NO_CLUSTER) timer.refresh();
-      else await this.admit(client, label, how, connection);
+      else await this.admit(client, label, handshake, connection);
     };
     const timer = setTimeout(() => void check().catch(() => connection.abort()), SURVEY_INTERVAL_MS / 2).unref();
   }
 
   /** Chooses the cluster that most of the addresses lead to. `first` is the one that has responded first. */
   #choose(first: string): Promise<void> {
-    const { endpoints, refusesTie = false, stayAdvice } = this.#options;
-    const limits = stayAdvice === undefined ? FIRST_SURVEY : FINAL_SURVEY;
+    const { refusesTie = false } = this.#options;
     const choose = async (): Promise<void> => {
-      const total = endpoints().reduce((sum, { host }) => sum + (this.addresses.get(host)?.length ?? 1), 0);
-      const isDecided = (seen: readonly Sighting[]): boolean =>
-        2 * count(seen, first) > Math.min(total, limits.addressesMax);
-      const seen = total < (refusesTie ? 2 : 3) ? [] : await this.#survey(endpoints(), limits, isDecided);
+      const seen = this.#hasChoice ? await this.#finishFirstSurvey(first) : [];
       const ids = [...new Set([first, ...seen.flatMap(({ id }) => id ?? [])])];
       const [most = first, second] = ids.sort((a, b) => count(seen, b) - count(seen, a));
       const isTie = refusesTie && second !== undefined && count(seen, second) === count(seen, most);
@@ -216,10 +231,23 @@ export class HomeCluster {
     return this.#choosing;
   }
 
+  #finishFirstSurvey(first: string): Promise<readonly Sighting[]> {
+    const total = Math.min(this.#addressCount, FIRST_SURVEY.addressesMax);
+    const isDecided = (seen: readonly Sighting[]): boolean => 2 * count(seen, first) > total;
+    const waitMs = this.#options.stayAdvice === undefined ? CHOICE_MS : FINAL_CHOICE_MS;
+    // The servers may have started since the survey ended.
+    if (this.#firstSurvey === undefined || (this.#firstSurvey.isOver && !isDecided(this.#firstSurvey.seen)))
+      this.#firstSurvey = this.#survey(this.#options.endpoints(), FIRST_SURVEY);
+    this.#firstSurvey.endIn(waitMs);
+    return this.#firstSurvey.result(isDecided);
+  }
+
   /** Finds out where the endpoints lead. It repeats for as long as the client is waiting to follow another cluster. */
   async #review(): Promise<void> {
     const members = this.#options.members?.() ?? [];
-    const all = await this.#survey([...this.#options.endpoints(), ...members], SURVEY, () => false);
+    const limits = { timeoutMs: SURVEY_TIMEOUT_MS + PROBE_ROUND_TRIPS * this.#roundTripMs, addressesMax: SURVEYED_MAX };
+    this.#latestSurvey = this.#survey([...this.#options.endpoints(), ...members], limits);
+    const all = await this.#latestSurvey.result();
     if (this.#isClosed) return;
     const seen = all.filter(({ at }) => !members.includes(at));
     if (this.#formerId !== undefined && 2 * count(seen, this.#formerId) > seen.filter(({ id }) => id).length)
@@ -236,11 +264,19 @@ export class HomeCluster {
     else {
       if (this.#successor?.id !== id) this.#successor = { id, since: performance.now() };
       const waitedMs = performance.now() - this.#successor.since;
-      if (waitedMs >= FOLLOW_AFTER_MS || (isUnanimous && !this.#mayBeCached(seen))) this.#follow(id, seen);
+      const isEvident = isUnanimous || seen.some((one) => this.#isRecoveredFromHome(one));
+      if (waitedMs >= FOLLOW_AFTER_MS || (isEvident && !this.#mayBeCached(seen))) this.#follow(id, seen);
     }
     this.#timer = setTimeout(() => {
       this.#reviewing = this.#successor && this.#review();
     }, SURVEY_INTERVAL_MS).unref();
+  }
+
+  /** Returns true for a working cluster that was restored or force-created from the data of the client's cluster. */
+  #isRecoveredFromHome({ lineage }: Sighting): boolean {
+    const home = this.#lineage;
+    if (home === undefined || lineage === undefined) return false;
+    return lineage.hasLeader && lineage.createdMs === home.createdMs && lineage.term > home.term;
   }
 
   /** Returns true if a name may lead to another cluster only because DNS has not caught up with a move. */
@@ -258,6 +294,7 @@ export class HomeCluster {
       : 'was restored or replaced: this client now uses the new cluster';
     this.#formerId = isReturn ? undefined : this.id;
     this.id = id;
+    this.#lineage = undefined;
     this.#successor = undefined;
     this.#warned.clear();
     this.#neighbors.clear();
@@ -274,44 +311,20 @@ export class HomeCluster {
     }
   }
 
-  /** Identifies the current addresses of the endpoints. A name that does not resolve counts as a silent address. */
-  async #survey(
-    endpoints: readonly Endpoint[],
-    limits: typeof SURVEY,
-    isDecided: (seen: readonly Sighting[]) => boolean,
-  ): Promise<Sighting[]> {
-    if (this.#isClosed) return [];
-    const survey = new AbortController();
-    this.#surveying = survey;
-    const probes: AbortController[] = [];
-    const seen = endpoints.map((at): Sighting[] => [{ at, address: '' }]);
-    const probe = async (one: Sighting): Promise<void> => {
-      if (survey.signal.aborted || probes.length >= limits.addressesMax) return;
-      const connection = new AbortController();
-      probes.push(connection);
-      one.id = await this.#probe(one, connection.signal);
-      if (isDecided(seen.flat())) survey.abort();
-    };
-    const work = endpoints.map(async (at, index) => {
-      seen[index] = (await lookUpAddresses(at.host)).map((address) => ({ at, address }));
-      await Promise.allSettled(seen[index].map(probe));
-    });
-    const done = Promise.race([Promise.allSettled(work), once(survey.signal, 'abort')]).then(() => undefined);
-    await settledWithin(done, limits.timeoutMs);
-    for (const controller of [survey, ...probes]) controller.abort();
-    return seen.flat();
+  #survey(endpoints: readonly Endpoint[], limits: typeof FIRST_SURVEY): Survey {
+    return new Survey(this.#isClosed ? [] : endpoints, { ...limits, probe: (one, signal) => this.#probe(one, signal) });
   }
 
-  async #probe({ at, address }: Sighting, signal: AbortSignal): Promise<string | undefined> {
-    // grpc-js cannot cancel an attempt to reach an address that drops packets, which would keep the process alive.
-    const socket = connect(at.port, address);
-    await once(socket, 'connect', { signal }).finally(() => socket.destroy());
-    const client = await dial(at, address, this.#how as DialOptions, signal);
-    const id = await this.#options.identify(client, signal, false);
+  async #probe({ at, address }: Sighting, signal: AbortSignal): Promise<Identity> {
+    const { credentials, options } = this.#how as DialOptions;
+    // The survey has its own timeout, and an unanswered ping would end the probe sooner.
+    const how = { credentials, options: { ...options, 'grpc.keepalive_time_ms': -1 } };
+    const client = await dial(at, address, how, signal);
+    const { id, lineage } = await this.#options.identify(client, signal, false);
     // A node that a recovery has left behind keeps the old ID, and must not hold the client back.
     if (id !== undefined && (id === this.id || id === this.#formerId))
       await this.#options.identify(client, signal, true);
-    return id === NO_CLUSTER ? undefined : id;
+    return id === NO_CLUSTER ? {} : { id, lineage };
   }
 
   #warn(text: string): void {

@@ -1,6 +1,7 @@
 /** Finds out which cluster an etcd server belongs to, without changing anything in it. */
 import type { Client } from '@grpc/grpc-js';
 import { NO_CLUSTER } from '../channels/home-cluster.ts';
+import type { Identity } from '../channels/survey.ts';
 import { type CallResult, callEtcd, type EtcdPath, type RequestFor, RPC } from './etcd-rpc.ts';
 
 type Probe = { readonly [Path in EtcdPath]: readonly [Path, RequestFor<Path>] }[EtcdPath];
@@ -24,7 +25,7 @@ export async function identifyEtcd(
   signal: AbortSignal,
   requiresLeader: boolean,
   login: EtcdLogin = {},
-): Promise<string | undefined> {
+): Promise<Identity> {
   for (const [path, request] of probesFor(login)) {
     signal.throwIfAborted();
     const token = path === RPC.authenticate ? undefined : login.token;
@@ -39,9 +40,9 @@ export async function identifyEtcd(
       throw new Error(result.reason);
     }
     const id = result.response.header?.clusterId;
-    if (id !== undefined) return id === '0' ? NO_CLUSTER : id;
+    if (id !== undefined) return { id: id === '0' ? NO_CLUSTER : id };
   }
-  return undefined;
+  return {};
 }
 
 function probesFor({ token, user, password = '' }: EtcdLogin): Probe[] {

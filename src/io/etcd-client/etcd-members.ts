@@ -10,6 +10,7 @@ import type * as grpc from '@grpc/grpc-js';
 import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { handshakeOf } from '../channels/channel.ts';
 import { HomeCluster, type HomeClusterOptions } from '../channels/home-cluster.ts';
 import { lookUpAddresses, namedEndpoint } from '../host-names.ts';
 import { authorityOf, EtcdConnection, type EtcdTarget } from './etcd-connection.ts';
@@ -87,6 +88,12 @@ export class EtcdMember {
   /** The number of bytes received on {@link brief}, or 0 if it is not connected. */
   get bytesRead(): number {
     return this.#connections.brief?.bytesRead ?? 0;
+  }
+
+  /** The estimated round trip on {@link brief}, or 0 if it is not connected. */
+  get roundTripMs(): number {
+    const { brief } = this.#connections;
+    return (brief && handshakeOf(brief)?.roundTripMs) ?? 0;
   }
 
   /** Uses the given credentials for new requests. Requests in flight continue. */
@@ -274,7 +281,7 @@ export class EtcdMembers {
       try {
         askMember(member, deadline, (answer) => {
           const wasSilent = bytesRead > 0 && isFailure(answer) && member.bytesRead === bytesRead;
-          if (wasSilent && performance.now() - now >= RECONNECT_AFTER_MS) this.#onSilent(member);
+          if (wasSilent && performance.now() - now >= RECONNECT_AFTER_MS + member.roundTripMs) this.#onSilent(member);
           onEnd(member, answer);
         });
       } catch (error) {

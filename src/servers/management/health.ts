@@ -2,7 +2,7 @@
 import { Metadata, type sendUnaryData, type ServerUnaryCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import type { NodeState } from '../../model/node-state.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { CLUSTER_ID_KEY, HAS_LEADER_KEY } from '../../api/management/grpc-options.ts';
+import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, TERM_KEY } from '../../api/management/grpc-options.ts';
 import { serviceDefinition } from '../../api/management/service-definition.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { ServiceHost } from './contained-service.ts';
@@ -81,9 +81,11 @@ function toServingStatus(state: NodeState): 'SERVING' | 'NOT_SERVING' {
 }
 
 function identityHeaders(handle: NodeHandle): Metadata {
-  const { clusterId, leader } = handle.view();
+  const { clusterId, clusterCreatedMs = 0, leader, term } = handle.view();
   const headers = new Metadata();
   if (clusterId !== undefined) headers.set(CLUSTER_ID_KEY, clusterId);
   headers.set(HAS_LEADER_KEY, String(leader !== undefined));
+  headers.set(CREATED_KEY, String(clusterCreatedMs));
+  headers.set(TERM_KEY, String(term));
   return headers;
 }

@@ -1,0 +1,65 @@
+/**
+ * Times the steps of a new connection: TCP, TLS, HTTP/2 and the check of its cluster. Each takes a round trip, so their
+ * times tell a slow link from a silent server, and show how much longer everything else will take on that link.
+ */
+import type { ChannelCredentials, ChannelOptions } from '@grpc/grpc-js';
+import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
+
+/** A longer handshake is put down to a stalled server. */
+const ROUND_TRIP_MS_MAX = 5_000;
+const PING_TIMEOUT = 'grpc.keepalive_timeout_ms';
+
+export class Handshake {
+  /** When the latest step was completed. */
+  steppedAt: number = Number.NEGATIVE_INFINITY;
+  /** Whether the server has completed the HTTP/2 handshake. */
+  isEstablished = false;
+  /** An estimate that errs on the high side. It is 0 until the server has responded. */
+  roundTripMs = 0;
+  #acceptedAt = 0;
+
+  /** Returns credentials that report the steps. They are the one place to which grpc-js passes its sockets. */
+  observe(credentials: ChannelCredentials): ChannelCredentials {
+    const wrapped = Object.create(credentials) as ChannelCredentials;
+    wrapped._createSecureConnector = (...args) => {
+      const connector = credentials._createSecureConnector(...args);
+      const connect = connector.connect.bind(connector);
+      connector.connect = async (socket) => {
+        this.#acceptedAt = performance.now();
+        this.#onStep();
+        const secured = await connect(socket);
+        this.#onStep();
+        return secured;
+      };
+      return connector;
+    };
+    return wrapped;
+  }
+
+  /**
+   * Adds two round trips to the timeout for pings. grpc-js copies its options before it connects, but passes this one
+   * to `setTimeout` unchanged, which converts it to a number for each ping.
+   */
+  extendPings(options: ChannelOptions): ChannelOptions {
+    const timeoutMs = options[PING_TIMEOUT];
+    if (timeoutMs === undefined) return options;
+    const extended = { valueOf: () => Math.min(TIMER_MS_MAX, timeoutMs + Math.round(2 * this.roundTripMs)) };
+    return { ...options, [PING_TIMEOUT]: extended as number };
+  }
+
+  onEstablished(): void {
+    this.isEstablished = true;
+    this.#onStep();
+  }
+
+  onIdentified(): void {
+    const now = performance.now();
+    this.roundTripMs = Math.min(this.roundTripMs, now - this.steppedAt);
+    this.steppedAt = now;
+  }
+
+  #onStep(): void {
+    this.steppedAt = performance.now();
+    this.roundTripMs = Math.min(ROUND_TRIP_MS_MAX, this.steppedAt - this.#acceptedAt);
+  }
+}

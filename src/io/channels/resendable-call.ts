@@ -1,0 +1,156 @@
+/** A gRPC call that can wait for a connection, and move to another one if the server has not accepted it. */
+import { type ChannelInterface, Metadata, type StatusObject, status } from '@grpc/grpc-js';
+
+export type Call = ReturnType<ChannelInterface['createCall']>;
+type Listener = Parameters<Call['start']>[1];
+type MessageContext = Parameters<Call['sendMessageWithContext']>[0];
+type Credentials = Parameters<Call['setCredentials']>[0];
+
+/** A stream that continues to write after this many bytes cannot be sent again. */
+const KEPT_BYTES_MAX = 4 * 1024 * 1024;
+export const CHANNEL_CLOSED = 'Channel closed before call started';
+
+/**
+ * Returns true if grpc-js reports that no server has processed the call. A server can relay the same words from a call
+ * of its own, but a status that is the whole response has a content type.
+ */
+export function wasNotAccepted({ code, details, metadata }: StatusObject): boolean {
+  if (code !== status.UNAVAILABLE || metadata.get('content-type').length > 0) return false;
+  return details === CHANNEL_CLOSED || details === 'Stream refused by server';
+}
+
+interface Attempt {
+  readonly call: Call;
+  readonly resend: () => boolean;
+  /** The index of the next message to send. */
+  next: number;
+  isSending: boolean;
+  isHalfClosed: boolean;
+}
+
+export class ResendableCall implements Call {
+  readonly #onCanceled: () => void;
+  readonly #messages: { context: MessageContext; readonly bytes: Buffer }[] = [];
+  #writtenBytes = 0;
+  #start: { readonly metadata: Metadata; readonly listener: Listener } | undefined;
+  #credentials: Credentials | undefined;
+  #attempt: Attempt | undefined;
+  #isReading = false;
+  #isHalfClosed = false;
+  #isResendable = true;
+  #isCanceled = false;
+
+  /** `onCanceled` is called if the call ends while it has no connection. */
+  constructor(onCanceled: () => void) {
+    this.#onCanceled = onCanceled;
+  }
+
+  /** If the server does not accept `call`, `resend` either continues this call again, or returns false. */
+  continueAs(call: Call, resend: () => boolean): void {
+    this.#attempt = { call, resend, next: 0, isSending: false, isHalfClosed: false };
+    this.#startAttempt();
+  }
+
+  cancelWithStatus(code: status, details: string): void {
+    if (this.#isCanceled) return;
+    this.#isCanceled = true;
+    if (this.#attempt !== undefined) return this.#attempt.call.cancelWithStatus(code, details);
+    this.#onCanceled();
+    process.nextTick(() => this.#start?.listener.onReceiveStatus({ code, details, metadata: new Metadata() }));
+  }
+
+  start(metadata: Metadata, listener: Listener): void {
+    this.#start = { metadata, listener };
+    this.#startAttempt();
+  }
+
+  sendMessageWithContext(context: MessageContext, bytes: Buffer): void {
+    if (this.#writtenBytes > KEPT_BYTES_MAX) this.#commit();
+    this.#writtenBytes += bytes.length;
+    this.#messages.push({ context, bytes });
+    this.#flush();
+  }
+
+  startRead(): void {
+    this.#isReading = true;
+    this.#attempt?.call.startRead();
+  }
+
+  halfClose(): void {
+    this.#isHalfClosed = true;
+    this.#flush();
+  }
+
+  setCredentials(credentials: Credentials): void {
+    this.#credentials = credentials;
+  }
+
+  getPeer(): string {
+    return this.#attempt?.call.getPeer() ?? 'unknown';
+  }
+
+  getCallNumber(): number {
+    return this.#attempt?.call.getCallNumber() ?? -1;
+  }
+
+  getAuthContext(): ReturnType<Call['getAuthContext']> {
+    return this.#attempt?.call.getAuthContext() ?? null;
+  }
+
+  #startAttempt(): void {
+    const attempt = this.#attempt;
+    if (attempt === undefined || this.#start === undefined) return;
+    const { metadata, listener } = this.#start;
+    if (this.#credentials !== undefined) attempt.call.setCredentials(this.#credentials);
+    attempt.call.start(metadata, {
+      onReceiveMetadata: (headers) => {
+        this.#commit();
+        listener.onReceiveMetadata(headers);
+      },
+      onReceiveMessage: (message: unknown) => listener.onReceiveMessage(message),
+      onReceiveStatus: (result) => {
+        if (this.#isResendable && !this.#isCanceled && wasNotAccepted(result)) {
+          this.#attempt = undefined;
+          const isResent = attempt.resend();
+          if (isResent) return;
+          this.#attempt = attempt;
+        }
+        listener.onReceiveStatus(result);
+      },
+    });
+    if (this.#isReading) attempt.call.startRead();
+    this.#flush();
+  }
+
+  /** Gives up the ability to resend, and with it the messages that have been sent. */
+  #commit(): void {
+    this.#isResendable = false;
+    if (this.#attempt === undefined) return;
+    this.#messages.splice(0, this.#attempt.next);
+    this.#attempt.next = 0;
+  }
+
+  /** grpc-js takes one message at a time. */
+  #flush(): void {
+    const attempt = this.#attempt;
+    if (attempt === undefined) return;
+    const message = this.#messages[attempt.next];
+    if (message !== undefined && !attempt.isSending) {
+      attempt.isSending = true;
+      attempt.next += 1;
+      if (!this.#isResendable) this.#commit();
+      const onTaken = (error?: Error | null): void => {
+        // The writer is notified only by the first attempt that takes its message.
+        const { callback, ...context } = message.context;
+        message.context = context;
+        attempt.isSending = false;
+        callback?.(error);
+        this.#flush();
+      };
+      attempt.call.sendMessageWithContext({ ...message.context, callback: onTaken }, message.bytes);
+    }
+    if (!this.#isHalfClosed || attempt.isHalfClosed || attempt.next < this.#messages.length) return;
+    attempt.isHalfClosed = true;
+    attempt.call.halfClose();
+  }
+}

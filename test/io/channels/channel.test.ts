@@ -1,0 +1,209 @@
+/** Tests clients against an HTTP/2 server that closes its connections as a proxy does, or responds slowly. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
+import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from 'node:net';
+import { describe, it, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { credentials, Metadata } from '@grpc/grpc-js';
+import { connectManagement, openClusterReader, shardCalls } from '../../../src/client.ts';
+import { identifyNode } from '../../../src/client/node-identity.ts';
+import { openChannel } from '../../../src/io/channels/channel.ts';
+import { HEALTH_CHECK } from '../../../src/io/channels/dial.ts';
+import { HomeCluster } from '../../../src/io/channels/home-cluster.ts';
+import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
+import { type EchoClient, echoClient } from '../../client/routing/echo-server.ts';
+import { FakeSource } from '../../client/routing/fake-source.ts';
+import { freePort } from '../../support/ports.ts';
+import { until } from '../../support/until.ts';
+
+const GRPC = { ':status': 200, 'content-type': 'application/grpc' };
+const HOME = { 'funk-cluster-id': 'home', 'funk-has-leader': 'true', 'funk-cluster-created': 1, 'funk-term': 5 };
+const RESTORED = { ...HOME, 'funk-cluster-id': 'restored', 'funk-term': 9 };
+
+/** Echoes every call. */
+class FakeNode {
+  at: Endpoint = { host: '127.0.0.1', port: 0 };
+  identity = HOME;
+  /** The number of calls that each of the next connections accepts, including the check of the cluster. */
+  limits: number[] = [];
+  handshakeMs = 0;
+  checkMs = 0;
+  /** The details of an UNAVAILABLE status to respond with. */
+  failure: string | undefined;
+  /** The number of accepted calls, apart from the checks. */
+  handled = 0;
+  checks = 0;
+  readonly sockets: Socket[] = [];
+
+  static async start(t: TestContext, settings: Partial<FakeNode> = {}): Promise<FakeNode> {
+    const node = Object.assign(new FakeNode(), settings);
+    const http2 = createServer().on('session', (session) => {
+      const lastId = 2 * (node.limits.shift() ?? Number.POSITIVE_INFINITY) - 1;
+      session.on('stream', (stream: ServerHttp2Stream, headers) => {
+        const { id = 0 } = stream.on('error', () => undefined);
+        if (id <= lastId) return void node.#respond(stream, headers[':path']);
+        session.goaway(constants.NGHTTP2_NO_ERROR, lastId);
+        stream.close(constants.NGHTTP2_REFUSED_STREAM);
+      });
+    });
+    const server = createTcpServer((socket) => {
+      node.sockets.push(socket.on('error', () => undefined));
+      setTimeout(() => socket.destroyed || http2.emit('connection', socket), node.handshakeMs);
+    }).listen(0, node.at.host);
+    await once(server, 'listening');
+    node.at = { ...node.at, port: (server.address() as AddressInfo).port };
+    t.after(() => {
+      for (const socket of node.sockets) socket.destroy();
+      server.close();
+    });
+    return node;
+  }
+
+  async #respond(stream: ServerHttp2Stream, path: string | undefined): Promise<void> {
+    if (path === HEALTH_CHECK) {
+      this.checks += 1;
+      await sleep(this.checkMs);
+    } else this.handled += 1;
+    if (stream.closed) return;
+    if (path !== HEALTH_CHECK && this.failure !== undefined) {
+      stream.session?.goaway();
+      return stream.respond({ ...GRPC, 'grpc-status': 14, 'grpc-message': this.failure }, { endStream: true });
+    }
+    stream.respond({ ...GRPC, ...this.identity }, { waitForTrailers: true });
+    stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': 0 })).pipe(stream);
+  }
+}
+
+/** Connects to the first endpoint. */
+function clientOf(t: TestContext, endpoints: [Endpoint, ...Endpoint[]], options = {}): EchoClient {
+  const home = new HomeCluster({
+    endpoints: () => endpoints,
+    identify: identifyNode(() => undefined),
+    warn: () => undefined,
+  });
+  const channelOverride = openChannel(formatEndpoint(endpoints[0]), credentials.createInsecure(), options, { home });
+  t.after(() => {
+    home.close();
+    channelOverride.close();
+  });
+  return echoClient('unused', { channelOverride });
+}
+
+function say(client: EchoClient, text: string): Promise<string | undefined> {
+  return new Promise((resolve, reject) => {
+    client.say(text, new Metadata(), { deadline: Date.now() + 20_000 }, (error, echo) =>
+      error ? reject(error) : resolve(echo),
+    );
+  });
+}
+
+describe('a call that a GOAWAY has not accepted', () => {
+  it('is sent again as often as necessary, and is processed once', async (t) => {
+    const node = await FakeNode.start(t, { limits: Array(10).fill(3) });
+    const client = clientOf(t, [node.at]);
+    const texts = [...'abcdefghijk', 'large'.repeat(300_000)];
+    assert.deepEqual(await Promise.all(texts.map((text) => say(client, text))), texts);
+    assert.equal(node.handled, texts.length);
+  });
+
+  it('keeps the messages of a stream in order', async (t) => {
+    const node = await FakeNode.start(t, { limits: [1, 1] });
+    const stream = clientOf(t, [node.at]).chat(new Metadata());
+    for (const text of 'abc') stream.write(text);
+    assert.deepEqual(await stream.end().toArray(), [...'abc']);
+  });
+
+  it('may be the check of the cluster', async (t) => {
+    const node = await FakeNode.start(t, { limits: [0] });
+    assert.equal(await say(clientOf(t, [node.at]), 'a'), 'a');
+  });
+
+  it('is sent again by shardCalls, although its method is not idempotent', async (t) => {
+    const node = await FakeNode.start(t, { limits: [0, 0, 0] });
+    const source = new FakeSource();
+    source.showNodes({ n1: { 'ep.echo': formatEndpoint(node.at) } });
+    using calls = shardCalls({ source, endpoint: 'echo', credentials: credentials.createInsecure() });
+    assert.equal(await say(echoClient('unused', calls.clientOptions()), 'a'), 'a');
+  });
+
+  for (const limit of [0, 1])
+    it(`fails if every connection accepts only ${limit} calls`, async (t) => {
+      const node = await FakeNode.start(t, { limits: Array(10).fill(limit) });
+      await assert.rejects(say(clientOf(t, [node.at]), 'a'), /UNAVAILABLE/);
+    });
+
+  it('is not confused with an error that the server relays', async (t) => {
+    const node = await FakeNode.start(t, { failure: 'Channel closed before call started' });
+    await assert.rejects(say(clientOf(t, [node.at]), 'a'), /Channel closed/);
+    assert.equal(node.handled, 1);
+  });
+});
+
+describe('a client whose other endpoint is down', () => {
+  async function callAfterChange(t: TestContext, identity: typeof HOME): Promise<unknown> {
+    const node = await FakeNode.start(t, { limits: [2] });
+    const client = clientOf(t, [node.at, { ...node.at, port: await freePort() }]);
+    await say(client, 'a');
+    node.identity = identity;
+    return await say(client, 'b');
+  }
+
+  it('moves to a cluster that was recovered from its own', async (t) => {
+    assert.equal(await callAfterChange(t, RESTORED), 'b');
+  });
+
+  for (const [kind, change] of Object.entries({
+    'an unrelated': { 'funk-cluster-created': 2 },
+    'an older': { 'funk-term': 4 },
+    'a leaderless': { 'funk-has-leader': 'false' },
+  }))
+    it(`does not send its call to ${kind} cluster`, (t) =>
+      assert.rejects(callAfterChange(t, { ...RESTORED, ...change }), /different cluster/));
+});
+
+describe('on a slow link', { concurrency: true }, () => {
+  it('the check of the cluster does not count towards the connection timeout', async (t) => {
+    const node = await FakeNode.start(t, { checkMs: 1_200 });
+    (await connectManagement(node.at, { connectTimeoutMs: 1_000 })).close();
+  });
+
+  it('a reader completes its connection', async (t) => {
+    const node = await FakeNode.start(t, { handshakeMs: 1_200 });
+    await using _reader = openClusterReader(formatEndpoint(node.at));
+    await until('it starts to watch', () => node.handled > 0);
+  });
+
+  it('a new client still chooses the cluster that most endpoints lead to', async (t) => {
+    const start = (identity: typeof HOME): Promise<FakeNode> => FakeNode.start(t, { identity, handshakeMs: 1_000 });
+    const [stray, a, b] = await Promise.all([start({ ...HOME, 'funk-cluster-id': 'other' }), start(HOME), start(HOME)]);
+    await assert.rejects(say(clientOf(t, [stray.at, a.at, b.at]), 'a'), /different cluster/);
+  });
+
+  it('pings get more time', async (t) => {
+    const node = await FakeNode.start(t);
+    const relay = createTcpServer((near) => {
+      const far = connect(node.at).on('error', () => undefined);
+      near.on('error', () => undefined).pipe(far);
+      far.on('data', (data) => setTimeout(() => near.write(data), 400)).on('close', () => near.destroy());
+    }).listen(0, node.at.host);
+    t.after(() => void relay.close());
+    await once(relay, 'listening');
+    const pings = { 'grpc.keepalive_time_ms': 10, 'grpc.keepalive_timeout_ms': 300 };
+    assert.equal(
+      await say(clientOf(t, [{ ...node.at, port: (relay.address() as AddressInfo).port }], pings), 'a'),
+      'a',
+    );
+  });
+
+  it('a new client breaks off no handshake, which a TLS server would log', async (t) => {
+    const [a, b, slow] = await Promise.all([
+      FakeNode.start(t),
+      FakeNode.start(t),
+      FakeNode.start(t, { handshakeMs: 100 }),
+    ]);
+    await say(clientOf(t, [a.at, b.at, slow.at]), 'a');
+    await until('the slow node is checked', () => slow.checks > 0);
+    assert.equal(slow.sockets.length, 1);
+  });
+});
