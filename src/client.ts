@@ -115,6 +115,7 @@ export {
   serveClusterScheme,
 } from './client/routing/cluster-resolver.ts';
 export { ResolverInterfaceError, SchemeTakenError } from './client/routing/errors.ts';
+export type { GrpcModule } from './client/routing/grpc-module.ts';
 export type { ShardOf } from './client/routing/owner-cache.ts';
 export type { RequestShard, ShardCallCounts, ShardCalls, ShardCallsOptions } from './client/routing/shard-calls.ts';
 export {

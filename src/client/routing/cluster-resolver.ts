@@ -6,7 +6,7 @@
  * connection is lost. If it received an unchanged list, it would immediately reconnect and resolve again, looping
  * endlessly while a server is down.
  */
-import { type ChannelOptions, experimental, Metadata, status } from '@grpc/grpc-js';
+import { type ChannelOptions, experimental, type StatusObject, status } from '@grpc/grpc-js';
 import { checkCall } from '../../base/arguments.ts';
 import { Listeners } from '../../base/listeners.ts';
 import { type ClusterState, type ClusterSource, endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
@@ -14,6 +14,7 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { TAG_ZONE } from '../../model/tags.ts';
 import { CLUSTER_SCHEME as SCHEME_ARGUMENTS } from './routing-arguments.ts';
 import { ResolverInterfaceError, SchemeTakenError } from './errors.ts';
+import { type Grpc, type GrpcModule, grpcModules } from './grpc-module.ts';
 
 export const CLUSTER_SCHEME = 'cluster';
 
@@ -31,6 +32,11 @@ export interface ClusterSchemeOptions {
    * is alive and publishes the endpoint. Default: no preference.
    */
   readonly zone?: string;
+  /**
+   * The application's `@grpc/grpc-js` module. Pass it if the application is bundled, and has another version than this
+   * package. Default: the installed copies are found automatically.
+   */
+  readonly grpc?: GrpcModule;
 }
 
 /** Default channel options, tuned for nodes that frequently join and leave. A channel's own options take precedence. */
@@ -90,7 +96,7 @@ const slots: Map<string, Slot> = new Map();
 export function serveClusterScheme(source: ClusterSource, options: ClusterSchemeOptions = {}): () => void {
   checkCall(SCHEME_ARGUMENTS, source, options);
   const { authority = '', zone } = options;
-  registerScheme();
+  registerScheme(options.grpc);
   const slot = slotOf(authority);
   if (slot.source !== undefined) {
     throw new SchemeTakenError(`${CLUSTER_SCHEME}://${authority}/ is already registered with another source`);
@@ -101,12 +107,23 @@ export function serveClusterScheme(source: ClusterSource, options: ClusterScheme
   };
 }
 
-/** Registers the resolver with grpc-js. It is safe to call this more than once. */
-function registerScheme(): void {
-  if (typeof experimental?.registerResolver !== 'function') {
-    throw new ResolverInterfaceError('this version of @grpc/grpc-js has no experimental.registerResolver');
+/** Registers the resolver with every copy of grpc-js. It is safe to call this more than once. */
+function registerScheme(given: GrpcModule | undefined): void {
+  const all = grpcModules(given);
+  const usable = all.filter((grpc) => typeof grpc.experimental?.registerResolver === 'function');
+  // The others may belong to packages that never use the scheme.
+  if (usable[0] !== all[0])
+    throw new ResolverInterfaceError(
+      'this version of @grpc/grpc-js has no experimental.registerResolver: install version 1.14',
+    );
+  for (const grpc of usable) {
+    class Resolver extends ClusterResolver {
+      constructor(target: experimental.GrpcUri, listener: Listener, options: ChannelOptions) {
+        super(target, listener, options, grpc);
+      }
+    }
+    grpc.experimental.registerResolver(CLUSTER_SCHEME, Resolver);
   }
-  experimental.registerResolver(CLUSTER_SCHEME, ClusterResolver);
 }
 
 function slotOf(authority: string): Slot {
@@ -115,22 +132,38 @@ function slotOf(authority: string): Slot {
   return held;
 }
 
+/** Before version 1.14 of grpc-js, the listener is an object. */
+type Listener =
+  | experimental.ResolverListener
+  | {
+      onSuccessfulResolution(
+        endpoints: object[],
+        config: object | null,
+        error: null,
+        selector: null,
+        attributes: object,
+      ): void;
+      onError(error: StatusObject): void;
+    };
+
 class ClusterResolver implements experimental.Resolver {
   readonly #slot: Slot;
   readonly #tag: string;
-  readonly #listener: experimental.ResolverListener;
-  readonly #serviceConfig: Parameters<experimental.ResolverListener>[2];
+  readonly #listener: Listener;
+  readonly #grpc: Grpc;
+  readonly #serviceConfig: typeof ROUND_ROBIN | null;
   #unsubscribe: (() => void) | undefined;
   #scheduled: NodeJS.Immediate | undefined;
   /** The most recently reported addresses, sorted, or undefined before the first report. */
   #lastReported: string | undefined;
 
-  constructor(target: experimental.GrpcUri, resolverListener: experimental.ResolverListener, options: ChannelOptions) {
+  constructor(target: experimental.GrpcUri, listener: Listener, options: ChannelOptions, grpc: Grpc) {
     this.#slot = slotOf(target.authority ?? '');
     this.#tag = endpointTag(target.path);
-    this.#listener = resolverListener;
+    this.#listener = listener;
+    this.#grpc = grpc;
     const isChosen = options['grpc.service_config'] !== undefined;
-    this.#serviceConfig = isChosen ? null : experimental.statusOrFromValue(ROUND_ROBIN);
+    this.#serviceConfig = isChosen ? null : roundRobinFor(grpc);
   }
 
   static getDefaultAuthority(target: experimental.GrpcUri): string {
@@ -142,8 +175,10 @@ class ClusterResolver implements experimental.Resolver {
    * synchronously.
    */
   updateResolution(): void {
-    if (this.#unsubscribe !== undefined) return;
-    this.#unsubscribe = this.#slot.subscribe(() => this.#scheduleResolve());
+    // Before version 1.14, grpc-js forgets an error after a back-off, and makes calls wait for the next report.
+    if (this.#lastReported === '' && typeof this.#listener !== 'function') this.#lastReported = undefined;
+    else if (this.#unsubscribe !== undefined) return;
+    this.#unsubscribe ??= this.#slot.subscribe(() => this.#scheduleResolve());
     this.#scheduleResolve();
   }
 
@@ -173,18 +208,41 @@ class ClusterResolver implements experimental.Resolver {
     if (addressList === this.#lastReported) return;
     const before = this.#lastReported;
     this.#lastReported = addressList;
-    if (endpoints.length > 0 || (before ?? '') !== '') {
-      const addresses = endpoints.map(({ host, port }) => ({ addresses: [{ host, port }] }));
-      this.#listener(experimental.statusOrFromValue(addresses), {}, this.#serviceConfig, '');
-    }
+    if (endpoints.length > 0 || (before ?? '') !== '') this.#report(endpoints);
     // Also report an error. With only an empty list, calls would wait until their deadlines with no explanation.
-    if (endpoints.length === 0) this.#listener(noEndpointsError(this.#tag), {}, this.#serviceConfig, '');
+    if (endpoints.length === 0) this.#reportNoEndpoints();
+  }
+
+  #report(endpoints: readonly Endpoint[]): void {
+    const config = this.#serviceConfig;
+    const list = endpoints.map(({ host, port }) => ({ addresses: [{ host, port }] }));
+    if (typeof this.#listener === 'function') {
+      this.#listener(experimental.statusOrFromValue(list), {}, config && experimental.statusOrFromValue(config), '');
+      return;
+    }
+    // Before version 1.10, grpc-js expects an address in the place of each list of addresses.
+    const inBothForms = list.map((one) => ({ ...one, ...one.addresses[0] }));
+    this.#listener.onSuccessfulResolution(inBothForms, config, null, null, {});
+  }
+
+  #reportNoEndpoints(): void {
+    const config = this.#serviceConfig;
+    const details = `no live node of the cluster publishes ${this.#tag}`;
+    const error = { code: status.UNAVAILABLE, details, metadata: new this.#grpc.Metadata() };
+    if (typeof this.#listener !== 'function') this.#listener.onError(error);
+    else
+      this.#listener(experimental.statusOrFromError(error), {}, config && experimental.statusOrFromValue(config), '');
   }
 }
 
-function noEndpointsError(tag: string): ReturnType<typeof experimental.statusOrFromError<experimental.Endpoint[]>> {
-  const details = `no live node of the cluster publishes ${tag}`;
-  return experimental.statusOrFromError({ code: status.UNAVAILABLE, details, metadata: new Metadata() });
+/** Before version 1.10, grpc-js expects the resolver to parse the policy. */
+function roundRobinFor(grpc: Grpc): typeof ROUND_ROBIN {
+  const { validateLoadBalancingConfig: parse } = grpc.experimental as {
+    validateLoadBalancingConfig?: <T>(policy: T) => T;
+  };
+  return parse === undefined
+    ? ROUND_ROBIN
+    : { ...ROUND_ROBIN, loadBalancingConfig: ROUND_ROBIN.loadBalancingConfig.map(parse) };
 }
 
 /** Returns each address once, even if several nodes publish it. */

@@ -7,6 +7,7 @@ import { deadlineIn } from '../../io/deadlines.ts';
 import { openChannel } from '../../io/channels/channel.ts';
 import { withoutIpServerName } from '../../io/tls/grpc-server-name.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
+import { type Grpc, isPackageGrpc } from './grpc-module.ts';
 import type { OwnerCache } from './owner-cache.ts';
 import { CLUSTER_CHANNEL_OPTIONS } from './cluster-resolver.ts';
 
@@ -22,12 +23,14 @@ interface OwnerChannel {
 
 export class OwnerChannels {
   readonly #owners: OwnerCache;
+  readonly #grpc: Grpc;
   readonly #credentials: ChannelCredentials;
   readonly #options: ChannelOptions;
   readonly #open: Map<string, OwnerChannel> = new Map();
   #isClosed = false;
 
-  constructor(owners: OwnerCache, credentials: ChannelCredentials, options: ChannelOptions) {
+  constructor(owners: OwnerCache, grpc: Grpc, credentials: ChannelCredentials, options: ChannelOptions) {
+    this.#grpc = grpc;
     this.#owners = owners;
     this.#credentials = withoutIpServerName(credentials);
     this.#options = { ...CLUSTER_CHANNEL_OPTIONS, ...options };
@@ -80,7 +83,9 @@ export class OwnerChannels {
   #getOrCreate(address: string): OwnerChannel {
     const held = this.#open.get(address);
     if (held !== undefined) return held;
-    const channel = openChannel(`dns:///${address}`, this.#credentials, this.#options);
+    const args = [`dns:///${address}`, this.#credentials, this.#options] as const;
+    // This package's channels depend on the internals of its own version.
+    const channel = isPackageGrpc(this.#grpc) ? openChannel(...args) : new this.#grpc.Channel(...args);
     const created: OwnerChannel = { channel, waiting: new Set(), isWatched: false };
     this.#open.set(address, created);
     return created;

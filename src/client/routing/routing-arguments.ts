@@ -14,6 +14,7 @@ import { count } from '../../api/shared-checks.ts';
 import { optionFields } from '../../io/option-fields.ts';
 
 const source: Check = fields({ picture: callback, subscribe: callback });
+const grpc: Check = optional(fields({ Channel: callback, ChannelCredentials: callback, Metadata: callback }));
 const clientOptions: ArgumentChecks = {
   source,
   endpoint: text,
@@ -24,7 +25,7 @@ const clientOptions: ArgumentChecks = {
   patienceMs: optional(finiteMilliseconds),
 };
 export const SHARD_CALLS: ArgumentChecks = {
-  options: optionFields({ ...clientOptions, credentials: fields({}), shardOf: optional(recordOf(callback)) }, [
+  options: optionFields({ ...clientOptions, credentials: fields({}), grpc, shardOf: optional(recordOf(callback)) }, [
     'channelOptions',
     'idempotent',
     'random',
@@ -35,5 +36,5 @@ export const SHARD_FETCH: ArgumentChecks = {
 };
 export const CLUSTER_SCHEME: ArgumentChecks = {
   source,
-  options: optional(optionFields({ authority: optional(text), zone: optional(text) })),
+  options: optional(optionFields({ authority: optional(text), zone: optional(text), grpc })),
 };

@@ -31,8 +31,10 @@ import {
   type RouteReason,
 } from '../../api/routing/route-headers.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
+import { wasNotAccepted } from '../../io/channels/resendable-call.ts';
 import { remainingMsUntil } from '../../io/deadlines.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import type { Grpc } from './grpc-module.ts';
 import type { NoTarget, OwnerCache, ShardOf, Target } from './owner-cache.ts';
 import type { OwnerChannels } from './owner-channels.ts';
 import { isRetryableReason, retryBackoffMs, IMMEDIATE_REDIRECTS_MAX } from './retry-rules.ts';
@@ -43,6 +45,8 @@ type Listener = Parameters<Call['start']>[1];
 type MessageContext = Parameters<Call['sendMessageWithContext']>[0];
 
 export interface ShardCallHost {
+  /** The application's copy of grpc-js. */
+  readonly grpc: Grpc;
   readonly owners: OwnerCache;
   readonly channels: OwnerChannels;
   readonly queue: RequestQueue;
@@ -171,7 +175,7 @@ export class ShardCall implements Call {
 
   cancelWithStatus(code: Status, details: string): void {
     this.#isCancelled = true;
-    if (this.#inner === undefined) this.#end({ code, details, metadata: new Metadata() });
+    if (this.#inner === undefined) this.#end({ code, details, metadata: new this.#host.grpc.Metadata() });
     else this.#inner.cancelWithStatus(code, details);
   }
 
@@ -211,14 +215,22 @@ export class ShardCall implements Call {
   #choose(): void {
     if (this.#isOver) return;
     if (this.#host.channels.isClosed) {
-      return this.#end({ code: Status.UNAVAILABLE, details: 'the client was closed', metadata: new Metadata() });
+      return this.#end({
+        code: Status.UNAVAILABLE,
+        details: 'the client was closed',
+        metadata: new this.#host.grpc.Metadata(),
+      });
     }
     let target: Target | NoTarget;
     try {
       target = this.#host.owners.choose(this.#shardOf);
     } catch (error) {
       // The error was caused by the caller's key or `shardOf` function.
-      return this.#end({ code: Status.INVALID_ARGUMENT, details: errorMessage(error), metadata: new Metadata() });
+      return this.#end({
+        code: Status.INVALID_ARGUMENT,
+        details: errorMessage(error),
+        metadata: new this.#host.grpc.Metadata(),
+      });
     }
     if ('why' in target) return this.#wait(target.why, target.reason);
     try {
@@ -233,7 +245,7 @@ export class ShardCall implements Call {
       this.#end({
         code: Status.INTERNAL,
         details: `failed to send: ${errorMessage(error)}`,
-        metadata: new Metadata(),
+        metadata: new this.#host.grpc.Metadata(),
       });
     }
   }
@@ -281,7 +293,7 @@ export class ShardCall implements Call {
     if (remove === undefined) {
       this.#host.counts.refused += 1;
       const details = `too many calls are waiting for an owner; this call had to wait because ${why}`;
-      this.#end({ code: Status.RESOURCE_EXHAUSTED, details, metadata: new Metadata() });
+      this.#end({ code: Status.RESOURCE_EXHAUSTED, details, metadata: new this.#host.grpc.Metadata() });
       return false;
     }
     this.#endWait = remove;
@@ -291,7 +303,7 @@ export class ShardCall implements Call {
   #failWithTimeout(): void {
     const isDeadline = this.#leftMs() <= 0;
     const code = isDeadline ? Status.DEADLINE_EXCEEDED : Status.UNAVAILABLE;
-    this.#end({ code, details: `never sent: ${this.#why}`, metadata: new Metadata() });
+    this.#end({ code, details: `never sent: ${this.#why}`, metadata: new this.#host.grpc.Metadata() });
   }
 
   #leftMs(): number {
@@ -390,8 +402,11 @@ export class ShardCall implements Call {
   }
 
   /** Returns the reason to retry the call, or undefined if it must not be retried. */
-  #retryReason({ code }: StatusObject, { reason }: RouteAnswer): RouteReason | undefined {
+  #retryReason(status: StatusObject, { reason }: RouteAnswer): RouteReason | undefined {
     if (isRetryableReason(reason)) return reason;
+    // grpc-js sends such a call again only once, and not at all if its channel has been closed.
+    if (wasNotAccepted(status) && !this.#isCancelled) return 'unreachable';
+    const { code } = status;
     // A server that is shutting down cancels its calls.
     const isCancelledByServer = code === Status.CANCELLED && !this.#isCancelled;
     const isLost =

@@ -18,6 +18,7 @@ import type { Random } from '../../base/random.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { remainingMsUntil } from '../../io/deadlines.ts';
 import type { ClusterSource } from '../../model/cluster-source.ts';
+import { type GrpcModule, grpcModuleOf } from './grpc-module.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { OwnerChannels } from './owner-channels.ts';
 import { OWNER_WAIT_TIMEOUT_MS, queueFor } from './retry-rules.ts';
@@ -29,13 +30,18 @@ import { type Call, type CallFacts, ShardCall, type ShardCallHost } from './shar
  */
 export type RequestShard = (request: unknown, shardCount: number) => number;
 
-export interface ShardCallsOptions {
+export interface ShardCallsOptions<Credentials extends object = ChannelCredentials> {
   /** The source of the cluster's members and shard map, such as a `ClusterReader`. */
   readonly source: ClusterSource;
   /** The name of the endpoint that the service publishes. The `ep.` prefix is optional. */
   readonly endpoint: string;
-  /** The gRPC credentials to use when connecting to the nodes. */
-  readonly credentials: ChannelCredentials;
+  /** The gRPC credentials to use when connecting to the nodes. They can be from any version of grpc-js. */
+  readonly credentials: Credentials;
+  /**
+   * The application's `@grpc/grpc-js` module. Pass it if the application is bundled, and has another version than this
+   * package. Default: the installed copies are found automatically.
+   */
+  readonly grpc?: GrpcModule;
   /**
    * Functions that compute the shard from a call's first message, keyed by full method name
    * (`/package.Service/Method`). Calls to other methods go to any node, unless their metadata specifies a shard in
@@ -82,18 +88,21 @@ export interface ShardCallCounts {
 }
 
 export class ShardCalls implements Disposable {
-  readonly #options: ShardCallsOptions;
+  readonly #options: ShardCallsOptions<object>;
   readonly #owners: OwnerCache;
   readonly #channels: OwnerChannels;
   readonly #host: ShardCallHost;
   readonly #channel: ShardChannel;
   readonly #unsubscribe: () => void;
 
-  constructor(options: ShardCallsOptions) {
+  constructor(options: ShardCallsOptions<object>) {
+    const grpc = grpcModuleOf(options.credentials, options.grpc);
+    const credentials = options.credentials as ChannelCredentials;
     this.#options = options;
     this.#owners = new OwnerCache(options.source, options.endpoint, options.zone);
-    this.#channels = new OwnerChannels(this.#owners, options.credentials, options.channelOptions ?? {});
+    this.#channels = new OwnerChannels(this.#owners, grpc, credentials, options.channelOptions ?? {});
     this.#host = {
+      grpc,
       owners: this.#owners,
       channels: this.#channels,
       queue: queueFor(options),
@@ -110,14 +119,19 @@ export class ShardCalls implements Disposable {
   /**
    * Returns the options to pass to a client's constructor. The client then ignores its own address and credentials.
    * Your own `interceptors` run before the routing interceptor. Interceptors passed to an individual call replace all
-   * of these, including the routing interceptor, so the key cannot be extracted from such a call.
+   * of these, including the routing interceptor, so the key cannot be extracted from such a call. `Options` is
+   * the `ClientOptions` type of your version of grpc-js, which is inferred where you pass the result to a constructor.
    */
-  clientOptions(
-    own: {
-      /** Your own interceptors, which run before the routing interceptor. Default: none. */
-      readonly interceptors?: readonly Interceptor[];
-    } = {},
-  ): ClientOptions {
+  clientOptions<Options extends { readonly interceptors?: readonly unknown[] | undefined } = ClientOptions>(own?: {
+    /** Your own interceptors, which run before the routing interceptor. Default: none. */
+    readonly interceptors?: readonly NonNullable<Options['interceptors']>[number][];
+  }): Options;
+  /** The same for this package's version of grpc-js. */
+  clientOptions(own?: {
+    /** Your own interceptors. Default: none. */
+    readonly interceptors?: readonly Interceptor[];
+  }): ClientOptions;
+  clientOptions(own: { readonly interceptors?: readonly Interceptor[] } = {}): ClientOptions {
     return { channelOverride: this.#channel, interceptors: [...(own.interceptors ?? []), this.#interceptor] };
   }
 
