@@ -30,6 +30,8 @@ import { shellWord } from '../../src/model/text/printed-text.ts';
 type SecuredCluster = Extract<SeenCluster, { kind: 'secured' }>;
 
 const PROBE_TIMEOUT_MS = 3_000;
+/** A connection depends on this probe, which takes two round trips. */
+const FIRST_PROBE_TIMEOUT_MS = 5_000;
 const RENEWAL_TIMEOUT_MS = 2_000;
 /**
  * A failed renewal prints a warning if the certificate expires within this time, because renewal is then long overdue.
@@ -72,7 +74,7 @@ export async function connectAt(
       throw seen?.kind === 'secured' ? noCredential(at, seen, error) : error;
     });
   }
-  const seen = await probeCluster(at);
+  const seen = await probeCluster(at, FIRST_PROBE_TIMEOUT_MS);
   if (seen.kind === 'notSecured') {
     refuseDowngrade(at, credentials, seen.silence);
     return await connectManagement(at, plain);
@@ -92,12 +94,12 @@ export async function connectAt(
   return client;
 }
 
-function probeCluster(at: Endpoint): ReturnType<typeof findCredential> {
-  return findCredential(at, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) }).catch((error: unknown) => {
+function probeCluster(at: Endpoint, timeoutMs = PROBE_TIMEOUT_MS): ReturnType<typeof findCredential> {
+  return findCredential(at, { signal: AbortSignal.timeout(timeoutMs) }).catch((error: unknown) => {
     if (error instanceof Error && error.name === 'TimeoutError')
       return {
         kind: 'notSecured',
-        silence: `${formatEndpoint(at)}: no response within ${formatExactDuration(PROBE_TIMEOUT_MS)}`,
+        silence: `${formatEndpoint(at)}: no response within ${formatExactDuration(timeoutMs)}`,
       };
     throw error;
   });

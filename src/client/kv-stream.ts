@@ -29,6 +29,7 @@ import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
 import { identifyNode } from './node-identity.ts';
+import { isSettingUp } from '../io/channels/channel.ts';
 import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { KV_CHANNEL_OPTIONS, REQUEST_BYTES_MAX } from '../api/management/grpc-options.ts';
@@ -152,7 +153,8 @@ class KvStream implements Disposable {
       const timer = setTimeout(() => {
         connection.waiting.delete(id);
         reject(new TimedOutError(`${connection.address} did not respond in time`));
-        this.#abandon(connection, 'a request timed out');
+        // On a slow link, another connection would take just as long.
+        if (!isSettingUp(connection.client)) this.#abandon(connection, 'a request timed out');
       }, timeoutMs);
       connection.waiting.set(id, { resolve, reject, timer });
       connection.asks.push({ ...toKvRequestMessage(id, request), leaderWaitMs: Math.max(1, leaderWaitMs) });

@@ -5,6 +5,7 @@
  * loop was blocked does not count, because a response may have been waiting to be read.
  */
 import type { Call } from '@grpc/grpc-js';
+import { isSettingUp } from '../../io/channels/channel.ts';
 import type { EtcdConnection } from '../../io/etcd-client/etcd-connection.ts';
 import type { EtcdMember } from '../../io/etcd-client/etcd-members.ts';
 import type { Silence } from './store.ts';
@@ -173,6 +174,8 @@ export class EtcdProgress {
     }
     attempt.stalledMs += passedMs;
     if (attempt.stalledMs < call.stallMsMax && now < call.until && !isLeftBehind) return;
+    // The attempt has spent its time on the handshakes of a slow link. They cannot keep it alive indefinitely.
+    if (!isLeftBehind && attempt.stalledMs < 2 * call.limitMs && isSettingUp(connection)) return;
     attempt.hasTimedOut = true;
     attempt.sent.cancel();
   }

@@ -21,6 +21,12 @@ import { type GrpcRoute, RoutedCall, SERVED_OWNERSHIPS } from './routed-call.ts'
 import { GRPC_ARGUMENTS } from './routing-arguments.ts';
 import type { ShardRouter } from './shard-router.ts';
 
+/** The metadata of a call in any version of grpc-js. */
+type CallMetadata = Pick<Metadata, 'get'>;
+
+/** The second signature fits the servers of other versions of grpc-js, whose classes are different types. */
+type RoutingInterceptor = ServerInterceptor & (<Call>(method: { readonly path: string }, call: object) => Call);
+
 /**
  * Determines which shard a call belongs to, either from its first (or only) message or from its metadata alone. The
  * function must return an integer from 0 to `shardCount` - 1. If it returns anything else or throws, the call is
@@ -105,13 +111,14 @@ export class GrpcRouting implements Disposable {
    * The interceptor to pass in the server's `interceptors` option. Without it, the handlers of routed methods receive
    * undecoded messages.
    */
-  get interceptor(): ServerInterceptor {
-    return (method, call) => {
+  get interceptor(): RoutingInterceptor {
+    const interceptor: ServerInterceptor = (method, call) => {
       const route = this.#routes.get(method.path);
       if (route === undefined) return new ServerInterceptingCall(call, UNROUTED);
       const host = { router: this.#router, sessions: this.#sessions, messageBytesMax: this.#messageBytesMax };
       return new RoutedCall(host, route, call);
     };
+    return interceptor as RoutingInterceptor;
   }
 
   /** The number of open connections to shard owners. */
@@ -158,9 +165,9 @@ export class GrpcRouting implements Disposable {
  * Returns the shard, fencing token and signal of a routed call. Pass `call.metadata` from within the handler.
  * Returns undefined for methods that are not routed.
  */
-export function servedOwnership(metadata: Metadata): Ownership | undefined {
+export function servedOwnership(metadata: CallMetadata): Ownership | undefined {
   checkCall({ metadata: fields({ get: callback }) }, metadata);
-  const served = SERVED_OWNERSHIPS.get(metadata);
+  const served = SERVED_OWNERSHIPS.get(metadata as Metadata);
   if (served !== undefined) return served;
   // A copy of the metadata still has the headers, but cannot be traced back to its call.
   const shard = metadata.get(HEADER_SHARD)[0];
