@@ -5,11 +5,13 @@
  * - `killed`: one node that was killed during a write.
  * - `voters`: three voters with encrypted gossip.
  * - `application`: one killed node with entities and recipes, and a dump of its PostgreSQL table. Since 0.3.0.
+ * - `resized-log`: one killed node of a `murmur3` cluster, with a finished resize and a long selector. Since 0.6.0.
+ * - `resized-snapshot`: the same, but these changes are in a snapshot.
  */
 import { createHash } from 'node:crypto';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import type { KvClient, KvReadOptions } from '../../src/client.ts';
+import { connectManagement, type KvClient, type KvReadOptions } from '../../src/client.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import type { StorageLocation, WrittenFacts } from './application.ts';
 import type { Build } from './build.ts';
@@ -18,7 +20,7 @@ import { NodeRun } from './program-runs.ts';
 
 export const DATA: string = join(ROOT, 'test', 'compat', 'data');
 export const VOTERS: readonly string[] = ['n1', 'n2', 'n3'];
-export type SetName = 'single' | 'killed' | 'voters' | 'application';
+export type SetName = 'single' | 'killed' | 'voters' | 'application' | 'resized-log' | 'resized-snapshot';
 
 /** The properties of a cluster that never change, as reported by `funkctl`. */
 export interface ClusterFacts {
@@ -33,6 +35,17 @@ export interface StoreSummary {
   readonly revision: number;
   readonly keys: Readonly<Record<string, string>>;
   readonly series: Readonly<Record<string, { readonly count: number; readonly sha256: string }>>;
+}
+
+export interface ShardFacts {
+  readonly hash: string;
+  /** The shards of some keys, by the arguments of `funkctl owner`. */
+  readonly shardOf: Readonly<Record<string, number>>;
+  /** The lowest and the highest fencing token of all shards. */
+  readonly epochMin: number;
+  readonly epochMax: number;
+  /** The log features that are enabled. */
+  readonly features: readonly string[];
 }
 
 export interface ExpectedSet extends StoreSummary {
@@ -50,14 +63,12 @@ export interface ExpectedSet extends StoreSummary {
   readonly written?: Readonly<Record<StorageLocation, WrittenFacts>>;
   /** The application's clock when it was killed. Since 0.4.0, whose data also has transfers and delayed items. */
   readonly killedAt?: number;
+  /** Recorded for clusters that were resized, since 0.6.0. */
+  readonly shards?: ShardFacts;
 }
 
-export interface ExpectedSets {
+export interface ExpectedSets extends Partial<Record<SetName, ExpectedSet>> {
   version: string;
-  single?: ExpectedSet;
-  killed?: ExpectedSet;
-  voters?: ExpectedSet;
-  application?: ExpectedSet;
 }
 
 /** An unpacked data set from one release. */
@@ -93,6 +104,8 @@ export function nodeOfSet(
     single: ['--config', join(folder, 'node.yaml')],
     killed: [],
     application: [],
+    'resized-log': [],
+    'resized-snapshot': [],
     voters: ['--voters', '3', '--auto-join=false', '--keyring-file', join(folder, `${name}.keyring`)],
   };
   const files = ['--data-dir', join(folder, name), '--snapshot', join(folder, `${name}.snap`)];
@@ -147,6 +160,25 @@ export async function readClusterFacts(node: NodeRun): Promise<ClusterFacts> {
   const { clusterName, clusterId, createdMs, shardCount } = await node.json<NodeStatusJson>(['status']);
   const settings = await node.json<Record<string, unknown>>(['shards', 'settings']);
   return { clusterName, clusterId, createdMs, shardCount, settings };
+}
+
+const SAMPLE_KEYS = ['user-7', '17', 'Schlüssel/鍵/🔑', '--integer 17', '--integer 18446744073709551615'];
+
+export async function readShardFacts(node: NodeRun): Promise<ShardFacts> {
+  using client = await connectManagement(node.management, { timeoutMs: 60_000, connectTimeoutMs: 60_000 });
+  const { map } = await client.shardMap();
+  if (map === null) throw new Error(`${node.name} has no shard map`);
+  const { status } = await client.status();
+  const shardOf: Record<string, number> = {};
+  for (const key of SAMPLE_KEYS)
+    shardOf[key] = (await node.json<{ shard: number }>(['owner', ...key.split(' ')])).shard;
+  return {
+    hash: map.shardHash,
+    shardOf,
+    epochMin: Math.min(...map.epochs),
+    epochMax: Math.max(...map.epochs),
+    features: status.features.filter(({ isOn }) => isOn).map(({ name }) => name),
+  };
 }
 
 export function pack(folder: string, file: string): void {

@@ -26,6 +26,8 @@ export const EXPIRING_CASES: readonly (readonly [Release, Security])[] = [
   ['0.4.0', 'secured'],
   ['0.5.0', 'plain'],
   ['0.5.0', 'secured'],
+  ['0.6.0', 'plain'],
+  ['0.6.0', 'secured'],
 ];
 
 const ROOT_PASSWORD = 'root-secret';

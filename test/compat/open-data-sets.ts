@@ -17,6 +17,7 @@ import {
   type NodeStatusJson,
   nodeOfSet,
   type OpenedDataSet,
+  readShardFacts,
   readStore,
   type SetName,
   type Store,
@@ -27,6 +28,10 @@ import {
 import { Findings } from './findings.ts';
 import { NodeRun, type RunResult, runHosted, scratchFolder } from './program-runs.ts';
 
+const RESIZED_SETS: readonly SetName[] = ['resized-log', 'resized-snapshot'];
+/** The sets that the first releases do not have. */
+const LATER_SETS: readonly SetName[] = ['application', ...RESIZED_SETS];
+
 type SetCheck = (opened: OpenedDataSet) => Promise<void>;
 
 export async function openDataSets(build: Build): Promise<Findings> {
@@ -34,6 +39,7 @@ export async function openDataSets(build: Build): Promise<Findings> {
   const open = (set: SetName, check: SetCheck): Promise<void> => checkEachRelease(build, findings, set, check);
   await Promise.all([open('single', checkSingle), open('killed', checkKilled)]);
   await Promise.all([open('voters', checkVoters), open('application', checkApplication)]);
+  await Promise.all(RESIZED_SETS.map((set) => open(set, (opened) => checkResized(set, opened))));
   return findings;
 }
 
@@ -68,7 +74,7 @@ async function checkEachRelease(build: Build, findings: Findings, set: SetName, 
       readFileSync(join(release, 'expected.json'), 'utf8'),
     ) as ExpectedSets;
     const archive = join(release, `${set}.tar.gz`);
-    if (set === 'application' && expected === undefined) continue;
+    if (LATER_SETS.includes(set) && expected === undefined) continue;
     const what = `${version} ${set}`;
     await findings.part(what, async () => {
       const folder = join(scratchFolder(), set);
@@ -117,6 +123,7 @@ async function checkSingle({ build, findings, what, folder, expected }: OpenedDa
   compareStore(findings, what, await storeOf(build, [node]), expected);
   compareFacts(findings, what, await readClusterFacts(node), expected.facts);
   await compareStatus(findings, what, [node], expected);
+  await compareShards(findings, what, node, expected);
   const { members } = await node.json<{ members: readonly { readonly tags: Record<string, string> }[] }>([
     'members',
     '--tags',
@@ -147,6 +154,44 @@ async function checkSingle({ build, findings, what, folder, expected }: OpenedDa
   compareFacts(findings, whatRestored, came, { ...facts, settings });
   findings.holds(`${whatRestored}: it is another cluster`, came.clusterId !== clusterId, clusterId);
   await restored.stop();
+}
+
+/** The nodes start without `--shard-hash` and `--shards`, so both must come from the data. */
+async function checkResized(set: SetName, opened: OpenedDataSet): Promise<void> {
+  const { build, findings, folder, expected } = opened;
+  await runOffline(opened, [
+    ['wal', 'verify', join(folder, 'ada')],
+    ['restore', join(folder, 'running.backup'), '--data-dir', join(folder, 'eve'), '--node-id', 'eve'],
+  ]);
+  for (const name of ['ada', 'eve']) {
+    const isRestored = name === 'eve';
+    const what = isRestored ? `${opened.what}, restored from a backup` : opened.what;
+    const node = await nodeOfSet(build, { set, name, folder });
+    node.start();
+    await node.ready();
+    compareStore(findings, what, await storeOf(build, [node]), expected, { hasOwnRevisions: isRestored });
+    const { version: _, ...settings } = expected.facts.settings;
+    const facts = isRestored ? { shardCount: expected.facts.shardCount, settings } : expected.facts;
+    compareFacts(findings, what, await readClusterFacts(node), facts);
+    await compareShards(findings, what, node, expected);
+    if (!isRestored) await compareStatus(findings, what, [node], expected);
+    await node.stop('SIGKILL');
+  }
+}
+
+async function compareShards(findings: Findings, what: string, node: NodeRun, expected: ExpectedSet): Promise<void> {
+  const { shards, facts } = expected;
+  if (shards === undefined) return;
+  await until(
+    `${what}: all shards are served`,
+    async () => (await node.json<NodeStatusJson>(['status'])).shardsOwned === facts.shardCount,
+  );
+  const { hash, shardOf, epochMin, features } = await readShardFacts(node);
+  findings.same(`${what}: shard hash`, hash, shards.hash);
+  findings.same(`${what}: shards of keys`, shardOf, shards.shardOf);
+  findings.holds(`${what}: every fencing token is above ${shards.epochMax}`, epochMin > shards.epochMax, epochMin);
+  const disabled = shards.features.filter((name) => !features.includes(name));
+  findings.same(`${what}: features that are no longer enabled`, disabled, []);
 }
 
 async function checkKilled({ build, findings, what, folder, expected }: OpenedDataSet): Promise<void> {

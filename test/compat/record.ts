@@ -32,7 +32,9 @@ import {
   type NodeStatusJson,
   nodeOfSet,
   pack,
+  readShardFacts,
   readStore,
+  type SetName,
   summarizeStore,
   VOTERS,
 } from './data-sets.ts';
@@ -68,6 +70,13 @@ async function putSeries(kv: KvClient, name: string, count: number): Promise<voi
   }
 }
 
+/** The node writes a snapshot after 32 to 48 MiB of entries. */
+async function putUntilSnapshot(kv: KvClient, dataDir: string): Promise<void> {
+  const page = 'a page of text that stays the same, '.repeat(29_127);
+  for (let round = 1; round <= 49; round += 1) await kv.put('large', `${round}: ${page}`);
+  await until('a snapshot is written', () => readdirSync(join(dataDir, 'snap')).some((name) => name.endsWith('.snap')));
+}
+
 async function expectedOf(kv: KvClient, nodes: readonly NodeRun[], unsure?: string): Promise<ExpectedSet> {
   const statuses = await Promise.all(nodes.map((node) => node.json<NodeStatusJson>(['status'])));
   const { timing } = statuses[0] as NodeStatusJson;
@@ -91,11 +100,7 @@ async function recordSingle(folder: string): Promise<ExpectedSet> {
   const kv = await connectKvWithBuild(build, node.management);
   // This setting is in the snapshot. The voters have it only in the log.
   await ctl(node, 'shards', 'set', '--balance', 'load');
-  // The node writes a snapshot after 32 to 48 MiB of entries.
-  const page = 'a page of text that stays the same, '.repeat(29_127);
-  for (let round = 1; round <= 49; round += 1) await kv.put('large', `${round}: ${page}`);
-  const snapshots = (): string[] => readdirSync(join(folder, 'ada', 'snap')).filter((name) => name.endsWith('.snap'));
-  await until('a snapshot is written', async () => snapshots().length > 0);
+  await putUntilSnapshot(kv, join(folder, 'ada'));
   await putManyKinds(kv);
   await putSeries(kv, 'small', 3_000);
   await ctl(node, 'shards', 'set', '--weight', 'ada=2.5', '--cost', '17=50', '--cost', '100-199=3', '--replicas', '1');
@@ -106,10 +111,28 @@ async function recordSingle(folder: string): Promise<ExpectedSet> {
   await ctl(node, 'shards', 'resize', '--done');
   await ctl(node, 'shards', 'set', '--cost', '18=51', '--pin', '30-39=ada', '--avoid', '40-49=elsewhere');
   await ctl(node, 'backup', join(folder, 'running.backup'));
-  const expected = await expectedOf(kv, [node]);
+  const expected = { ...(await expectedOf(kv, [node])), shards: await readShardFacts(node) };
   await kv.close();
   await node.stop();
   await funknode('backup', 'save', join(folder, 'ada'), join(folder, 'stopped.backup'));
+  return expected;
+}
+
+async function recordResized(set: SetName, folder: string): Promise<ExpectedSet> {
+  const node = await nodeOfSet(build, { set, name: 'ada', folder });
+  node.start(['--bootstrap', '--shards', '64', '--shard-hash', 'murmur3']);
+  await node.ready();
+  const kv = await connectKvWithBuild(build, node.management);
+  await kv.put('before', 'the resize');
+  await ctl(node, 'shards', 'resize', '96');
+  await ctl(node, 'shards', 'resize', '--done');
+  await ctl(node, 'shards', 'set', '--avoid', '40-49=node.kubernetes.io/instance-type=memory-optimized-16xlarge');
+  if (set === 'resized-snapshot') await putUntilSnapshot(kv, join(folder, 'ada'));
+  await kv.put('after', 'the resize');
+  await ctl(node, 'backup', join(folder, 'running.backup'));
+  const expected = { ...(await expectedOf(kv, [node])), shards: await readShardFacts(node) };
+  await kv.close();
+  await node.stop('SIGKILL');
   return expected;
 }
 
@@ -244,7 +267,14 @@ async function recordApplication(folder: string): Promise<ExpectedSet> {
   return { ...expected, ...(JSON.parse(out) as Pick<ExpectedSet, 'revision' | 'killedAt' | 'written'>) };
 }
 
-const RECORDERS = { application: recordApplication, single: recordSingle, killed: recordKilled, voters: recordVoters };
+const RECORDERS: Readonly<Record<SetName, (folder: string) => Promise<ExpectedSet>>> = {
+  application: recordApplication,
+  single: recordSingle,
+  killed: recordKilled,
+  voters: recordVoters,
+  'resized-log': (folder) => recordResized('resized-log', folder),
+  'resized-snapshot': (folder) => recordResized('resized-snapshot', folder),
+};
 const expected: Record<string, ExpectedSet | string> = { version };
 for (const [set, record] of Object.entries(RECORDERS)) {
   const folder = scratchFolder();

@@ -39,6 +39,8 @@ export const UPGRADES: readonly (readonly [Release, Security])[] = [
   ['0.4.0', 'secured'],
   ['0.5.0', 'plain'],
   ['0.5.0', 'secured'],
+  ['0.6.0', 'plain'],
+  ['0.6.0', 'secured'],
 ];
 
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
