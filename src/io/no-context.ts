@@ -4,14 +4,27 @@ import { AsyncResource } from 'node:async_hooks';
 const OPTIONS = { requireManualDestroy: true };
 const createResource = (): AsyncResource => new AsyncResource('funknode', OPTIONS);
 
-const EMPTY: AsyncResource = createResource();
-// A framework can load this module during a request, and Node.js has no API for an empty context. It keeps the stores
-// under the first of these symbols before version 24, and under the second since then.
-for (const key of Object.getOwnPropertySymbols(EMPTY))
-  if (key.description === 'kResourceStore' || key.description === 'context_frame') Reflect.set(EMPTY, key, undefined);
+// A framework can load this module during a request, and no runtime has an API for an empty context.
+const empty: { resource: AsyncResource } = { resource: createResource() };
+
+// Node.js keeps the stores under the first of these symbols before version 24, and under the second since then.
+for (const key of Object.getOwnPropertySymbols(empty.resource))
+  if (key.description === 'kResourceStore' || key.description === 'context_frame')
+    Reflect.set(empty.resource, key, undefined);
+
+// Bun and Deno keep them in a private field, so the resource is replaced in a callback that they run without a context.
+// That happens sooner than a node can start.
+if ('bun' in process.versions) {
+  // Bun restores a context only for a promise's handlers. Without one, it passes the value on, and reads its `then`.
+  void Promise.resolve(Object.defineProperty({}, 'then', { get: replaceResource })).then();
+} else if ('deno' in process.versions) AbortSignal.timeout(0).addEventListener('abort', replaceResource);
+
+function replaceResource(): void {
+  empty.resource = createResource();
+}
 
 /** Calls `work` in a context in which every `AsyncLocalStorage` is empty. */
 export function withoutContext<Result>(work: () => Result): Result {
   // Each call needs its own resource, because `enterWith` modifies the current one.
-  return EMPTY.runInAsyncScope(createResource).runInAsyncScope(work);
+  return empty.resource.runInAsyncScope(createResource).runInAsyncScope(work);
 }

@@ -26,6 +26,25 @@ function createProject(name: string, packages: readonly string[], files: Readonl
   return project;
 }
 
+/** Loads the package during a request, whose async context must not reach the entities. */
+const LAZY_ENTITIES = `
+const requests = new (require('node:async_hooks').AsyncLocalStorage)();
+requests.run('the first request', async () => {
+  const { FunkNode } = require('funknode');
+  const { Entity, entities } = require('funknode/entities');
+  class Probe extends Entity {
+    look() {
+      return requests.getStore() ?? 'no request';
+    }
+  }
+  const node = new FunkNode({ ...JSON.parse(process.env.EXAMPLE_OPTIONS), bootstrap: true });
+  const app = entities(node, { Probe });
+  await node.start();
+  await node.ready();
+  console.log('the entity sees', await app.get(Probe, 'key').look());
+  await node.stop();
+});`;
+
 const AS_TEST = `test('the example', example, 300_000);`;
 
 describe('the example', () => {
@@ -83,7 +102,8 @@ describe('the example', () => {
   ] as const;
   for (const { name, release, command } of runtimes)
     it(`runs in ${name} as a plain node, as a secured node, and in the caller's thread`, async () => {
-      const project = createProject(name, [release], { 'example.ts': exampleSource() });
+      const project = createProject(name, [release], { 'example.ts': exampleSource(), 'lazy.cjs': LAZY_ENTITIES });
+      assert.match(await run(project, [...command, 'lazy.cjs']), /the entity sees no request/);
       for (const node of [{}, { secure: true }, { thread: 'caller' }] as const)
         await assertExampleRuns(project, [...command, 'example.ts'], { node });
     });
