@@ -37,6 +37,14 @@ export function revokeKeyCommand(key: string): string {
   return `"funkctl node rm ${shellOperand(KEY_PREFIX + key)}"`;
 }
 
+/** The cluster cannot tell a node's own key from the key of a pool that currently has no other members. */
+export function poolKeyAdvice(node: string): string {
+  return (
+    'if other nodes will start with this key, as in a pool of workers, give them a new key, or stop ' +
+    `${node} and run "funkctl node add ${shellOperand(node)}"`
+  );
+}
+
 /** `key` is empty if the node has not announced it. */
 export function sharedCertificateText(node: string, key: string, sharers: readonly string[]): string {
   const more = sharers.length > SHARERS_MAX ? ` and ${sharers.length - SHARERS_MAX} more` : '';

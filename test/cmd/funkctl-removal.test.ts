@@ -25,3 +25,19 @@ it('removes the node that it is connected to, even if that node is the leader or
   assert.equal((await runHosted(['-e', address, 'node', 'rm', 'n2'])).code, 0);
   assert.match((await runHosted(['-e', address, 'members'])).out, /^n2 .* removed /m);
 });
+
+it("warns about the fate of a key from the operator's CA", async () => {
+  await using cluster = await clusterOfTwo();
+  const { handle, address } = cluster.leader;
+  handle.answers.removeNode = () => undefined;
+  const removeWith = async (keyOf: (name: string) => string): Promise<string> => {
+    const members = handle.view().members.map((member) => ({
+      ...member,
+      tags: new Map([...member.tags, ['fn.cn', 'workers'], ['fn.cert', keyOf(member.name)]]),
+    }));
+    handle.change({ members });
+    return (await runHosted(['-e', address, 'node', 'rm', 'n2'])).err;
+  };
+  assert.match(await removeWith(() => 'shared'), /Warning: .* keeps its access/);
+  assert.match(await removeWith((name) => name), /Warning: .* rejects it: .* pool of workers.*"funkctl node add n2"/);
+});

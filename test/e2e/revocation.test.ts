@@ -158,6 +158,20 @@ describe('with an own CA', OPTIONS, () => {
     await n3.kv.put('k', 'v', CALL);
   });
 
+  it('warns when it revokes the key of a pool, and the advised command lets new workers join', async () => {
+    await using cluster = new SecuredCluster('an own CA');
+    const n1 = await cluster.create();
+    const pool = cluster.newFiles('workers');
+    for (const worker of await Promise.all(['w1', 'w2'].map((id) => cluster.join(id, n1, pool)))) {
+      await n1.handle.removeNode(worker.id);
+      await worker.stop();
+    }
+    assert.match(cluster.logged.join('\n'), /^revoked the key .* pool of workers.*"funkctl node add w2"$/mu);
+    await until(() => n1.members.every(({ isRemoved }) => isRemoved !== true));
+    await (await cluster.admin(n1)).addNode('w2');
+    await cluster.join('w3', n1, pool);
+  });
+
   it('nodes with the same name keep their access, and the removed one loses it, also after a renewal', async () => {
     await using cluster = new SecuredCluster('an own CA');
     const [files1, files2] = [cluster.newFiles('peer'), cluster.newFiles('peer')];

@@ -6,7 +6,7 @@ import {
   announcedCertificate,
   mayShareCertificate,
 } from '../../../src/model/node-certificate.ts';
-import { namedKey, sharedCertificateText } from '../../../src/model/removal.ts';
+import { namedKey, poolKeyAdvice, sharedCertificateText } from '../../../src/model/removal.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_TIMED_OUT, ExitError } from '../exit-codes.ts';
@@ -37,7 +37,7 @@ const TRANSIENT_REASONS: readonly string[] = ['FUNK_NO_LEADER', 'FUNK_NOT_LEADER
  */
 export async function removeNode(node: string, options: GlobalOptions): Promise<void> {
   const { leaderId, warning } = await withNode(options, async (client) => ({
-    warning: await sharedCertificateWarning(client, node),
+    warning: await certificateWarning(client, node),
     leaderId: await remove(client, node),
   }));
   if (warning !== undefined) printNotice(`Warning: ${warning}`);
@@ -45,15 +45,21 @@ export async function removeNode(node: string, options: GlobalOptions): Promise<
   printLine(`${namedKey(node) === undefined ? 'Node' : 'Key'} ${printable(node)} removed from cluster`);
 }
 
-async function sharedCertificateWarning(client: ManagementClient, node: string): Promise<string | undefined> {
+async function certificateWarning(client: ManagementClient, node: string): Promise<string | undefined> {
   const certificateOf = ({ tags }: ClusterMember): AnnouncedCertificate =>
     announcedCertificate(new Map(Object.entries(tags)));
   const { members } = await client.members();
   const own = members.filter(({ name }) => name === node).map(certificateOf)[0];
   if (own === undefined) return undefined;
-  const others = members.filter(({ name, serfState }) => name !== node && serfState === 'alive');
+  const others = members.filter(
+    ({ name, serfState, raftState, isRemoved }) =>
+      name !== node && !isRemoved && (serfState === 'alive' || serfState === 'leaving' || raftState !== ''),
+  );
   const sharers = others.filter((member) => mayShareCertificate(own, certificateOf(member))).map(({ name }) => name);
-  return sharers.length > 0 ? sharedCertificateText(node, own.id ?? '', sharers) : undefined;
+  if (sharers.length > 0) return sharedCertificateText(node, own.id ?? '', sharers);
+  // Only a certificate from the operator's CA has a name, and only its key can be shared.
+  if (own.name === undefined || own.id === undefined) return undefined;
+  return `no running member shares the key of ${node}, so the cluster now rejects it: ${poolKeyAdvice(node)}`;
 }
 
 async function remove(client: ManagementClient, node: string): Promise<string> {

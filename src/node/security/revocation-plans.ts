@@ -17,7 +17,7 @@ import {
   type StoredRevocation,
   storedRevocations,
 } from '../../model/node-certificate.ts';
-import { revokeKeyCommand, sharedCertificateText } from '../../model/removal.ts';
+import { poolKeyAdvice, revokeKeyCommand, sharedCertificateText } from '../../model/removal.ts';
 
 /** A gossip member and its certificate. */
 export interface Holder extends AnnouncedCertificate {
@@ -182,6 +182,9 @@ export class OperatorCaPlans implements RevocationPlans {
         ? info(`revoked the common name of the removed node ${node}`, changes)
         : { changes, level: 'warn', text };
     }
+    const mayBelongToPool = previous === undefined && next.name !== nameDigest(node);
+    if (sharing === 'own' && mayBelongToPool)
+      return { changes, level: 'warn', text: `revoked ${subject}: ${poolKeyAdvice(node)}` };
     if (sharing === 'own') return info(`revoked ${subject}`, changes);
     const advice = `to revoke it, run ${revokeKeyCommand(key)}`;
     return info(`suspended ${subject} until another member uses it; ${advice}`, changes);
