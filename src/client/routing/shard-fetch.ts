@@ -22,6 +22,7 @@ import {
 } from './retry-rules.ts';
 import type { RequestQueue } from '../../api/routing/request-queue.ts';
 import { connect } from 'node:net';
+import { nextPoll, SERVER_IDLE_MS_MIN } from '../../io/next-poll.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
 /** No owner could be reached in time, or too many requests were waiting. No application has seen the request. */
@@ -101,6 +102,8 @@ export class ShardFetch {
   readonly #owners: OwnerCache;
   readonly #queue: RequestQueue;
   readonly #listening: ListeningCheck = new ListeningCheck();
+  /** A time after which the event loop is known to have polled its sockets. */
+  #polledAfter: number = performance.now();
 
   constructor(options: ShardFetchOptions) {
     this.#options = options;
@@ -180,6 +183,12 @@ export class ShardFetch {
     // Skip the check for a custom `fetch`, which has its own timeouts and may not use sockets.
     if (this.#options.fetch === undefined && !(await this.#listening.isListening(target.endpoint))) {
       return this.#markUnreachable(target);
+    }
+    // After a stall, `fetch` could choose a connection that the owner has closed, which only a retry would hide.
+    const now = performance.now();
+    if (!(how.canRepeat && how.isIdempotent) && now - this.#polledAfter > SERVER_IDLE_MS_MIN) {
+      await nextPoll();
+      this.#polledAfter = now;
     }
     init.signal?.throwIfAborted();
     trace?.recordAttempt(target.endpoint, { shard: target.shard, owner: target.node });

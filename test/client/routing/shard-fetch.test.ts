@@ -55,6 +55,10 @@ class NamedServer {
     return this;
   }
 
+  closeConnections(): void {
+    this.#server?.closeAllConnections();
+  }
+
   kill(): void {
     this.#server?.close();
     this.#server?.closeAllConnections();
@@ -103,6 +107,18 @@ async function silentPort(): Promise<number> {
 }
 
 const of = (key: number) => ({ shardOf: (count: number) => shardOfInteger(key, count) });
+
+it('does not send a POST on a connection that was closed while the process stalled', async (t) => {
+  const { source, servers, web } = await rig(['a']);
+  show(source, servers, ['a']);
+  const post = async (): Promise<string> => (await web.fetch('/', { method: 'POST', body: 'x' })).text();
+  await post();
+  await sleep(0);
+  const now = performance.now.bind(performance);
+  t.mock.method(performance, 'now', () => now() + 1_000);
+  servers[0]?.closeConnections();
+  assert.equal(await post(), 'a:/:x');
+});
 
 describe('fetch by shard', () => {
   it('sends the path, query, body and custom headers to the owner', async () => {
