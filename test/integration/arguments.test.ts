@@ -173,6 +173,10 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
     ['away', away, ''],
     ['ms', 1, 'number fraction'],
   ],
+  'ShardRouter.isStillAway': [
+    ['ask', ask, ''],
+    ['away', away, ''],
+  ],
   'ShardRouter.onAway': [
     ['ask', ask, ''],
     ['away', away, ''],

@@ -1,4 +1,4 @@
-/** Tests that no kind of open request makes a node miss the deadline of a release. */
+/** Tests that no kind of open request makes a node miss the deadline of a release, and that no other is closed. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -10,13 +10,21 @@ import { startCluster } from '../../src/testing.ts';
 import { WORDS, WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
 import { until } from '../support/until.ts';
 
-const STREAMS = ['events', 'fetch body', 'gRPC stream', 'upgrade'];
+const STREAMS = ['events', 'gRPC stream', 'upgrade'];
 const HANDLERS = ['fetch handler', 'gRPC call', 'long poll'];
+/** The requests that are closed, by what `onRelease` does. */
+const CLOSED = {
+  'calls whenIdle': [...STREAMS, ...HANDLERS],
+  'waits for a stream itself': [...STREAMS, ...HANDLERS, 'fetch body'],
+  'does not wait': [],
+};
 
 describe('requests that outlast a release', { concurrency: true, timeout: 120_000 }, () => {
-  for (const waits of [true, false])
-    it(`are closed, and the node keeps its other shard (${waits ? 'with' : 'without'} whenIdle)`, async (t) => {
+  for (const [hook, expected] of Object.entries(CLOSED))
+    it(`are closed only as needed, and the node keeps its other shard, if the hook ${hook}`, async (t) => {
       const losses: string[] = [];
+      const errors: string[] = [];
+      const streamEnds: Promise<unknown>[] = [];
       const signals: (AbortSignal | undefined)[] = [];
       const acquired: { shard: number; state: string; hasEnded: boolean | undefined }[] = [];
       const cluster = await startCluster({
@@ -25,7 +33,8 @@ describe('requests that outlast a release', { concurrency: true, timeout: 120_00
         setup: ({ id }) => ({
           onLost: ({ reason }) => void losses.push(reason),
           onRelease: async (shards, _deadline, { handOver }) => {
-            if (waits) await words.router.whenIdle(shards);
+            if (hook === 'calls whenIdle') await words.router.whenIdle(shards);
+            if (hook === 'waits for a stream itself') await Promise.all(shards.map((shard) => streamEnds[shard]));
             for (const shard of shards) handOver(shard, Buffer.from('saved'));
           },
           onAcquire: async ({ shards }) => {
@@ -36,7 +45,10 @@ describe('requests that outlast a release', { concurrency: true, timeout: 120_00
         }),
       });
       const a = cluster.nodes[0] ?? assert.fail();
-      const words: WordServer = new WordServer('a', a, { waitMsMax: 60_000 });
+      const words: WordServer = new WordServer('a', a, {
+        waitMsMax: 60_000,
+        onError: (error, operation) => errors.push(`${operation}: ${error}`),
+      });
       const routing = new HttpRouting(words.router);
       const closed: string[][] = [[], []];
       const canceled: number[] = [];
@@ -67,6 +79,7 @@ describe('requests that outlast a release', { concurrency: true, timeout: 120_00
       };
       words.handlers.recite = (call) => {
         started += 1;
+        streamEnds[call.request.shard] = once(call, 'cancelled');
         call.on('cancelled', () => canceled.push(call.request.shard));
       };
       await Promise.all([words.listen(), once(server.listen(0, '127.0.0.1'), 'listening')]);
@@ -113,8 +126,12 @@ describe('requests that outlast a release', { concurrency: true, timeout: 120_00
       const shard = acquired[0]?.shard ?? assert.fail(`lost all shards: ${losses}`);
       assert.deepEqual({ losses, acquired }, { losses: [], acquired: [{ shard, state: 'saved', hasEnded: true }] });
       await adding;
-      const expected = [...STREAMS, ...(waits ? HANDLERS : [])].sort().join();
-      await until(expected, () => closed[shard]?.sort().join() === expected || String(closed[shard]), 20_000);
-      assert.deepEqual([closed[1 - shard], canceled], [[], [shard, shard]]);
+      await cluster.advance(5_000);
+      const names = expected.toSorted().join();
+      await until(names, () => closed[shard]?.sort().join() === names || String(closed[shard]), 20_000);
+      const cancelable = expected.filter((name) => name === 'gRPC stream' || name === 'fetch body');
+      assert.deepEqual([closed[1 - shard], canceled], [[], cancelable.map(() => shard)]);
+      assert.equal(errors.length, expected.length);
+      for (const error of errors) assert.match(error, new RegExp(`^serving .* for shard ${shard}: .*outlasted`, 'u'));
     });
 });

@@ -7,12 +7,11 @@ import type { Ownership } from '../../model/shard-map.ts';
 import { addForwardedFor, endToEndHeaders, flatHeaders, toHeaderPairs, reasonPhrase } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, RequestHead, ShardOf } from './http-routing.ts';
-import { overdueError } from './overdue-requests.ts';
 import type { RequestBody } from './owner-exchange.ts';
 import { RequestTrace } from '../../api/routing/request-trace.ts';
 import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
 import { servedHeaders, TRANSIT_HEADERS } from '../../api/routing/route-headers.ts';
-import type { Here } from './shard-router.ts';
+import type { Here, ShardRouter } from './shard-router.ts';
 
 interface FetchCall {
   readonly request: Request;
@@ -38,7 +37,6 @@ const BODYLESS: readonly number[] = [204, 205, 304];
  * delivered.
  */
 const CLIENT_CLOSED_REQUEST = 499;
-const OVERDUE = Symbol('overdue');
 
 /**
  * Serves a request. Rejects only with an error from `handle`, which the server or framework turns into its own error
@@ -65,14 +63,16 @@ export async function serveFetch(
   }
   try {
     const served = here === undefined ? request : withoutTransitHeaders(request);
-    const overdue = new Promise<typeof OVERDUE>((resolve) => here?.onOverdue(() => resolve(OVERDUE)));
+    const overdue = new Promise<RouteError>((resolve) =>
+      here?.onOverdue(() => resolve(router.failures.inRelease(here.ownership, request.method))),
+    );
     const handled = RequestTrace.continued(head.header, () => handle(served, here?.ownership));
     const response = await Promise.race([handled, overdue]);
-    if (response !== OVERDUE) return toServedResponse(response, router.self, here);
+    if (!(response instanceof RouteError)) return toServedResponse(response, request.method, router, here);
     Promise.resolve(handled)
       .then((late) => late.body?.cancel())
       .catch((error: unknown) => router.failures.inHandler(error, request.method));
-    return toRefusal(router.failures.inForwarding(overdueError(), request.method));
+    return toRefusal(response);
   } catch (error) {
     router.failures.inHandler(error, request.method);
     throw error;
@@ -181,19 +181,26 @@ function webStream(message: IncomingMessage): ReadableStream<Uint8Array> {
  * Returns a copy of the response with the owner's headers, because a `Response`'s headers may be immutable. A network
  * error or a protocol switch cannot be copied, and is returned unchanged.
  */
-function toServedResponse(response: Response, self: string, here: Here | undefined): Response {
+function toServedResponse(response: Response, method: string, router: ShardRouter, here: Here | undefined): Response {
   if (response.status < 200 || response.status > 599) return response;
   const all = new Headers(response.headers);
-  for (const [name, value] of Object.entries(servedHeaders(self, here?.ownership))) all.set(name, value);
-  const body = here === undefined || response.body === null ? response.body : closedWhenOverdue(response.body, here);
+  for (const [name, value] of Object.entries(servedHeaders(router.self, here?.ownership))) all.set(name, value);
+  const body =
+    here === undefined || response.body === null
+      ? response.body
+      : closedWhenOverdue(response.body, here, () => router.failures.inRelease(here.ownership, method));
   return new Response(body, { status: response.status, statusText: response.statusText, headers: all });
 }
 
 /**
- * Returns a body that fails if it outlasts the release of its shard. It is watched from its first read, because a
+ * Returns a body that fails if a release cannot wait for it any longer. It is watched from its first read, because a
  * server may drop a body without canceling it.
  */
-function closedWhenOverdue(body: ReadableStream<Uint8Array>, here: Here): ReadableStream<Uint8Array> {
+function closedWhenOverdue(
+  body: ReadableStream<Uint8Array>,
+  here: Here,
+  report: () => RouteError,
+): ReadableStream<Uint8Array> {
   const reader = body.getReader();
   let isWatched = false;
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
@@ -201,7 +208,7 @@ function closedWhenOverdue(body: ReadableStream<Uint8Array>, here: Here): Readab
       isWatched = true;
       reader.closed.then(here.end, here.end);
       here.onOverdue(() => {
-        const error = overdueError();
+        const error = report();
         controller.error(error);
         reader.cancel(error).catch(here.end);
       });

@@ -65,8 +65,12 @@ export async function serveRequest(
     const ownership = routed.kind === 'here' ? routed.ownership : undefined;
     if (routed.kind === 'here') {
       removeTransitHeaders(request);
-      // A complete response only waits for a slow client, and no longer needs the shard.
-      routed.onOverdue(() => (response.writableEnded ? routed.end() : request.socket.destroy()));
+      routed.onOverdue(() => {
+        // A complete response only waits for a slow client, and no longer needs the shard.
+        if (response.writableEnded) return routed.end();
+        router.failures.inRelease(routed.ownership, method);
+        request.socket.destroy();
+      });
       whenEnded(routed.end);
       onResponseStart(response, routed.endHold);
     }

@@ -224,7 +224,7 @@ export class HttpRouting implements Disposable {
       trace?.recordAttempt(placed.endpoint, placed);
       try {
         const send = (): Promise<OwnerAnswer> =>
-          askOwner(router, this.#agents, placed, this.#forwarded(head, placed, trace));
+          askOwner(router, this.#agents, placed, this.#forwarded(head, ask, placed));
         const answer = await (trace === undefined ? send() : trace.send(send));
         const { reason, map } = routeAnswerOf(answer.message);
         // Check the status too, because an application may have copied the header from another response.
@@ -278,7 +278,7 @@ export class HttpRouting implements Disposable {
     }
   }
 
-  #forwarded(head: RequestHead, away: Away, trace: RequestTrace | undefined): OwnerRequest {
+  #forwarded(head: RequestHead, ask: RouteAsk, away: Away): OwnerRequest {
     const hops = readRouteRequest(head.header).hops;
     const routing = {
       [HEADER_SHARD]: String(away.shard),
@@ -299,7 +299,7 @@ export class HttpRouting implements Disposable {
     // connection busy indefinitely.
     if (head.method === 'HEAD') headers['connection'] = 'close';
     if (head.upgrade !== undefined) Object.assign(headers, { connection: 'Upgrade', upgrade: head.upgrade });
-    trace?.writeTo((name, value) => {
+    ask.trace?.writeTo((name, value) => {
       headers[name] = value;
     });
     return {
@@ -309,6 +309,7 @@ export class HttpRouting implements Disposable {
       body: head.body,
       answerTimeoutMs: Math.min(this.#options.answerTimeoutMs ?? ANSWER_TIMEOUT_MS, TIMER_MS_MAX),
       signal: head.signal,
+      keepsConnecting: () => this.#router.isStillAway(ask, away),
       agent: head.upgrade === undefined ? this.#agents.agentOf(away.endpoint) : false,
       onInformation: head.onInformation,
     };

@@ -2,8 +2,10 @@
  * Manages keep-alive HTTP/1.1 connections to shard owners. Each endpoint has one pool, which is closed when the
  * endpoint is no longer published.
  */
-import { Agent as PlainAgent } from 'node:http';
+import { Agent as PlainAgent, type IncomingMessage } from 'node:http';
 import { Agent as TlsAgent, type RequestOptions } from 'node:https';
+import type { Socket } from 'node:net';
+import { SERVER_IDLE_MS_MIN } from '../../io/next-poll.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { LostConnections } from './lost-connections.ts';
 import { GRACE_MS } from './owner-connections.ts';
@@ -12,10 +14,17 @@ import type { ShardRouter } from './shard-router.ts';
 
 /**
  * The idle timeout. It is shorter than the 5 s after which Node.js servers close an idle connection, so that a request
- * is not sent on a connection that is being closed. A stall that outlasts the server's timeout can still cause that,
- * and the request then fails with `broken`.
+ * is not sent on a connection that is being closed.
  */
 const IDLE_MS = 2_000;
+
+/** The latest request on a connection. */
+interface Use {
+  readonly sentAt: number;
+  freedAt: number | undefined;
+  /** The response in progress, if it has a `Content-Length`. */
+  download: IncomingMessage | undefined;
+}
 
 /**
  * An agent that ignores the server name when choosing a pool. The name comes from the caller's `Host` header, so
@@ -28,7 +37,8 @@ class SharedTlsAgent extends TlsAgent {
 }
 
 export class OwnerAgents implements Disposable {
-  readonly lost: LostConnections = new LostConnections();
+  readonly #lost: LostConnections = new LostConnections();
+  readonly #uses: WeakMap<Socket, Use> = new WeakMap();
   readonly #router: ShardRouter;
   readonly #agents: Map<string, PlainAgent> = new Map();
   readonly #leaving: Set<PlainAgent> = new Set();
@@ -74,7 +84,10 @@ export class OwnerAgents implements Disposable {
   agentOf(endpoint: Endpoint): PlainAgent {
     const address = formatEndpoint(endpoint);
     const held = this.#agents.get(address);
-    if (held !== undefined) return held;
+    if (held !== undefined) {
+      this.#closeExpired(held);
+      return held;
+    }
     const { tls } = this.#router;
     // `maxSockets` is not set, because the agent would queue requests without a limit or timeout. `reserve` rejects
     // them instead.
@@ -82,8 +95,28 @@ export class OwnerAgents implements Disposable {
     // The TLS settings are passed with each request, because settings on the agent would take precedence over renewed
     // ones.
     const agent = tls === undefined ? new PlainAgent(options) : new SharedTlsAgent(options);
+    agent.on('free', (socket: Socket) => this.#onFree(socket));
     this.#agents.set(address, agent);
     return agent;
+  }
+
+  /**
+   * Returns whether the owner may have closed a pooled connection without this process having noticed yet. After a
+   * stall, even a response that has just been read can be old.
+   */
+  mayBeClosed(socket: Socket): boolean {
+    const use = this.#uses.get(socket);
+    return use !== undefined && performance.now() - use.sentAt > SERVER_IDLE_MS_MIN;
+  }
+
+  onSending(socket: Socket): void {
+    this.#lost.watch(socket);
+    this.#uses.set(socket, { sentAt: performance.now(), freedAt: undefined, download: undefined });
+  }
+
+  onResponse(response: IncomingMessage): void {
+    const use = this.#uses.get(response.socket);
+    if (use !== undefined && response.headers['content-length'] !== undefined) use.download = response;
   }
 
   [Symbol.dispose](): void {
@@ -93,6 +126,24 @@ export class OwnerAgents implements Disposable {
     this.#leaving.clear();
   }
 
+  #onFree(socket: Socket): void {
+    const use = this.#uses.get(socket);
+    if (use === undefined) return;
+    use.freedAt = performance.now();
+    use.download = undefined;
+  }
+
+  /** Applies the idle timeout, because a request can come before the agent's own timers after a stall. */
+  #closeExpired(agent: PlainAgent): void {
+    const now = performance.now();
+    for (const oldestFirst of Object.values(agent.freeSockets)) {
+      for (const socket of oldestFirst ?? []) {
+        if (now - (this.#uses.get(socket)?.freedAt ?? now) < IDLE_MS) break;
+        socket.destroy();
+      }
+    }
+  }
+
   #onGone(address: string): void {
     const agent = this.#agents.get(address);
     if (agent === undefined) return;
@@ -100,13 +151,30 @@ export class OwnerAgents implements Disposable {
     // Close idle connections now. Active ones are closed when their response completes.
     agent.maxFreeSockets = 0;
     for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
-    if (countOf(agent.sockets) === 0) return;
     this.#leaving.add(agent);
-    const limit = setTimeout(() => {
+    this.#closeAfterGrace(agent);
+  }
+
+  /**
+   * Closes the active connections, because the owner may be dead, and an endless stream would keep a stopped owner's
+   * process running. A download has an end, so it gets another period whenever it has advanced or awaits its caller.
+   */
+  #closeAfterGrace(agent: PlainAgent): void {
+    const sockets = Object.values(agent.sockets).flatMap((list) => list ?? []);
+    if (sockets.length === 0) {
       this.#leaving.delete(agent);
-      agent.destroy();
-    }, GRACE_MS);
-    limit.unref();
+      return;
+    }
+    const before = sockets.map((socket) => ({ socket, bytesRead: socket.bytesRead }));
+    const check = (): void => {
+      for (const { socket, bytesRead } of before) {
+        const download = this.#uses.get(socket)?.download;
+        const continues = download !== undefined && (socket.bytesRead > bytesRead || download.readableLength > 0);
+        if (!continues) socket.destroy();
+      }
+      this.#closeAfterGrace(agent);
+    };
+    setTimeout(() => setImmediate(check), GRACE_MS).unref();
   }
 }
 

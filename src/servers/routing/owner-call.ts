@@ -39,6 +39,8 @@ export interface OwnerCallRequest {
   /** The remaining time in milliseconds, or undefined if there is no deadline. */
   readonly timeoutMs: number | undefined;
   readonly messageBytesMax: number;
+  /** Returns whether a GOAWAY has excluded a stream. */
+  readonly isRefused?: (streamId: number) => boolean;
 }
 
 /** The HTTP/2 and gRPC headers that are not forwarded as metadata. */
@@ -84,15 +86,15 @@ export class OwnerCall {
     this.#stream.on('close', () => {
       // Also check the reset code, because Node.js resets a stream itself if a response exceeds its limits.
       events.closed?.(this.#isReset || this.#stream.rstCode !== constants.NGHTTP2_NO_ERROR ? 'reset' : 'closed');
-      this.#onClose(session);
+      this.#onClose(session, request);
     });
   }
 
   /** Calls `sent` when the next message can be sent. */
-  send(message: Uint8Array, sent: () => void): void {
+  send(message: Uint8Array, sent?: () => void): void {
     if (this.#stream.destroyed || this.#stream.writableEnded) return;
-    if (this.#stream.write(encodeGrpcFrame(message))) sent();
-    else this.#stream.once('drain', sent);
+    if (this.#stream.write(encodeGrpcFrame(message))) sent?.();
+    else if (sent !== undefined) this.#stream.once('drain', sent);
   }
 
   halfClose(): void {
@@ -163,12 +165,13 @@ export class OwnerCall {
     this.#end({ status: statusOfTrailers(trailers), how: 'answered', isBare: !this.#hasMetadata });
   }
 
-  #onClose(session: ClientHttp2Session): void {
+  #onClose(session: ClientHttp2Session, { isRefused }: OwnerCallRequest): void {
     if (this.#isOver) return;
     // When the connection is lost, Node.js reports the stream as canceled.
     const code = session.destroyed ? constants.NGHTTP2_INTERNAL_ERROR : this.#stream.rstCode;
     // The call was either never sent or refused before processing (RFC 9113 8.7).
-    const isUnsent = this.#stream.id === undefined || this.#stream.rstCode === constants.NGHTTP2_REFUSED_STREAM;
+    const { id, rstCode } = this.#stream;
+    const isUnsent = id === undefined || rstCode === constants.NGHTTP2_REFUSED_STREAM || isRefused?.(id) === true;
     const how = isUnsent ? 'unsent' : code === constants.NGHTTP2_CANCEL ? 'answered' : 'broken';
     this.#end({ status: statusOfReset(code ?? constants.NGHTTP2_INTERNAL_ERROR), how, isBare: !this.#hasMetadata });
   }

@@ -2,10 +2,10 @@
 import type { ConnectionOptions } from 'node:tls';
 
 /**
- * The connect timeout. An owner on the same network responds within milliseconds, and a request to a dead owner must be
- * rerouted quickly.
+ * The timeout for the TCP handshake, and again for the TLS handshake. Requests do not wait for it if their shard moves
+ * to another owner.
  */
-export const CONNECT_MS = 1_000;
+export const CONNECT_MS = 5_000;
 /** The initial back-off before reconnecting to an owner that did not respond. */
 export const REDIAL_MS = 50;
 /** The grace period for in-flight requests to an owner that no longer publishes its endpoint. */

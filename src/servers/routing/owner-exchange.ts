@@ -10,9 +10,9 @@ import { request as tlsRequest } from 'node:https';
 import { isIP, type Socket } from 'node:net';
 import { finished, type Readable } from 'node:stream';
 import { checkServerIdentity } from 'node:tls';
+import { nextPoll } from '../../io/next-poll.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { HeaderValues } from './http-headers.ts';
-import type { LostConnections } from './lost-connections.ts';
 import type { OwnerAgents } from './owner-agents.ts';
 import { CONNECT_MS, type OwnerTlsSettings, REDIAL_MS, tlsSettings } from './owner-connections.ts';
 import type { Away } from '../../api/routing/route-decision.ts';
@@ -34,6 +34,8 @@ export interface OwnerRequest {
   /** How long the owner may take to accept more of the body, and then to start its response, in milliseconds. */
   readonly answerTimeoutMs: number;
   readonly signal: AbortSignal;
+  /** Returns whether a connection that is slow to open is still worth waiting for. */
+  readonly keepsConnecting?: () => boolean;
   /** The connection pool, or `false` to use a dedicated connection. */
   readonly agent: Agent | false;
   /** Called for each interim response, such as 103. */
@@ -65,6 +67,8 @@ export type OwnerAnswer =
  * accept when they contact the owner directly.
  */
 const RESPONSE_HEADER_BYTES_MAX = 1024 * 1024;
+/** How often a request that waits for its connection checks whether its shard has moved, as a dead owner's will. */
+const REROUTE_CHECK_MS = 1_000;
 
 /**
  * Resolves when the response starts. Rejects with {@link OwnerUnreachableError} if nothing was sent, with `RouteError`
@@ -88,7 +92,7 @@ export function askOwner(
     }
     new OwnerExchange(request, away, ownerRequest, { resolve, reject, release }).start(
       router.tls !== undefined,
-      agents.lost,
+      agents,
     );
   });
 }
@@ -106,6 +110,8 @@ class OwnerExchange {
   readonly #ownerRequest: OwnerRequest;
   readonly #outcome: Outcome;
   #timer: NodeJS.Timeout | undefined;
+  /** The time spent on the current handshake. */
+  #handshakeMs = 0;
   #isSent = false;
   #isSettled = false;
   #tunnel: Socket | undefined;
@@ -117,22 +123,31 @@ class OwnerExchange {
     this.#outcome = outcome;
   }
 
-  start(isTls: boolean, lost: LostConnections): void {
+  start(isTls: boolean, agents: OwnerAgents): void {
     const request = this.#request;
     const { signal, onInformation } = this.#ownerRequest;
     const onAbort = (): void => this.#fail(new RouteAbandonedError('the caller cancelled the request'));
     signal.addEventListener('abort', onAbort, { once: true });
-    this.#timer = setTimeout(() => this.#onLost(undefined), CONNECT_MS);
+    this.#awaitHandshake();
     request.once('socket', (socket) => {
       const send = (): void => {
-        lost.watch(socket);
+        if (this.#isSettled || socket.destroyed) return;
+        agents.onSending(socket);
         this.#send();
       };
-      if (socket.connecting) socket.once(isTls ? 'secureConnect' : 'connect', send);
+      if (socket.connecting) {
+        socket.once('connect', () => {
+          this.#handshakeMs = 0;
+        });
+        socket.once(isTls ? 'secureConnect' : 'connect', send);
+      } else if (agents.mayBeClosed(socket)) void nextPoll().then(send);
       else send();
     });
     if (onInformation !== undefined) request.on('information', onInformation);
-    request.on('response', (message) => this.#answer({ kind: 'answer', message }));
+    request.on('response', (message) => {
+      agents.onResponse(message);
+      this.#answer({ kind: 'answer', message });
+    });
     request.on('upgrade', (message, socket, head) => this.#onUpgrade(message, socket, head));
     request.on('error', (cause) => this.#onLost(cause));
     request.once('close', () => {
@@ -143,8 +158,15 @@ class OwnerExchange {
     });
   }
 
+  #awaitHandshake(): void {
+    this.#timer = setTimeout(() => {
+      this.#handshakeMs += REROUTE_CHECK_MS;
+      if (this.#handshakeMs < CONNECT_MS && this.#ownerRequest.keepsConnecting?.() !== false) this.#awaitHandshake();
+      else this.#onLost(undefined);
+    }, REROUTE_CHECK_MS);
+  }
+
   #send(): void {
-    if (this.#isSettled) return;
     this.#isSent = true;
     clearTimeout(this.#timer);
     try {

@@ -3,7 +3,7 @@ import { type ClientHttp2Session, connect, type SecureClientSessionOptions } fro
 import { CONNECT_MS, type OwnerTls, REDIAL_MS, tlsSettings } from './owner-connections.ts';
 import { OwnerUnreachableError } from './shard-router.ts';
 
-/** The interval between pings on a connection, which is also the timeout for each ping. */
+/** The interval between pings on a connection, which is also how long it may stay silent after a ping. */
 const PING_MS = 5_000;
 /** The flow-control window for each stream. */
 const WINDOW_BYTES = 1024 * 1024;
@@ -32,6 +32,7 @@ export class OwnerSession {
   readonly #now: () => number;
   #isReady = false;
   #streamsMax = 0;
+  #lastStreamId: number = Number.POSITIVE_INFINITY;
   #calls = 0;
   #resets = 0;
   #resetsAt = 0;
@@ -44,8 +45,12 @@ export class OwnerSession {
         : connect(`https://${address}`, { ...OPTIONS, ...tlsSettings(tls) });
     this.session = session;
     this.#now = now;
+    session.on('goaway', (_code, lastStreamId) => {
+      this.#lastStreamId = lastStreamId;
+    });
     this.dialling = new Promise((resolve, reject) => {
       const limit = setTimeout(() => session.destroy(), CONNECT_MS);
+      if (tls !== undefined) session.socket.once('connect', () => limit.refresh());
       let cause: Error | undefined;
       session.once('connect', () => {
         clearTimeout(limit);
@@ -74,6 +79,14 @@ export class OwnerSession {
 
   get isReady(): boolean {
     return this.#isReady;
+  }
+
+  /**
+   * The last stream that the owner may have processed. Node.js reports the later ones as refused only if the GOAWAY has
+   * no error code.
+   */
+  get lastStreamId(): number {
+    return this.#lastStreamId;
   }
 
   get calls(): number {
@@ -109,13 +122,21 @@ export class OwnerSession {
   #startPings(): void {
     const { session } = this;
     let isAnswered = true;
-    const timer = setInterval(() => {
-      if (!isAnswered) session.destroy();
+    let bytesReadBefore = 0;
+    const check = (): void => {
       if (session.destroyed) return;
-      isAnswered = !session.ping(() => {
-        isAnswered = true;
-      });
-    }, PING_MS);
+      const { bytesRead } = session.socket;
+      // On a slow link, a ping or its response can be queued behind messages, so any data counts as a sign of life.
+      const isSilent = bytesRead === bytesReadBefore;
+      bytesReadBefore = bytesRead;
+      if (isAnswered) {
+        isAnswered = !session.ping(() => {
+          isAnswered = true;
+        });
+      } else if (isSilent) session.destroy();
+    };
+    // After a stall of this process, timers fire before the data that has arrived is read.
+    const timer = setInterval(() => setImmediate(check), PING_MS);
     timer.unref();
     session.once('close', () => clearInterval(timer));
   }

@@ -22,6 +22,8 @@ const SESSIONS_MAX = 64;
 /** A reservation for one call on a connection. */
 export interface CallSlot {
   readonly session: ClientHttp2Session;
+  /** Returns whether a GOAWAY has excluded a stream. */
+  readonly isRefused: (streamId: number) => boolean;
   /** Must be called exactly once, when the stream has closed or if it was never opened. */
   readonly release: (how: 'closed' | 'reset') => void;
 }
@@ -81,7 +83,7 @@ export class OwnerSessions implements Disposable {
       link.onCallEnded(how);
       this.#trim(address);
     };
-    return { session: link.session, release };
+    return { session: link.session, isRefused: (streamId) => streamId > link.lastStreamId, release };
   }
 
   /** Closes all idle connections to an endpoint except the newest. */

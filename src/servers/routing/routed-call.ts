@@ -6,8 +6,8 @@
  * - `placing` to `here`: this node owns the shard, and the handler sees an ordinary call.
  * - `placing` to `away`: another node owns the shard. Messages, metadata, status and cancellation are relayed between
  *   the caller and the owner.
- * - `away` to `placing`: the owner's application has not seen the call, and it can be retried because at most its first
- *   message was sent.
+ * - `away` to `placing`: the owner's application has not seen the call, and it can be retried because all of its
+ *   messages have been kept.
  * - Any phase to `over`: the call was rejected or completed, or the caller disconnected.
  */
 import {
@@ -21,7 +21,6 @@ import { remainingMsUntil } from '../../io/deadlines.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { MethodRoute } from './grpc-routing.ts';
 import { grpcEnd, grpcRequest } from '../../api/routing/grpc-trace.ts';
-import { overdueError } from './overdue-requests.ts';
 import { OwnerCall, type OwnerCallEnd } from './owner-call.ts';
 import type { CallSlot, OwnerSessions } from './owner-sessions.ts';
 import { type Away, requireSynchronous } from '../../api/routing/route-decision.ts';
@@ -45,6 +44,13 @@ import type { Ownership } from '../../model/shard-map.ts';
 
 /** The ownership under which each call is served, keyed by the metadata that its handler receives. */
 export const SERVED_OWNERSHIPS: WeakMap<Metadata, Ownership> = new WeakMap();
+
+/**
+ * The limits on the messages that follow a call's first one and are kept until the owner responds. A call that exceeds
+ * them is not retried.
+ */
+const RESENT_MESSAGES_MAX = 256;
+const RESENT_BYTES_MAX = 64 * 1024;
 
 /** A routed method. */
 export interface GrpcRoute {
@@ -86,7 +92,7 @@ export class RoutedCall extends ServerInterceptingCall {
   #metadata: Metadata = new Metadata();
   #request: RouteRequest = { shard: undefined, hops: 0, map: undefined, wantsRedirect: false };
   #phase: Phase = { kind: 'opening' };
-  /** Messages that have been read and may have to be resent. This holds the first message and at most one more. */
+  /** Messages that have been read and may have to be resent. */
   #held: RawMessage[] = [];
   /** Whether the caller has sent its last message, and whether the handler has been notified of that. */
   #isHalfClosed = false;
@@ -189,14 +195,13 @@ export class RoutedCall extends ServerInterceptingCall {
         return;
       case 'here':
         // This message may come from a read that was started for a previous owner, so it must not overtake the held
-        // first message.
+        // messages.
         if (this.#held.length > 0) this.#held.push(message);
         else this.#deliver(message);
         return;
       case 'away':
-        // The call cannot be retried after a second message, so no messages are kept.
-        this.#isRetryable = false;
-        this.#held = [];
+        if (this.#isRetryable) this.#held.push(message);
+        this.#limitHeld();
         phase.call.send(message.bytes, () => this.#next.startRead());
         return;
       case 'over':
@@ -295,7 +300,7 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#phase = { kind: 'here', served };
     this.#isServed = true;
     if (this.#route.requestStream || this.#route.responseStream) served.endHold();
-    served.onOverdue(() => this.#closeOverdue());
+    served.onOverdue(() => this.#closeOverdue(served.ownership));
     const metadata = this.#metadata.clone();
     for (const name of TRANSIT_HEADERS) metadata.remove(name);
     // Overwrite the caller's values, so that the handler can trust these headers.
@@ -305,8 +310,8 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#notifyHandler(() => this.#listener?.onReceiveMetadata(metadata));
   }
 
-  #closeOverdue(): void {
-    this.#refuse(overdueError());
+  #closeOverdue(ownership: Ownership): void {
+    this.#sendRefusal(this.#host.router.failures.inRelease(ownership, this.#route.path));
     // Notify the handler now, because the transport does so only once the caller has read all earlier messages.
     if (!this.#gone.signal.aborted) this.#onCancel();
     this.#isServed = false;
@@ -331,20 +336,27 @@ export class RoutedCall extends ServerInterceptingCall {
       throw error;
     }
     this.#phase = { kind: 'away', call };
-    const [first, second] = this.#held;
-    if (second !== undefined) {
-      this.#isRetryable = false;
-      this.#held = [];
-    }
-    if (first === undefined) this.#continueReading(call);
-    else
-      call.send(first.bytes, () => {
-        if (second === undefined) this.#continueReading(call);
-        else call.send(second.bytes, () => this.#continueReading(call));
-      });
+    const earlier = this.#held.slice(0, -1);
+    const last = this.#held.at(-1);
+    this.#limitHeld();
+    // These do not wait for each other, because a read that was started for a previous owner could overtake them.
+    for (const { bytes } of earlier) call.send(bytes);
+    if (last === undefined) this.#continueReading(call);
+    else call.send(last.bytes, () => this.#continueReading(call));
   }
 
-  #callOwner(ask: RouteAsk, away: Away, { session, release }: CallSlot): OwnerCall {
+  #limitHeld(): void {
+    const later = this.#held.slice(1);
+    const size = later.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    if (later.length > RESENT_MESSAGES_MAX || size > RESENT_BYTES_MAX) this.#endRetries();
+  }
+
+  #endRetries(): void {
+    this.#isRetryable = false;
+    this.#held = [];
+  }
+
+  #callOwner(ask: RouteAsk, away: Away, { session, isRefused, release }: CallSlot): OwnerCall {
     const { router, messageBytesMax } = this.#host;
     this.#trace?.recordAttempt(away.endpoint, away);
     const request = {
@@ -355,10 +367,12 @@ export class RoutedCall extends ServerInterceptingCall {
       metadata: this.#forwarded(away),
       timeoutMs: remainingTimeoutMs(this.#next.getDeadline()),
       messageBytesMax,
+      isRefused,
     } as const;
     return new OwnerCall(session, request, {
       metadata: (metadata) => {
         this.#hasSentMetadata = true;
+        this.#endRetries();
         this.#guard(() => this.#next.sendMetadata(metadata));
       },
       message: (bytes, taken) => this.#guard(() => this.#next.sendMessage(new RawMessage(bytes), taken)),
@@ -402,7 +416,7 @@ export class RoutedCall extends ServerInterceptingCall {
     if (this.#phase.kind !== 'away') return;
     const answer = readRouteAnswer((name) => status.metadata.get(name)[0]?.toString());
     const isElsewhere = isBare && isForAnotherNode(answer.reason);
-    if ((how === 'unsent' || isElsewhere) && this.#isRetryable && !this.#hasSentMetadata) {
+    if ((how === 'unsent' || isElsewhere) && this.#isRetryable) {
       this.#host.router.counts.onRetried(away.owner);
       this.#trace?.recordRefusal(answer.reason ?? 'unreachable', away);
       void this.#dispatch(forRetry(ask, answer.map), away, answer.reason);

@@ -55,6 +55,7 @@ export const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {
   },
   throwing: {
     shardOf: 'inside',
+    isStillAway: { ask: request, away },
     onAway: { ask: fields({ method: text }), away },
     onEndpointGone: { listener: callback },
   },

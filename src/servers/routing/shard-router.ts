@@ -54,8 +54,9 @@ export interface ShardRouterOptions {
   /** TLS settings for connections to owners. Default: no TLS. */
   readonly tls?: OwnerTls;
   /**
-   * Called with each error that fails a request, whether it comes from a shard function, a handler or forwarding. By
-   * default, errors are emitted as process warnings, at most five per minute.
+   * Called with each error that fails a request, whether it comes from a shard function, a handler or forwarding, and
+   * for each request that is closed so that a release can finish. By default, errors are emitted as process warnings,
+   * at most five per minute.
    */
   readonly onError?: (error: unknown, operation: string) => void;
 }
@@ -69,8 +70,8 @@ export interface Here {
   /** Call this if the request turns into a stream. A handover then waits for it only through `whenIdle`. */
   readonly endHold: () => void;
   /**
-   * Sets the function that closes the request if it outlasts the release of its shard. The next call to `end` removes
-   * that function.
+   * Sets the function that closes the request if a release cannot wait for it any longer. The next call to `end`
+   * removes that function.
    */
   readonly onOverdue: (close: () => void) => void;
 }
@@ -149,7 +150,7 @@ export class ShardRouter implements Disposable {
       countMax: options.waitingMax ?? WAITING_MAX,
       bytesMax: options.waitingBytesMax ?? WAITING_BYTES_MAX,
     });
-    this.#overdue = new OverdueRequests(handle, (shard) => this.#served.isAwaited(shard));
+    this.#overdue = new OverdueRequests(handle);
     this.#table = new RouteTable(handle, `ep.${this.service}`, {
       changed: () => this.#queue.retryAll(),
       gone: (address) => {
@@ -226,7 +227,8 @@ export class ShardRouter implements Disposable {
   ): Promise<void> {
     // During a resize, the hook may pass numbers of the new set, which has no requests. Its namesakes are still served.
     const isResizing = this.#table.map?.nextShardCount !== undefined;
-    const released = isResizing ? [...shards].filter((shard) => this.#handle.owns(shard) === undefined) : shards;
+    const released = [...shards].filter((shard) => !isResizing || this.#handle.owns(shard) === undefined);
+    this.#overdue.onAwaited(released.filter((shard) => this.#served.countOf(shard) > 0));
     return this.#served.whenIdle(released, options.signal);
   }
 
@@ -292,6 +294,16 @@ export class ShardRouter implements Disposable {
     await this.#wait(ask, { ...unreachable(away), cause, atMostMs: ms });
   }
 
+  /**
+   * Returns whether a request has time left to wait, and would still be forwarded to the same endpoint.
+   * @internal
+   */
+  isStillAway(ask: RouteAsk, away: Away): boolean {
+    if (this.#isOver || this.now() >= ask.until) return false;
+    const decision = decideRoute(this.#facts, ask);
+    return decision.kind === 'away' && formatEndpoint(decision.endpoint) === formatEndpoint(away.endpoint);
+  }
+
   /** Counts a forwarded request. `bring` calls this automatically, but callers of `place` must call it themselves. */
   onAway(ask: RouteAsk, away: Away): void {
     this.counts.onRouted(away.owner, ask.method);
@@ -318,12 +330,14 @@ export class ShardRouter implements Disposable {
     const endRequest = this.#served.begin(ownership.shard);
     const releaseHold = ownership.hold();
     let isHeld = true;
+    let hasEnded = false;
     let unwatch: (() => void) | undefined;
     const endHold = (): void => {
       isHeld = false;
       releaseHold();
     };
     const end = (): void => {
+      hasEnded = true;
       unwatch?.();
       endHold();
       endRequest();
@@ -335,7 +349,8 @@ export class ShardRouter implements Disposable {
         listener,
       );
       unwatch?.();
-      unwatch = this.#overdue.watch({ ownership, isStream: () => !isHeld, close });
+      const isAwaited = (): boolean => !hasEnded && this.#served.isAwaited(ownership.shard);
+      unwatch = this.#overdue.watch({ ownership, isStream: () => !isHeld, isAwaited, close });
     };
     return { kind: 'here', ownership, end, endHold, onOverdue };
   }
@@ -481,6 +496,15 @@ class RouteFailures {
     this.report(error, `the handler for ${method}`);
     this.#counts.onRefused('handler-failed');
     return new RouteError('handler-failed', 'the handler failed; see the log on the node that ran it');
+  }
+
+  /** Reports and counts a request that is closed so that a release can finish, and returns the error for its caller. */
+  inRelease({ shard }: Ownership, method: string): RouteError {
+    const message = 'the request outlasted the release of its shard; a new one will reach the new owner';
+    const error = new RouteError('broken', message);
+    this.report(error, `serving ${method} for shard ${shard}`);
+    this.#counts.onRefused(error.reason);
+    return error;
   }
 
   /**

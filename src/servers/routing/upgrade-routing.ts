@@ -67,7 +67,10 @@ export async function serveUpgrade(
     if (routed.kind === 'here') {
       removeTransitHeaders(request);
       routed.endHold();
-      routed.onOverdue(() => socket.destroy());
+      routed.onOverdue(() => {
+        failures.inRelease(routed.ownership, `${method} (upgrade)`);
+        socket.destroy();
+      });
       socket.once('close', routed.end);
       if (socket.destroyed) routed.end();
     }

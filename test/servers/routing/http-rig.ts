@@ -27,6 +27,7 @@ export interface HttpNode {
 }
 
 export interface HttpPair {
+  readonly cluster: FakeCluster;
   readonly forwarder: HttpNode;
   readonly owner: HttpNode;
 }
@@ -77,5 +78,5 @@ export async function httpPair(
       },
     };
   };
-  return { forwarder: await open('n1'), owner: await open('n2') };
+  return { cluster, forwarder: await open('n1'), owner: await open('n2') };
 }

@@ -1,40 +1,94 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, ShardId } from '../../../src/model/ids.ts';
+import { OwnershipEndedError } from '../../../src/model/ports/shard-hooks.ts';
 import type { Timers } from '../../../src/model/ports/timers.ts';
 import type { Ownership } from '../../../src/model/shard-map.ts';
 import { OverdueRequests } from '../../../src/servers/routing/overdue-requests.ts';
 
-describe('OverdueRequests', () => {
-  it('spares a stream whose shard has resumed, has a later release, or has a newer epoch', () => {
-    const due: (() => void)[] = [];
+/** One open stream on shard 0. */
+class Rig {
+  isClosed = false;
+  isAwaited = true;
+  isServed = false;
+  readonly overdue: OverdueRequests;
+  readonly #due: (() => void)[] = [];
+  readonly #ended: AbortController = new AbortController();
+
+  constructor() {
     const timers: Timers = {
       now: () => 0,
       soon: () => assert.fail(),
       after: (_ms, callback) => {
-        due.push(callback);
+        this.#due.push(callback);
         return { cancel: () => undefined, keepAlive: () => undefined };
       },
     };
-    const ownerships = [5, 5, 6, 5].map((epoch, shard) => ({ shard, epoch }) as Ownership);
-    const owns = (shard: number): Ownership | undefined => (shard === 0 ? ownerships[0] : undefined);
-    const overdue = new OverdueRequests({ now: () => 0, owns, timers }, () => true);
-    const closed: number[] = [];
-    for (const ownership of ownerships)
-      overdue.watch({ ownership, isStream: () => true, close: () => closed.push(ownership.shard) });
-    for (const shards of [[0, 1, 2, 3], [1]] as ShardId[][])
-      overdue.onReleasing({
-        kind: 'shardsReleasing',
-        layout: { shardCount: 100 },
-        shards,
-        epochs: shards.map(() => 5 as LogIndex),
-        to: [],
-        version: 9 as LogIndex,
-        deadline: 1_000,
-      });
-    for (const fire of due.splice(0, 2)) fire();
-    assert.deepEqual(closed, [3]);
-    for (const fire of due) fire();
-    assert.deepEqual(closed, [3, 1]);
+    const ownership = { shard: 0, epoch: 5, signal: this.#ended.signal } as Ownership;
+    this.overdue = new OverdueRequests({ now: () => 0, owns: () => (this.isServed ? ownership : undefined), timers });
+    const close = (): void => {
+      this.isClosed = true;
+    };
+    this.overdue.watch({ ownership, isStream: () => true, isAwaited: () => this.isAwaited, close });
+  }
+
+  release(epoch = 5): this {
+    this.overdue.onReleasing({
+      kind: 'shardsReleasing',
+      layout: { shardCount: 100 },
+      shards: [0 as ShardId],
+      epochs: [epoch as LogIndex],
+      to: [],
+      version: 9 as LogIndex,
+      deadline: 1_000,
+    });
+    return this;
+  }
+
+  end(reason: OwnershipEndedError['reason']): this {
+    this.#ended.abort(new OwnershipEndedError(reason));
+    return this;
+  }
+
+  /** Fires the next timers, of which each release has three. */
+  fire(count = 3): this {
+    for (const callback of this.#due.splice(0, count)) callback();
+    return this;
+  }
+}
+
+describe('OverdueRequests', () => {
+  it('spares a stream whose shard has resumed, has a later release, or has a newer epoch', () => {
+    const resumed = new Rig().release();
+    resumed.isServed = true;
+    assert.equal(resumed.fire().isClosed, false);
+    assert.equal(new Rig().release(4).fire().isClosed, false);
+    const superseded = new Rig().release().release();
+    assert.equal(superseded.fire().isClosed, false);
+    assert.equal(superseded.fire(1).isClosed, true);
+  });
+
+  it('spares a stream once the release has finished, until the shard returns and another release waits', () => {
+    const rig = new Rig().release().end('released');
+    assert.equal(rig.fire().isClosed, false);
+    assert.equal(rig.release(7).fire(1).isClosed, true);
+  });
+
+  it('closes a stream after a lost lease only if the hook waits for it', () => {
+    for (const isAwaited of [true, false]) {
+      const rig = new Rig().end('leaseLost').release();
+      rig.isAwaited = isAwaited;
+      assert.equal(rig.fire().isClosed, isAwaited);
+    }
+  });
+
+  it('closes a stream as soon as a hook starts to wait for it too late', async () => {
+    const rig = new Rig().release();
+    rig.isAwaited = false;
+    assert.equal(rig.fire(1).isClosed, false);
+    rig.isAwaited = true;
+    rig.overdue.onAwaited([0 as ShardId]);
+    await Promise.resolve();
+    assert.equal(rig.isClosed, true);
   });
 });

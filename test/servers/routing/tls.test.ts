@@ -3,8 +3,9 @@ import { credentials, ServerCredentials, status as Status } from '@grpc/grpc-js'
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, request as httpsRequest, type Server } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
 import { afterEach, describe, it } from 'node:test';
+import { pipeline } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { HttpRouting } from '../../../src/servers/routing/http-routing.ts';
 import type { OwnerTls, OwnerTlsSettings } from '../../../src/servers/routing/owner-connections.ts';
@@ -28,7 +29,20 @@ afterEach(() => {
   for (const close of closers.splice(0)) close();
 });
 
-async function startWordServers(tls: OwnerTls, waitMsMax = 500): Promise<WordClient> {
+/** Returns an endpoint that accepts connections at once, and relays them to `port` after a delay. */
+async function delayed(port: number, delayMs: number): Promise<{ host: string; port: number }> {
+  const host = '127.0.0.1';
+  if (delayMs === 0) return { host, port };
+  const relay = createTcpServer((socket) => {
+    socket.on('error', () => undefined);
+    setTimeout(() => pipeline(socket, connect(port, host), socket, () => undefined), delayMs);
+  });
+  await once(relay.listen(0, host), 'listening');
+  closers.push(() => relay.close());
+  return { host, port: (relay.address() as AddressInfo).port };
+}
+
+async function startWordServers(tls: OwnerTls, waitMsMax = 500, handshakeMs = 0): Promise<WordClient> {
   const [authority, key, certificate] = [AUTHORITY, NODE_KEY, NODE_CERTIFICATE].map((pem) => Buffer.from(pem)) as [
     Buffer,
     Buffer,
@@ -39,7 +53,9 @@ async function startWordServers(tls: OwnerTls, waitMsMax = 500): Promise<WordCli
     [{ private_key: key, cert_chain: certificate }],
     true,
   );
-  const servers = await wordServers(new FakeCluster(NODES), NODES, { tls, serverCredentials, waitMsMax });
+  const cluster = new FakeCluster(NODES);
+  const servers = await wordServers(cluster, NODES, { tls, serverCredentials, waitMsMax });
+  for (const { id, endpoint } of servers) cluster.publish(id, 'words', await delayed(endpoint.port, handshakeMs));
   const client = new WordClient(servers[0] as (typeof servers)[0], credentials.createSsl(authority, key, certificate));
   closers.push(() => client.close(), ...servers.map((server) => () => server.close()));
   return client;
@@ -51,7 +67,11 @@ interface Page {
 }
 
 /** Starts three shops that serve `/<shard>` over HTTPS, and returns a function that sends a request to the first. */
-async function openShops(tls: OwnerTls, waitMsMax = 500): Promise<(path: string, host?: string) => Promise<Page>> {
+async function openShops(
+  tls: OwnerTls,
+  waitMsMax = 500,
+  handshakeMs = 0,
+): Promise<(path: string, host?: string) => Promise<Page>> {
   const cluster = new FakeCluster(NODES);
   const ports: number[] = [];
   for (const id of NODES) {
@@ -66,7 +86,7 @@ async function openShops(tls: OwnerTls, waitMsMax = 500): Promise<(path: string,
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
     ports.push(port);
-    cluster.publish(id, 'shop', { host: '127.0.0.1', port });
+    cluster.publish(id, 'shop', await delayed(port, handshakeMs));
     closers.push(() => {
       server.close();
       server.closeAllConnections();
@@ -98,6 +118,13 @@ describe('routing over TLS', () => {
     assert.deepEqual(await ask('/0'), { status: 200, body: 'n1 0' });
     assert.deepEqual(await ask('/1'), { status: 200, body: 'n2 1' });
     assert.deepEqual(await ask('/2'), { status: 200, body: 'n3 1' });
+  });
+
+  it('reaches an owner whose handshake takes more than a second', async () => {
+    const client = await startWordServers(TRUSTED, 30_000, 1_200);
+    const ask = await openShops(TRUSTED, 30_000, 1_200);
+    const [said, page] = await Promise.all([client.say(1, 'hello'), ask('/1')]);
+    assert.deepEqual([said.echo?.node, page.body], ['n2', 'n2 1']);
   });
 
   it("verifies the certificate against the owner's address, regardless of the caller's Host header", async () => {

@@ -1,0 +1,90 @@
+/** Tests what happens to forwarded requests when an owner closes its connections or withdraws its endpoint. */
+import { Metadata } from '@grpc/grpc-js';
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import type { ServerResponse } from 'node:http';
+import { constants, createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { it } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { GRACE_MS } from '../../../src/servers/routing/owner-connections.ts';
+import { FakeCluster } from './fake-cluster.ts';
+import { WordClient, WordServer, WORDS } from './grpc-rig.ts';
+import { httpPair, OWNED } from './http-rig.ts';
+
+const OPTIONS = { timeout: 60_000 };
+
+for (const code of [constants.NGHTTP2_NO_ERROR, constants.NGHTTP2_ENHANCE_YOUR_CALM])
+  it(`resends all messages of a call that a GOAWAY with code ${code} has excluded`, OPTIONS, async (t) => {
+    // The owner echoes the first call on each connection, and refuses the second once it has arrived in full.
+    const owner = createServer().on('stream', (stream) => {
+      stream.on('error', () => undefined);
+      if (stream.id !== 1) return void stream.resume().on('end', () => stream.session?.goaway(code, 1));
+      stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true });
+      stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' })).pipe(stream);
+    });
+    owner.on('session', (session) => t.after(() => session.destroy()));
+    await once(owner.listen(0, '127.0.0.1'), 'listening');
+    const cluster = new FakeCluster(['n1', 'n2']);
+    const forwarder = new WordServer('n1', { handle: cluster.handle('n1') }, { waitMsMax: 30_000 });
+    await forwarder.listen();
+    cluster.publish('n2', 'words', { host: '127.0.0.1', port: (owner.address() as AddressInfo).port });
+    const words = new WordClient(forwarder);
+    t.after(() => {
+      for (const each of [words, forwarder, owner]) each.close();
+    });
+    const metadata = new Metadata();
+    metadata.set('shard', '1');
+    for (const { path, requestSerialize, responseDeserialize } of [WORDS.Talk, WORDS.Tell])
+      for (const length of [1, 1, 20]) {
+        const sent = Array.from({ length }, (_, at) => ({ shard: 1, text: String(at).repeat(1_000) }));
+        const call = words.client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
+        for (const word of sent) call.write(word);
+        assert.deepEqual(await call.end().toArray(), sent);
+      }
+  });
+
+for (const stallMs of [1_000, 7_000])
+  it(`does not reuse a connection that the owner closed during a stall of ${stallMs} ms`, OPTIONS, async (t) => {
+    const { forwarder, owner } = await httpPair(t, (routing) =>
+      routing.handler(OWNED, (request, response) => request.pipe(response)),
+    );
+    const forward = forwarder.routing.fetch(OWNED, () => assert.fail());
+    const echo = async (body: string): Promise<string> =>
+      (await forward(new Request('http://shop/', { method: 'POST', body }))).text();
+    await Promise.all([echo('one'), echo('two')]);
+    await nextTurn();
+    const now = performance.now.bind(performance);
+    t.mock.method(performance, 'now', () => now() + stallMs);
+    owner.server.closeAllConnections();
+    assert.equal(await echo('three'), 'three');
+  });
+
+it('relays a download from an owner that has left for as long as it advances', OPTIONS, async (t) => {
+  const responses: ServerResponse[] = [];
+  const { cluster, forwarder } = await httpPair(t, (routing) =>
+    routing.handler(OWNED, ({ url }, response) => {
+      response.writeHead(200, url === '/events' ? {} : { 'content-length': 3 }).write('a');
+      if (url !== '/silent') responses.push(response);
+    }),
+  );
+  const forward = forwarder.routing.fetch(OWNED, () => assert.fail());
+  const open = async (path: string): Promise<ReadableStreamDefaultReader> => {
+    const reader = (await forward(new Request(`http://shop/${path}`))).body?.getReader() ?? assert.fail();
+    await reader.read();
+    return reader;
+  };
+  const download = await open('download');
+  const events = await open('events');
+  const silent = await open('silent');
+  const timers = t.mock.method(globalThis, 'setTimeout');
+  cluster.publish('n2', 'shop', undefined);
+  const endGrace = timers.mock.calls.find((call) => call.arguments[1] === GRACE_MS)?.arguments[0] ?? assert.fail();
+  timers.mock.restore();
+  for (const response of responses) response.write('b');
+  await Promise.all([download.read(), events.read()]);
+  endGrace();
+  await Promise.all([assert.rejects(events.read()), assert.rejects(silent.read())]);
+  responses[0]?.end('c');
+  assert.equal(String((await download.read()).value), 'c');
+});
