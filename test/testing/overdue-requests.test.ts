@@ -14,9 +14,10 @@ const STREAMS = ['events', 'gRPC stream', 'upgrade'];
 const HANDLERS = ['fetch handler', 'gRPC call', 'long poll'];
 /** The requests that are closed, by what `onRelease` does. */
 const CLOSED = {
-  'calls whenIdle': [...STREAMS, ...HANDLERS],
-  'waits for a stream itself': [...STREAMS, ...HANDLERS, 'fetch body'],
+  'calls whenIdle': [...STREAMS, ...HANDLERS, 'fetch body'],
+  'waits for a stream itself': [...STREAMS, 'fetch body'],
   'does not wait': [],
+  'abandons whenIdle': [],
 };
 
 describe('requests that outlast a release', { concurrency: true, timeout: 120_000 }, () => {
@@ -33,6 +34,7 @@ describe('requests that outlast a release', { concurrency: true, timeout: 120_00
         setup: ({ id }) => ({
           onLost: ({ reason }) => void losses.push(reason),
           onRelease: async (shards, _deadline, { handOver }) => {
+            if (hook === 'abandons whenIdle') void words.router.whenIdle(shards);
             if (hook === 'calls whenIdle') await words.router.whenIdle(shards);
             if (hook === 'waits for a stream itself') await Promise.all(shards.map((shard) => streamEnds[shard]));
             for (const shard of shards) handOver(shard, Buffer.from('saved'));

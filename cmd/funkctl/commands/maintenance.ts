@@ -59,7 +59,10 @@ async function certificateWarning(client: ManagementClient, node: string): Promi
   if (sharers.length > 0) return sharedCertificateText(node, own.id ?? '', sharers);
   // Only a certificate from the operator's CA has a name, and only its key can be shared.
   if (own.name === undefined || own.id === undefined) return undefined;
-  return `no running member shares the key of ${node}, so the cluster now rejects it: ${poolKeyAdvice(node)}`;
+  return (
+    `no running member shares the key of ${node}, so the cluster now rejects it: ${poolKeyAdvice(node)}. ` +
+    'Neither is needed if the leader has logged that it only suspended the key'
+  );
 }
 
 async function remove(client: ManagementClient, node: string): Promise<string> {

@@ -34,7 +34,8 @@ export function hookCalls(
   return {
     isReleaseHookImplicit: onRelease === undefined,
     onRelease: async (call: ReleaseCall) => {
-      const states = onRelease === undefined ? [] : await callReleaseHook(onRelease, call);
+      const states =
+        onRelease === undefined ? [] : await ownerships.release(call, () => callReleaseHook(onRelease, call));
       const rest = await ownerships.whenFree(call, new Set(states.map(({ shard }) => shard)));
       // If the release was canceled, the shards have resumed or another release covers them.
       if (!call.signal.aborted || hookEndOf(call.signal) === 'lost') ownerships.onReleased(rest);

@@ -19,6 +19,7 @@ import {
   splitBySet,
 } from '../../model/ports/shard-hooks.ts';
 import type { Timer } from '../../model/ports/timers.ts';
+import { IS_HOOK_RUNNING } from '../../model/release-hook.ts';
 import {
   endsResize,
   holdTimeMs,
@@ -59,7 +60,7 @@ class Tenure {
   #holds = 0;
   #onFree: (() => void) | undefined;
 
-  constructor(shard: ShardId, epoch: LogIndex, onWatched: () => void) {
+  constructor(shard: ShardId, epoch: LogIndex, onWatched: () => void, isHookRunning: () => boolean) {
     const get = (): AbortSignal => {
       if (this.#controller === undefined) {
         this.#controller = new AbortController();
@@ -80,7 +81,10 @@ class Tenure {
       };
     };
     // These are not enumerable, so an ownership can still be compared, logged and cloned as plain data.
-    this.ownership = Object.defineProperties({ shard, epoch }, { signal: { get }, hold: { value: hold } }) as Ownership;
+    this.ownership = Object.defineProperties(
+      { shard, epoch },
+      { signal: { get }, hold: { value: hold }, [IS_HOOK_RUNNING]: { value: isHookRunning } },
+    ) as Ownership;
   }
 
   get isHeld(): boolean {
@@ -120,6 +124,8 @@ export class Ownerships {
   /** The lost slots that `onResume` reports if they are served again under the same epoch. */
   readonly #lost: Map<ShardId, LogIndex> = new Map();
   readonly #acquisitions: Map<ShardId, Acquisition> = new Map();
+  /** The number of calls to `onRelease` that are running for each slot. */
+  readonly #runningHooks: Map<ShardId, number> = new Map();
   #layout: ShardLayout = { shardCount: 0 };
   #resumeCheck: Timer | undefined;
   readonly #report: ReportFailure = applicationErrorReporter('FunkNode', undefined);
@@ -256,6 +262,24 @@ export class Ownerships {
     if (!this.#isIdle()) this.#end(shards, new OwnershipEndedError('released'));
   }
 
+  /** Calls `onRelease`, and records that it is running. */
+  async release<Result>({ shards }: ReleaseCall, hook: () => Promise<Result>): Promise<Result> {
+    this.#countHooks(shards, 1);
+    try {
+      return await hook();
+    } finally {
+      this.#countHooks(shards, -1);
+    }
+  }
+
+  #countHooks(shards: readonly OwnedSlot[], change: number): void {
+    for (const { shard } of shards) {
+      const count = (this.#runningHooks.get(shard) ?? 0) + change;
+      if (count > 0) this.#runningHooks.set(shard, count);
+      else this.#runningHooks.delete(shard);
+    }
+  }
+
   /** Calls `onAcquire` with a signal that, unlike the call's own, remains in effect after the hook resolves. */
   async acquire({ shards, epoch, signal }: AcquireCall, hook: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const acquisition = { controller: new AbortController(), left: shards.length, isResolved: false };
@@ -281,7 +305,7 @@ export class Ownerships {
   #findOrStart(tenures: Map<ShardId, Tenure>, shard: ShardId, epoch: LogIndex): Ownership {
     const known = tenures.get(shard);
     if (known?.ownership.epoch === epoch) return known.ownership;
-    const tenure = new Tenure(shard, epoch, this.#onWatched);
+    const tenure = new Tenure(shard, epoch, this.#onWatched, () => this.#runningHooks.has(shard));
     tenures.set(shard, tenure);
     known?.end(new OwnershipEndedError('moved'));
     return tenure.ownership;

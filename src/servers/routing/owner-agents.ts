@@ -18,12 +18,17 @@ import type { ShardRouter } from './shard-router.ts';
  */
 const IDLE_MS = 2_000;
 
+/** The number of grace periods for which a caller may pause a download from an owner that has left. */
+const PAUSES_MAX = 12;
+
 /** The latest request on a connection. */
 interface Use {
   readonly sentAt: number;
   freedAt: number | undefined;
   /** The response in progress, if it has a `Content-Length`. */
   download: IncomingMessage | undefined;
+  /** The number of consecutive grace periods in which the download has not advanced. */
+  pauses: number;
 }
 
 /**
@@ -111,7 +116,7 @@ export class OwnerAgents implements Disposable {
 
   onSending(socket: Socket): void {
     this.#lost.watch(socket);
-    this.#uses.set(socket, { sentAt: performance.now(), freedAt: undefined, download: undefined });
+    this.#uses.set(socket, { sentAt: performance.now(), freedAt: undefined, download: undefined, pauses: 0 });
   }
 
   onResponse(response: IncomingMessage): void {
@@ -152,14 +157,14 @@ export class OwnerAgents implements Disposable {
     agent.maxFreeSockets = 0;
     for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
     this.#leaving.add(agent);
-    this.#closeAfterGrace(agent);
+    this.#closeAfterGrace(agent, address);
   }
 
   /**
    * Closes the active connections, because the owner may be dead, and an endless stream would keep a stopped owner's
    * process running. A download has an end, so it gets another period whenever it has advanced or awaits its caller.
    */
-  #closeAfterGrace(agent: PlainAgent): void {
+  #closeAfterGrace(agent: PlainAgent, address: string): void {
     const sockets = Object.values(agent.sockets).flatMap((list) => list ?? []);
     if (sockets.length === 0) {
       this.#leaving.delete(agent);
@@ -168,14 +173,21 @@ export class OwnerAgents implements Disposable {
     const before = sockets.map((socket) => ({ socket, bytesRead: socket.bytesRead }));
     const check = (): void => {
       for (const { socket, bytesRead } of before) {
-        const download = this.#uses.get(socket)?.download;
-        const continues = download !== undefined && (socket.bytesRead > bytesRead || download.readableLength > 0);
-        if (!continues) socket.destroy();
+        const use = this.#uses.get(socket);
+        if (use !== undefined) use.pauses = socket.bytesRead > bytesRead ? 0 : use.pauses + 1;
+        if (socket.destroyed || mayContinue(use)) continue;
+        if (use !== undefined) this.#router.failures.afterWithdrawal(address);
+        socket.destroy();
       }
-      this.#closeAfterGrace(agent);
+      this.#closeAfterGrace(agent, address);
     };
     setTimeout(() => setImmediate(check), GRACE_MS).unref();
   }
+}
+
+function mayContinue(use: Use | undefined): boolean {
+  if (use?.download === undefined) return false;
+  return use.pauses === 0 || (use.download.readableLength > 0 && use.pauses < PAUSES_MAX);
 }
 
 function countOf(sockets: NodeJS.ReadOnlyDict<readonly unknown[]>): number {

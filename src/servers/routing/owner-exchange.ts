@@ -14,7 +14,7 @@ import { nextPoll } from '../../io/next-poll.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { HeaderValues } from './http-headers.ts';
 import type { OwnerAgents } from './owner-agents.ts';
-import { CONNECT_MS, type OwnerTlsSettings, REDIAL_MS, tlsSettings } from './owner-connections.ts';
+import { CONNECT_MS, type OwnerTlsSettings, REDIAL_MS, TLS_HANDSHAKE_MS, tlsSettings } from './owner-connections.ts';
 import type { Away } from '../../api/routing/route-decision.ts';
 import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
 import type { RouteReason } from '../../api/routing/route-headers.ts';
@@ -110,8 +110,6 @@ class OwnerExchange {
   readonly #ownerRequest: OwnerRequest;
   readonly #outcome: Outcome;
   #timer: NodeJS.Timeout | undefined;
-  /** The time spent on the current handshake. */
-  #handshakeMs = 0;
   #isSent = false;
   #isSettled = false;
   #tunnel: Socket | undefined;
@@ -128,7 +126,7 @@ class OwnerExchange {
     const { signal, onInformation } = this.#ownerRequest;
     const onAbort = (): void => this.#fail(new RouteAbandonedError('the caller cancelled the request'));
     signal.addEventListener('abort', onAbort, { once: true });
-    this.#awaitHandshake();
+    this.#awaitHandshake(CONNECT_MS);
     request.once('socket', (socket) => {
       const send = (): void => {
         if (this.#isSettled || socket.destroyed) return;
@@ -136,9 +134,7 @@ class OwnerExchange {
         this.#send();
       };
       if (socket.connecting) {
-        socket.once('connect', () => {
-          this.#handshakeMs = 0;
-        });
+        if (isTls) socket.once('connect', () => this.#awaitHandshake(TLS_HANDSHAKE_MS));
         socket.once(isTls ? 'secureConnect' : 'connect', send);
       } else if (agents.mayBeClosed(socket)) void nextPoll().then(send);
       else send();
@@ -158,10 +154,11 @@ class OwnerExchange {
     });
   }
 
-  #awaitHandshake(): void {
+  #awaitHandshake(timeoutMs: number): void {
+    clearTimeout(this.#timer);
     this.#timer = setTimeout(() => {
-      this.#handshakeMs += REROUTE_CHECK_MS;
-      if (this.#handshakeMs < CONNECT_MS && this.#ownerRequest.keepsConnecting?.() !== false) this.#awaitHandshake();
+      const leftMs = timeoutMs - REROUTE_CHECK_MS;
+      if (leftMs > 0 && this.#ownerRequest.keepsConnecting?.() !== false) this.#awaitHandshake(leftMs);
       else this.#onLost(undefined);
     }, REROUTE_CHECK_MS);
   }

@@ -1,6 +1,6 @@
 /** One HTTP/2 connection to an owner, which tracks how many calls it can safely carry. */
 import { type ClientHttp2Session, connect, type SecureClientSessionOptions } from 'node:http2';
-import { CONNECT_MS, type OwnerTls, REDIAL_MS, tlsSettings } from './owner-connections.ts';
+import { CONNECT_MS, type OwnerTls, REDIAL_MS, TLS_HANDSHAKE_MS, tlsSettings } from './owner-connections.ts';
 import { OwnerUnreachableError } from './shard-router.ts';
 
 /** The interval between pings on a connection, which is also how long it may stay silent after a ping. */
@@ -49,8 +49,12 @@ export class OwnerSession {
       this.#lastStreamId = lastStreamId;
     });
     this.dialling = new Promise((resolve, reject) => {
-      const limit = setTimeout(() => session.destroy(), CONNECT_MS);
-      if (tls !== undefined) session.socket.once('connect', () => limit.refresh());
+      let limit = setTimeout(() => session.destroy(), CONNECT_MS);
+      if (tls !== undefined)
+        session.socket.once('connect', () => {
+          clearTimeout(limit);
+          limit = setTimeout(() => session.destroy(), TLS_HANDSHAKE_MS);
+        });
       let cause: Error | undefined;
       session.once('connect', () => {
         clearTimeout(limit);

@@ -129,7 +129,10 @@ export class OwnerSessions implements Disposable {
       if (at !== address) continue;
       this.#retire(address, link);
       if (!link.isReady) link.session.destroy();
-      const limit = setTimeout(() => link.session.destroy(), GRACE_MS);
+      const limit = setTimeout(() => {
+        if (link.calls > 0) this.#router.failures.afterWithdrawal(address);
+        link.session.destroy();
+      }, GRACE_MS);
       limit.unref();
       link.session.once('close', () => clearTimeout(limit));
     }

@@ -83,6 +83,10 @@ class RawMessage {
   }
 }
 
+function sizeOf(messages: readonly RawMessage[]): number {
+  return messages.reduce((sum, { bytes }) => sum + bytes.length, 0);
+}
+
 export class RoutedCall extends ServerInterceptingCall {
   readonly #host: RoutedCallHost;
   readonly #route: GrpcRoute;
@@ -347,8 +351,7 @@ export class RoutedCall extends ServerInterceptingCall {
 
   #limitHeld(): void {
     const later = this.#held.slice(1);
-    const size = later.reduce((sum, { bytes }) => sum + bytes.length, 0);
-    if (later.length > RESENT_MESSAGES_MAX || size > RESENT_BYTES_MAX) this.#endRetries();
+    if (later.length > RESENT_MESSAGES_MAX || sizeOf(later) > RESENT_BYTES_MAX) this.#endRetries();
   }
 
   #endRetries(): void {
@@ -415,11 +418,15 @@ export class RoutedCall extends ServerInterceptingCall {
   #onOwnerEnded(ask: RouteAsk, away: Away, { status, how, isBare }: OwnerCallEnd): void {
     if (this.#phase.kind !== 'away') return;
     const answer = readRouteAnswer((name) => status.metadata.get(name)[0]?.toString());
-    const isElsewhere = isBare && isForAnotherNode(answer.reason);
+    // A status with a fencing token comes from a handler, which may have copied the reason from a nested call.
+    // A handler can only redirect a call that has a single message.
+    const isHandled = status.metadata.get(HEADER_EPOCH).length > 0;
+    const isRedirect = answer.reason === 'moved' && this.#held.length <= 1;
+    const isElsewhere = isBare && (!isHandled || isRedirect) && isForAnotherNode(answer.reason);
     if ((how === 'unsent' || isElsewhere) && this.#isRetryable) {
       this.#host.router.counts.onRetried(away.owner);
       this.#trace?.recordRefusal(answer.reason ?? 'unreachable', away);
-      void this.#dispatch(forRetry(ask, answer.map), away, answer.reason);
+      void this.#dispatch({ ...forRetry(ask, answer.map), bytes: sizeOf(this.#held) }, away, answer.reason);
       return;
     }
     if (how === 'answered') this.#finish(status);

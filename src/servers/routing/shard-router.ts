@@ -150,7 +150,7 @@ export class ShardRouter implements Disposable {
       countMax: options.waitingMax ?? WAITING_MAX,
       bytesMax: options.waitingBytesMax ?? WAITING_BYTES_MAX,
     });
-    this.#overdue = new OverdueRequests(handle);
+    this.#overdue = new OverdueRequests(handle, (shard) => this.#served.isAwaited(shard));
     this.#table = new RouteTable(handle, `ep.${this.service}`, {
       changed: () => this.#queue.retryAll(),
       gone: (address) => {
@@ -227,8 +227,7 @@ export class ShardRouter implements Disposable {
   ): Promise<void> {
     // During a resize, the hook may pass numbers of the new set, which has no requests. Its namesakes are still served.
     const isResizing = this.#table.map?.nextShardCount !== undefined;
-    const released = [...shards].filter((shard) => !isResizing || this.#handle.owns(shard) === undefined);
-    this.#overdue.onAwaited(released.filter((shard) => this.#served.countOf(shard) > 0));
+    const released = isResizing ? [...shards].filter((shard) => this.#handle.owns(shard) === undefined) : shards;
     return this.#served.whenIdle(released, options.signal);
   }
 
@@ -349,8 +348,7 @@ export class ShardRouter implements Disposable {
         listener,
       );
       unwatch?.();
-      const isAwaited = (): boolean => !hasEnded && this.#served.isAwaited(ownership.shard);
-      unwatch = this.#overdue.watch({ ownership, isStream: () => !isHeld, isAwaited, close });
+      unwatch = this.#overdue.watch({ ownership, isStream: () => !isHeld, isCounted: !hasEnded, close });
     };
     return { kind: 'here', ownership, end, endHold, onOverdue };
   }
@@ -505,6 +503,12 @@ class RouteFailures {
     this.report(error, `serving ${method} for shard ${shard}`);
     this.#counts.onRefused(error.reason);
     return error;
+  }
+
+  /** Reports that a connection with requests in progress is closed, because its owner has left or failed. */
+  afterWithdrawal(address: string): void {
+    const message = 'the owner no longer publishes its endpoint, and the request did not finish in time';
+    this.report(new RouteError('broken', message), `forwarding to ${address}`);
   }
 
   /**

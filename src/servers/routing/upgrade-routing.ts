@@ -118,7 +118,10 @@ function openTunnel(
   let limit: NodeJS.Timeout | undefined;
   const unsubscribe = host.router.onEndpointGone((gone) => {
     if (gone !== address || limit !== undefined) return;
-    limit = setTimeout(end, GRACE_MS);
+    limit = setTimeout(() => {
+      if (!owner.destroyed) host.router.failures.afterWithdrawal(address);
+      end();
+    }, GRACE_MS);
     limit.unref();
   });
   host.upgraded.add(end);

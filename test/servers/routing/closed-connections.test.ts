@@ -85,6 +85,7 @@ it('relays a download from an owner that has left for as long as it advances', O
   await Promise.all([download.read(), events.read()]);
   endGrace();
   await Promise.all([assert.rejects(events.read()), assert.rejects(silent.read())]);
+  assert.equal(forwarder.errors.length, 2);
   responses[0]?.end('c');
   assert.equal(String((await download.read()).value), 'c');
 });

@@ -68,6 +68,15 @@ describe('error handling in gRPC routing', { timeout: 60_000 }, () => {
     assert.equal((await client.say(1, 'next')).echo?.node, 'n2');
   });
 
+  it("does not repeat a call whose handler passes on another router's refusal", async (t) => {
+    const { owner, client } = await grpcPair(t);
+    const metadata = new Metadata();
+    metadata.set('funknode-reason', 'stopping');
+    owner.handlers.say = (_call, respond) => respond({ code: Status.UNAVAILABLE, metadata });
+    assert.equal((await client.say(1, 'once')).error?.code, Status.UNAVAILABLE);
+    assert.deepEqual(owner.seen, ['once']);
+  });
+
   it('fails the call when the TLS settings cannot be read', async (t) => {
     const { client, errors } = await grpcPair(t, { tls: fail });
     assert.equal((await client.say(1, 'hello')).error?.code, Status.INTERNAL);

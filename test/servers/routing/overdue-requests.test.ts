@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, ShardId } from '../../../src/model/ids.ts';
-import { OwnershipEndedError } from '../../../src/model/ports/shard-hooks.ts';
+import { IS_HOOK_RUNNING } from '../../../src/model/release-hook.ts';
 import type { Timers } from '../../../src/model/ports/timers.ts';
 import type { Ownership } from '../../../src/model/shard-map.ts';
 import { OverdueRequests } from '../../../src/servers/routing/overdue-requests.ts';
@@ -10,12 +10,12 @@ import { OverdueRequests } from '../../../src/servers/routing/overdue-requests.t
 class Rig {
   isClosed = false;
   isAwaited = true;
+  isHookRunning = true;
   isServed = false;
   readonly overdue: OverdueRequests;
   readonly #due: (() => void)[] = [];
-  readonly #ended: AbortController = new AbortController();
 
-  constructor() {
+  constructor(isCounted = true) {
     const timers: Timers = {
       now: () => 0,
       soon: () => assert.fail(),
@@ -24,12 +24,15 @@ class Rig {
         return { cancel: () => undefined, keepAlive: () => undefined };
       },
     };
-    const ownership = { shard: 0, epoch: 5, signal: this.#ended.signal } as Ownership;
-    this.overdue = new OverdueRequests({ now: () => 0, owns: () => (this.isServed ? ownership : undefined), timers });
+    const ownership = { ...({ shard: 0, epoch: 5 } as Ownership), [IS_HOOK_RUNNING]: () => this.isHookRunning };
+    this.overdue = new OverdueRequests(
+      { now: () => 0, owns: () => (this.isServed ? ownership : undefined), timers },
+      () => this.isAwaited,
+    );
     const close = (): void => {
       this.isClosed = true;
     };
-    this.overdue.watch({ ownership, isStream: () => true, isAwaited: () => this.isAwaited, close });
+    this.overdue.watch({ ownership, isStream: () => true, isCounted, close });
   }
 
   release(epoch = 5): this {
@@ -45,13 +48,8 @@ class Rig {
     return this;
   }
 
-  end(reason: OwnershipEndedError['reason']): this {
-    this.#ended.abort(new OwnershipEndedError(reason));
-    return this;
-  }
-
-  /** Fires the next timers, of which each release has three. */
-  fire(count = 3): this {
+  /** Fires the next timers, of which each release has two. */
+  fire(count = 2): this {
     for (const callback of this.#due.splice(0, count)) callback();
     return this;
   }
@@ -69,26 +67,18 @@ describe('OverdueRequests', () => {
   });
 
   it('spares a stream once the release has finished, until the shard returns and another release waits', () => {
-    const rig = new Rig().release().end('released');
+    const rig = new Rig().release();
+    rig.isHookRunning = false;
     assert.equal(rig.fire().isClosed, false);
+    rig.isHookRunning = true;
     assert.equal(rig.release(7).fire(1).isClosed, true);
   });
 
-  it('closes a stream after a lost lease only if the hook waits for it', () => {
+  it('closes a fetch body early only if the hook is not in whenIdle', () => {
     for (const isAwaited of [true, false]) {
-      const rig = new Rig().end('leaseLost').release();
+      const rig = new Rig(false).release();
       rig.isAwaited = isAwaited;
-      assert.equal(rig.fire().isClosed, isAwaited);
+      assert.equal(rig.fire(1).isClosed, !isAwaited);
     }
-  });
-
-  it('closes a stream as soon as a hook starts to wait for it too late', async () => {
-    const rig = new Rig().release();
-    rig.isAwaited = false;
-    assert.equal(rig.fire(1).isClosed, false);
-    rig.isAwaited = true;
-    rig.overdue.onAwaited([0 as ShardId]);
-    await Promise.resolve();
-    assert.equal(rig.isClosed, true);
   });
 });
