@@ -11,6 +11,7 @@ import { holdTimeMs, type Ownership } from '../../model/shard-map.ts';
 
 /** Streams get this fraction of the time for a release. The rest is for `onRelease` to save the shard's state. */
 const STREAM_SHARE = 0.8;
+const WARN_AFTER_STOP_MS = 10_000;
 
 export type Release = Extract<NodeEvent, { kind: 'shardsReleasing' }>;
 
@@ -56,6 +57,18 @@ export class OverdueRequests {
       this.#close(release, (request) => request.isStream() || isAwaited(request));
       for (const shard of shards) if (this.#releases.get(shard)?.release === release) this.#releases.delete(shard);
     });
+  }
+
+  /** Explains why the process does not exit, if streams remain. */
+  onStopped(service: string): void {
+    const warn = (): void => {
+      if (this.#open.size === 0) return;
+      process.emitWarning(
+        `the node has stopped, but ${service} still has open responses (${this.#open.size}), which its server waits for when it closes; if they are endless, end them when ownership.signal is aborted`,
+        'FunknodeWarning',
+      );
+    };
+    if (this.#open.size > 0) timersOf(this.#node).after(WARN_AFTER_STOP_MS, warn).keepAlive(false);
   }
 
   #close(release: Release, isDue: (request: OpenRequest) => boolean): void {

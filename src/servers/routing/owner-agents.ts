@@ -8,9 +8,9 @@ import type { Socket } from 'node:net';
 import { SERVER_IDLE_MS_MIN } from '../../io/next-poll.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { LostConnections } from './lost-connections.ts';
-import { GRACE_MS } from './owner-connections.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 import type { ShardRouter } from './shard-router.ts';
+import { closeWhenStalled } from './withdrawn-connection.ts';
 
 /**
  * The idle timeout. It is shorter than the 5 s after which Node.js servers close an idle connection, so that a request
@@ -18,17 +18,12 @@ import type { ShardRouter } from './shard-router.ts';
  */
 const IDLE_MS = 2_000;
 
-/** The number of grace periods for which a caller may pause a download from an owner that has left. */
-const PAUSES_MAX = 12;
-
 /** The latest request on a connection. */
 interface Use {
   readonly sentAt: number;
   freedAt: number | undefined;
-  /** The response in progress, if it has a `Content-Length`. */
+  /** The response in progress, unless it carries server-sent events, whose client should reconnect. */
   download: IncomingMessage | undefined;
-  /** The number of consecutive grace periods in which the download has not advanced. */
-  pauses: number;
 }
 
 /**
@@ -116,12 +111,13 @@ export class OwnerAgents implements Disposable {
 
   onSending(socket: Socket): void {
     this.#lost.watch(socket);
-    this.#uses.set(socket, { sentAt: performance.now(), freedAt: undefined, download: undefined, pauses: 0 });
+    this.#uses.set(socket, { sentAt: performance.now(), freedAt: undefined, download: undefined });
   }
 
   onResponse(response: IncomingMessage): void {
     const use = this.#uses.get(response.socket);
-    if (use !== undefined && response.headers['content-length'] !== undefined) use.download = response;
+    const isEventStream = /^text\/event-stream/i.test(response.headers['content-type'] ?? '');
+    if (use !== undefined && !isEventStream) use.download = response;
   }
 
   [Symbol.dispose](): void {
@@ -156,38 +152,33 @@ export class OwnerAgents implements Disposable {
     // Close idle connections now. Active ones are closed when their response completes.
     agent.maxFreeSockets = 0;
     for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
-    this.#leaving.add(agent);
-    this.#closeAfterGrace(agent, address);
-  }
-
-  /**
-   * Closes the active connections, because the owner may be dead, and an endless stream would keep a stopped owner's
-   * process running. A download has an end, so it gets another period whenever it has advanced or awaits its caller.
-   */
-  #closeAfterGrace(agent: PlainAgent, address: string): void {
-    const sockets = Object.values(agent.sockets).flatMap((list) => list ?? []);
-    if (sockets.length === 0) {
-      this.#leaving.delete(agent);
-      return;
+    const open = new Set(
+      Object.values(agent.sockets)
+        .flatMap((list) => list ?? [])
+        .filter(({ destroyed }) => !destroyed),
+    );
+    if (open.size > 0) this.#leaving.add(agent);
+    for (const socket of open) {
+      socket.once('close', () => {
+        open.delete(socket);
+        if (open.size === 0) this.#leaving.delete(agent);
+      });
+      this.#closeWhenStalled(socket, address);
     }
-    const before = sockets.map((socket) => ({ socket, bytesRead: socket.bytesRead }));
-    const check = (): void => {
-      for (const { socket, bytesRead } of before) {
-        const use = this.#uses.get(socket);
-        if (use !== undefined) use.pauses = socket.bytesRead > bytesRead ? 0 : use.pauses + 1;
-        if (socket.destroyed || mayContinue(use)) continue;
-        if (use !== undefined) this.#router.failures.afterWithdrawal(address);
-        socket.destroy();
-      }
-      this.#closeAfterGrace(agent, address);
-    };
-    setTimeout(() => setImmediate(check), GRACE_MS).unref();
   }
-}
 
-function mayContinue(use: Use | undefined): boolean {
-  if (use?.download === undefined) return false;
-  return use.pauses === 0 || (use.download.readableLength > 0 && use.pauses < PAUSES_MAX);
+  #closeWhenStalled(socket: Socket, address: string): void {
+    const download = (): IncomingMessage | undefined => this.#uses.get(socket)?.download;
+    closeWhenStalled({
+      isOpen: () => !socket.destroyed,
+      progress: () => (download() === undefined ? 0 : socket.bytesRead),
+      isPaused: () => (download()?.readableLength ?? 0) > 0,
+      close: () => {
+        if (this.#uses.has(socket)) this.#router.failures.afterWithdrawal(address);
+        socket.destroy();
+      },
+    });
+  }
 }
 
 function countOf(sockets: NodeJS.ReadOnlyDict<readonly unknown[]>): number {

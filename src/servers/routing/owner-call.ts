@@ -41,6 +41,7 @@ export interface OwnerCallRequest {
   readonly messageBytesMax: number;
   /** Returns whether a GOAWAY has excluded a stream. */
   readonly isRefused?: (streamId: number) => boolean;
+  readonly onStream?: (stream: ClientHttp2Stream) => void;
 }
 
 /** The HTTP/2 and gRPC headers that are not forwarded as metadata. */
@@ -71,6 +72,7 @@ export class OwnerCall {
     this.#events = events;
     this.#frames = new FrameReader(request.messageBytesMax);
     this.#stream = session.request(buildHeaders(request), { endStream: false });
+    request.onStream?.(this.#stream);
     this.#stream.on('response', (headers) => this.#onHeaders(headers));
     this.#stream.on('data', (chunk: Buffer) => this.#onData(chunk));
     this.#stream.on('trailers', (headers) => {

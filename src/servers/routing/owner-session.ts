@@ -1,5 +1,5 @@
 /** One HTTP/2 connection to an owner, which tracks how many calls it can safely carry. */
-import { type ClientHttp2Session, connect, type SecureClientSessionOptions } from 'node:http2';
+import { type ClientHttp2Session, type ClientHttp2Stream, connect, type SecureClientSessionOptions } from 'node:http2';
 import { CONNECT_MS, type OwnerTls, REDIAL_MS, TLS_HANDSHAKE_MS, tlsSettings } from './owner-connections.ts';
 import { OwnerUnreachableError } from './shard-router.ts';
 
@@ -34,6 +34,8 @@ export class OwnerSession {
   #streamsMax = 0;
   #lastStreamId: number = Number.POSITIVE_INFINITY;
   #calls = 0;
+  readonly #streams: Set<ClientHttp2Stream> = new Set();
+  #bytesReceived = 0;
   #resets = 0;
   #resetsAt = 0;
 
@@ -91,6 +93,24 @@ export class OwnerSession {
    */
   get lastStreamId(): number {
     return this.#lastStreamId;
+  }
+
+  /** The size of the responses so far, which excludes pings. */
+  get bytesReceived(): number {
+    return this.#bytesReceived;
+  }
+
+  /** Whether a response is waiting for its caller. */
+  get isPaused(): boolean {
+    return [...this.#streams].some((stream) => stream.isPaused());
+  }
+
+  onStream(stream: ClientHttp2Stream): void {
+    this.#streams.add(stream);
+    stream.once('close', () => this.#streams.delete(stream));
+    stream.on('data', ({ length }: Buffer) => {
+      this.#bytesReceived += length;
+    });
   }
 
   get calls(): number {

@@ -3,14 +3,15 @@
  * opened when it is full. A gRPC client is not used because it does not report whether a request was sent, reconnects
  * with its own back-off, and does not close connections to endpoints that are no longer published.
  */
-import type { ClientHttp2Session } from 'node:http2';
+import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
 import { backoffMs } from '../../base/backoff.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
-import { GRACE_MS, REDIAL_MS } from './owner-connections.ts';
+import { REDIAL_MS } from './owner-connections.ts';
 import { OwnerSession } from './owner-session.ts';
 import type { Away } from '../../api/routing/route-decision.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 import { OwnerUnreachableError, type ShardRouter } from './shard-router.ts';
+import { closeWhenStalled } from './withdrawn-connection.ts';
 
 /**
  * The maximum back-off before reconnecting to an owner that did not respond. The back-off doubles with each attempt.
@@ -24,6 +25,8 @@ export interface CallSlot {
   readonly session: ClientHttp2Session;
   /** Returns whether a GOAWAY has excluded a stream. */
   readonly isRefused: (streamId: number) => boolean;
+  /** Must be called with the call's stream. */
+  readonly onStream: (stream: ClientHttp2Stream) => void;
   /** Must be called exactly once, when the stream has closed or if it was never opened. */
   readonly release: (how: 'closed' | 'reset') => void;
 }
@@ -83,7 +86,12 @@ export class OwnerSessions implements Disposable {
       link.onCallEnded(how);
       this.#trim(address);
     };
-    return { session: link.session, isRefused: (streamId) => streamId > link.lastStreamId, release };
+    return {
+      session: link.session,
+      isRefused: (streamId) => streamId > link.lastStreamId,
+      onStream: (stream) => link.onStream(stream),
+      release,
+    };
   }
 
   /** Closes all idle connections to an endpoint except the newest. */
@@ -129,12 +137,15 @@ export class OwnerSessions implements Disposable {
       if (at !== address) continue;
       this.#retire(address, link);
       if (!link.isReady) link.session.destroy();
-      const limit = setTimeout(() => {
-        if (link.calls > 0) this.#router.failures.afterWithdrawal(address);
-        link.session.destroy();
-      }, GRACE_MS);
-      limit.unref();
-      link.session.once('close', () => clearTimeout(limit));
+      closeWhenStalled({
+        isOpen: () => !link.session.destroyed,
+        progress: () => link.bytesReceived,
+        isPaused: () => link.isPaused,
+        close: () => {
+          if (link.calls > 0) this.#router.failures.afterWithdrawal(address);
+          link.session.destroy();
+        },
+      });
     }
   }
 }

@@ -359,7 +359,7 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#held = [];
   }
 
-  #callOwner(ask: RouteAsk, away: Away, { session, isRefused, release }: CallSlot): OwnerCall {
+  #callOwner(ask: RouteAsk, away: Away, { session, isRefused, onStream, release }: CallSlot): OwnerCall {
     const { router, messageBytesMax } = this.#host;
     this.#trace?.recordAttempt(away.endpoint, away);
     const request = {
@@ -371,6 +371,7 @@ export class RoutedCall extends ServerInterceptingCall {
       timeoutMs: remainingTimeoutMs(this.#next.getDeadline()),
       messageBytesMax,
       isRefused,
+      onStream,
     } as const;
     return new OwnerCall(session, request, {
       metadata: (metadata) => {

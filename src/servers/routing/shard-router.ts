@@ -161,7 +161,10 @@ export class ShardRouter implements Disposable {
         this.#isLeaving = true;
         this.#queue.retryAll();
       },
-      stopped: () => this.#end(),
+      stopped: () => {
+        this.#overdue.onStopped(this.service);
+        this.#end();
+      },
     });
     this.#isLeaving = handle.view().state === 'Stopping';
     const table = this.#table;

@@ -9,7 +9,7 @@ import { it } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { GRACE_MS } from '../../../src/servers/routing/owner-connections.ts';
 import { FakeCluster } from './fake-cluster.ts';
-import { WordClient, WordServer, WORDS } from './grpc-rig.ts';
+import { WordClient, WordServer, WORDS, wordServers } from './grpc-rig.ts';
 import { httpPair, OWNED } from './http-rig.ts';
 
 const OPTIONS = { timeout: 60_000 };
@@ -64,7 +64,7 @@ it('relays a download from an owner that has left for as long as it advances', O
   const responses: ServerResponse[] = [];
   const { cluster, forwarder } = await httpPair(t, (routing) =>
     routing.handler(OWNED, ({ url }, response) => {
-      response.writeHead(200, url === '/events' ? {} : { 'content-length': 3 }).write('a');
+      response.writeHead(200, url === '/events' ? { 'content-type': 'text/event-stream' } : {}).write('a');
       if (url !== '/silent') responses.push(response);
     }),
   );
@@ -79,13 +79,69 @@ it('relays a download from an owner that has left for as long as it advances', O
   const silent = await open('silent');
   const timers = t.mock.method(globalThis, 'setTimeout');
   cluster.publish('n2', 'shop', undefined);
-  const endGrace = timers.mock.calls.find((call) => call.arguments[1] === GRACE_MS)?.arguments[0] ?? assert.fail();
+  const graces = timers.mock.calls.filter((call) => call.arguments[1] === GRACE_MS);
   timers.mock.restore();
   for (const response of responses) response.write('b');
   await Promise.all([download.read(), events.read()]);
-  endGrace();
+  for (const grace of graces) grace.arguments[0]();
   await Promise.all([assert.rejects(events.read()), assert.rejects(silent.read())]);
   assert.equal(forwarder.errors.length, 2);
   responses[0]?.end('c');
   assert.equal(String((await download.read()).value), 'c');
+});
+
+it('relays a gRPC stream from an owner that has left, until it falls silent', OPTIONS, async (t) => {
+  const errors: unknown[] = [];
+  const cluster = new FakeCluster(['n1', 'n2']);
+  const servers = await wordServers(cluster, ['n1', 'n2'], {
+    onError: (error) => errors.push(error),
+    waitMsMax: 30_000,
+  });
+  const words = new WordClient(servers[0] ?? assert.fail());
+  t.after(() => {
+    for (const each of [words, ...servers]) each.close();
+  });
+  const call = words.client.makeBidiStreamRequest(
+    WORDS.Talk.path,
+    WORDS.Talk.requestSerialize,
+    WORDS.Talk.responseDeserialize,
+  );
+  const echo = async (): Promise<void> => {
+    call.write({ shard: 1, text: 'word' });
+    await once(call, 'data');
+  };
+  await echo();
+  const timers = t.mock.method(globalThis, 'setTimeout');
+  const endGrace = async (): Promise<void> => {
+    const grace = timers.mock.calls.findLast((one) => one.arguments[1] === GRACE_MS) ?? assert.fail();
+    clearTimeout(grace.result);
+    grace.arguments[0]();
+    await nextTurn();
+  };
+  cluster.publish('n2', 'words', undefined);
+  for (let period = 0; period < 3; period++) {
+    await echo();
+    await endGrace();
+  }
+  assert.equal(errors.length, 0);
+  await Promise.all([once(call, 'error'), endGrace()]);
+  assert.match(errors.join(), /no longer publishes its endpoint/);
+});
+
+it('warns if responses are still open long after the node has stopped', OPTIONS, async (t) => {
+  const { cluster, owner } = await httpPair(t, (routing) => routing.handler(OWNED, () => assert.fail()));
+  const response = await owner.routing.fetch(
+    OWNED,
+    () => new Response(new ReadableStream()),
+  )(new Request('http://shop/'));
+  const body = response.body?.getReader() ?? assert.fail();
+  const reading = body.read();
+  await nextTurn();
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const warned = t.mock.method(process, 'emitWarning', () => undefined);
+  cluster.stop('n2');
+  t.mock.timers.tick(10_000);
+  t.mock.timers.reset();
+  assert.match(String(warned.mock.calls[0]?.arguments[0]), /shop still has open responses \(1\)/);
+  await Promise.all([body.cancel(), reading]);
 });
