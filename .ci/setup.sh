@@ -28,7 +28,7 @@ install_peers() (
 # Installs the real programs that the gate's tests interact with.
 install_gate_peers() {
   install_peers serf etcd-server etcd-client prometheus postgresql nftables iproute2 util-linux openssl gcc libc6-dev \
-    busybox curl
+    busybox curl nginx
 }
 
 install_packages() {

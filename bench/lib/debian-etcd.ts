@@ -12,18 +12,18 @@ const SUITE = 'trixie';
 const PACKAGES: readonly string[] = ['etcd-server', 'etcd-client'];
 const KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg';
 const STEP_TIMEOUT_MS = 300_000;
-const CACHE: string = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'funknode-bench');
+export const BENCH_CACHE: string = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'funknode-bench');
 
 /** Puts `etcd` and `etcdctl` first on `PATH`. Call it before `inOwnNetwork`, because the first call downloads them. */
 export function useDebianEtcd(): void {
-  const root = join(CACHE, `etcd-${ETCD_VERSION}`);
+  const root = join(BENCH_CACHE, `etcd-${ETCD_VERSION}`);
   if (!existsSync(root)) download(root);
   process.env['PATH'] = [join(root, 'usr/bin'), process.env['PATH']].join(delimiter);
 }
 
 function download(root: string): void {
-  mkdirSync(CACHE, { recursive: true });
-  const work = mkdtempSync(join(CACHE, 'download-'));
+  mkdirSync(BENCH_CACHE, { recursive: true });
+  const work = mkdtempSync(join(BENCH_CACHE, 'download-'));
   const run = (program: string, ...args: string[]): string =>
     execFileSync(program, args, { cwd: work, encoding: 'utf8', stdio: 'pipe', timeout: STEP_TIMEOUT_MS });
   try {

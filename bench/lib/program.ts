@@ -86,7 +86,7 @@ export class Program {
 }
 
 /** Reads the scheduler's nanosecond counter, because the ticks in `stat` are too coarse for mostly idle programs. */
-function readCpuMs(folder: string): number {
+export function readCpuMs(folder: string): number {
   const threads = readdirSync(`${folder}/task`);
   const nanoseconds = threads.map((thread) =>
     Number(readFileSync(`${folder}/task/${thread}/schedstat`, 'latin1').split(' ')[0]),

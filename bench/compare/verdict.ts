@@ -1,0 +1,106 @@
+/** Judges the measurements of one case on a baseline and on the candidate. */
+
+export const RATIO_MAX = 1.5;
+export const FIGURES = ['medianMs', 'tailMs', 'clientCpu', 'nodeCpu'] as const;
+export type Figure = (typeof FIGURES)[number];
+
+/** Smaller values are rounded up to these in a ratio, because timers and housekeeping dominate them. */
+const RESOLUTION: Readonly<Record<Figure, number>> = { medianMs: 2, tailMs: 5, clientCpu: 20, nodeCpu: 20 };
+/** An error that the baseline also has counts as new if its share of the requests grows by both of these. */
+const ERROR_GROWTH = { factor: 3, share: 0.05 };
+/** A ratio that is this high in two measurements needs no third. */
+const CLEAR_RATIO = 3;
+const MEASUREMENTS_MAX = 3;
+
+export interface Counts {
+  readonly sent: number;
+  readonly succeeded: number;
+  readonly errors: Readonly<Record<string, number>>;
+}
+
+export interface Measurement extends Counts {
+  /** CPU time is in milliseconds per second of load. */
+  readonly figures: Readonly<Partial<Record<Figure, number>>>;
+}
+
+interface Ratio {
+  readonly before: number;
+  readonly after: number;
+  readonly value: number;
+}
+
+export interface Verdict {
+  readonly outcome: 'ok' | 'NEW ERRORS' | 'BROKEN IN BOTH' | 'errors in both' | 'errors in baseline';
+  readonly fails: boolean;
+  readonly baseline: Counts;
+  readonly candidate: Counts;
+  readonly ratios: Readonly<Partial<Record<Figure, Ratio>>>;
+  readonly marked: readonly Figure[];
+  readonly needsRepeat: boolean;
+}
+
+function total(measurements: readonly Measurement[]): Counts {
+  const errors: Record<string, number> = {};
+  let sent = 0;
+  let succeeded = 0;
+  for (const measurement of measurements) {
+    sent += measurement.sent;
+    succeeded += measurement.succeeded;
+    for (const [kind, count] of Object.entries(measurement.errors)) errors[kind] = (errors[kind] ?? 0) + count;
+  }
+  return { sent, succeeded, errors };
+}
+
+/** Compares the measurements of each round, and returns the lowest ratio, so that a mark has held in every round. */
+function lowestRatio(
+  figure: Figure,
+  baselines: readonly Measurement[],
+  candidates: readonly Measurement[],
+): Ratio | undefined {
+  const ratios = candidates.flatMap(({ figures }, round) => {
+    const before = baselines[round]?.figures[figure];
+    const after = figures[figure];
+    if (before === undefined || after === undefined) return [];
+    return [{ before, after, value: Math.max(after, RESOLUTION[figure]) / Math.max(before, RESOLUTION[figure]) }];
+  });
+  return ratios.sort((a, b) => a.value - b.value)[0];
+}
+
+/** Errors are matched by their code if they have one, so that a reworded message is not a new error. */
+function errorShares({ errors, sent }: Counts): Map<string, number> {
+  const shares = new Map<string, number>();
+  for (const [kind, count] of Object.entries(errors)) {
+    const code = /^([A-Z\d_]+): /.exec(kind)?.[1] ?? kind;
+    shares.set(code, (shares.get(code) ?? 0) + count / Math.max(1, sent));
+  }
+  return shares;
+}
+
+function outcomeOf(baseline: Counts, candidate: Counts): Verdict['outcome'] {
+  if (candidate.succeeded === 0) return baseline.succeeded === 0 ? 'BROKEN IN BOTH' : 'NEW ERRORS';
+  const before = errorShares(baseline);
+  const after = errorShares(candidate);
+  for (const [code, share] of after) {
+    const known = before.get(code);
+    if (known === undefined) return 'NEW ERRORS';
+    if (share > known * ERROR_GROWTH.factor && share > known + ERROR_GROWTH.share) return 'NEW ERRORS';
+  }
+  if (after.size > 0) return 'errors in both';
+  return before.size > 0 || baseline.succeeded === 0 ? 'errors in baseline' : 'ok';
+}
+
+export function judge(baselines: readonly Measurement[], candidates: readonly Measurement[]): Verdict {
+  const baseline = total(baselines);
+  const candidate = total(candidates);
+  const ratios: Verdict['ratios'] = Object.fromEntries(
+    FIGURES.map((figure) => [figure, lowestRatio(figure, baselines, candidates)]),
+  );
+  const marked = FIGURES.filter((figure) => (ratios[figure]?.value ?? 0) > RATIO_MAX);
+  const outcome = outcomeOf(baseline, candidate);
+  const fails = outcome === 'NEW ERRORS' || outcome === 'BROKEN IN BOTH';
+  // A repeat cannot excuse an error, unless it shows that the baseline has it too.
+  const alwaysFails = fails && candidates.every(({ errors }) => Object.keys(errors).length > 0);
+  const isClear = candidates.length > 1 && (alwaysFails || (ratios.medianMs?.value ?? 0) > CLEAR_RATIO);
+  const needsRepeat = (fails || marked.length > 0) && !isClear && candidates.length < MEASUREMENTS_MAX;
+  return { outcome, fails, baseline, candidate, ratios, marked, needsRepeat };
+}
