@@ -8,9 +8,10 @@ const DOWNLOADS = { perSecond: 50, durationMs: 40_000 };
 
 const PROGRAMS: Readonly<Record<string, ComparedProgram>> = {
   management: cluster.management,
+  reader: cluster.reader,
   'own-shards': cluster.ownShards,
   'kv-many': store.kvPut(manyKeys),
-  'kv-hot': store.kvPut(hotKey),
+  'kv-hot': store.kvPut(hotKey, { timeoutMs: 2_000 }),
   'cas-hot': store.compareAndSet,
   'transaction-many': store.transaction(manyKeys),
   'transaction-hot': store.transaction(hotKey),
@@ -81,14 +82,15 @@ const together = (cases: readonly Case[], change: Batch['change'] = 'steady'): B
 const LINKS: readonly Link[] = ['direct', 'nginx', 'haproxy', '10ms', '300ms'];
 const RECIPES = ['lock-many', 'queue-work', 'observe'];
 const HOT_RECIPES = ['transaction-hot', 'ephemeral-hot', 'lock-hot', 'counter-hot', 'queue-put-hot'];
-const CLIENTS = ['management', 'kv-many', ...RECIPES, 'connect-reader', 'own-shards'];
-const SCRIPTS = ['connect-management', 'connect-kv', 'connect-recipes'];
+const CLIENTS = ['management', 'kv-many', ...RECIPES, 'reader', 'own-shards'];
+const SCRIPTS = ['connect-management', 'connect-reader', 'connect-kv', 'connect-recipes'];
 const ROUTED = ['http-short', 'grpc-short', 'http-long', 'grpc-long'];
 const OWNER_CLIENTS = ['shard-fetch', 'shard-calls'];
 const APPLICATION = [...over('direct', [...ROUTED, ...OWNER_CLIENTS]), ...over('embedded', ['entities-many'])];
 
 const NODE_BATCHES: readonly Batch[] = [
-  ...LINKS.map((link) => together(over(link, link === '300ms' ? [...CLIENTS, ...SCRIPTS] : CLIENTS))),
+  ...LINKS.map((link) => together(over(link, CLIENTS))),
+  together(over('300ms', SCRIPTS)),
   together(over('direct', [...CLIENTS, 'kv-hot']), 'join'),
   together(over('direct', [...CLIENTS, 'kv-hot']), 'stop'),
 ];

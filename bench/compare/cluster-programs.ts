@@ -41,7 +41,7 @@ export const reader: ComparedProgram = {
 export function shortLived({ port, open }: ComparedProgram): ComparedProgram {
   return {
     port,
-    perSecond: 20,
+    perSecond: 10,
     open: async (context) => async (index) => {
       const closers: (() => unknown)[] = [];
       try {

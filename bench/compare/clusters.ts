@@ -24,6 +24,8 @@ const ENDPOINTS = {
 /** With default ports, a new node could take over the address of a node that has left another build's cluster. */
 const LISTENERS = ['serf', 'raft', 'liveness', 'management', 'http', 'client'];
 const ANY_PORT = '127.0.0.1:0';
+/** A node reports `Joining` after `ownShards` has detached from it. */
+const SETTLED_STATES = ['Operational', 'Joining'];
 
 export interface Server {
   readonly pid: number;
@@ -94,7 +96,7 @@ export class NodeCluster implements Cluster {
       const hasLeader = this.#members.some(({ id }) => id === leader);
       const agree = statuses.every(
         ({ state, leaderId, voterCount }) =>
-          state === 'Operational' && leaderId === leader && (size < 3 || voterCount >= 3),
+          SETTLED_STATES.includes(state) && leaderId === leader && (size < 3 || voterCount >= 3),
       );
       return (hasLeader && agree) || statuses.map(({ state }) => state).join();
     };

@@ -1,7 +1,7 @@
 /** Programs that use `kv` and the recipes, with either a remote or an embedded node. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
-import type { KvClient } from '../../src/client.ts';
+import type { KvCallOptions, KvClient } from '../../src/client.ts';
 import type { Coordination } from '../../src/recipes.ts';
 import { loadEntry } from './library.ts';
 import type { LoadShape } from './load.ts';
@@ -41,11 +41,11 @@ function recipeProgram(
   };
 }
 
-export function kvPut(keyOf: KeyOf): ComparedProgram {
+export function kvPut(keyOf: KeyOf, options: KvCallOptions = {}): ComparedProgram {
   return kvProgram({ perSecond: 100 }, (kv, prefix) => async (index) => {
     const key = prefix + keyOf(index);
     // The first request also opens the connection.
-    await kv.put(key, `${index}`, index === 0 ? {} : { timeoutMs: 2_000 });
+    await kv.put(key, `${index}`, index === 0 ? {} : options);
     assert.ok(await kv.get(key), 'a written key is missing');
   });
 }

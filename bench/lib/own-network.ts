@@ -25,6 +25,8 @@ export async function inOwnNetwork(bench: () => Promise<void>): Promise<void> {
   const words = ['--net', 'sh', '-c', SCRIPT, process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const inside = spawn('unshare', words, { stdio: 'inherit', env: { ...process.env, [INSIDE]: '1' } });
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => inside.kill(signal));
+  // An earlier signal handler may exit before these run.
+  process.on('exit', () => inside.kill());
   process.exitCode = await new Promise<number>((resolve, reject) => {
     inside.once('error', reject);
     inside.once('exit', (code) => resolve(code ?? 1));

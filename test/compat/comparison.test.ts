@@ -1,5 +1,6 @@
 /** Runs `npm run compare` as part of the soak. */
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { skipWithout } from '../peers/peer.ts';
@@ -18,6 +19,7 @@ it(`programs under load have no errors or hangs that they did not have in ${LATE
   const main = join(ROOT, 'dist/bench/compare/main.js');
   await using comparison = new SpawnedProcess(process.execPath, [main], { name: 'compare', detached: true });
   const code = await comparison.exitCode(TIMEOUT_MS);
+  writeFileSync(join(ROOT, 'dist/comparison.txt'), comparison.output);
   const summary = comparison.out.slice(Math.max(0, comparison.out.indexOf('## Against')));
   assert.equal(code, 0, summary + comparison.err);
   test.diagnostic(summary);
