@@ -33,7 +33,7 @@ export const reader: ComparedProgram = {
   perSecond: 100,
   async open(context) {
     const cluster = await openReader(context);
-    return async (index) => assert.ok(cluster.ownerOf(index % 1_000), 'a shard has no owner');
+    return async (index) => assert.ok(cluster.ownerOf(Math.abs(index) % 1_000), 'a shard has no owner');
   },
 };
 
@@ -41,7 +41,7 @@ export const reader: ComparedProgram = {
 export function shortLived({ port, open }: ComparedProgram): ComparedProgram {
   return {
     port,
-    perSecond: 10,
+    perSecond: 15,
     open: async (context) => async (index) => {
       const closers: (() => unknown)[] = [];
       try {

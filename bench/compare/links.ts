@@ -14,8 +14,8 @@ export type Link = 'embedded' | 'direct' | 'nginx' | 'haproxy' | '10ms' | '300ms
 
 const HOST = '127.0.0.1';
 const START_MS = 30_000;
-/** nginx replaces a connection after 1,000 requests by default, which a case of a few seconds would not reach. */
-const NGINX_REQUESTS_PER_CONNECTION = 50;
+/** By default, nginx replaces a connection after 1,000 requests or an hour, which a short case would not reach. */
+const NGINX_CONNECTION_MS = 1_000;
 
 interface Upstream {
   readonly address: string;
@@ -75,7 +75,7 @@ function nginxConfig(listen: string, { address, isGrpc, isSecured }: Upstream): 
       upstream backend { server ${address}; keepalive 32; }
       server {
         listen ${listen} ${isSecured ? 'ssl' : ''} ${isGrpc ? 'http2' : ''};
-        keepalive_requests ${NGINX_REQUESTS_PER_CONNECTION};
+        keepalive_time ${NGINX_CONNECTION_MS}ms;
         proxy_http_version 1.1; proxy_set_header Connection "";
         ${isSecured ? tls : ''}
         location / { ${module}_pass ${isGrpc ? 'grpc' : 'http'}${isSecured ? 's' : ''}://backend; }

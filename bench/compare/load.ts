@@ -23,6 +23,8 @@ export interface LoadResult {
 
 /** Describes an error without the addresses, keys and times that differ between its occurrences. */
 export function errorKind(error: unknown): string {
+  // fetch() reports every network error as a TypeError with a cause.
+  if (error instanceof TypeError && error.cause !== undefined) return errorKind(error.cause);
   const { code, message = String(error) } = Object(error) as { code?: unknown; message?: string };
   const text = (message.split('\n')[0] ?? '').replaceAll(/\d+(?:[.:]\d+)*/g, 'N').slice(0, ERROR_LENGTH_MAX);
   return code === undefined ? text : `${String(code)}: ${text}`;

@@ -12,14 +12,16 @@ import { Side } from './side.ts';
 import { printLegend, printRow, printSummary, type Row } from './table.ts';
 import { judge, type Measurement } from './verdict.ts';
 
-const USAGE = `usage: npm run compare -- [--baseline BUILD]... [--candidate BUILD] [--list] [FILTER]...
+const USAGE = `usage: npm run compare -- [--baseline BUILD]... [--candidate BUILD] [--once] [--list] [FILTER]...
 BUILD is a release, a commit, or the directory of a built checkout or an installed package.
-The defaults are ${LATEST_RELEASE} and this checkout. A filter selects the cases whose name contains it.`;
+The defaults are ${LATEST_RELEASE} and this checkout. A filter selects the cases whose name contains it.
+With --once, failed and marked cases are not measured again.`;
 
 interface Comparison {
   readonly baselines: readonly NamedBuild[];
   readonly candidate: NamedBuild;
   readonly stages: readonly Stage[];
+  readonly once: boolean;
 }
 
 /** Returns undefined if there is nothing to run. */
@@ -29,6 +31,7 @@ function parseCommandLine(): Comparison | undefined {
     options: {
       baseline: { type: 'string', multiple: true, default: [LATEST_RELEASE] },
       candidate: { type: 'string', default: ROOT },
+      once: { type: 'boolean', default: false },
       list: { type: 'boolean' },
       help: { type: 'boolean' },
     },
@@ -47,7 +50,7 @@ function parseCommandLine(): Comparison | undefined {
   for (const peer of ['etcd', 'nginx', 'haproxy'])
     if (names.some((name) => name.includes(peer)) && programPath(peer) === undefined)
       throw new Error(`${peer} is not installed: install it, or select cases that do not use it`);
-  return { baselines: values.baseline.map(findBuild), candidate: findBuild(values.candidate), stages };
+  return { baselines: values.baseline.map(findBuild), candidate: findBuild(values.candidate), stages, once: values.once };
 }
 
 /** Returns the measurements by side and case. */
@@ -61,7 +64,7 @@ async function measureSides(stage: Stage, batch: Batch, sides: readonly Side[]):
 }
 
 /** The last side is the candidate's. */
-async function compareBatch({ baselines }: Comparison, stage: Stage, batch: Batch, sides: Side[]): Promise<Row[]> {
+async function compareBatch({ baselines, once }: Comparison, stage: Stage, batch: Batch, sides: Side[]): Promise<Row[]> {
   const rounds: Measurement[][][] = [];
   const measured = (side: number, at: number): Measurement[] => rounds.flatMap((round) => round[side]?.[at] ?? []);
   for (;;) {
@@ -74,7 +77,7 @@ async function compareBatch({ baselines }: Comparison, stage: Stage, batch: Batc
         verdict: judge(measured(side, at), measured(baselines.length, at)),
       })),
     );
-    if (stage.mostlyWaits || !rows.some(({ verdict }) => verdict.needsRepeat)) return rows;
+    if (once || stage.mostlyWaits || !rows.some(({ verdict }) => verdict.needsRepeat)) return rows;
   }
 }
 

@@ -24,6 +24,7 @@ export interface Context extends Target {
   defer(close: () => unknown): void;
 }
 
+/** Every request has a different index. The first has 0, and those of the load count up from 1. */
 export type SendRequest = (index: number) => Promise<unknown>;
 
 export interface ComparedProgram extends LoadShape {

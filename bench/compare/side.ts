@@ -13,10 +13,10 @@ import type { Measurement } from './verdict.ts';
 import { Worker } from './worker.ts';
 
 const WARM_UP_MS = 750;
-const MEASURE_MS = 2_000;
+const MEASURE_MS = { alone: 2_000, shared: 3_000 };
 /** The load continues for this long after a join or a stop. */
 const AFTER_CHANGE_MS = 1_000;
-const SHARED_RATE = 0.2;
+const SHARED_RATE = 0.1;
 
 /** One case during one measurement. */
 class Run {
@@ -120,7 +120,7 @@ export class Side {
     const nodeCpuBefore = cpuMsOf(staying);
     const cpuBefore = new Map<Run, number>();
     await inAll(async (run) => cpuBefore.set(run, cpuMsOf([run.worker])));
-    await Promise.all([sleep(MEASURE_MS), this.#change(batch)]);
+    await Promise.all([sleep(batch.isShared ? MEASURE_MS.shared : MEASURE_MS.alone), this.#change(batch)]);
     const sendingMs = performance.now() - startedAt;
     await inAll(async (run) => {
       run.result = await run.worker.call('finish');

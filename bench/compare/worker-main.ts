@@ -8,7 +8,15 @@ import { programNamed } from './cases.ts';
 import { errorKind, Load, type LoadResult, type LoadShape } from './load.ts';
 import type { SendRequest, Target } from './program.ts';
 
+const WARM_UP = { requests: 20, ms: 300 };
 const build = openBuild(process.argv[2] ?? '');
+
+/** Sends requests one at a time, so that clients and routers have connected before the load starts. */
+async function warmUp(request: SendRequest): Promise<void> {
+  await request(0);
+  const endsAt = performance.now() + WARM_UP.ms;
+  for (let sent = 1; sent < WARM_UP.requests && performance.now() < endsAt; sent += 1) await request(-sent);
+}
 
 export class Commands {
   readonly #closers: (() => unknown)[] = [];
@@ -26,12 +34,12 @@ export class Commands {
     await this.#application?.stop();
   }
 
-  /** Opens the program's clients, and sends a first request so that they connect. */
+  /** Opens the program's clients. */
   async open(name: string, target: Target): Promise<void> {
     const program = programNamed(name);
     const defer = (close: () => unknown): unknown => this.#closers.unshift(close);
     const request = await program.open({ ...target, build, application: this.#application, defer });
-    if (program.durationMs === undefined) await request(0);
+    if (program.durationMs === undefined) await warmUp(request);
     this.#program = { shape: program, request };
   }
 
