@@ -4,7 +4,7 @@ import type { Link } from './links.ts';
 import { type ComparedProgram, hotKey, manyKeys } from './program.ts';
 import * as store from './store-programs.ts';
 
-const DOWNLOADS = { perSecond: 100, durationMs: 40_000 };
+const DOWNLOADS = { perSecond: 30, durationMs: 40_000 };
 
 const PROGRAMS: Readonly<Record<string, ComparedProgram>> = {
   management: cluster.management,

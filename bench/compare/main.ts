@@ -50,7 +50,12 @@ function parseCommandLine(): Comparison | undefined {
   for (const peer of ['etcd', 'nginx', 'haproxy'])
     if (names.some((name) => name.includes(peer)) && programPath(peer) === undefined)
       throw new Error(`${peer} is not installed: install it, or select cases that do not use it`);
-  return { baselines: values.baseline.map(findBuild), candidate: findBuild(values.candidate), stages, once: values.once };
+  return {
+    baselines: values.baseline.map(findBuild),
+    candidate: findBuild(values.candidate),
+    stages,
+    once: values.once,
+  };
 }
 
 /** Returns the measurements by side and case. */
@@ -64,7 +69,12 @@ async function measureSides(stage: Stage, batch: Batch, sides: readonly Side[]):
 }
 
 /** The last side is the candidate's. */
-async function compareBatch({ baselines, once }: Comparison, stage: Stage, batch: Batch, sides: Side[]): Promise<Row[]> {
+async function compareBatch(
+  { baselines, once }: Comparison,
+  stage: Stage,
+  batch: Batch,
+  sides: Side[],
+): Promise<Row[]> {
   const rounds: Measurement[][][] = [];
   const measured = (side: number, at: number): Measurement[] => rounds.flatMap((round) => round[side]?.[at] ?? []);
   for (;;) {

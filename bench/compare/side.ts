@@ -13,6 +13,8 @@ import type { Measurement } from './verdict.ts';
 import { Worker } from './worker.ts';
 
 const WARM_UP_MS = 750;
+/** Downloads have no warm-up requests, and must be in progress before the cluster changes. */
+const DOWNLOAD_LEAD_MS = 6_000;
 const MEASURE_MS = { alone: 2_000, shared: 3_000 };
 /** The load continues for this long after a join or a stop. */
 const AFTER_CHANGE_MS = 1_000;
@@ -114,7 +116,7 @@ export class Side {
 
     await inAll((run) => this.#open(run, entry, servers, links));
     await inAll(({ worker }) => worker.call('start', batch.isShared ? SHARED_RATE : 1, WARM_UP_MS));
-    await sleep(WARM_UP_MS);
+    await sleep(this.#stage.mostlyWaits ? DOWNLOAD_LEAD_MS : WARM_UP_MS);
 
     const startedAt = performance.now();
     const nodeCpuBefore = cpuMsOf(staying);
