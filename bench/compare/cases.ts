@@ -4,7 +4,8 @@ import type { Link } from './links.ts';
 import { type ComparedProgram, hotKey, manyKeys } from './program.ts';
 import * as store from './store-programs.ts';
 
-const DOWNLOADS = { perSecond: 30, durationMs: 40_000 };
+/** All downloads start before the cluster changes. */
+const DOWNLOADS = { perSecond: 80, requestsMax: 20, durationMs: 40_000 };
 
 const PROGRAMS: Readonly<Record<string, ComparedProgram>> = {
   management: cluster.management,
@@ -29,6 +30,7 @@ const PROGRAMS: Readonly<Record<string, ComparedProgram>> = {
   'http-short': cluster.http('short', manyKeys, { perSecond: 100 }),
   'http-long': cluster.http('long', manyKeys, { perSecond: 25 }),
   'http-download': cluster.http('download', manyKeys, DOWNLOADS),
+  'leader-download': cluster.atLeader(cluster.http('download', manyKeys, DOWNLOADS)),
   'grpc-short': cluster.grpcUnary,
   'grpc-long': cluster.grpcStream('long', { perSecond: 25 }),
   'grpc-download': cluster.grpcStream('download', DOWNLOADS),
@@ -144,7 +146,7 @@ const STAGES: readonly Stage[] = [
       security: 'plain',
       size: 1,
       mostlyWaits: true,
-      batches: [together(over('direct', ['http-download', 'grpc-download']), change)],
+      batches: [together(over('direct', ['http-download', 'grpc-download', 'leader-download']), change)],
     }),
   ),
 ];

@@ -103,6 +103,11 @@ export function http(name: ResponseName, keyOf: KeyOf, shape: LoadShape): Compar
   };
 }
 
+/** Makes a program call the leader, even if that node is going to stop. */
+export function atLeader(program: ComparedProgram): ComparedProgram {
+  return { ...program, open: (context) => program.open({ ...context, address: context.addresses[0] ?? '' }) };
+}
+
 export const shardFetch: ComparedProgram = {
   port: 'management',
   perSecond: 100,

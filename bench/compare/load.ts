@@ -9,6 +9,8 @@ export interface LoadShape {
   readonly perSecond: number;
   /** The number of requests that arrive together. Default: 1. */
   readonly burst?: number;
+  /** The number of requests after which the load ends early. */
+  readonly requestsMax?: number;
   /** How long a request is meant to take, if it is a long one. */
   readonly durationMs?: number;
 }
@@ -65,6 +67,7 @@ export class Load {
   #sendDue(): void {
     const now = performance.now();
     while (this.#nextDueAt() <= now) {
+      if (this.#sent === this.#shape.requestsMax) return;
       const dueAt = this.#nextDueAt();
       this.#sent += 1;
       const request = this.#send(this.#sent, dueAt);
