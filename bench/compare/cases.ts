@@ -4,8 +4,9 @@ import type { Link } from './links.ts';
 import { type ComparedProgram, hotKey, manyKeys } from './program.ts';
 import * as store from './store-programs.ts';
 
-/** All downloads start before the cluster changes. */
-const DOWNLOADS = { perSecond: 80, requestsMax: 20, durationMs: 40_000 };
+const DOWNLOADS = { perSecond: 30, durationMs: 40_000 };
+/** These all start before the cluster changes, because a node that has stopped rejects new requests. */
+const EARLY_DOWNLOADS = { ...DOWNLOADS, perSecond: 80, requestsMax: 20 };
 
 const PROGRAMS: Readonly<Record<string, ComparedProgram>> = {
   management: cluster.management,
@@ -30,7 +31,7 @@ const PROGRAMS: Readonly<Record<string, ComparedProgram>> = {
   'http-short': cluster.http('short', manyKeys, { perSecond: 100 }),
   'http-long': cluster.http('long', manyKeys, { perSecond: 25 }),
   'http-download': cluster.http('download', manyKeys, DOWNLOADS),
-  'leader-download': cluster.atLeader(cluster.http('download', manyKeys, DOWNLOADS)),
+  'leader-download': cluster.atLeader(cluster.http('download', manyKeys, EARLY_DOWNLOADS)),
   'grpc-short': cluster.grpcUnary,
   'grpc-long': cluster.grpcStream('long', { perSecond: 25 }),
   'grpc-download': cluster.grpcStream('download', DOWNLOADS),
