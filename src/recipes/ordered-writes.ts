@@ -12,12 +12,8 @@ import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
 const BACKLOG_WRITES = 1_000;
 const BACKLOG_MS = 10_000;
 export const BACKLOG_WRITES_MAX = 10_000;
-/**
- * etcd handles each request in its own goroutine, so requests that arrive together often overtake each other. If that
- * keeps happening, writes are sent with a gap between them.
- */
-const GAP_MS = 1;
-const REJECTIONS_BEFORE_GAP = 1.5;
+/** Writes are sent in groups if more than this many were recently rejected. One can be due to a change of leader. */
+const REJECTIONS_MAX = 1.5;
 const OVER_LIMIT = /too many operations|too large|larger than max/;
 
 export interface OrderedWrite extends Omit<Write, 'pipeline'> {
@@ -95,18 +91,15 @@ async function attempt(
   write: OrderedWrite,
   after: readonly LaneWrite[],
 ): Promise<Committed> {
-  if (after.length > 0 && context.order.window.recentRejections > REJECTIONS_BEFORE_GAP)
-    await new Promise<void>((resolve) => {
-      context.timers.after(GAP_MS, resolve);
-    });
   const session = write.session ?? (await context.session());
   const onSent = (sent: LaneWrite): void => {
     turn.sent(sent);
     write.onSent?.();
   };
   const isAlone = after.length === 0 && !turn.hasLater;
+  const needsGroup = !isAlone && context.order.window.recentRejections > REJECTIONS_MAX;
   const subject = after.length === 0 ? write.subject : undefined;
-  return await session.write({ ...write, subject, pipeline: { after, isAlone, onSent } });
+  return await session.write({ ...write, subject, pipeline: { after, isAlone, needsGroup, onSent } });
 }
 
 /** Like {@link writeInTurn}, but the write is sent only when it is first, and later writes do not follow it. */

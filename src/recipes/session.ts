@@ -6,9 +6,10 @@ import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
 import { type Clocks, LeaseClock } from './lease-clock.ts';
-import { canceling, inLane, type Lane, outcomeIn } from './store/lane-records.ts';
+import { canceling, inLane, type Lane, outcomeIn, whenInTurn } from './store/lane-records.ts';
 import { created, decodeText, deleting, firstIn, reading, type Store, type TxnAnswer } from './store/store.ts';
-import { type Committed, type Write, WriteBatches } from './store/write-batches.ts';
+import { type Committed, type LaneWrite, type Write, WriteBatches } from './store/write-batches.ts';
+import { WriteGroups } from './store/write-groups.ts';
 
 /** The lease is renewed when this fraction of its TTL has passed. */
 const RENEW_AFTER = 1 / 3;
@@ -42,6 +43,7 @@ export class Session {
   readonly #lost: AbortController = manyListeners(new AbortController());
   readonly #guards: Set<Guard> = new Set();
   readonly #batches: WriteBatches;
+  readonly #groups: WriteGroups;
   readonly #lanes: Lane[] = [];
   readonly #audit: SessionAudit = new SessionAudit();
   #isAuditing = false;
@@ -67,6 +69,7 @@ export class Session {
     this.lease = parts.lease;
     this.#clock = clock;
     this.#batches = new WriteBatches((write) => this.#send(write), timersOf(parts));
+    this.#groups = new WriteGroups((transaction) => this.#txn(transaction, true), timersOf(parts));
     this.#renewLater(this.#untilRenewal(ttlSeconds));
     this.#watchExpiry();
   }
@@ -187,22 +190,40 @@ export class Session {
     // The most recently used lanes come last, because writes that are in flight may still compare them.
     const lane = this.#lanes.shift() ?? { key: this.newKey(this.#deps.lanes), lease: this.lease, revision: 0 };
     this.#writeCount += 1;
-    const transaction = inLane(lane, this.#writeCount, write);
     const sent = { lane: lane.key, number: this.#writeCount, isEvaluated: false };
     write.pipeline?.onSent(sent);
-    const isPipelined = write.pipeline?.isAlone === false;
-    const createsKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
-    const answer = await this.#untilAnswered(transaction, { createsKey, isPipelined }).catch((error: unknown) => {
-      // After any other error, the lane is not reused, because a delayed copy of the write may still arrive.
-      if (error instanceof StoreRefusedError) this.#lanes.push(lane);
-      throw error;
-    });
-    const committed: Committed = answer.succeeded ? answer : await this.#resolveFailure(lane, answer, createsKey);
+    const committed = await (write.pipeline?.needsGroup === true
+      ? this.#sendInGroup(lane, sent, write)
+      : this.#sendAlone(lane, sent, write));
     sent.isEvaluated = committed.succeeded || committed.isFailureRecorded === true;
     lane.revision = committed.revision;
     this.#audit.wrote(lane.key, lane.revision);
     this.#lanes.push(lane);
     return committed;
+  }
+
+  async #sendInGroup(lane: Lane, sent: LaneWrite, write: Write): Promise<Committed> {
+    const after = write.pipeline?.after ?? [];
+    const outcome = await this.#groups.add(sent, after, whenInTurn(lane, sent.number, write));
+    if (outcome.kind === 'evaluated') return outcome.committed;
+    if (outcome.kind === 'alone') return await this.#sendAlone(lane, sent, write, outcome.doubt);
+    // A write that follows no other is skipped only if its lane has changed, so find out why.
+    if (after.length === 0) return await this.#sendAlone(lane, sent, write);
+    return { succeeded: false, revision: lane.revision, results: [] };
+  }
+
+  async #sendAlone(lane: Lane, { number }: LaneWrite, write: Write, doubt?: OutcomeUnknownError): Promise<Committed> {
+    const isPipelined = write.pipeline?.isAlone === false;
+    const createsKey = write.operations.some((one) => one.kind === 'put' && one.lease === this.lease);
+    const transaction = inLane(lane, number, write);
+    const answer = await this.#untilAnswered(transaction, { createsKey, isPipelined }, doubt).catch(
+      (error: unknown) => {
+        // After any other error, the lane is not reused, because a delayed copy of the write may still arrive.
+        if (error instanceof StoreRefusedError) this.#lanes.push(lane);
+        throw error;
+      },
+    );
+    return answer.succeeded ? answer : await this.#resolveFailure(lane, answer, createsKey);
   }
 
   #txn(transaction: StoreTransaction, isPipelined = false): Promise<TxnAnswer> {

@@ -143,11 +143,21 @@ export class FakeStore {
     return Math.sign((found?.[target] ?? 0) - operand) === sign;
   }
 
+  /** Returns the operations, together with those in the branches that nested transactions would take. */
+  reached(operations: readonly StoreOperation[]): StoreOperation[] {
+    return operations.flatMap((one) => {
+      if (one.kind !== 'txn') return [one];
+      return [one, ...this.reached(one.compares.every((compare) => this.holds(compare)) ? one.success : one.failure)];
+    });
+  }
+
   apply(operations: readonly StoreOperation[]): KvResult[] {
     const events: KvEvent[] = [];
     const revision = this.revision + 1;
     // As in etcd, the conditions of nested transactions are evaluated before anything is written.
-    const holding = new Set(operations.filter((one) => one.kind === 'txn' && one.compares.every((c) => this.holds(c))));
+    const holding = new Set(
+      this.reached(operations).filter((one) => one.kind === 'txn' && one.compares.every((c) => this.holds(c))),
+    );
     const perform = (operation: StoreOperation): KvResult => {
       if (operation.kind === 'range')
         return { kind: 'range', kvs: this.read(operation), more: false, count: this.select(operation).length };
@@ -254,11 +264,11 @@ export class FakeClient implements Store {
     const isTooLarge = success.some((one) => one.kind === 'put' && one.value.length > this.valueBytesMax);
     const problem = isTooLarge ? 'etcdserver: request is too large' : validateStoreRequest(transaction, this.partsMax);
     if (problem !== undefined) throw new StoreRefusedError(problem);
-    const unknown = success.some(
-      (one) => one.kind === 'put' && one.lease !== undefined && !this.#store.leases.has(one.lease),
-    );
+    const unknown = this.#store
+      .reached([transaction])
+      .some((one) => one.kind === 'put' && one.lease !== undefined && !this.#store.leases.has(one.lease));
     const succeeded = compares.every((compare) => this.#store.holds(compare));
-    if (succeeded && unknown) throw new StoreRefusedError('etcdserver: requested lease not found');
+    if (unknown) throw new StoreRefusedError('etcdserver: requested lease not found');
     const results = this.#store.apply(succeeded ? success : failure);
     if (this.writesUnanswered > 0) {
       this.writesUnanswered -= 1;

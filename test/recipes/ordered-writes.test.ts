@@ -96,6 +96,17 @@ for (const [name, [prefix, open]] of Object.entries(WRITERS))
       await fc.assert(property, { seed: TEST_SEED, numRuns: budget({ quick: 2, full: 40, long: 400 }) });
     });
 
+    it('need far fewer round trips than calls if the store shuffles the requests that arrive together', async () => {
+      await using world = new FakeWorld();
+      const fates = fc.sample(fc.constantFrom(0, 5, 10), { seed: TEST_SEED, numRuns: 2_000 });
+      const write = await finish(world, open(distant(world, 200, fates).shared));
+      const seen = watch(world, prefix);
+      const startedAt = Date.now();
+      await finish(world, Promise.all(values(200).map(write)));
+      assert.deepEqual(seen, values(200));
+      assert.ok(Date.now() - startedAt < 25 * 200, `${Date.now() - startedAt} ms`);
+    });
+
     it('continue in order behind one that the store refuses', async () => {
       await using world = new FakeWorld();
       const { shared, connection } = distant(world, 10);

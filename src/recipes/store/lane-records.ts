@@ -9,7 +9,6 @@
  * | `17:failed` | It was evaluated in its turn, and its own comparisons failed. |
  * | `canceled` | The session has made sure that it is never evaluated. |
  */
-import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../../model/kv.ts';
 import { decodeText, encodeText, getting, putting, unchanged } from './store.ts';
 import type { LaneWrite, Write } from './write-batches.ts';
@@ -23,15 +22,23 @@ export interface Lane {
 /** If the transaction fails, its first results belong to `otherwise`, and its last result is the lane. */
 export function inLane(lane: Lane, number: number, write: Write): StoreTransaction {
   const { compares, operations, otherwise = [], pipeline } = write;
-  const inTurn = [unchanged(lane.key, lane.revision), ...(pipeline?.after.flatMap(wasEvaluated) ?? [])];
-  const recording = (outcome: string): StoreOperation =>
-    putting(lane.key, pipeline === undefined ? EMPTY_BYTES : encodeText(`${number}:${outcome}`), lane.lease);
+  const inTurn = turnCompares(lane, write);
   const failure = [...otherwise];
   // Without this record, a conflict would look like a wrong order, and all later writes would be sent again.
   if (pipeline?.isAlone === false && compares.length > 0)
-    failure.push({ kind: 'txn', compares: inTurn, success: [recording('failed')], failure: [] });
+    failure.push({ kind: 'txn', compares: inTurn, success: [recording(lane, `${number}:failed`)], failure: [] });
   failure.push(getting(lane.key));
-  return { kind: 'txn', compares: [...inTurn, ...compares], success: [...operations, recording('done')], failure };
+  const success = [...operations, recording(lane, pipeline === undefined ? '' : `${number}:done`)];
+  return { kind: 'txn', compares: [...inTurn, ...compares], success, failure };
+}
+
+/** The same for a group (write-groups.ts). It succeeds if it is the write's turn, and its one result is the write's. */
+export function whenInTurn(lane: Lane, number: number, write: Write): StoreTransaction {
+  const { compares, operations, otherwise = [] } = write;
+  const success = [...operations, recording(lane, `${number}:done`)];
+  const failure = compares.length === 0 ? [] : [...otherwise, recording(lane, `${number}:failed`)];
+  const own: StoreTransaction = { kind: 'txn', compares, success, failure };
+  return { kind: 'txn', compares: turnCompares(lane, write), success: [own], failure: [] };
 }
 
 /** Cancels the lane's transaction, unless it has been evaluated. The last result is the lane. */
@@ -44,6 +51,14 @@ export function outcomeIn(value: Uint8Array): 'done' | 'failed' | 'canceled' {
   const text = decodeText(value);
   if (text === '' || text.endsWith(':done')) return 'done';
   return text.endsWith(':failed') ? 'failed' : 'canceled';
+}
+
+function recording({ key, lease }: Lane, value: string): StoreOperation {
+  return putting(key, encodeText(value), lease);
+}
+
+function turnCompares({ key, revision }: Lane, { pipeline }: Write): StoreCompare[] {
+  return [unchanged(key, revision), ...(pipeline?.after.flatMap(wasEvaluated) ?? [])];
 }
 
 /** Tests the lane's value for the prefix `17:`. The semicolon is the next character after the colon. */

@@ -43,6 +43,8 @@ export interface Pipeline {
   readonly after: readonly LaneWrite[];
   /** Whether it has neither earlier nor later writes so far. */
   readonly isAlone: boolean;
+  /** Whether the store is likely to reorder it with those writes (write-groups.ts). */
+  readonly needsGroup?: boolean;
   onSent(write: LaneWrite): void;
 }
 
