@@ -1,6 +1,6 @@
 /** A management client's connection. The channel is replaced when the credentials are renewed or a call times out. */
 import { type ChannelOptions, type Client, connectivityState } from '@grpc/grpc-js';
-import { isSettingUp } from '../io/channels/channel.ts';
+import { closeWhenSettled, isSettingUp } from '../io/channels/channel.ts';
 import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
@@ -28,6 +28,8 @@ export class ClientConnection {
   readonly #home: HomeCluster;
   readonly #ownsHome: boolean;
   #cachedClient: { readonly client: Client; readonly version: unknown } | undefined;
+  /** The replaced clients whose calls may still need a connection. */
+  #retired: readonly Client[] = [];
   #isClosed = false;
 
   /** A client that opens one connection after another passes its `home`, and closes that itself. */
@@ -73,8 +75,7 @@ export class ClientConnection {
     const client = grpcClient(connect, grpcTarget(this.#at), this.#options, this.#home);
     if (this.#isClosed) client.close();
     this.#cachedClient = { client, version };
-    // The old client closes after its pending calls finish.
-    held?.client.close();
+    if (held !== undefined) this.#retire(held.client);
     return client;
   }
 
@@ -96,17 +97,25 @@ export class ClientConnection {
   /** The node may have vanished, and a new connection may reach another node behind the same name or load balancer. */
   #disconnect(client: Client): void {
     if (this.#isClosed || client !== this.#cachedClient?.client) return;
-    // A channel that is connecting already follows the name, and closing it would fail the calls that wait for it.
+    // A channel that is connecting already follows the name.
     if (client.getChannel().getConnectivityState(false) !== connectivityState.READY) return;
     // The call has spent its time waiting for this connection, and the next call would do the same.
     if (isSettingUp(client)) return;
     this.#cachedClient = undefined;
-    client.close();
+    this.#retire(client);
+  }
+
+  #retire(client: Client): void {
+    closeWhenSettled(client);
+    this.#retired = [...this.#retired, client].filter(
+      (one) => one.getChannel().getConnectivityState(false) !== connectivityState.SHUTDOWN,
+    );
   }
 
   close(): void {
     this.#isClosed = true;
     if (this.#ownsHome) this.#home.close();
     this.#cachedClient?.client.close();
+    for (const client of this.#retired) client.close();
   }
 }

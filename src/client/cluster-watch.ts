@@ -14,7 +14,7 @@ import { parseEndpoint } from '../model/endpoint.ts';
 import type { ClientConnection } from './client-connection.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { ManagementClient, managementEndpoint } from './client.ts';
-import { CallRefusedError, UnreachableError, WrongClusterError } from './client-errors.ts';
+import { CallRefusedError, WrongClusterError } from './client-errors.ts';
 import { type Connected, ConnectionAttempts } from './connection-attempts.ts';
 import { openConnection } from './management-calls.ts';
 import { identifyNode } from './node-identity.ts';
@@ -154,8 +154,7 @@ export class ClusterWatch implements ClusterSource {
       for (const address of this.#candidates(last)) {
         const connected = await this.#attempts.connect(address, NEXT_NODE_AFTER_MS);
         if (this.#isClosed) return connected?.connection.close();
-        if (connected === undefined) this.#lastError ??= new UnreachableError(`cannot connect to ${address}`);
-        else hasSynced = await this.#follow(connected);
+        if (connected !== undefined) hasSynced = await this.#follow(connected);
         last = connected?.address ?? address;
         // A synced watch has refreshed the list of candidates, so start over.
         if (hasSynced || this.#isClosed) break;
@@ -225,6 +224,7 @@ export class ClusterWatch implements ClusterSource {
         this.#checkCluster(cluster);
         if (!cluster.isSynced) continue;
         if (change.kind === 'synced') this.#onSynced(address, timers);
+        if (!isUseless(cluster)) this.#attempts.cancel();
         this.#publish(cluster);
         timers.onStatus({ isUseless: isUseless(cluster), hasOthers: this.#known.some((one) => one !== address) });
       }

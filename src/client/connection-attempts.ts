@@ -1,7 +1,8 @@
-/** Lets a client try the next node while a slow connection attempt continues. The first one to succeed is used. */
+/** Lets a client try the next node while a slow connection attempt continues. */
 import type { ClientConnection } from './client-connection.ts';
+import { UnreachableError } from './client-errors.ts';
 
-/** `open` must have a timeout, which also limits the number of pending attempts. */
+/** `open` must have a timeout. */
 type Open = (address: string, signal: AbortSignal) => Promise<ClientConnection>;
 
 export interface Connected {
@@ -12,8 +13,11 @@ export interface Connected {
 export class ConnectionAttempts {
   readonly #open: Open;
   readonly #onError: (error: Error) => void;
-  readonly #pending: Set<AbortController> = new Set();
-  #connected: Connected | undefined;
+  /** The attempts by address, each until it fails or the caller takes its connection. */
+  readonly #pending: Map<string, AbortController> = new Map();
+  readonly #connected: Connected[] = [];
+  /** The address that `connect` is waiting for. */
+  #awaited: string | undefined;
   #endWait: () => void = () => undefined;
 
   constructor(open: Open, onError: (error: Error) => void) {
@@ -23,23 +27,23 @@ export class ConnectionAttempts {
 
   /**
    * Resolves with a connection to this address or an earlier one, which the caller must close. Resolves with undefined
-   * if this attempt fails, or after `waitMs`.
+   * if this attempt fails, or after `waitMs`. The other attempts continue, because the node may prove unusable.
    */
   async connect(address: string, waitMs: number): Promise<Connected | undefined> {
-    if (this.#connected === undefined) {
-      const waited = this.wait(waitMs);
-      void this.#attempt(address).then(this.#endWait);
-      await waited;
-    }
-    const connected = this.#connected;
-    this.#connected = undefined;
+    if (this.#connected.length === 0 && !this.#pending.has(address)) void this.#attempt(address);
+    this.#awaited = address;
+    await this.wait(waitMs);
+    this.#awaited = undefined;
+    const connected = this.#connected.shift();
+    if (connected !== undefined) this.#pending.delete(connected.address);
+    else if (this.#pending.has(address)) this.#onError(new UnreachableError(`cannot connect to ${address}`));
     return connected;
   }
 
   /** Resolves after `ms`, or as soon as there is a connection. */
   wait(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      if (this.#connected !== undefined) return resolve();
+      if (this.#connected.length > 0) return resolve();
       const timer = setTimeout(resolve, ms);
       this.#endWait = () => {
         clearTimeout(timer);
@@ -50,22 +54,25 @@ export class ConnectionAttempts {
 
   /** Ends the wait and the attempts. */
   cancel(): void {
-    for (const attempt of this.#pending) attempt.abort();
-    this.#connected?.connection.close();
-    this.#connected = undefined;
+    for (const attempt of this.#pending.values()) attempt.abort();
+    this.#pending.clear();
+    for (const { connection } of this.#connected.splice(0)) connection.close();
     this.#endWait();
   }
 
   async #attempt(address: string): Promise<void> {
     const attempt = new AbortController();
-    this.#pending.add(attempt);
+    this.#pending.set(address, attempt);
     try {
-      const connection = await this.#open(address, attempt.signal).finally(() => this.#pending.delete(attempt));
+      const connection = await this.#open(address, attempt.signal);
       if (attempt.signal.aborted) return connection.close();
-      this.cancel();
-      this.#connected = { address, connection };
+      this.#connected.push({ address, connection });
+      this.#endWait();
     } catch (error) {
-      if (!attempt.signal.aborted) this.#onError(error as Error);
+      if (attempt.signal.aborted) return;
+      this.#pending.delete(address);
+      this.#onError(error as Error);
+      if (address === this.#awaited) this.#endWait();
     }
   }
 }

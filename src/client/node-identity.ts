@@ -1,10 +1,11 @@
 /** Finds out which cluster a management endpoint belongs to. */
 import { type Client, status } from '@grpc/grpc-js';
-import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, TERM_KEY } from '../api/management/grpc-options.ts';
+import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, NOW_KEY, TERM_KEY } from '../api/management/grpc-options.ts';
 import { loadProtos } from '../api/management/protos.ts';
 import { callUnary } from '../api/management/unary-call.ts';
 import { callEmpty, HEALTH_CHECK } from '../io/channels/dial.ts';
 import type { Identify } from '../io/channels/home-cluster.ts';
+import type { Lineage } from '../io/channels/survey.ts';
 import { deadlineIn } from '../io/deadlines.ts';
 import { statusOf } from '../io/grpc-status.ts';
 import { WrongClusterError } from './client-errors.ts';
@@ -12,13 +13,13 @@ import { authorizationMetadata, type ClusterCredentials } from './client-options
 
 const STATUS_TIMEOUT_MS = 10_000;
 const NO_RESPONSE: readonly status[] = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.CANCELLED];
+/** A recovery derives the new cluster's term from the time, at a rate that never changes. See token-floor.ts. */
+const TERM_ORIGIN_MS = Date.UTC(2025, 0);
+const MS_PER_TERM = 100;
 
-interface NodeIdentity {
+/** `createdMs` is 0 if the node does not know or report it. */
+interface NodeIdentity extends Lineage {
   readonly id: string;
-  readonly hasLeader: boolean;
-  /** It is 0 if the node does not know or report it. */
-  readonly createdMs: number;
-  readonly term: number;
 }
 
 /** If `clusterName` returns a name, a node in a cluster with another name is rejected with `WrongClusterError`. */
@@ -50,7 +51,7 @@ async function fromHealthCheck(client: Client, signal: AbortSignal): Promise<Nod
     id: String(headers[CLUSTER_ID_KEY] ?? ''),
     hasLeader: headers[HAS_LEADER_KEY] === 'true',
     createdMs: Number(headers[CREATED_KEY] ?? 0),
-    term: Number(headers[TERM_KEY] ?? 0),
+    recoveredAt: recoveryTime(Number(headers[TERM_KEY] ?? 0), Number(headers[NOW_KEY] ?? 0)),
   };
 }
 
@@ -66,5 +67,17 @@ async function fromStatus(
   if (node === null) return undefined;
   if (name !== undefined && node.clusterName !== name)
     throw new WrongClusterError(`${node.nodeId} belongs to cluster "${node.clusterName}", not "${name}"`);
-  return { id: node.clusterId, hasLeader: node.leaderId !== '', createdMs: node.createdMs, term: node.term };
+  return {
+    id: node.clusterId,
+    hasLeader: node.leaderId !== '',
+    createdMs: node.createdMs,
+    recoveredAt: recoveryTime(node.term, node.nowMs),
+  };
+}
+
+/** `nowMs` is the node's time, so the client's clock need not agree with it. */
+function recoveryTime(term: number, nowMs: number): number {
+  if (nowMs < TERM_ORIGIN_MS) return Number.NEGATIVE_INFINITY;
+  const ageMs = nowMs - (TERM_ORIGIN_MS + term * MS_PER_TERM);
+  return performance.now() - ageMs;
 }

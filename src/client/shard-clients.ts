@@ -19,6 +19,9 @@ import { ShardFetch, type ShardFetchOptions } from './routing/shard-fetch.ts';
  * While no owner is reachable, a call waits, but not beyond its deadline. It is retried only if no application has seen
  * it, or if its method is listed in `idempotent`.
  */
+export function shardCalls(options: Omit<ShardCallsOptions<{ _isSecure(): boolean }>, 'random'>): ShardCalls;
+/** The same, with credentials from this package's version of grpc-js. */
+export function shardCalls(options: Omit<ShardCallsOptions, 'random'>): ShardCalls;
 export function shardCalls(options: Omit<ShardCallsOptions<{ _isSecure(): boolean }>, 'random'>): ShardCalls {
   checkCall(SHARD_CALLS, options);
   return new ShardCalls({ ...options, random: new SystemRandom() });

@@ -18,8 +18,9 @@ export const RESPONSE_BYTES_MAX: number = 16 * 1024 * 1024;
 export const CLUSTER_ID_KEY = 'funk-cluster-id';
 /** The header in the same response that says whether the node knows of a leader: `true` or `false`. */
 export const HAS_LEADER_KEY = 'funk-has-leader';
-/** The headers in the same response with the cluster's creation time in Unix milliseconds, and the Raft term. */
+/** The same response has the cluster's creation time and the node's time in Unix milliseconds, and the Raft term. */
 export const CREATED_KEY = 'funk-cluster-created';
+export const NOW_KEY = 'funk-now';
 export const TERM_KEY = 'funk-term';
 
 const KEEPALIVE: ChannelOptions = keepaliveOptions({ timeMs: 10_000, timeoutMs: 3_000 });

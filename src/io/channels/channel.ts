@@ -17,7 +17,7 @@ import { type Call, CHANNEL_CLOSED, ResendableCall } from './resendable-call.ts'
 const { IDLE, CONNECTING, READY, TRANSIENT_FAILURE, SHUTDOWN } = grpc.connectivityState;
 const BACKOFF_MS = 100;
 const BACKOFF_MS_MAX = 1_000;
-/** Calls are no longer sent again after this many consecutive connections have accepted none of theirs. */
+/** How many consecutive connections may accept none of their calls. If the next does the same, the calls fail. */
 const REFUSING_CONNECTIONS_MAX = 3;
 
 interface Request {
@@ -54,6 +54,13 @@ export function isSettingUp(client: grpc.Client): boolean {
   return handshake !== undefined && performance.now() - handshake.steppedAt < 2 * handshake.roundTripMs;
 }
 
+/** Closes a client once none of its calls can need another connection. Calls in flight continue. */
+export function closeWhenSettled(client: grpc.Client): void {
+  const channel = client.getChannel();
+  if (channel instanceof VerifiedChannel) channel.closeWhenSettled();
+  else channel.close();
+}
+
 class VerifiedChannel implements grpc.ChannelInterface {
   readonly #to: Destination;
   /** The callbacks for the next change of state, each with its position among them. */
@@ -68,6 +75,9 @@ class VerifiedChannel implements grpc.ChannelInterface {
   /** The calls on the latest connection. */
   #calls = { sent: 0, refused: 0 };
   #refusingConnections = 0;
+  /** The calls that have neither been accepted nor ended. */
+  readonly #unsettled: Set<Request> = new Set();
+  #isClosing = false;
 
   constructor(to: Destination) {
     this.#to = to;
@@ -79,7 +89,12 @@ class VerifiedChannel implements grpc.ChannelInterface {
 
   createCall(...args: Request['args']): Call {
     if (this.#state === SHUTDOWN) throw new Error('Channel has been shut down');
-    const request: Request = { call: new ResendableCall(() => request.stopWaiting?.()), args, order: this.#requests++ };
+    const request: Request = {
+      call: new ResendableCall(() => this.#onSettled(request)),
+      args,
+      order: this.#requests++,
+    };
+    this.#unsettled.add(request);
     this.#send(request);
     return request.call;
   }
@@ -119,6 +134,17 @@ class VerifiedChannel implements grpc.ChannelInterface {
     this.#connection?.lifetime.abort();
   }
 
+  closeWhenSettled(): void {
+    this.#isClosing = true;
+    if (this.#unsettled.size === 0) this.close();
+  }
+
+  #onSettled(request: Request): void {
+    request.stopWaiting?.();
+    this.#unsettled.delete(request);
+    if (this.#isClosing) this.closeWhenSettled();
+  }
+
   #send(request: Request): void {
     const { call, args, order } = request;
     const [method, deadline] = args;
@@ -135,12 +161,20 @@ class VerifiedChannel implements grpc.ChannelInterface {
       return call.cancelWithStatus(grpc.status.UNAVAILABLE, "the node has not joined this client's cluster");
     const calls = this.#calls;
     calls.sent += 1;
-    call.continueAs(connection.channel.createCall(...args), () => {
-      calls.refused += 1;
-      // On a connection that remains open, grpc-js has already sent the call again.
-      if (connection === this.#connection || this.#refusingConnections >= REFUSING_CONNECTIONS_MAX) return false;
-      this.#send(request);
-      return true;
+    const sentAt = performance.now();
+    call.continueAs(connection.channel.createCall(...args), {
+      onAccepted: () => {
+        this.#refusingConnections = 0;
+        connection.handshake.onResponse(sentAt);
+      },
+      onMessage: () => this.#to.home?.onMessage(connection.lifetime),
+      resend: () => {
+        calls.refused += 1;
+        // On a connection that remains open, grpc-js has already sent the call again.
+        if (connection === this.#connection || this.#refusingConnections >= REFUSING_CONNECTIONS_MAX) return false;
+        this.#send(request);
+        return true;
+      },
     });
   }
 

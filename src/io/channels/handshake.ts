@@ -53,9 +53,13 @@ export class Handshake {
   }
 
   onIdentified(): void {
-    const now = performance.now();
-    this.roundTripMs = Math.min(this.roundTripMs, now - this.steppedAt);
-    this.steppedAt = now;
+    this.onResponse(this.steppedAt);
+    this.steppedAt = performance.now();
+  }
+
+  /** A response takes at least a round trip, so it corrects an estimate that a stall has inflated. */
+  onResponse(sentAt: number): void {
+    this.roundTripMs = Math.min(this.roundTripMs, performance.now() - sentAt);
   }
 
   #onStep(): void {

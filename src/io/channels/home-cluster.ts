@@ -29,7 +29,7 @@ const CHOICE_MS = 700;
 const FINAL_CHOICE_MS = 1_400;
 /** How long a connection waits for a survey that may admit it. */
 const VERDICT_WAIT_MS = 1_000;
-/** The limit on remembered warnings and foreign clusters. */
+/** The limit on remembered warnings, addresses and foreign clusters. */
 const REMEMBERED_MAX = 64;
 /** OpenSSL's errors for a certificate from an unknown CA. */
 const UNKNOWN_CA =
@@ -92,7 +92,11 @@ export class HomeCluster {
   #reviewing: Promise<void> | undefined;
   #firstSurvey: Survey | undefined;
   #latestSurvey: Survey | undefined;
-  #lineage: Identity['lineage'];
+  /** Which clusters have responded at which addresses, as `ID LABEL`. */
+  readonly #sites: Set<string> = new Set();
+  #createdMs: number | undefined;
+  /** When a node of the client's cluster last responded, with or without a leader. */
+  #respondedAt = 0;
   #roundTripMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #isReachable = false;
@@ -121,7 +125,7 @@ export class HomeCluster {
     });
     handshake.onIdentified();
     this.#roundTripMs = handshake.roundTripMs;
-    if (this.id === undefined && id) await this.#choose(id);
+    if (this.id === undefined && id) await this.#choose(id, label);
     else if (this.#choosing === undefined) this.#firstSurvey?.endIn(FINAL_CHOICE_MS);
     if (this.id !== undefined && id !== this.id) {
       const isReachable = await this.#findHome();
@@ -131,7 +135,8 @@ export class HomeCluster {
       if (!id && !isUsable) throw new Error(`${label} has not shown that it belongs to this client's cluster`);
     }
     signal.throwIfAborted();
-    if (id) this.#lineage = lineage;
+    this.#noteResponse(id, label);
+    if (id) this.#createdMs = lineage?.createdMs;
     if (id) this.#formerAddresses = [...this.addresses.values()].flat();
     if (id === NO_CLUSTER && this.id !== undefined) this.#restricted.add(connection);
     else this.#restricted.delete(connection);
@@ -149,6 +154,11 @@ export class HomeCluster {
   /** Returns true if an admitted connection may carry a call of this method. */
   allows(connection: AbortController, method: string): boolean {
     return !this.#restricted.has(connection) || this.#options.diagnostics?.includes(method) === true;
+  }
+
+  /** Must be called for each message that an admitted connection receives. */
+  onMessage(connection: AbortController): void {
+    if (!this.#restricted.has(connection) && !this.#unidentified.has(connection)) this.#respondedAt = performance.now();
   }
 
   /** Reports an address of a known cluster that has failed to connect because it presents another CA's certificate. */
@@ -211,11 +221,12 @@ export class HomeCluster {
     const timer = setTimeout(() => void check().catch(() => connection.abort()), SURVEY_INTERVAL_MS / 2).unref();
   }
 
-  /** Chooses the cluster that most of the addresses lead to. `first` is the one that has responded first. */
-  #choose(first: string): Promise<void> {
+  /** Chooses the cluster that most of the addresses lead to. `first` is the one that has responded first, at `label`. */
+  #choose(first: string, label: string): Promise<void> {
     const { refusesTie = false } = this.#options;
     const choose = async (): Promise<void> => {
-      const seen = this.#hasChoice ? await this.#finishFirstSurvey(first) : [];
+      const surveyed = this.#hasChoice ? await this.#finishFirstSurvey(first) : [];
+      const seen = surveyed.map((one) => (labelOf(one) === label ? { ...one, id: one.id ?? first } : one));
       const ids = [...new Set([first, ...seen.flatMap(({ id }) => id ?? [])])];
       const [most = first, second] = ids.sort((a, b) => count(seen, b) - count(seen, a));
       const isTie = refusesTie && second !== undefined && count(seen, second) === count(seen, most);
@@ -235,15 +246,17 @@ export class HomeCluster {
     const total = Math.min(this.#addressCount, FIRST_SURVEY.addressesMax);
     const isDecided = (seen: readonly Sighting[]): boolean => 2 * count(seen, first) > total;
     const waitMs = this.#options.stayAdvice === undefined ? CHOICE_MS : FINAL_CHOICE_MS;
-    // The servers may have started since the survey ended.
+    // The servers may have started since they were probed.
     if (this.#firstSurvey === undefined || (this.#firstSurvey.isOver && !isDecided(this.#firstSurvey.seen)))
       this.#firstSurvey = this.#survey(this.#options.endpoints(), FIRST_SURVEY);
+    else if (!isDecided(this.#firstSurvey.seen)) this.#firstSurvey.probeMissing();
     this.#firstSurvey.endIn(waitMs);
     return this.#firstSurvey.result(isDecided);
   }
 
   /** Finds out where the endpoints lead. It repeats for as long as the client is waiting to follow another cluster. */
   async #review(): Promise<void> {
+    const startedAt = performance.now();
     const members = this.#options.members?.() ?? [];
     const limits = { timeoutMs: SURVEY_TIMEOUT_MS + PROBE_ROUND_TRIPS * this.#roundTripMs, addressesMax: SURVEYED_MAX };
     this.#latestSurvey = this.#survey([...this.#options.endpoints(), ...members], limits);
@@ -264,7 +277,8 @@ export class HomeCluster {
     else {
       if (this.#successor?.id !== id) this.#successor = { id, since: performance.now() };
       const waitedMs = performance.now() - this.#successor.since;
-      const isEvident = isUnanimous || seen.some((one) => this.#isRecoveredFromHome(one));
+      const isHomeSilent = this.#respondedAt < startedAt;
+      const isEvident = isUnanimous || (isHomeSilent && seen.some((one) => this.#hasReplacedHome(one)));
       if (waitedMs >= FOLLOW_AFTER_MS || (isEvident && !this.#mayBeCached(seen))) this.#follow(id, seen);
     }
     this.#timer = setTimeout(() => {
@@ -272,11 +286,20 @@ export class HomeCluster {
     }, SURVEY_INTERVAL_MS).unref();
   }
 
-  /** Returns true for a working cluster that was restored or force-created from the data of the client's cluster. */
-  #isRecoveredFromHome({ lineage }: Sighting): boolean {
-    const home = this.#lineage;
-    if (home === undefined || lineage === undefined) return false;
-    return lineage.hasLeader && lineage.createdMs === home.createdMs && lineage.term > home.term;
+  /**
+   * Returns true for a working cluster that was recovered from the data of the client's cluster, after its last response
+   * and at one of its addresses. Any other may be a copy, while the client's cluster is only restarting.
+   */
+  #hasReplacedHome(one: Sighting): boolean {
+    const { lineage } = one;
+    if (lineage?.hasLeader !== true || lineage.createdMs !== this.#createdMs) return false;
+    return lineage.recoveredAt > this.#respondedAt && this.#sites.has(`${this.id} ${labelOf(one)}`);
+  }
+
+  #noteResponse(id: string | undefined, label: string): void {
+    if (!id) return;
+    remember(this.#sites, `${id} ${label}`);
+    if (id === this.id) this.#respondedAt = performance.now();
   }
 
   /** Returns true if a name may lead to another cluster only because DNS has not caught up with a move. */
@@ -294,7 +317,7 @@ export class HomeCluster {
       : 'was restored or replaced: this client now uses the new cluster';
     this.#formerId = isReturn ? undefined : this.id;
     this.id = id;
-    this.#lineage = undefined;
+    this.#createdMs = undefined;
     this.#successor = undefined;
     this.#warned.clear();
     this.#neighbors.clear();
@@ -321,6 +344,7 @@ export class HomeCluster {
     const how = { credentials, options: { ...options, 'grpc.keepalive_time_ms': -1 } };
     const client = await dial(at, address, how, signal);
     const { id, lineage } = await this.#options.identify(client, signal, false);
+    this.#noteResponse(id, labelOf({ at, address }));
     // A node that a recovery has left behind keeps the old ID, and must not hold the client back.
     if (id !== undefined && (id === this.id || id === this.#formerId))
       await this.#options.identify(client, signal, true);

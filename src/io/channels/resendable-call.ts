@@ -19,9 +19,16 @@ export function wasNotAccepted({ code, details, metadata }: StatusObject): boole
   return details === CHANNEL_CLOSED || details === 'Stream refused by server';
 }
 
+interface AttemptListener {
+  /** Called if the server has not accepted the attempt. It either continues the call again, or returns false. */
+  readonly resend: () => boolean;
+  readonly onAccepted: () => void;
+  readonly onMessage: () => void;
+}
+
 interface Attempt {
   readonly call: Call;
-  readonly resend: () => boolean;
+  readonly listener: AttemptListener;
   /** The index of the next message to send. */
   next: number;
   isSending: boolean;
@@ -29,7 +36,7 @@ interface Attempt {
 }
 
 export class ResendableCall implements Call {
-  readonly #onCanceled: () => void;
+  readonly #onSettled: () => void;
   readonly #messages: { context: MessageContext; readonly bytes: Buffer }[] = [];
   #writtenBytes = 0;
   #start: { readonly metadata: Metadata; readonly listener: Listener } | undefined;
@@ -40,14 +47,13 @@ export class ResendableCall implements Call {
   #isResendable = true;
   #isCanceled = false;
 
-  /** `onCanceled` is called if the call ends while it has no connection. */
-  constructor(onCanceled: () => void) {
-    this.#onCanceled = onCanceled;
+  /** `onSettled` is called at least once when the call has been accepted or has ended, and needs no new connection. */
+  constructor(onSettled: () => void) {
+    this.#onSettled = onSettled;
   }
 
-  /** If the server does not accept `call`, `resend` either continues this call again, or returns false. */
-  continueAs(call: Call, resend: () => boolean): void {
-    this.#attempt = { call, resend, next: 0, isSending: false, isHalfClosed: false };
+  continueAs(call: Call, listener: AttemptListener): void {
+    this.#attempt = { call, listener, next: 0, isSending: false, isHalfClosed: false };
     this.#startAttempt();
   }
 
@@ -55,7 +61,7 @@ export class ResendableCall implements Call {
     if (this.#isCanceled) return;
     this.#isCanceled = true;
     if (this.#attempt !== undefined) return this.#attempt.call.cancelWithStatus(code, details);
-    this.#onCanceled();
+    this.#onSettled();
     process.nextTick(() => this.#start?.listener.onReceiveStatus({ code, details, metadata: new Metadata() }));
   }
 
@@ -105,16 +111,22 @@ export class ResendableCall implements Call {
     attempt.call.start(metadata, {
       onReceiveMetadata: (headers) => {
         this.#commit();
+        attempt.listener.onAccepted();
+        this.#onSettled();
         listener.onReceiveMetadata(headers);
       },
-      onReceiveMessage: (message: unknown) => listener.onReceiveMessage(message),
+      onReceiveMessage: (message: unknown) => {
+        attempt.listener.onMessage();
+        listener.onReceiveMessage(message);
+      },
       onReceiveStatus: (result) => {
         if (this.#isResendable && !this.#isCanceled && wasNotAccepted(result)) {
           this.#attempt = undefined;
-          const isResent = attempt.resend();
+          const isResent = attempt.listener.resend();
           if (isResent) return;
           this.#attempt = attempt;
         }
+        this.#onSettled();
         listener.onReceiveStatus(result);
       },
     });

@@ -2,11 +2,22 @@
 import type { Endpoint } from '../../model/endpoint.ts';
 import { lookUpAddresses } from '../host-names.ts';
 
+/** An address that has been silent for this long may have dropped the probe's packets before its server started. */
+const STALE_PROBE_MS = 1_000;
+
+export interface Lineage {
+  /** A restore or a forced start keeps the cluster's creation time. */
+  readonly createdMs: number;
+  /** Approximately when the cluster was restored or force-created, if it was, on the clock of `performance.now()`. */
+  readonly recoveredAt: number;
+  readonly hasLeader: boolean;
+}
+
 export interface Identity {
   /** The ID of the server's cluster, or undefined if the server does not reveal it. */
   readonly id?: string | undefined;
-  /** A restore or a forced start keeps the cluster's creation time, and raises its term. etcd reveals no lineage. */
-  readonly lineage?: { readonly createdMs: number; readonly term: number; readonly hasLeader: boolean } | undefined;
+  /** etcd reveals no lineage. */
+  readonly lineage?: Lineage | undefined;
 }
 
 /** It has no ID unless the address has responded with one. */
@@ -27,6 +38,10 @@ export class Survey {
   /** The addresses of each endpoint. A name that does not resolve counts as a silent address. */
   readonly #seen: Sighting[][];
   readonly #probes: AbortController[] = [];
+  readonly #endpoints: readonly Endpoint[];
+  /** When each probed address may be probed again. */
+  readonly #staleAt: Map<Sighting, number> = new Map();
+  #rounds = 0;
   #timer: NodeJS.Timeout | undefined;
   #onChange: () => void = () => undefined;
 
@@ -34,12 +49,25 @@ export class Survey {
     this.#options = options;
     this.#seen = endpoints.map((at) => [{ at, address: '' }]);
     this.endIn(options.timeoutMs);
-    const work = endpoints.map(async (at, index) => {
-      const found = (await lookUpAddresses(at.host)).map((address) => ({ at, address }));
+    this.#endpoints = endpoints;
+    this.probeMissing();
+  }
+
+  /** Probes the addresses that have not revealed a cluster, unless a recent probe is pending. Older probes continue. */
+  probeMissing(): void {
+    this.#rounds += 1;
+    const work = this.#endpoints.map(async (at, index) => {
+      const addresses = await lookUpAddresses(at.host);
+      const found = addresses.map(
+        (address) => this.#seen[index]?.find((one) => one.address === address) ?? { at, address },
+      );
       this.#seen[index] = found;
       await Promise.allSettled(found.map((one) => this.#probe(one)));
     });
-    void Promise.allSettled(work).then(() => this.end());
+    void Promise.allSettled(work).then(() => {
+      this.#rounds -= 1;
+      if (this.#rounds === 0) this.end();
+    });
   }
 
   get seen(): readonly Sighting[] {
@@ -73,13 +101,18 @@ export class Survey {
   }
 
   async #probe(one: Sighting): Promise<void> {
-    if (this.isOver || this.#probes.length >= this.#options.addressesMax) return;
+    const staleAt = this.#staleAt.get(one);
+    const probed = this.seen.filter((other) => this.#staleAt.has(other));
+    const isDue = staleAt === undefined ? probed.length < this.#options.addressesMax : performance.now() >= staleAt;
+    if (this.isOver || one.id !== undefined || !isDue) return;
+    this.#staleAt.set(one, performance.now() + STALE_PROBE_MS);
     const connection = new AbortController();
     this.#probes.push(connection);
     try {
       Object.assign(one, await this.#options.probe(one, connection.signal));
       this.#onChange();
     } finally {
+      this.#staleAt.set(one, 0);
       connection.abort();
     }
   }

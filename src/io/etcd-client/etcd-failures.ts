@@ -1,5 +1,6 @@
 /** Classifies errors from etcd calls. The caller decides whether to retry. */
 import { status } from '@grpc/grpc-js';
+import { wasNotAccepted } from '../channels/resendable-call.ts';
 import { statusOf } from '../grpc-status.ts';
 
 /**
@@ -41,7 +42,12 @@ export function classifyError(error: unknown): EtcdFailure {
   const { code, details } = statusOf(error);
   const reason = code === status.DEADLINE_EXCEEDED ? 'the attempt timed out' : plainReason(details);
   if (NO_RESPONSE.includes(code))
-    return { kind: 'failed', reason, isRefused: false, isDoubtful: !NEVER_SENT.test(details) };
+    return {
+      kind: 'failed',
+      reason,
+      isRefused: false,
+      isDoubtful: !NEVER_SENT.test(details) && !wasNotAccepted(statusOf(error)),
+    };
   if (code === status.UNIMPLEMENTED) return { kind: 'failed', reason, isRefused: false, isUnsupported: true };
   return { kind: 'failed', reason, isRefused: !MEMBER_REFUSES.test(reason) };
 }

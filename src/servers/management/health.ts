@@ -1,8 +1,9 @@
 /** Implements grpc.health.v1. The server and its services are SERVING while the node is Operational. */
 import { Metadata, type sendUnaryData, type ServerUnaryCall, type ServerWritableStream, status } from '@grpc/grpc-js';
+import { SystemClock } from '../../io/system-clock.ts';
 import type { NodeState } from '../../model/node-state.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, TERM_KEY } from '../../api/management/grpc-options.ts';
+import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, NOW_KEY, TERM_KEY } from '../../api/management/grpc-options.ts';
 import { serviceDefinition } from '../../api/management/service-definition.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { ServiceHost } from './contained-service.ts';
@@ -86,6 +87,7 @@ function identityHeaders(handle: NodeHandle): Metadata {
   if (clusterId !== undefined) headers.set(CLUSTER_ID_KEY, clusterId);
   headers.set(HAS_LEADER_KEY, String(leader !== undefined));
   headers.set(CREATED_KEY, String(clusterCreatedMs));
+  headers.set(NOW_KEY, String(new SystemClock().wall()));
   headers.set(TERM_KEY, String(term));
   return headers;
 }

@@ -5,10 +5,13 @@ import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from 'node:net';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { credentials, Metadata } from '@grpc/grpc-js';
-import { connectManagement, openClusterReader, shardCalls } from '../../../src/client.ts';
+import { connectivityState, credentials, Metadata } from '@grpc/grpc-js';
+import { connectKv, connectManagement, openClusterReader, shardCalls } from '../../../src/client.ts';
+import { ClientConnection } from '../../../src/client/client-connection.ts';
+import { TimedOutError } from '../../../src/client/client-errors.ts';
 import { identifyNode } from '../../../src/client/node-identity.ts';
-import { openChannel } from '../../../src/io/channels/channel.ts';
+import { floorsAt } from '../../../src/core/cluster/replica/token-floor.ts';
+import { handshakeOf, isSettingUp, openChannel } from '../../../src/io/channels/channel.ts';
 import { HEALTH_CHECK } from '../../../src/io/channels/dial.ts';
 import { HomeCluster } from '../../../src/io/channels/home-cluster.ts';
 import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
@@ -19,7 +22,13 @@ import { until } from '../../support/until.ts';
 
 const GRPC = { ':status': 200, 'content-type': 'application/grpc' };
 const HOME = { 'funk-cluster-id': 'home', 'funk-has-leader': 'true', 'funk-cluster-created': 1, 'funk-term': 5 };
-const RESTORED = { ...HOME, 'funk-cluster-id': 'restored', 'funk-term': 9 };
+const STRAY = { ...HOME, 'funk-cluster-id': 'other' };
+/** The servers' clock, which is far from the client's. */
+const NOW_MS = Date.UTC(2026, 0);
+
+function restored(agoMs = 0): typeof HOME {
+  return { ...HOME, 'funk-cluster-id': 'restored', 'funk-term': floorsAt(NOW_MS - agoMs).term };
+}
 
 /** Echoes every call. */
 class FakeNode {
@@ -27,6 +36,7 @@ class FakeNode {
   identity = HOME;
   /** The number of calls that each of the next connections accepts, including the check of the cluster. */
   limits: number[] = [];
+  isDown = false;
   handshakeMs = 0;
   checkMs = 0;
   /** The details of an UNAVAILABLE status to respond with. */
@@ -49,7 +59,8 @@ class FakeNode {
     });
     const server = createTcpServer((socket) => {
       node.sockets.push(socket.on('error', () => undefined));
-      setTimeout(() => socket.destroyed || http2.emit('connection', socket), node.handshakeMs);
+      if (node.isDown) socket.destroy();
+      setTimeout(() => socket.destroyed || http2.emit('connection', socket), node.handshakeMs).unref();
     }).listen(0, node.at.host);
     await once(server, 'listening');
     node.at = { ...node.at, port: (server.address() as AddressInfo).port };
@@ -70,18 +81,26 @@ class FakeNode {
       stream.session?.goaway();
       return stream.respond({ ...GRPC, 'grpc-status': 14, 'grpc-message': this.failure }, { endStream: true });
     }
-    stream.respond({ ...GRPC, ...this.identity }, { waitForTrailers: true });
+    stream.respond({ ...GRPC, ...this.identity, 'funk-now': NOW_MS }, { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': 0 })).pipe(stream);
   }
 }
 
-/** Connects to the first endpoint. */
-function clientOf(t: TestContext, endpoints: [Endpoint, ...Endpoint[]], options = {}): EchoClient {
-  const home = new HomeCluster({
+function homeOf(endpoints: Endpoint[]): HomeCluster {
+  return new HomeCluster({
     endpoints: () => endpoints,
     identify: identifyNode(() => undefined),
     warn: () => undefined,
   });
+}
+
+/** Connects to the first endpoint. */
+function clientOf(
+  t: TestContext,
+  endpoints: [Endpoint, ...Endpoint[]],
+  options = {},
+  home = homeOf(endpoints),
+): EchoClient {
   const channelOverride = openChannel(formatEndpoint(endpoints[0]), credentials.createInsecure(), options, { home });
   t.after(() => {
     home.close();
@@ -105,6 +124,26 @@ describe('a call that a GOAWAY has not accepted', () => {
     const texts = [...'abcdefghijk', 'large'.repeat(300_000)];
     assert.deepEqual(await Promise.all(texts.map((text) => say(client, text))), texts);
     assert.equal(node.handled, texts.length);
+  });
+
+  it('is sent again once a connection has accepted calls again', async (t) => {
+    const node = await FakeNode.start(t, { limits: [1, 1, 1, 2] });
+    const client = clientOf(t, [node.at]);
+    for (const text of 'ab') assert.equal(await say(client, text), text);
+  });
+
+  it('is sent again although the timeout of another call has replaced the channel', async (t) => {
+    const node = await FakeNode.start(t, { limits: [2] });
+    const connection = new ClientConnection(node.at, { credentials: undefined, timeoutMs: 20_000 });
+    t.after(() => connection.close());
+    const channelOverride = connection.client.getChannel();
+    const client = echoClient('unused', { channelOverride });
+    await say(client, 'a');
+    await until('the connection is set up', () => !isSettingUp(client));
+    const refused = say(client, 'b');
+    await assert.rejects(connection.withCredentialDiagnosis(() => Promise.reject(new TimedOutError('late'))));
+    assert.equal(await refused, 'b');
+    assert.equal(channelOverride.getConnectivityState(false), connectivityState.SHUTDOWN);
   });
 
   it('keeps the messages of a stream in order', async (t) => {
@@ -150,7 +189,7 @@ describe('a client whose other endpoint is down', () => {
   }
 
   it('moves to a cluster that was recovered from its own', async (t) => {
-    assert.equal(await callAfterChange(t, RESTORED), 'b');
+    assert.equal(await callAfterChange(t, restored()), 'b');
   });
 
   for (const [kind, change] of Object.entries({
@@ -159,7 +198,54 @@ describe('a client whose other endpoint is down', () => {
     'a leaderless': { 'funk-has-leader': 'false' },
   }))
     it(`does not send its call to ${kind} cluster`, (t) =>
-      assert.rejects(callAfterChange(t, { ...RESTORED, ...change }), /different cluster/));
+      assert.rejects(callAfterChange(t, { ...restored(), ...change }), /different cluster/));
+});
+
+describe('a client that finds a restored cluster at one of three addresses', () => {
+  const cases = [
+    { name: 'moves if it has replaced its own', moves: true },
+    { name: 'stays during an election', isElecting: true },
+    { name: 'stays during a restart if the address never led to its cluster', wasDown: true },
+    { name: 'stays during a restart if its cluster has responded since the restore', agoMs: 300 },
+  ];
+  for (const { name, moves = false, isElecting = false, wasDown = false, agoMs = 0 } of cases)
+    it(name, async (t) => {
+      const [a, b, x] = await Promise.all([
+        FakeNode.start(t),
+        FakeNode.start(t),
+        FakeNode.start(t, { isDown: wasDown }),
+      ]);
+      const home = homeOf([a.at, x.at, b.at]);
+      const client = clientOf(t, [a.at], {}, home);
+      await say(client, 'a');
+      await until('the survey is over', () => x.sockets[0]?.destroyed === true);
+      const restoredAt = performance.now();
+      await sleep(agoMs);
+      await say(client, 'b');
+      a.isDown = true;
+      Object.assign(b, { isDown: !isElecting, identity: { ...HOME, 'funk-has-leader': 'false' } });
+      x.isDown = false;
+      Object.defineProperty(x, 'identity', { get: () => restored(agoMs && performance.now() - restoredAt) });
+      await say(clientOf(t, [x.at], {}, home), 'c').catch(() => undefined);
+      assert.equal(home.id, moves ? 'restored' : 'home');
+    });
+});
+
+describe('a new client counts the nodes that have started since its first attempt', { concurrency: true }, () => {
+  for (const [kind, before] of Object.entries({ down: { isDown: true }, silent: { handshakeMs: 60_000 } }))
+    for (const first of ['home', 'stray'])
+      it(`if they were ${kind}, and it reaches a ${first} node first`, async (t) => {
+        const [a, b] = await Promise.all([FakeNode.start(t, before), FakeNode.start(t, before)]);
+        const silent = await FakeNode.start(t, { handshakeMs: 60_000 });
+        const stray = await FakeNode.start(t, { identity: STRAY });
+        const home = homeOf([silent.at, a.at, b.at, stray.at]);
+        clientOf(t, [silent.at], {}, home).getChannel().getConnectivityState(true);
+        await until('the stray is checked', () => stray.checks > 0);
+        await sleep(kind === 'down' ? 100 : 1_100);
+        for (const node of [a, b]) Object.assign(node, { isDown: false, handshakeMs: 0 });
+        await say(clientOf(t, [first === 'home' ? a.at : stray.at], {}, home), 'a').catch(() => undefined);
+        assert.equal(home.id, 'home');
+      });
 });
 
 describe('on a slow link', { concurrency: true }, () => {
@@ -169,14 +255,45 @@ describe('on a slow link', { concurrency: true }, () => {
   });
 
   it('a reader completes its connection', async (t) => {
-    const node = await FakeNode.start(t, { handshakeMs: 1_200 });
+    const node = await FakeNode.start(t, { handshakeMs: 1_200, checkMs: 500 });
     await using _reader = openClusterReader(formatEndpoint(node.at));
+    await until('it checks the node', () => node.checks > 0);
+    assert.equal(node.sockets.length, 1);
     await until('it starts to watch', () => node.handled > 0);
+  });
+
+  it('a reader completes its connection although a nearby node fails its watch', async (t) => {
+    const [slow, near] = await Promise.all([
+      FakeNode.start(t, { handshakeMs: 1_500 }),
+      FakeNode.start(t, { failure: 'no' }),
+    ]);
+    await using _reader = openClusterReader([slow.at, near.at].map(formatEndpoint));
+    await until('it starts to watch', () => slow.handled > 0);
+  });
+
+  it('a key-value client completes a connection that takes longer than its calls may', async (t) => {
+    const node = await FakeNode.start(t, { handshakeMs: 600, checkMs: 600, failure: 'no' });
+    await using kv = connectKv(node.at);
+    await until('a request arrives', () =>
+      kv.get('a', { timeoutMs: 1_000 }).then(
+        () => true,
+        () => node.handled > 0,
+      ),
+    );
+  });
+
+  it('a response corrects the round trip that a stalled handshake has suggested', async (t) => {
+    const node = await FakeNode.start(t, { handshakeMs: 1_000, checkMs: 1_000 });
+    const client = clientOf(t, [node.at]);
+    await say(client, 'a');
+    const startedAt = performance.now();
+    await say(client, 'b');
+    assert.ok(Number(handshakeOf(client)?.roundTripMs) <= performance.now() - startedAt);
   });
 
   it('a new client still chooses the cluster that most endpoints lead to', async (t) => {
     const start = (identity: typeof HOME): Promise<FakeNode> => FakeNode.start(t, { identity, handshakeMs: 1_000 });
-    const [stray, a, b] = await Promise.all([start({ ...HOME, 'funk-cluster-id': 'other' }), start(HOME), start(HOME)]);
+    const [stray, a, b] = await Promise.all([start(STRAY), start(HOME), start(HOME)]);
     await assert.rejects(say(clientOf(t, [stray.at, a.at, b.at]), 'a'), /different cluster/);
   });
 
