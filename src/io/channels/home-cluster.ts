@@ -293,7 +293,9 @@ export class HomeCluster {
   #hasReplacedHome(one: Sighting): boolean {
     const { lineage } = one;
     if (lineage?.hasLeader !== true || lineage.createdMs !== this.#createdMs) return false;
-    return lineage.recoveredAt > this.#respondedAt && this.#sites.has(`${this.id} ${labelOf(one)}`);
+    const label = labelOf(one);
+    const wasMember = this.#options.members?.().some((member) => formatEndpoint(member) === label) === true;
+    return lineage.recoveredAt > this.#respondedAt && (wasMember || this.#sites.has(`${this.id} ${label}`));
   }
 
   #noteResponse(id: string | undefined, label: string): void {

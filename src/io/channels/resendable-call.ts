@@ -9,6 +9,12 @@ type Credentials = Parameters<Call['setCredentials']>[0];
 /** A stream that continues to write after this many bytes cannot be sent again. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024;
 export const CHANNEL_CLOSED = 'Channel closed before call started';
+const NOT_ACCEPTED: readonly string[] = [
+  CHANNEL_CLOSED,
+  'Stream refused by server',
+  // Newer versions of Node.js report the refusal to a pending write first.
+  'Write error: Stream closed with error code NGHTTP2_REFUSED_STREAM',
+];
 
 /**
  * Returns true if grpc-js reports that no server has processed the call. A server can relay the same words from a call
@@ -16,7 +22,7 @@ export const CHANNEL_CLOSED = 'Channel closed before call started';
  */
 export function wasNotAccepted({ code, details, metadata }: StatusObject): boolean {
   if (code !== status.UNAVAILABLE || metadata.get('content-type').length > 0) return false;
-  return details === CHANNEL_CLOSED || details === 'Stream refused by server';
+  return NOT_ACCEPTED.includes(details);
 }
 
 interface AttemptListener {

@@ -7,12 +7,21 @@ import { isIP } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 
+/** Before version 1.13, grpc-js gets the TLS options from the credentials, and then sets the server name in them. */
+interface OlderCredentials {
+  _getConnectionOptions?: () => ConnectionOptions | null;
+}
+
 /**
  * Wraps the credentials so that connections to an IP address do not send a server name. The certificate is still
  * verified against the address.
  */
 export function withoutIpServerName(credentials: ChannelCredentials): ChannelCredentials {
-  const wrapped = Object.create(credentials) as ChannelCredentials;
+  const wrapped = Object.create(credentials) as ChannelCredentials & OlderCredentials;
+  wrapped._getConnectionOptions = () => {
+    const options = (credentials as OlderCredentials)._getConnectionOptions?.();
+    return options ? new Proxy(options, { set: setUnlessIpServerName }) : null;
+  };
   wrapped._createSecureConnector = (...args) => {
     const connector = credentials._createSecureConnector(...args);
     const { connectionOptions } = connector as { readonly connectionOptions?: ConnectionOptions };
@@ -21,4 +30,9 @@ export function withoutIpServerName(credentials: ChannelCredentials): ChannelCre
     return connector;
   };
   return wrapped;
+}
+
+function setUnlessIpServerName(options: ConnectionOptions, key: string | symbol, value: unknown): boolean {
+  if (key === 'servername' && isIP(String(value)) !== 0) return true;
+  return Reflect.set(options, key, value);
 }

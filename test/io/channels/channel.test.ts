@@ -14,6 +14,7 @@ import { floorsAt } from '../../../src/core/cluster/replica/token-floor.ts';
 import { handshakeOf, isSettingUp, openChannel } from '../../../src/io/channels/channel.ts';
 import { HEALTH_CHECK } from '../../../src/io/channels/dial.ts';
 import { HomeCluster } from '../../../src/io/channels/home-cluster.ts';
+import { classifyError } from '../../../src/io/etcd-client/etcd-failures.ts';
 import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
 import { type EchoClient, echoClient } from '../../client/routing/echo-server.ts';
 import { FakeSource } from '../../client/routing/fake-source.ts';
@@ -171,6 +172,14 @@ describe('a call that a GOAWAY has not accepted', () => {
       const node = await FakeNode.start(t, { limits: Array(10).fill(limit) });
       await assert.rejects(say(clientOf(t, [node.at]), 'a'), /UNAVAILABLE/);
     });
+
+  it('is known to have had no effect, however Node.js reports it', () => {
+    for (const details of [
+      'Stream refused by server',
+      'Write error: Stream closed with error code NGHTTP2_REFUSED_STREAM',
+    ])
+      assert.equal(classifyError({ code: 14, details }).isDoubtful, false);
+  });
 
   it('is not confused with an error that the server relays', async (t) => {
     const node = await FakeNode.start(t, { failure: 'Channel closed before call started' });
