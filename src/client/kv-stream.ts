@@ -21,6 +21,7 @@ import { type KvRequest, mapSessions } from '../model/kv.ts';
 import { abortable } from '../api/abortable.ts';
 import { KvClient, type KvTryOptions } from '../api/kv/kv-client.ts';
 import { BusyError, kvErrorFromCode, type KvDone, SessionExpiredError } from '../api/kv/kv-errors.ts';
+import { unsentErrors } from '../api/kv/unsent-errors.ts';
 import { statusOf } from '../io/grpc-status.ts';
 import { MANAGEMENT_PORT } from './client.ts';
 import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
@@ -29,7 +30,7 @@ import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
 import { identifyNode } from './node-identity.ts';
-import { isSettingUp } from '../io/channels/channel.ts';
+import { hasNeverConnected, isSettingUp } from '../io/channels/channel.ts';
 import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { KV_CHANNEL_OPTIONS, REQUEST_BYTES_MAX } from '../api/management/grpc-options.ts';
@@ -152,9 +153,11 @@ class KvStream implements Disposable {
       const id = this.#lastId;
       const timer = setTimeout(() => {
         connection.waiting.delete(id);
-        reject(new TimedOutError(`${connection.address} did not respond in time`));
+        const error = new TimedOutError(`${connection.address} did not respond in time`);
         // On a slow link, another connection would take just as long.
-        if (!isSettingUp(connection.client)) this.#abandon(connection, 'a request timed out');
+        if (isSettingUp(connection.client)) return reject(error);
+        reject(markIfUnsent(connection, error));
+        this.#abandon(connection, 'a request timed out');
       }, timeoutMs);
       connection.waiting.set(id, { resolve, reject, timer });
       connection.asks.push({ ...toKvRequestMessage(id, request), leaderWaitMs: Math.max(1, leaderWaitMs) });
@@ -233,7 +236,9 @@ class KvStream implements Disposable {
     for (const [id, { reject, timer }] of waiting) {
       waiting.delete(id);
       clearTimeout(timer);
-      reject(refusal ?? new UnreachableError(`the connection to ${address} was lost: ${why}`));
+      reject(
+        refusal ?? markIfUnsent(connection, new UnreachableError(`the connection to ${address} was lost: ${why}`)),
+      );
     }
     stream.cancel();
     client.close();
@@ -247,6 +252,12 @@ class KvStream implements Disposable {
 function toAuthError({ code, details: message, metadata }: StatusObject): CallRefusedError | undefined {
   if (code !== Status.UNAUTHENTICATED && code !== Status.PERMISSION_DENIED) return undefined;
   return new CallRefusedError({ message, status: Status[code], reason: String(metadata.get(FUNK_CODE_KEY)[0] ?? '') });
+}
+
+/** The connection must be abandoned, or it could still send the request. */
+function markIfUnsent({ client }: Connection, error: Error): Error {
+  if (hasNeverConnected(client)) unsentErrors.add(error);
+  return error;
 }
 
 function flush(connection: Connection): void {

@@ -360,10 +360,13 @@ describe('every client', { concurrency: 2, timeout: 900_000, skip: process.platf
     const address = await (site.nodes.get('recreated') as NodeProcess).endpoint('ep.clusterfunk.management');
     await using other = connectKv(address);
     for (const value of ['a', 'b']) await other.put('theirs', value);
-    site.list([2]);
     await site.stopHome();
-    await until('it follows', async () => (await kv.get('theirs').catch(() => undefined)) !== undefined);
-    await kv.put('mine', 'new');
+    await assert.rejects(kv.put('mine', 'lost', { timeoutMs: 300 }), { code: 'FUNK_OUTCOME_UNKNOWN' });
+    // The first attempts never connect, so the write can be sent in a new session.
+    const written = kv.put('mine', 'new', { timeoutMs: 60_000 });
+    await sleep(200);
+    site.list([2]);
+    await written;
     assert.equal((await other.get('mine'))?.text, 'new');
   });
 });

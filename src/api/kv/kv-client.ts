@@ -40,6 +40,7 @@ import { toKvEntries, toKvEntry, type KvOperationResult, type KvText, toOperatio
 import { BusyError, type KvDone, NoLeaderError } from './kv-errors.ts';
 import type { NodeHandle } from '../node-handle.ts';
 import { type Lane, Lanes, type Ticket, WRITES_MAX } from './kv-sessions.ts';
+import { unsentErrors } from './unsent-errors.ts';
 import { SystemRandom } from '../../io/system-random.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
@@ -336,8 +337,9 @@ export class KvClient implements AsyncDisposable {
 
   async #mutateInSession(write: Write): Promise<KvDone> {
     const { turn, deadline } = write;
-    // Whether an earlier attempt may have taken effect.
+    // Whether an earlier attempt got no response, and whether a server may have received such an attempt.
     let isUncertain = false;
+    let mayHaveArrived = false;
     let retries = 0;
     for (;;) {
       const after = this.#begin(write) ?? (await this.#awaitTurn(write));
@@ -361,11 +363,14 @@ export class KvClient implements AsyncDisposable {
           cause: error,
         });
       }
-      if (tried.kind === 'expired' && isUncertain)
+      if (tried.kind === 'expired' && mayHaveArrived)
         throw new OutcomeUnknownError('the session ended before it was known whether the write took effect', {
           cause: error,
         });
-      if (tried.kind === 'uncertain') isUncertain = true;
+      if (tried.kind === 'uncertain') {
+        isUncertain = true;
+        mayHaveArrived ||= !unsentErrors.has(error as Error);
+      }
       if (after.length === 0) {
         await this.#backOff(retries, deadline, isUncertain, error);
         retries += 1;

@@ -54,6 +54,12 @@ export function isSettingUp(client: grpc.Client): boolean {
   return handshake !== undefined && performance.now() - handshake.steppedAt < 2 * handshake.roundTripMs;
 }
 
+/** Returns true if a client has never had a verified connection, and so has sent no call. */
+export function hasNeverConnected(client: grpc.Client): boolean {
+  const channel = client.getChannel();
+  return channel instanceof VerifiedChannel && !channel.hasConnected;
+}
+
 /** Closes a client once none of its calls can need another connection. Calls in flight continue. */
 export function closeWhenSettled(client: grpc.Client): void {
   const channel = client.getChannel();
@@ -62,6 +68,7 @@ export function closeWhenSettled(client: grpc.Client): void {
 }
 
 class VerifiedChannel implements grpc.ChannelInterface {
+  hasConnected = false;
   readonly #to: Destination;
   /** The callbacks for the next change of state, each with its position among them. */
   readonly #watchers: Map<() => void, number> = new Map();
@@ -183,6 +190,7 @@ class VerifiedChannel implements grpc.ChannelInterface {
     this.#refusingConnections = sent > 0 && refused === sent ? this.#refusingConnections + 1 : 0;
     this.#calls = { sent: 0, refused: 0 };
     this.#connection = connection;
+    this.hasConnected = true;
     this.#failures = 0;
     connection.lifetime.signal.addEventListener('abort', () => {
       this.#connection = undefined;
