@@ -25,7 +25,11 @@ function distant(world: FakeWorld, roundTripMs: number, fates: Fate[] = []): Fak
     await previous;
     if (fate === 'response lost') connection.answersLost += 1;
     else if (fate > 0) await sleep(fate);
-    return await txn(transaction, limitMs).finally(() => sleep(roundTripMs / 2));
+    try {
+      return await txn(transaction, limitMs);
+    } finally {
+      await sleep(roundTripMs / 2);
+    }
   };
   return started;
 }

@@ -36,7 +36,7 @@ describe('requests that outlast a release', { concurrency: true, timeout: 120_00
           onRelease: async (shards, _deadline, { handOver }) => {
             if (hook === 'abandons whenIdle') void words.router.whenIdle(shards);
             if (hook === 'calls whenIdle') await words.router.whenIdle(shards);
-            if (hook === 'waits for a stream itself') await Promise.all(shards.map((shard) => streamEnds[shard]));
+            if (hook === 'waits for a stream itself') for (const shard of shards) await streamEnds[shard];
             for (const shard of shards) handOver(shard, Buffer.from('saved'));
           },
           onAcquire: async ({ shards }) => {
