@@ -85,7 +85,7 @@ const together = (cases: readonly Case[], change: Batch['change'] = 'steady'): B
 const LINKS: readonly Link[] = ['direct', 'nginx', 'haproxy', '10ms', '300ms'];
 const RECIPES = ['lock-many', 'queue-work', 'observe'];
 const HOT_RECIPES = ['transaction-hot', 'ephemeral-hot', 'lock-hot', 'counter-hot', 'queue-put-hot'];
-const CLIENTS = ['management', 'kv-many', ...RECIPES, 'reader', 'own-shards'];
+const CLIENTS = ['management', 'kv-many', 'kv-hot', 'transaction-hot', ...RECIPES, 'reader', 'own-shards'];
 const SCRIPTS = ['connect-management', 'connect-reader', 'connect-kv', 'connect-recipes'];
 const ROUTED = ['http-short', 'grpc-short', 'http-long', 'grpc-long'];
 const OWNER_CLIENTS = ['shard-fetch', 'shard-calls'];
@@ -94,8 +94,8 @@ const APPLICATION = [...over('direct', [...ROUTED, ...OWNER_CLIENTS]), ...over('
 const NODE_BATCHES: readonly Batch[] = [
   ...LINKS.map((link) => together(over(link, CLIENTS))),
   together(over('300ms', SCRIPTS)),
-  together(over('direct', [...CLIENTS, 'kv-hot']), 'join'),
-  together(over('direct', [...CLIENTS, 'kv-hot']), 'stop'),
+  together(over('direct', CLIENTS), 'join'),
+  together(over('direct', CLIENTS), 'stop'),
 ];
 const APPLICATION_BATCHES: readonly Batch[] = [
   together([...APPLICATION, ...over('direct', ['cluster-scheme'])]),

@@ -12,16 +12,16 @@ import { Side } from './side.ts';
 import { printLegend, printRow, printSummary, type Row } from './table.ts';
 import { judge, type Measurement } from './verdict.ts';
 
-const USAGE = `usage: npm run compare -- [--baseline BUILD]... [--candidate BUILD] [--once] [--list] [FILTER]...
+const USAGE = `usage: npm run compare -- [--baseline BUILD]... [--candidate BUILD] [--repeat] [--list] [FILTER]...
 BUILD is a release, a commit, or the directory of a built checkout or an installed package.
 The defaults are ${LATEST_RELEASE} and this checkout. A filter selects the cases whose name contains it.
-With --once, failed and marked cases are not measured again.`;
+With --repeat, marked cases are measured again, as failed ones always are.`;
 
 interface Comparison {
   readonly baselines: readonly NamedBuild[];
   readonly candidate: NamedBuild;
   readonly stages: readonly Stage[];
-  readonly once: boolean;
+  readonly repeatsMarked: boolean;
 }
 
 /** Returns undefined if there is nothing to run. */
@@ -31,7 +31,7 @@ function parseCommandLine(): Comparison | undefined {
     options: {
       baseline: { type: 'string', multiple: true, default: [LATEST_RELEASE] },
       candidate: { type: 'string', default: ROOT },
-      once: { type: 'boolean', default: false },
+      repeat: { type: 'boolean', default: false },
       list: { type: 'boolean' },
       help: { type: 'boolean' },
     },
@@ -54,7 +54,7 @@ function parseCommandLine(): Comparison | undefined {
     baselines: values.baseline.map(findBuild),
     candidate: findBuild(values.candidate),
     stages,
-    once: values.once,
+    repeatsMarked: values.repeat,
   };
 }
 
@@ -70,7 +70,7 @@ async function measureSides(stage: Stage, batch: Batch, sides: readonly Side[]):
 
 /** The last side is the candidate's. */
 async function compareBatch(
-  { baselines, once }: Comparison,
+  { baselines, repeatsMarked }: Comparison,
   stage: Stage,
   batch: Batch,
   sides: Side[],
@@ -87,7 +87,8 @@ async function compareBatch(
         verdict: judge(measured(side, at), measured(baselines.length, at)),
       })),
     );
-    if (once || stage.mostlyWaits || !rows.some(({ verdict }) => verdict.needsRepeat)) return rows;
+    const needsRepeat = rows.some(({ verdict }) => verdict.needsRepeat && (verdict.fails || repeatsMarked));
+    if (stage.mostlyWaits || !needsRepeat) return rows;
   }
 }
 
@@ -120,6 +121,8 @@ async function compare(comparison: Comparison): Promise<void> {
       name,
       rows.filter(({ baseline }) => baseline === name),
     );
+  if (!comparison.repeatsMarked && rows.some(({ verdict }) => verdict.marked.length > 0))
+    print('# One measurement can be noisy. To confirm a mark, pass --repeat and the name of its case.');
   print(`# The comparison took ${(performance.now() / 1_000).toFixed(0)} s.`);
   process.exitCode = rows.some(({ verdict }) => verdict.fails) ? 1 : 0;
 }
