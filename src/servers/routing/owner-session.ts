@@ -34,8 +34,8 @@ export class OwnerSession {
   #streamsMax = 0;
   #lastStreamId: number = Number.POSITIVE_INFINITY;
   #calls = 0;
-  readonly #streams: Set<ClientHttp2Stream> = new Set();
-  #bytesReceived = 0;
+  /** The open streams, and the size of each one's response so far. */
+  readonly streams: Map<ClientHttp2Stream, { bytes: number }> = new Map();
   #resets = 0;
   #resetsAt = 0;
 
@@ -95,21 +95,12 @@ export class OwnerSession {
     return this.#lastStreamId;
   }
 
-  /** The size of the responses so far, which excludes pings. */
-  get bytesReceived(): number {
-    return this.#bytesReceived;
-  }
-
-  /** Whether a response is waiting for its caller. */
-  get isPaused(): boolean {
-    return [...this.#streams].some((stream) => stream.isPaused());
-  }
-
   onStream(stream: ClientHttp2Stream): void {
-    this.#streams.add(stream);
-    stream.once('close', () => this.#streams.delete(stream));
+    const received = { bytes: 0 };
+    this.streams.set(stream, received);
+    stream.once('close', () => this.streams.delete(stream));
     stream.on('data', ({ length }: Buffer) => {
-      this.#bytesReceived += length;
+      received.bytes += length;
     });
   }
 

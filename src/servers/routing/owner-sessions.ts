@@ -137,15 +137,16 @@ export class OwnerSessions implements Disposable {
       if (at !== address) continue;
       this.#retire(address, link);
       if (!link.isReady) link.session.destroy();
-      closeWhenStalled({
-        isOpen: () => !link.session.destroyed,
-        progress: () => link.bytesReceived,
-        isPaused: () => link.isPaused,
-        close: () => {
-          if (link.calls > 0) this.#router.failures.afterWithdrawal(address);
-          link.session.destroy();
-        },
-      });
+      for (const [stream, received] of link.streams)
+        closeWhenStalled({
+          isOpen: () => !stream.destroyed,
+          progress: () => received.bytes,
+          isPaused: () => stream.isPaused(),
+          close: () => {
+            this.#router.failures.afterWithdrawal(address);
+            stream.destroy(new Error('the owner has left'));
+          },
+        });
     }
   }
 }

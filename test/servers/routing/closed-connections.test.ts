@@ -124,7 +124,8 @@ it('relays a gRPC stream from an owner that has left, until it falls silent', OP
     await endGrace();
   }
   assert.equal(errors.length, 0);
-  await Promise.all([once(call, 'error'), endGrace()]);
+  const [failure] = await Promise.all([once(call, 'error'), endGrace()]);
+  assert.match(String(failure), /UNAVAILABLE: broken/);
   assert.match(errors.join(), /no longer publishes its endpoint/);
 });
 
