@@ -16,6 +16,8 @@ const NO_RESPONSE: readonly status[] = [status.UNAVAILABLE, status.DEADLINE_EXCE
 /** A recovery derives the new cluster's term from the time, at a rate that never changes. See token-floor.ts. */
 const TERM_ORIGIN_MS = Date.UTC(2025, 0);
 const MS_PER_TERM = 100;
+/** Elections and differences between clocks can put the term slightly ahead of the time. */
+const TERM_LEAD_MS_MAX = 5_000;
 
 /** `createdMs` is 0 if the node does not know or report it. */
 interface NodeIdentity extends Lineage {
@@ -79,5 +81,6 @@ async function fromStatus(
 function recoveryTime(term: number, nowMs: number): number {
   if (nowMs < TERM_ORIGIN_MS) return Number.NEGATIVE_INFINITY;
   const ageMs = nowMs - (TERM_ORIGIN_MS + term * MS_PER_TERM);
-  return performance.now() - ageMs;
+  // A term that was raised far into the future says nothing about when that happened.
+  return ageMs < -TERM_LEAD_MS_MAX ? Number.NEGATIVE_INFINITY : performance.now() - ageMs;
 }

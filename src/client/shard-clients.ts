@@ -20,7 +20,7 @@ import { ShardFetch, type ShardFetchOptions } from './routing/shard-fetch.ts';
  * it, or if its method is listed in `idempotent`.
  */
 export function shardCalls(options: Omit<ShardCallsOptions<{ _isSecure(): boolean }>, 'random'>): ShardCalls;
-/** The same, with credentials from this package's version of grpc-js. */
+/** The credentials can come from this package's version of grpc-js, or from your own. */
 export function shardCalls(options: Omit<ShardCallsOptions, 'random'>): ShardCalls;
 export function shardCalls(options: Omit<ShardCallsOptions<{ _isSecure(): boolean }>, 'random'>): ShardCalls {
   checkCall(SHARD_CALLS, options);

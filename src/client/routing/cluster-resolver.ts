@@ -33,8 +33,8 @@ export interface ClusterSchemeOptions {
    */
   readonly zone?: string;
   /**
-   * The application's `@grpc/grpc-js` module. Pass it if the application is bundled, and has another version than this
-   * package. Default: the installed copies are found automatically.
+   * The application's `@grpc/grpc-js` module. Pass it if the application is bundled, and has a different version
+   * from this package. Default: the installed copies are found automatically.
    */
   readonly grpc?: GrpcModule;
 }

@@ -38,8 +38,8 @@ export interface ShardCallsOptions<Credentials extends object = ChannelCredentia
   /** The gRPC credentials to use when connecting to the nodes. They can be from any version of grpc-js. */
   readonly credentials: Credentials;
   /**
-   * The application's `@grpc/grpc-js` module. Pass it if the application is bundled, and has another version than this
-   * package. Default: the installed copies are found automatically.
+   * The application's `@grpc/grpc-js` module. Pass it if the application is bundled, and has a different version
+   * from this package. Default: the installed copies are found automatically.
    */
   readonly grpc?: GrpcModule;
   /**
@@ -126,7 +126,7 @@ export class ShardCalls implements Disposable {
     /** Your own interceptors, which run before the routing interceptor. Default: none. */
     readonly interceptors?: readonly NonNullable<Options['interceptors']>[number][];
   }): Options;
-  /** The same for this package's version of grpc-js. */
+  /** By default, the result has the type from this package's version of grpc-js. */
   clientOptions(own?: {
     /** Your own interceptors. Default: none. */
     readonly interceptors?: readonly Interceptor[];
