@@ -36,6 +36,9 @@ export interface KeyRange {
   readonly rangeEnd: Uint8Array;
 }
 
+/** Sorts after the binary text of every key. */
+export const END_OF_KEYS = '\u0100';
+
 export interface RangeQuery extends KeyRange {
   /** The maximum number of keys to return, or 0 for no limit. */
   readonly limit: number;

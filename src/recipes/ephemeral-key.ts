@@ -28,6 +28,8 @@ export interface EphemeralOptions extends WaitOptions {
 }
 
 const BACKLOG_BYTES_MAX: number = 64 * 1_024 * 1_024;
+/** Under overload, a current value matters more than a complete history. */
+const LAG_MS_MAX = 1_000;
 
 export class EphemeralKey implements AsyncDisposable {
   static {
@@ -72,7 +74,7 @@ export class EphemeralKey implements AsyncDisposable {
     this.#value = toKvBytes(value);
     const { writers } = this.#context.order.backlogOf(this.key);
     const isFull = writers >= BACKLOG_WRITES_MAX || writers * this.#value.length >= BACKLOG_BYTES_MAX;
-    if (isFull || isOverloaded(this.#context, this.key)) this.#afterBacklog ??= this.#writeAfterBacklog();
+    if (isFull || isOverloaded(this.#context, this.key, LAG_MS_MAX)) this.#afterBacklog ??= this.#writeAfterBacklog();
     await (this.#afterBacklog ?? this.#write());
   }
 

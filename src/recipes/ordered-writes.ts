@@ -23,9 +23,9 @@ export interface OrderedWrite extends Omit<Write, 'pipeline'> {
 }
 
 /** Returns true if writes to the key have been arriving faster than the store applies them. */
-export function isOverloaded({ order }: Context, key: string): boolean {
+export function isOverloaded({ order }: Context, key: string, lagMsMax: number = BACKLOG_MS): boolean {
   const { writers, lagMs } = order.backlogOf(key);
-  return writers >= BACKLOG_WRITES && lagMs >= BACKLOG_MS;
+  return writers >= BACKLOG_WRITES && lagMs >= lagMsMax;
 }
 
 /** Warns if the key is overloaded, and throws a {@link BusyError} if its backlog is also full. */

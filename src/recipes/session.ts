@@ -7,7 +7,16 @@ import type { Timer, Timers } from '../model/ports/timers.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
 import { type Clocks, LeaseClock } from './lease-clock.ts';
 import { canceling, inLane, type Lane, outcomeIn, whenInTurn } from './store/lane-records.ts';
-import { created, decodeText, deleting, firstIn, reading, type Store, type TxnAnswer } from './store/store.ts';
+import {
+  created,
+  decodeText,
+  deleting,
+  firstIn,
+  isNoSpace,
+  reading,
+  type Store,
+  type TxnAnswer,
+} from './store/store.ts';
 import { type Committed, type LaneWrite, type Write, WriteBatches } from './store/write-batches.ts';
 import { WriteGroups } from './store/write-groups.ts';
 
@@ -217,13 +226,27 @@ export class Session {
     const createsKey = write.operations.some((one) => one.kind === 'put' && one.lease === this.lease);
     const transaction = inLane(lane, number, write);
     const answer = await this.#untilAnswered(transaction, { createsKey, isPipelined }, doubt).catch(
-      (error: unknown) => {
+      async (error: unknown) => {
+        const applied = isNoSpace(error) ? await this.#findApplied(lane) : undefined;
+        if (applied !== undefined) return applied;
         // After any other error, the lane is not reused, because a delayed copy of the write may still arrive.
         if (error instanceof StoreRefusedError) this.#lanes.push(lane);
         throw error;
       },
     );
     return answer.succeeded ? answer : await this.#resolveFailure(lane, answer, createsKey);
+  }
+
+  /**
+   * etcd applies the writes that take it over its quota, and reports them as refused. For such a write, this returns
+   * the response that a retry would get.
+   */
+  async #findApplied(lane: Lane): Promise<TxnAnswer | undefined> {
+    const { revision, kvs } = await this.#deps.store.read(reading(lane.key)).catch((cause: unknown) => {
+      throw new OutcomeUnknownError('the store is full, and did not report whether it applied the write', { cause });
+    });
+    if ((kvs[0]?.modRevision ?? 0) <= lane.revision) return undefined;
+    return { revision, succeeded: false, isRepeated: false, results: [{ kind: 'range', kvs, more: false, count: 1 }] };
   }
 
   #txn(transaction: StoreTransaction, isPipelined = false): Promise<TxnAnswer> {

@@ -34,6 +34,13 @@ describe('concurrent calls in one process', () => {
     assertRequests(world, 5);
   });
 
+  it('pass a briefly held lock on with one request each', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    await Promise.all(upTo(10).map(async () => (await shared.lock('one')).release()));
+    assertRequests(world, 12);
+  });
+
   it('take a free lock, and release a permit, without waiting for the calls that join a semaphore', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();

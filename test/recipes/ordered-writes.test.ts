@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { Coordination } from '../../src/recipes.ts';
+import { type Coordination, StoreRefusedError } from '../../src/recipes.ts';
 import { reading } from '../../src/recipes/store/store.ts';
 import { budget, TEST_SEED } from '../budget.ts';
 import { type FakeProcess, FakeWorld, sleep } from './fake-world.ts';
@@ -155,6 +155,20 @@ describe('pipelined transactions', () => {
     );
     await finish(world, Promise.all(calls));
     assert.deepEqual(seen, values(3));
+  });
+
+  it('succeed once each if the store applies some but reports that it is full, as etcd can', async () => {
+    await using world = new FakeWorld();
+    const { shared, connection } = distant(world, 10);
+    const txn = connection.txn.bind(connection);
+    connection.txn = async (transaction) => {
+      const answer = await txn(transaction);
+      if (answer.revision % 3 === 0) throw new StoreRefusedError('etcdserver: mvcc: database space exceeded');
+      return answer;
+    };
+    const seen = watch(world, 'test/latest');
+    await finish(world, Promise.all(values(100).map((value) => putLatest(shared, value))));
+    assert.deepEqual(seen, values(100));
   });
 
   it('keep their order when the lease is revoked', async () => {

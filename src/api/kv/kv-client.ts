@@ -24,6 +24,7 @@ import type {
   Revision,
   WriteId,
 } from '../../model/kv.ts';
+import { END_OF_KEYS } from '../../model/kv.ts';
 import { OutcomeUnknownError } from '../handle-errors.ts';
 import {
   KV_ARGUMENTS,
@@ -140,8 +141,6 @@ const CLOSE_TIMEOUT_MS = 1_000;
 const LEADER_WAIT_FRACTION = 0.5;
 const BACKOFF_MIN_MS = 5;
 const BACKOFF_MAX_MS = 500;
-/** Sorts after the binary text of every key. */
-const END_OF_KEYS = '\u0100';
 
 /**
  * A client for the key-value store. A failed call rejects with an error whose `code` indicates whether anything has

@@ -113,7 +113,9 @@ export class WriteBatches {
     for (const pending of permit.calls)
       if (pending.write.caller?.isOver() === true) pending.reject(pending.write.caller.giveUp());
       else members.push(pending);
-    members.sort((a, b) => a.order - b.order);
+    // Releases come first, so that a waiter that joins in the same batch finds the lock free, and needs no watch.
+    const rank = ({ write }: Pending): number => (write.isIdempotent === true ? 0 : 1);
+    members.sort((a, b) => rank(a) - rank(b) || a.order - b.order);
     if (members.length > 0) await this.#settle(members, permit);
     permit.release();
     this.#schedule();

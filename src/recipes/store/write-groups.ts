@@ -4,10 +4,11 @@
  * copies can therefore arrive in any order, and each write still gets its own revision.
  */
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
-import type { KvResult, StoreTransaction } from '../../model/kv.ts';
+import { EMPTY_BYTES } from '../../base/bytes.ts';
+import type { StoreCompare, StoreTransaction } from '../../model/kv.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { StoreRefusedError } from '../errors.ts';
-import { requestBytes, type TxnAnswer } from './store.ts';
+import { putting, requestBytes, type TxnAnswer } from './store.ts';
 import { BATCH_PARTS_MAX, type Committed, type LaneWrite } from './write-batches.ts';
 
 /** Groups are small, because their cost grows with the square of their size. */
@@ -81,8 +82,9 @@ export class WriteGroups {
   /** Never rejects. Only the first outcome that a member is given counts. */
   async #sendCopies(members: readonly Member[]): Promise<void> {
     const firstInTurn = members.map(({ step }) => step).reduceRight((rest, step) => ({ ...step, failure: [rest] }));
+    const transaction = subjectToQuota(firstInTurn);
     const copies = members.map(async () => {
-      const answer = await this.#send(firstInTurn);
+      const answer = await this.#send(transaction);
       reportEvaluated(members, answer);
       if (answer.isRepeated) throw new OutcomeUnknownError('an attempt got no response');
     });
@@ -99,16 +101,25 @@ export class WriteGroups {
   }
 }
 
+/** A full etcd rejects only transactions that have a put at the top level, so this adds one that is never performed. */
+function subjectToQuota(transaction: StoreTransaction): StoreTransaction {
+  const { key } = transaction.compares[0] as StoreCompare;
+  const never: StoreCompare = { key, target: 'version', relation: 'less', operand: 0 };
+  return { kind: 'txn', compares: [never], success: [putting(key, EMPTY_BYTES)], failure: [transaction] };
+}
+
 /** Finds the write that a copy has performed. */
 function reportEvaluated(members: readonly Member[], answer: TxnAnswer): void {
-  let level: Pick<TxnAnswer, 'succeeded' | 'results'> = answer;
+  let [step] = answer.results;
   for (const { resolve } of members) {
-    const inner: KvResult | undefined = level.results[0];
-    if (inner?.kind !== 'txn') return;
-    const { succeeded, results } = inner;
-    const committed = { succeeded, results, revision: answer.revision, isFailureRecorded: !succeeded };
-    if (level.succeeded) return resolve({ kind: 'evaluated', committed });
-    level = inner;
+    if (step?.kind !== 'txn') return;
+    const [inner] = step.results;
+    if (step.succeeded && inner?.kind === 'txn') {
+      const { succeeded, results } = inner;
+      const committed = { succeeded, results, revision: answer.revision, isFailureRecorded: !succeeded };
+      return resolve({ kind: 'evaluated', committed });
+    }
+    step = inner;
   }
 }
 

@@ -141,6 +141,22 @@ it('the largest delayed item that the store accepts is delivered', async () => {
   assert.ok(largest === bytes && bytes > 99_000, `${largest} of ${bytes} bytes`);
 });
 
+it('an etcd that fills up stores exactly the pipelined writes that succeed', {
+  skip: skipWithout('etcd'),
+}, async () => {
+  await using etcd = await EtcdMembers.start(tempDir('etcd'), 1, undefined, ['--quota-backend-bytes', `${MIB / 4}`]);
+  await using shared = coordination(etcd.urls, SHOP);
+  let accepted = 0;
+  const isRefused = async (): Promise<boolean> => {
+    const calls = Array.from({ length: 30 }, () => shared.transaction((tx) => tx.put('latest', new Uint8Array(800))));
+    const count = (await Promise.allSettled(calls)).filter(({ status }) => status === 'fulfilled').length;
+    accepted += count;
+    return count === 0;
+  };
+  await until('a whole burst is refused', isRefused, E2E_TIMEOUT_MS);
+  assert.equal((await shared.transaction((tx) => tx.get('latest')))?.version, accepted);
+});
+
 it('a full etcd lets items be finished and removed, and workers report it', { skip: skipWithout('etcd') }, async () => {
   await using etcd = await EtcdMembers.start(tempDir('etcd'), 1, undefined, ['--quota-backend-bytes', `${2 * MIB}`]);
   await using shared = coordination(etcd.urls, SHOP);

@@ -4,7 +4,7 @@
  * enters the log.
  */
 import { binaryText } from '../../../base/bytes.ts';
-import type { StoreCompare, StoreOperation } from '../../../model/kv.ts';
+import { END_OF_KEYS, type KeyRange, type StoreCompare, type StoreOperation } from '../../../model/kv.ts';
 import { decodeKvItem, isEtcd35Item } from '../../../wire/kv/batch.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import { KEY_OVERHEAD_BYTES, type Kv } from '../../kv/kv.ts';
@@ -46,7 +46,7 @@ export function beyondQuota(
     const item = request.kind === 'item' ? decodeKvItem(request.item) : undefined;
     if (item?.kind !== 'mutate' && item?.kind !== 'store') return { growth: 0, share: 0 };
     const operation = item.kind === 'mutate' ? item.mutation : item.operation;
-    const cost = measure(kv, worstCase(operation, changing), historyBytes !== undefined);
+    const cost = measure(kv, operation, changing, historyBytes !== undefined);
     changing.add(operation);
     return cost;
   };
@@ -62,32 +62,43 @@ export function beyondQuota(
 /** The keys that earlier requests may still change. */
 class ChangingKeys {
   readonly #keys: Set<string> = new Set();
-  #hasRange = false;
+  /** The smallest range that contains all ranges that are being deleted. */
+  #deleted: { readonly start: string; readonly end: string } | undefined;
 
   add(operation: StoreOperation): void {
     if (operation.kind === 'txn') for (const part of [...operation.success, ...operation.failure]) this.add(part);
-    else if (operation.kind === 'delete' && operation.rangeEnd.length > 0) this.#hasRange = true;
+    else if (operation.kind === 'delete' && operation.rangeEnd.length > 0) this.#addRange(operation);
     else if (operation.kind !== 'range') this.#keys.add(binaryText(operation.key));
   }
 
   mayAffect({ key, rangeEnd }: StoreCompare): boolean {
-    if (this.#hasRange) return true;
-    return rangeEnd !== undefined && rangeEnd.length > 0 ? this.#keys.size > 0 : this.#keys.has(binaryText(key));
+    if (rangeEnd !== undefined && rangeEnd.length > 0) return this.#keys.size > 0 || this.#deleted !== undefined;
+    const text = binaryText(key);
+    return (
+      this.#keys.has(text) || (this.#deleted !== undefined && this.#deleted.start <= text && text < this.#deleted.end)
+    );
+  }
+
+  #addRange({ key, rangeEnd }: KeyRange): void {
+    const start = binaryText(key);
+    const end = binaryText(rangeEnd) === '\0' ? END_OF_KEYS : binaryText(rangeEnd);
+    const known = this.#deleted ?? { start, end };
+    this.#deleted = { start: start < known.start ? start : known.start, end: end > known.end ? end : known.end };
   }
 }
 
-/** The applied state cannot decide a comparison of a key that is about to change, so the larger branch is assumed. */
+/** The applied state cannot decide a comparison of a key that is about to change, so both branches count. */
 function worstCase(operation: StoreOperation, changing: ChangingKeys): StoreOperation {
   if (operation.kind !== 'txn') return operation;
   const success = operation.success.map((part) => worstCase(part, changing));
   const failure = operation.failure.map((part) => worstCase(part, changing));
   const compares = operation.compares.filter((compare) => !changing.mayAffect(compare));
-  const assumesFailure = compares.length < operation.compares.length && branchBytes(failure) > branchBytes(success);
-  return { kind: 'txn', compares, success: assumesFailure ? failure : success, failure };
+  const isUndecided = compares.length < operation.compares.length;
+  return { kind: 'txn', compares, success: isUndecided ? [...success, ...failure] : success, failure };
 }
 
-function measure(kv: Kv, operation: StoreOperation, chargesHistory: boolean): Cost {
-  const changes = kv.changesBy(operation);
+function measure(kv: Kv, operation: StoreOperation, changing: ChangingKeys, chargesHistory: boolean): Cost {
+  const changes = kv.changesBy(worstCase(operation, changing));
   if (changes === undefined) return { growth: putBytes(operation), share: 0 };
   if (chargesHistory) return { growth: putBytes(operation), share: reserveShare(changes) };
   const share = reserveShare({ ...changes, puts: changes.puts.filter(({ growth }) => growth > 0) });

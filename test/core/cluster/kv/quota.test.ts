@@ -70,7 +70,7 @@ test('a quota counts the requests that are in the log but not yet applied', () =
   assert.deepEqual(refusals(new Kv(), [ofEtcd(put('b', 50_000)), ofEtcd(put('c', 30_000))], QUOTA, { unapplied }), [0]);
 });
 
-test('a quota assumes the larger branch if an earlier request can change a comparison', () => {
+test('a quota counts both branches if an earlier request can change a comparison', () => {
   const compares = [{ key: utf8('flag'), target: 'version', relation: 'greater', operand: 0 }] as const;
   const ifSet: StoreOperation = { kind: 'txn', compares, success: [put('a', 2 * QUOTA)], failure: [] };
   const unlessUnset: StoreOperation = {
@@ -79,7 +79,13 @@ test('a quota assumes the larger branch if an earlier request can change a compa
     success: [],
     failure: [ifSet],
   };
-  const items = [ofEtcd(ifSet), ofEtcd(unlessUnset)];
+  let deeplyNested = unlessUnset;
+  for (let depth = 0; depth < 60; depth++) deeplyNested = { ...unlessUnset, failure: [deeplyNested] };
+  const items = [ofEtcd(ifSet), ofEtcd(deeplyNested)];
+  const clear = (from: string, to: string): KvItem =>
+    ofEtcd({ kind: 'delete', key: utf8(from), rangeEnd: utf8(to), prevKv: false });
+  assert.deepEqual(refusals(new Kv(), [clear('b', 'c'), ...items]), []);
+  assert.deepEqual(refusals(new Kv(), [clear('b', '\0'), ...items]), [1, 2]);
   assert.deepEqual(refusals(new Kv(), [ofEtcd(put('other', 1)), ...items]), []);
   assert.deepEqual(refusals(new Kv(), [ofEtcd(put('flag', 1)), ...items]), [1, 2]);
   assert.deepEqual(
