@@ -11,6 +11,7 @@ export const FRAME_HEADER_BYTES = 9;
 export const DATA = 0;
 export const HEADERS = 1;
 const RST_STREAM = 3;
+const SETTINGS = 4;
 export const PING = 6;
 const GOAWAY = 7;
 const END_STREAM = 1;
@@ -43,6 +44,8 @@ export class LeanClient {
   #nextId = 1;
   #unread: Buffer = Buffer.alloc(0);
   #out: Buffer[] = [];
+  /** Receives the payload of every DATA frame. */
+  onData: ((piece: Buffer) => void) | undefined;
 
   /** All calls use the same path. `secured` enables TLS. */
   constructor(host: string, port: number, path: string, secured?: ConnectionOptions) {
@@ -69,6 +72,10 @@ export class LeanClient {
     this.#out.push(frame(DATA, END_STREAM, id, prefix, message));
   }
 
+  get isClosed(): boolean {
+    return this.#socket.destroyed;
+  }
+
   close(): void {
     this.#socket.destroy();
   }
@@ -93,11 +100,15 @@ export class LeanClient {
   #onFrame(bytes: Buffer, at: number, end: number): void {
     const [type, flags] = [bytes[at + 3] as number, bytes[at + 4] as number];
     if (type === GOAWAY) this.#socket.destroy();
+    if (type === SETTINGS && flags === 0) this.#socket.write(frame(SETTINGS, 1, 0));
     if (type === PING && flags === 0)
       this.#socket.write(frame(PING, 1, 0, bytes.subarray(at + FRAME_HEADER_BYTES, end)));
     const isEnd = type === RST_STREAM || ((type === HEADERS || type === DATA) && (flags & END_STREAM) !== 0);
     const id = bytes.readUInt32BE(at + 5);
-    if (type === DATA) this.#answered.add(id);
+    if (type === DATA) {
+      this.#answered.add(id);
+      this.onData?.(bytes.subarray(at + FRAME_HEADER_BYTES, end));
+    }
     if (!isEnd) return;
     const done = this.#waiting.get(id);
     this.#waiting.delete(id);
@@ -139,5 +150,5 @@ function opening(): Buffer {
   window.writeUInt32BE(MAX_WINDOW, 2);
   const more = Buffer.alloc(4);
   more.writeUInt32BE(MAX_WINDOW, 0);
-  return Buffer.concat([Buffer.from(PREFACE), frame(4, 0, 0, window), frame(8, 0, 0, more)]);
+  return Buffer.concat([Buffer.from(PREFACE), frame(SETTINGS, 0, 0, window), frame(8, 0, 0, more)]);
 }

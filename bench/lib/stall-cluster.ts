@@ -161,7 +161,7 @@ function isQuiet(node: Funknode): boolean {
 }
 
 /** Splits a stream into gRPC messages, and keeps only the start of each. */
-class MessageCounter implements Received {
+export class MessageCounter implements Received {
   head: Buffer = Buffer.alloc(0);
   messages = 0;
   bytes = 0;

@@ -1,0 +1,49 @@
+/**
+ * Measures what clients cost a three-node cluster with default timing. It exits with 1 if they cause an election, a
+ * lost lease or a longer lease in this build.
+ *
+ *   node dist/bench/management.js [--parts calls,bursts,fleet] [--cases TEXT] [--security tls] [--host embedded]
+ */
+import { forEachBuild } from './lib/builds.ts';
+import { parseOptions } from './lib/options.ts';
+import { inOwnNetwork } from './lib/own-network.ts';
+import { printHead } from './lib/report.ts';
+import { measureBursts } from './management/bursts.ts';
+import { measureCalls } from './management/calls.ts';
+import { Cluster } from './management/cluster.ts';
+import { measureFleet } from './management/fleet.ts';
+
+const flags = parseOptions({
+  parts: { text: 'a comma-separated list of calls, bursts and fleet (all)' },
+  cases: { text: 'a regular expression for the names of the calls and bursts (all)' },
+  security: { choices: ['none', 'tls'] },
+  host: { choices: ['program', 'embedded'] },
+  // The stall probe wakes a node every millisecond, so turn it off to measure idle nodes.
+  stalls: { choices: ['on', 'off'] },
+  shards: { fallback: 10_000, least: 3, most: 65_535 },
+  seconds: { fallback: 2, least: 1, most: 60 },
+  callers: { fallback: 1_000, least: 1, most: 10_000 },
+  watchers: { fallback: 1_000, least: 0, most: 8_000 },
+  readers: { fallback: 300, least: 0, most: 6_000 },
+});
+
+function includes(part: string): boolean {
+  return flags.parts === '' || flags.parts.split(',').includes(part);
+}
+
+await inOwnNetwork(async () => {
+  printHead(`clients of three nodes: ${flags.host}, security ${flags.security}, ${flags.shards} shards`);
+  const options = { ...flags, cases: new RegExp(flags.cases), ms: flags.seconds * 1_000 };
+  await forEachBuild(async (main) => {
+    const isSecured = flags.security === 'tls';
+    const isEmbedded = flags.host === 'embedded';
+    // The probe does not run in an embedded node's thread.
+    const hasProbe = flags.stalls === 'on' && !isEmbedded;
+    const cluster = new Cluster({ main, isSecured, isEmbedded, hasProbe, shards: flags.shards });
+    await cluster.settle();
+    if (includes('calls')) await measureCalls(cluster, options);
+    if (includes('bursts')) await measureBursts(cluster, options);
+    if (includes('fleet')) await measureFleet(cluster, options);
+    if (main === undefined && cluster.wasDisrupted) process.exitCode = 1;
+  });
+});

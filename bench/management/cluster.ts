@@ -1,0 +1,142 @@
+/** A three-node cluster with default timing, which reports how a load has disrupted it. */
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { get, type IncomingMessage } from 'node:http';
+import { get as getSecured } from 'node:https';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type ConnectionOptions, createSecureContext } from 'node:tls';
+import { fileURLToPath } from 'node:url';
+import type { ClusterCredentials } from '../../src/client.ts';
+import { rootTls, secureData } from '../../test/io/tls/secured-data.ts';
+import { TestAuthority } from '../../test/io/tls/test-authority.ts';
+import { formatLastStates, whenSettled } from '../lib/cluster.ts';
+import { dataDirectoryFor, Funknode } from '../lib/funknode.ts';
+import { print } from '../lib/report.ts';
+import { PROBE, reportsOf } from '../lib/stall-cluster.ts';
+
+export const PORTS = { gossip: 7946, peer: 7947, management: 7948, http: 7950, etcd: 2479, serfRpc: 7373 } as const;
+export const HOSTS: readonly string[] = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
+const EMBEDDED = fileURLToPath(new URL('./embedded-node.js', import.meta.url));
+const SETTLE_MS = 90_000;
+/** The time after a load in which a lease that it has endangered would expire. */
+const AFTERMATH_MS = 1_000;
+
+export interface ClusterOptions {
+  /** The `start.js` of another build. */
+  readonly main: string | undefined;
+  readonly isSecured: boolean;
+  readonly isEmbedded: boolean;
+  readonly hasProbe: boolean;
+  readonly shards: number;
+}
+
+interface Counters {
+  readonly term: number;
+  readonly leaseMs: number;
+  readonly lostLeases: number;
+}
+
+export class Cluster {
+  readonly nodes: Funknode[];
+  readonly authority: TestAuthority | undefined;
+  readonly credentials: ClusterCredentials | undefined;
+  readonly tls: ConnectionOptions | undefined;
+  /** The leader's index in `nodes`. */
+  leader = 0;
+  wasDisrupted = false;
+  readonly #options: ClusterOptions;
+  readonly #name: string = `clients-${randomUUID().slice(0, 8)}`;
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+    if (options.isSecured) {
+      this.authority = new TestAuthority();
+      this.credentials = this.authority.user('root').material;
+      const secureContext = createSecureContext(rootTls(this.authority));
+      // The load client skips the server's certificate, to leave CPU time for the nodes.
+      this.tls = { secureContext, checkServerIdentity: () => undefined };
+      for (const at of HOSTS.keys()) secureData(dataDirectoryFor(this.#name, `n${at}`), `n${at}`, this.authority);
+    }
+    this.nodes = HOSTS.map((_, at) => this.#start(at));
+  }
+
+  get leaderHost(): string {
+    return HOSTS[this.leader] as string;
+  }
+
+  get follower(): number {
+    return (this.leader + 1) % HOSTS.length;
+  }
+
+  node(at: number): Funknode {
+    return this.nodes[at] as Funknode;
+  }
+
+  restart(at: number): void {
+    this.nodes[at] = this.#start(at);
+  }
+
+  async settle(): Promise<void> {
+    const nodes = this.#running();
+    const leader = await whenSettled(nodes, { owners: nodes, voters: 3, ms: SETTLE_MS });
+    if (leader === undefined) throw new Error(`the cluster has not settled\n${formatLastStates(nodes)}`);
+    this.leader = this.nodes.findIndex(({ id }) => id === leader);
+  }
+
+  /** Runs `act`, and prints its note with what happened on the nodes that kept running. */
+  async report(name: string, act: () => Promise<string>, expectedElections = 0): Promise<void> {
+    const before = new Map<Funknode, Counters>();
+    for (const node of this.#running()) before.set(node, await this.#counters(node));
+    const from = performance.now();
+    const note = await act();
+    await sleep(AFTERMATH_MS);
+    await this.settle();
+    const seen = { elections: 0, lostLeases: 0, longerMs: 0, stallMs: 0 };
+    for (const [node, earlier] of before) {
+      if (node.hasEnded) continue;
+      const later = await this.#counters(node);
+      seen.elections = Math.max(seen.elections, later.term - earlier.term);
+      seen.lostLeases += later.lostLeases - earlier.lostLeases;
+      seen.longerMs = Math.max(seen.longerMs, later.leaseMs - earlier.leaseMs);
+      seen.stallMs = Math.max(seen.stallMs, ...reportsOf(node, from, 'longestMs'));
+    }
+    const isCalm = seen.elections <= expectedElections && seen.lostLeases === 0 && seen.longerMs === 0;
+    if (!isCalm) this.wasDisrupted = true;
+    const columns = [name.padEnd(44), `elections ${seen.elections}`, `lost leases ${seen.lostLeases}`];
+    if (this.#options.hasProbe) columns.push(`stall ${seen.stallMs.toFixed(0).padStart(4)} ms`);
+    if (seen.longerMs > 0) columns.push(`lease ${seen.longerMs} ms longer`);
+    print([...columns, note].join('  '));
+  }
+
+  /** Returns a page of a node's HTTP port, over a new connection. */
+  async page(at: number, path: string): Promise<string> {
+    const options = { host: HOSTS[at], port: PORTS.http, path, agent: false, signal: AbortSignal.timeout(SETTLE_MS) };
+    const request = this.tls === undefined ? get(options) : getSecured({ ...this.tls, ...options });
+    const [response] = await once(request, 'response');
+    return await text(response as IncomingMessage);
+  }
+
+  #running(): Funknode[] {
+    return this.nodes.filter(({ hasEnded }) => !hasEnded);
+  }
+
+  async #counters(node: Funknode): Promise<Counters> {
+    const metrics = await this.page(this.nodes.indexOf(node), '/metrics');
+    const lostLeases = Number(/^funknode_sharding_lease_losses_total (\d+)/m.exec(metrics)?.[1]);
+    const { term, timing } = await node.status();
+    return { term, lostLeases, leaseMs: timing?.leaseMs ?? 0 };
+  }
+
+  #start(at: number): Funknode {
+    const { main, isEmbedded, hasProbe, shards } = this.#options;
+    const host = HOSTS[at] as string;
+    const args = ['--interface', host, '--shards', String(shards), '--bootstrap-expect', '3'];
+    args.push('--join', HOSTS.map((other) => `${other}:${PORTS.gossip}`).join());
+    args.push('--client-endpoint', `${host}:${PORTS.etcd}`, '--http-endpoint', `${host}:${PORTS.http}`);
+    if (this.tls === undefined) args.push('--serf-rpc-addr', `${host}:${PORTS.serfRpc}`);
+    const node = { id: `n${at}`, cluster: this.#name, credentials: this.credentials };
+    if (!isEmbedded) return new Funknode({ ...node, args, main, nodeArgs: hasProbe ? ['--import', PROBE] : [] });
+    return new Funknode({ ...node, args: [...args, '--program', main ?? ''], main: EMBEDDED });
+  }
+}
