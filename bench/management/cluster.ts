@@ -92,7 +92,7 @@ export class Cluster {
     const note = await act();
     await sleep(AFTERMATH_MS);
     await this.settle();
-    const seen = { elections: 0, lostLeases: 0, longerMs: 0, stallMs: 0 };
+    const seen = { elections: 0, lostLeases: 0, longerMs: 0, stallMs: 0, gapMs: 0 };
     for (const [node, earlier] of before) {
       if (node.hasEnded) continue;
       const later = await this.#counters(node);
@@ -100,11 +100,13 @@ export class Cluster {
       seen.lostLeases += later.lostLeases - earlier.lostLeases;
       seen.longerMs = Math.max(seen.longerMs, later.leaseMs - earlier.leaseMs);
       seen.stallMs = Math.max(seen.stallMs, ...reportsOf(node, from, 'longestMs'));
+      seen.gapMs = Math.max(seen.gapMs, ...reportsOf(node, from, 'longestGapMs'));
     }
     const isCalm = seen.elections <= expectedElections && seen.lostLeases === 0 && seen.longerMs === 0;
     if (!isCalm) this.wasDisrupted = true;
     const columns = [name.padEnd(44), `elections ${seen.elections}`, `lost leases ${seen.lostLeases}`];
-    if (this.#options.hasProbe) columns.push(`stall ${seen.stallMs.toFixed(0).padStart(4)} ms`);
+    if (this.#options.hasProbe)
+      columns.push(`stall ${seen.stallMs.toFixed(0).padStart(4)} ms (${seen.gapMs.toFixed(0)} elapsed)`);
     if (seen.longerMs > 0) columns.push(`lease ${seen.longerMs} ms longer`);
     print([...columns, note].join('  '));
   }

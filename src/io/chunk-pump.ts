@@ -1,7 +1,5 @@
-/**
- * Sends large responses one chunk at a time, as fast as their receivers accept them. All responses in a thread share
- * one slice of time per iteration of the event loop, so their number does not affect how long other work has to wait.
- */
+/** Sends large responses one chunk at a time, as fast as their receivers and the time budget for clients allow. */
+import { Lane } from './pacing/time-budget.ts';
 
 /** Produces the chunks of a response. It yields undefined after a step that has produced no output. */
 export type Chunks<Chunk> = Iterator<Chunk | void, unknown, undefined>;
@@ -16,46 +14,7 @@ export interface ChunkSink<Chunk> {
   fail(error: unknown): void;
 }
 
-const SLICE_MS = 1;
-
-interface Runnable {
-  step(): void;
-}
-
-/** Runs steps in round-robin order. */
-class RunQueue {
-  readonly #ready: Set<Runnable> = new Set();
-  #isScheduled = false;
-
-  add(task: Runnable): void {
-    this.#ready.add(task);
-    this.#schedule();
-  }
-
-  delete(task: Runnable): void {
-    this.#ready.delete(task);
-  }
-
-  #schedule(): void {
-    if (this.#isScheduled || this.#ready.size === 0) return;
-    this.#isScheduled = true;
-    setImmediate(this.#run);
-  }
-
-  readonly #run = (): void => {
-    const until = performance.now() + SLICE_MS;
-    // A task that is added again during the iteration is visited again, after the others.
-    for (const task of this.#ready) {
-      this.#ready.delete(task);
-      task.step();
-      if (performance.now() >= until) break;
-    }
-    this.#isScheduled = false;
-    this.#schedule();
-  };
-}
-
-const QUEUE: RunQueue = new RunQueue();
+const QUEUE: Lane = new Lane();
 
 export class ChunkPump<Chunk> {
   readonly #chunks: Chunks<Chunk>;

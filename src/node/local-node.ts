@@ -49,6 +49,7 @@ import { HealthMonitor } from './health/health-monitor.ts';
 import { LocalNodeHandle } from './local-node-handle.ts';
 import { createUserAccess, LocalStoreAccess } from './local-store-access.ts';
 import { LoopDelay } from '../io/loop-delay.ts';
+import { onBacklog } from '../io/pacing/time-budget.ts';
 import { StallMeter } from '../io/stall-meter.ts';
 import { ApplicationHost } from './ownership/attached-application.ts';
 import { checkApplication } from './ownership/application-check.ts';
@@ -404,6 +405,11 @@ export class LocalNode implements NodeRunner {
     clock.onFired = (latenessMs) => stalls.sample(latenessMs);
     loop.onTurn(() => stalls.expectWork());
     this.#closers.push(async () => stalls[Symbol.dispose]());
+    const unsubscribeBacklog = onBacklog(() => {
+      stalls.expectWork();
+      loop.post({ kind: 'clientBacklog' });
+    });
+    this.#closers.push(async () => unsubscribeBacklog());
     return { handle, loop };
   }
 

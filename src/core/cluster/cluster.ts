@@ -430,6 +430,9 @@ export class Cluster {
         shardingDriver.step({ kind: 'clockJumped', byMs: input.byMs }, now, effects);
         replica.step({ kind: 'clockJumped', byMs: input.byMs }, now, effects);
         return;
+      case 'clientBacklog':
+        this.#context.ownMember.quietHeartbeats.onClientBacklog(now, effects);
+        return;
       case 'discovered':
         peers.onDiscovered(input, now);
         clusterIdentity.evaluateSoon(now);

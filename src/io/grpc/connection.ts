@@ -64,6 +64,7 @@ const PING_BYTES = 8;
  * not treated as a flood: clients time out, and Go's `KeepAliveOnce` cancels its stream after the first response.
  */
 const RAPID_RESET_MS = 500;
+const OVERLOADED: GrpcStatus = { code: STATUS.resourceExhausted, message: 'etcdserver: too many requests' };
 
 export class Connection implements CallHost, FrameSink {
   readonly limits: GrpcLimits;
@@ -75,6 +76,8 @@ export class Connection implements CallHost, FrameSink {
    * Whether the connection has stopped reading and processing. The socket is closed once the output has been written.
    */
   isClosed = false;
+  /** While this is set, new calls are refused with a status that clients may retry. */
+  isOverloaded = false;
   /** The deadline for the next call to {@link tick}. */
   nextTick: number;
 
@@ -309,9 +312,10 @@ export class Connection implements CallHost, FrameSink {
     if (isLeaving || this.#calls.size >= this.#callsMax) return this.#refuse(id, ERROR.refusedStream);
     if (head === OVERSIZED_HEAD) this.#countReset();
     const method = this.#methods.get(head.path);
-    if (head.httpStatus !== 200 || head.refusal !== undefined || method === undefined) {
+    const refusal = this.isOverloaded ? OVERLOADED : head.refusal;
+    if (head.httpStatus !== 200 || refusal !== undefined || method === undefined) {
       if (head.httpStatus !== 200) this.sender.headers.writeHttpStatus(id, head.httpStatus);
-      else this.sender.headers.writeTrailersOnly(id, head.refusal ?? this.#unknownMethod(head.path));
+      else this.sender.headers.writeTrailersOnly(id, refusal ?? this.#unknownMethod(head.path));
       if (!isEnd) this.#writeNumbers(FRAME.rstStream, id, ERROR.none);
       return;
     }

@@ -15,6 +15,8 @@
 import type { Peer } from '../../model/access.ts';
 import type { Server } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { JobQueues } from '../pacing/job-queues.ts';
+import { Lane } from '../pacing/time-budget.ts';
 import type { GrpcMethods } from './grpc-call.ts';
 import { DEFAULT_LIMITS, type GrpcLimits } from './limits.ts';
 import { STATUS } from './status.ts';
@@ -29,6 +31,8 @@ export interface GrpcServerOptions {
    */
   readonly http?: Server;
   readonly limits?: Partial<GrpcLimits>;
+  /** Whether reading and writing share the time budget for clients. */
+  readonly isPaced?: boolean;
   /** Called when a connection is closed because its client violated the protocol or exceeded a limit. */
   readonly onFault?: () => void;
   /** Called when an unexpected error has terminated a call or a connection. */
@@ -38,6 +42,10 @@ export interface GrpcServerOptions {
 const UNKNOWN_PEER: Peer = { address: '', identity: undefined };
 /** The additional time after the grace period for clients to read the status of their calls and disconnect. */
 const LAST_REPLIES_MS = 1_000;
+/** A paced server writes to, or checks, this many connections at once. The others wait for the time budget. */
+const DIRECT_CONNECTIONS_MAX = 128;
+/** Finding the expired deadlines takes a scan of all connections, so the time between scans grows with their number. */
+const SCANNED_PER_MS = 100;
 
 export class GrpcServer implements TransportHost {
   readonly methods: GrpcMethods;
@@ -45,6 +53,9 @@ export class GrpcServer implements TransportHost {
   readonly onFault: (() => void) | undefined;
   readonly reportFailure: ReportFailure;
   readonly traffic: Traffic = { received: 0, sent: 0 };
+  readonly inputLane: Lane | undefined;
+  readonly #writes: JobQueues = new JobQueues();
+  readonly #ticks: JobQueues = new JobQueues();
   readonly #http: Server | undefined;
   readonly #transports: Set<Transport> = new Set();
   /** A close function for each connection whose protocol is not known yet. */
@@ -53,10 +64,12 @@ export class GrpcServer implements TransportHost {
   #flushing: NodeJS.Immediate | undefined;
   #timer: NodeJS.Timeout | undefined;
   #wakeAt = Number.POSITIVE_INFINITY;
+  #tickedAt = 0;
   #onEmpty: (() => void) | undefined;
   #isClosing = false;
 
-  constructor({ methods, http, limits, onFault, reportFailure }: GrpcServerOptions) {
+  constructor({ methods, http, limits, isPaced, onFault, reportFailure }: GrpcServerOptions) {
+    this.inputLane = isPaced === true ? new Lane() : undefined;
     this.reportFailure = reportFailure;
     this.onFault = onFault;
     this.methods = methods;
@@ -105,7 +118,7 @@ export class GrpcServer implements TransportHost {
     this.#flushing = undefined;
     const transports = this.#withOutput;
     this.#withOutput = [];
-    for (const transport of transports) transport.flush();
+    this.#forEach(transports, this.#writes, (transport) => transport.flush());
   }
 
   /**
@@ -134,7 +147,8 @@ export class GrpcServer implements TransportHost {
     if (this.#transports.size === 0) this.#onEmpty?.();
   }
 
-  wakeAt(at: number): void {
+  wakeAt(wantedAt: number): void {
+    const at = Math.max(wantedAt, this.#tickedAt + this.#transports.size / SCANNED_PER_MS);
     if (at >= this.#wakeAt) return;
     this.#wakeAt = at;
     clearTimeout(this.#timer);
@@ -147,12 +161,25 @@ export class GrpcServer implements TransportHost {
   #tick(): void {
     const now = performance.now();
     this.#wakeAt = Number.POSITIVE_INFINITY;
+    this.#tickedAt = now;
     let next = Number.POSITIVE_INFINITY;
+    const due: Transport[] = [];
     for (const transport of this.#transports) {
-      if (transport.connection.nextTick <= now) transport.tick(now);
-      next = Math.min(next, transport.connection.nextTick);
+      const { nextTick } = transport.connection;
+      if (nextTick <= now) due.push(transport);
+      else next = Math.min(next, nextTick);
     }
     this.wakeAt(next);
+    this.#forEach(due, this.#ticks, (transport) => {
+      transport.tick(performance.now());
+      this.wakeAt(transport.connection.nextTick);
+    });
+  }
+
+  #forEach(transports: Transport[], queues: JobQueues, act: (transport: Transport) => void): void {
+    const later = this.inputLane === undefined ? [] : transports.splice(DIRECT_CONNECTIONS_MAX);
+    for (const transport of transports) act(transport);
+    for (const transport of later) if (!queues.isWaiting(transport)) queues.run(transport, () => act(transport));
   }
 
   #isEmptyWithin(limitMs: number): Promise<boolean> {

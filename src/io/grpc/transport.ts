@@ -4,6 +4,8 @@
 import type { Peer } from '../../model/access.ts';
 import type { Duplex } from 'node:stream';
 import { Connection, type ConnectionOptions } from './connection.ts';
+import type { Lane } from '../pacing/time-budget.ts';
+import { type InputSink, PacedInput } from './paced-input.ts';
 import { readDirectly, writeDirectly } from './socket-shortcuts.ts';
 
 /** If the socket buffers more than this, the client is not reading, so the server stops reading from it too. */
@@ -19,6 +21,8 @@ export interface Traffic {
 
 export interface TransportHost extends Omit<ConnectionOptions, 'onOutput' | 'now' | 'peer'> {
   readonly traffic: Traffic;
+  /** The lane in which input waits for the time budget. Without one, it is processed at once. */
+  readonly inputLane: Lane | undefined;
   /**
    * Called when the transport has data to write. The host must call {@link Transport.flush} in this turn of the event
    * loop.
@@ -29,12 +33,14 @@ export interface TransportHost extends Omit<ConnectionOptions, 'onOutput' | 'now
   onClosed(transport: Transport): void;
 }
 
-export class Transport {
+export class Transport implements InputSink {
   readonly connection: Connection;
   readonly #host: TransportHost;
   readonly #socket: Duplex;
+  readonly #input: PacedInput | undefined;
   /** The last time that a write made progress or the socket's buffer was empty. */
   #writtenAt: number;
+  #hasUnreadOutput = false;
   #isReadStopped = false;
   #endedAt: number | undefined = undefined;
 
@@ -42,6 +48,7 @@ export class Transport {
     const now = performance.now();
     this.#host = host;
     this.#socket = socket;
+    this.#input = host.inputLane && new PacedInput(host.inputLane, this);
     this.#writtenAt = now;
     const { methods, limits, onFault, reportFailure } = host;
     this.connection = new Connection({
@@ -65,7 +72,13 @@ export class Transport {
 
   receive(bytes: Buffer): void {
     this.#host.traffic.received += bytes.length;
+    if (this.#input === undefined) this.process(bytes, false);
+    else this.#input.add(bytes);
+  }
+
+  process(bytes: Buffer, isOverdue: boolean): void {
     this.#guard(() => {
+      this.connection.isOverloaded = isOverdue;
       this.connection.receive(bytes, performance.now());
       if (this.connection.isClosed) this.#end();
       else this.#host.wakeAt(this.connection.nextTick);
@@ -91,7 +104,8 @@ export class Transport {
       for (const piece of pieces) socket.write(piece, this.#onWritten);
       if (pieces.length > 1) socket.uncork();
       this.connection.sender.socketBytes = socket.writableLength;
-      if (socket.writableLength >= READ_STOP_BYTES) this.#stopReading();
+      if (socket.writableLength >= READ_STOP_BYTES) this.#hasUnreadOutput = true;
+      this.updateReading();
     }
     if (this.connection.isClosed) this.#end();
   };
@@ -128,14 +142,16 @@ export class Transport {
     const waiting = this.#socket.writableLength;
     this.#writtenAt = performance.now();
     this.#guard(() => this.connection.onWritten(waiting));
-    if (!this.#isReadStopped || waiting >= READ_STOP_BYTES / 2) return;
-    this.#isReadStopped = false;
-    this.#socket.resume();
+    if (waiting < READ_STOP_BYTES / 2) this.#hasUnreadOutput = false;
+    this.updateReading();
   };
 
-  #stopReading(): void {
-    this.#isReadStopped = true;
-    this.#socket.pause();
+  updateReading(): void {
+    const mustStop = this.#hasUnreadOutput || this.#input?.isFull === true;
+    if (mustStop === this.#isReadStopped) return;
+    this.#isReadStopped = mustStop;
+    if (mustStop) this.#socket.pause();
+    else this.#socket.resume();
   }
 
   /**

@@ -6,6 +6,8 @@
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
+import { JobQueues } from '../pacing/job-queues.ts';
+import { noteInput } from '../pacing/time-budget.ts';
 import { isIssuedBy, type PresentedCertificate } from './node-certificates.ts';
 import { peerOf } from './secure-names.ts';
 import type { CertificateOwner, TlsIdentity, TlsMaterial } from './tls-identity.ts';
@@ -18,6 +20,8 @@ import { trustAnchors } from './trust-anchors.ts';
 const HANDSHAKE = 0x16;
 /** The timeout for the first byte and, separately, for the handshake. */
 const HANDSHAKE_MS = 5_000;
+/** A connection whose handshake could not start for this long is closed, because its client has probably given up. */
+const QUEUED_MS_MAX = 15_000;
 /** The text in the response to a plaintext HTTP request. */
 export const SPEAKS_TLS = 'this port speaks TLS';
 /**
@@ -76,6 +80,7 @@ export class SecureAccept implements Disposable {
   readonly #plain: Set<Socket> = new Set();
   /** The open connections that presented a valid certificate. */
   readonly #authenticated: Map<TLSSocket, Authenticated> = new Map();
+  readonly #handshakes: JobQueues = new JobQueues();
   readonly #unsubscribe: (() => void) | undefined;
 
   constructor(options: SecureAcceptOptions) {
@@ -93,6 +98,7 @@ export class SecureAccept implements Disposable {
       handshakeTimeout: HANDSHAKE_MS,
     });
     this.#server.on('secureConnection', (socket) => {
+      noteInput();
       this.#waiting.delete(connectionKey(socket));
       if (socket.authorized) {
         const certificate = socket.getPeerCertificate();
@@ -104,6 +110,7 @@ export class SecureAccept implements Disposable {
       options.accept(socket);
     });
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
+      noteInput();
       socket.destroy();
       // The peer gave up, or one side is overloaded. Between nodes, that is not a protocol error.
       if (PEER_ABORT_CODES.has(error.code ?? '')) return;
@@ -152,11 +159,8 @@ export class SecureAccept implements Disposable {
     socket.on('error', onError).once('close', onClose);
     peekFirstBytes(socket, (bytes) => {
       clearTimeout(timer);
-      if (isHandshake(bytes)) {
-        socket.pause();
-        this.#server?.emit('connection', socket);
-        return;
-      }
+      noteInput();
+      if (isHandshake(bytes)) return this.#queueHandshake(socket);
       socket.off('error', onError).off('close', onClose);
       this.#waiting.delete(socketKey);
       if (identity.plain === 'refused') {
@@ -173,6 +177,15 @@ export class SecureAccept implements Disposable {
   [Symbol.dispose](): void {
     this.#unsubscribe?.();
     for (const socket of this.#waiting.values()) socket.destroy();
+  }
+
+  #queueHandshake(socket: Socket): void {
+    const queuedAt = performance.now();
+    socket.pause();
+    this.#handshakes.run(socket, () => {
+      if (performance.now() - queuedAt > QUEUED_MS_MAX) socket.destroy();
+      if (!socket.destroyed) this.#server?.emit('connection', socket);
+    });
   }
 
   #refuse(socket: Socket, bytes: Buffer): void {

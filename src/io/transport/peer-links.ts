@@ -19,6 +19,8 @@ import { SecureConnect } from '../tls/secure-connect.ts';
 import { nodeProof, peerOf } from '../tls/secure-names.ts';
 import type { TlsIdentity } from '../tls/tls-identity.ts';
 import { GOSSIP_ADDRESS_PATH } from './gossip-address.ts';
+import type { Socket } from 'node:net';
+import { exemptFromThrottle } from '../pacing/read-throttle.ts';
 import { TcpListener } from './tcp-listener.ts';
 import { type Dialer, ECHO_VALUE, EXCHANGE_PATH } from './peer-connection.ts';
 import { PeerLink, REDIAL_MS, UNUSED_MS } from './peer-link.ts';
@@ -83,6 +85,7 @@ export class PeerLinks implements AsyncDisposable {
   readonly #identity: TlsIdentity | undefined;
   readonly #connect: SecureConnect;
   readonly #unsubscribe: (() => void) | undefined;
+  readonly #sockets: WeakMap<GrpcCall['peer'], Socket> = new WeakMap();
   readonly #server: GrpcServer;
   #listener: TcpListener | undefined;
   #acceptErrors = 0;
@@ -169,7 +172,9 @@ export class PeerLinks implements AsyncDisposable {
       tls: { identity: this.#identity, protocols: ['h2'] },
       requiresHttp2: true,
       accept: (socket) => {
-        this.#server.accept(socket, peerOf(socket, this.#identity));
+        const peer = peerOf(socket, this.#identity);
+        this.#sockets.set(peer, socket);
+        this.#server.accept(socket, peer);
         socket.resume();
       },
       onMalformed: () => this.#onMalformed(),
@@ -358,6 +363,7 @@ export class PeerLinks implements AsyncDisposable {
       call.end({ code: STATUS.unauthenticated, message });
       return;
     }
+    exemptFromThrottle(this.#sockets.get(call.peer));
     const incoming: Incoming = { call, echoedAt: 0, isEchoPending: false };
     this.#incoming.add(incoming);
     call.onMessage = (bytes) => {

@@ -2,13 +2,18 @@
  * A server's listening socket. It limits and counts connections, performs the TLS handshake on a secured node, and then
  * passes each connection to the server. It is not involved in reading or writing requests.
  */
-import { once } from 'node:events';
+import { errorMonitor, once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from 'node:net';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { matchesPreface } from '../grpc/http2/protocol.ts';
+import { ReadThrottle } from '../pacing/read-throttle.ts';
+import { noteInput } from '../pacing/time-budget.ts';
 import { SecureAccept, type SecureAcceptOptions } from '../tls/secure-accept.ts';
 import { type BindErrorCode, EndpointUnusableError } from './bind-error.ts';
+
+/** The number of connections that may wait to be accepted. The system may have a lower limit. */
+const ACCEPT_BACKLOG = 4_096;
 
 export interface TcpListenerOptions {
   /** Called for each new connection. */
@@ -24,6 +29,8 @@ export interface TcpListenerOptions {
    * already closed them.
    */
   readonly requiresHttp2?: boolean;
+  /** If true, the port carries the cluster's own traffic, and is never throttled. */
+  readonly isForPeers?: boolean;
   /** If set, a bind failure is reported as an {@link EndpointUnusableError} instead of the underlying system error. */
   readonly bindError?: { readonly name: string; readonly code: BindErrorCode };
   /** Called when `admit` has closed a connection. */
@@ -38,6 +45,7 @@ export class TcpListener {
   readonly #options: TcpListenerOptions;
   readonly #server: Server;
   readonly #secure: SecureAccept;
+  readonly #throttle: ReadThrottle;
   readonly #sockets: Set<Socket> = new Set();
   /** The connections that have not sent anything yet. gRPC does not know about them, so it does not close them. */
   readonly #silent: Set<Socket> = new Set();
@@ -47,6 +55,7 @@ export class TcpListener {
 
   constructor(options: TcpListenerOptions) {
     this.#options = options;
+    this.#throttle = new ReadThrottle(options.requiresHttp2 === true);
     this.#secure = new SecureAccept({
       ...(options.tls ?? { identity: undefined, protocols: [] }),
       accept: (socket) => this.#onConnection(socket),
@@ -98,7 +107,7 @@ export class TcpListener {
     // The port is released immediately. Do not wait for the `close` event, which waits for open connections.
     if (server.listening) server.close();
     try {
-      await once(server.listen({ host, port, exclusive: true }), 'listening');
+      await once(server.listen({ host, port, exclusive: true, backlog: ACCEPT_BACKLOG }), 'listening');
     } catch (error) {
       const { bindError } = this.#options;
       if (bindError === undefined) throw error;
@@ -112,12 +121,14 @@ export class TcpListener {
    * server.
    */
   take(socket: Socket): void {
+    noteInput();
     if (this.#options.admit?.(socket) === false) {
       this.#refused += 1;
       this.#options.onRefused?.();
       return;
     }
     this.#accepted += 1;
+    if (this.#options.isForPeers !== true) this.#throttle.add(socket);
     this.#secure.take(socket);
   }
 
@@ -143,6 +154,7 @@ export class TcpListener {
       this.#sockets.delete(socket);
       this.#silent.delete(socket);
     });
+    socket.on('end', noteInput).on(errorMonitor as never, noteInput);
     if (this.#options.requiresHttp2 === true) this.#awaitPreface(socket);
     else this.#options.accept(socket);
   }
@@ -156,6 +168,7 @@ export class TcpListener {
     });
     this.#silent.add(socket);
     socket.once('data', (bytes: Buffer) => {
+      noteInput();
       this.#silent.delete(socket);
       if (!matchesPreface(bytes)) {
         socket.destroy();

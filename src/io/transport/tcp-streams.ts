@@ -67,7 +67,11 @@ export class TcpStreams implements AsyncDisposable {
     this.#onSecured = options.onSecured;
     this.#ignoresProbes = options.ignoresProbes;
     this.#events = events;
-    this.#listener = new TcpListener({ admit: options.admit, accept: (socket) => this.#onConnection(socket) });
+    this.#listener = new TcpListener({
+      admit: options.admit,
+      isForPeers: true,
+      accept: (socket) => this.#onConnection(socket),
+    });
   }
 
   /** Starts listening. Rejects with a system error such as `EADDRINUSE`. */

@@ -98,6 +98,7 @@ export class EtcdServer {
     this.#grpc = new GrpcServer({
       methods,
       http: this.#http,
+      isPaced: true,
       limits: { requestBytes: requestBytesMax },
       reportFailure: failures.reporter('etcd_grpc'),
     });
@@ -162,7 +163,7 @@ export class EtcdServer {
     const { handle, identity, failures } = this.#options;
     const shared = { methods: new Map(), reportFailure: failures.reporter('etcd_http') };
     const http = createGateway({ ...shared, pages: createPages(this.#options, () => this.#renderMetrics(handle)) });
-    const grpc = new GrpcServer({ ...shared, http });
+    const grpc = new GrpcServer({ ...shared, http, isPaced: true });
     this.#monitors.push({ grpc, http });
     await this.#addListener(this.#createListener(grpc, usesTls ? identity : undefined), endpoint);
   }

@@ -10,6 +10,7 @@ import type { KvEvent, Revision } from '../../model/kv.ts';
 import type { StoreAnswer } from '../../model/store-request.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
+import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
 import { endWithError, EtcdError } from './etcd-error.ts';
@@ -37,6 +38,9 @@ const WATCHES_MAX = 100_000;
 const WAITING_MAX = 1_000;
 /** How often to check whether the watches have caught up while a progress request is pending. */
 const PROGRESS_CHECK_MS = 20;
+const DIRECT_STREAMS_MAX = 128;
+const directStreams: Set<WatchStream> = new Set();
+const DELIVERIES: JobQueues = new JobQueues();
 const ZERO: Uint8Array = Uint8Array.of(0);
 
 /** The cancel reasons, which use etcd's messages. */
@@ -243,6 +247,7 @@ export class WatchStream {
   #onOutcome(open: OpenWatch, outcome: StoreWatchOutcome): void {
     if (outcome.kind === 'events') {
       open.isQuiet = false;
+      if (this.#outbox.isEmpty && !maySendDirectly(this)) this.#awaitTurn();
       if (this.#replies.isLarge(outcome)) this.#sendLarge(outcome, open);
       else this.#replies.forEach(outcome, open, this.#send);
       return;
@@ -291,6 +296,16 @@ export class WatchStream {
     }
   };
 
+  /** Makes the next messages wait in the outbox until this stream has its share of the time budget. */
+  #awaitTurn(): void {
+    const fill = this.#outbox.reserve();
+    const flush = (): void => {
+      fill(() => undefined);
+      if (!this.#isBlocked && !this.#call.isOver) this.#onRead();
+    };
+    DELIVERIES.run(this, () => this.#guard(flush));
+  }
+
   #sendLarge(outcome: WatchedEvents, to: Recipient): void {
     const fill = this.#outbox.reserve();
     this.#largeBytes += batchBytes(outcome);
@@ -332,6 +347,13 @@ export class WatchStream {
     for (const { watch } of this.#watches.values()) watch.resume();
     this.#updateBackpressure();
   }
+}
+
+/** Returns true for the first streams that receive events in a turn of the node. */
+function maySendDirectly(stream: WatchStream): boolean {
+  if (directStreams.size === 0) queueMicrotask(() => directStreams.clear());
+  if (directStreams.size < DIRECT_STREAMS_MAX) directStreams.add(stream);
+  return directStreams.has(stream);
 }
 
 /** Formats a cancel reason as etcd does, including the name of the status code. */

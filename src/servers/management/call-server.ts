@@ -15,6 +15,7 @@ import type { MapHistory } from './map-history.ts';
 import { createAuthInterceptor } from './method-permissions.ts';
 import { METHODS } from '../../api/management/methods.ts';
 import { loadProtos } from '../../api/management/protos.ts';
+import { PacedCalls } from './paced-calls.ts';
 import { addReflection } from './reflection.ts';
 import { callerOf, type HandlerContext } from './rpc.ts';
 import type { ManagementServerOptions } from './server.ts';
@@ -59,9 +60,11 @@ export class CallServer implements Disposable {
     const context: HandlerContext = { ...parts, history, reload, manageEntities, probePeers, securing, reportFailure };
     const interceptors = [
       createLargeResponseInterceptor(reportFailure),
+      new PacedCalls(counts, reportFailure).interceptor,
       createAuthInterceptor(access, (call, metadata) => callerOf(call, metadata, identity), reportFailure),
     ];
-    const server = new Server({ ...SERVER_OPTIONS, interceptors });
+    // Nothing reads channelz's statistics, which grpc-js would update for every call.
+    const server = new Server({ ...SERVER_OPTIONS, 'grpc.enable_channelz': 0, interceptors });
     const host = containingHost(server, reportFailure);
     const handlers = createHandlers({ streams: this.#streams, exchanges: this.#exchanges, watchLimits: options.watch });
     this.local = new LocalMethods(context, handlers);

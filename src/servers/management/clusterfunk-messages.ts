@@ -50,10 +50,15 @@ export function aliveCount(view: NodeView): number {
   return view.members.filter((member) => member.status === 'alive').length;
 }
 
+const SHARD_COUNTS: WeakMap<ShardMap, readonly number[]> = new WeakMap();
+
 /** Returns the number of shards per owner, in the order of the map's owners, including owners that have no shards. */
 export function shardCounts(map: ShardMap): readonly number[] {
+  const known = SHARD_COUNTS.get(map);
+  if (known !== undefined) return known;
   const counts = new Array<number>(map.owners.length).fill(0);
   for (const owner of map.ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
+  SHARD_COUNTS.set(map, counts);
   return counts;
 }
 

@@ -2,6 +2,7 @@
 import type { Server, ServiceDefinition, UntypedHandleCall, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 import { INTERNAL_ERROR } from '../../api/management/status.ts';
+import { encodeOnce } from './shared-responses.ts';
 
 /** The part of the server interface that is used to add services. */
 export type ServiceHost = Pick<Server, 'addService'>;
@@ -39,9 +40,9 @@ function containedMethod(method: Method, name: string, report: ReportFailure): U
 function withReportedEncoding(definition: ServiceDefinition[string], report: ReportFailure): ServiceDefinition[string] {
   return {
     ...definition,
-    responseSerialize: (response: unknown) => {
+    responseSerialize: (response: object) => {
       try {
-        return definition.responseSerialize(response);
+        return encodeOnce(response, definition.responseSerialize);
       } catch (error) {
         report(error, `encoding the response of ${definition.path.slice(1)}`);
         throw new Error(INTERNAL_ERROR.details, { cause: error });

@@ -6,7 +6,14 @@ import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { authorizeMethod } from './method-permissions.ts';
-import { type HandlerContext, identifyCaller, reportIfUnexpected, runUnary, type UnaryCall } from './rpc.ts';
+import {
+  CallAborter,
+  type HandlerContext,
+  identifyCaller,
+  reportIfUnexpected,
+  runUnary,
+  type UnaryCall,
+} from './rpc.ts';
 import type { Handlers } from './services.ts';
 
 type Definition = ServiceDefinition[string];
@@ -62,7 +69,7 @@ export class LocalMethods {
     } catch (error) {
       return refused(status.INVALID_ARGUMENT, errorMessage(error));
     }
-    const aborter = new AbortController();
+    const aborter = new CallAborter();
     const call = { request, caller, hops: 0, deadline: Number.POSITIVE_INFINITY, signal: aborter.signal };
     if (node !== undefined && node !== context.handle.view().id)
       return await this.#forward(node as NodeId, definition, call);

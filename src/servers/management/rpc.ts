@@ -14,7 +14,6 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import { callerOf as callerFrom } from '../../api/access/forwarded-caller.ts';
-import { abortable } from '../../api/abortable.ts';
 import type { ManageEntities } from '../../api/entity-services.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Securing } from '../../api/securing.ts';
@@ -96,14 +95,44 @@ export type UnaryResult<Response> =
   | { readonly failure?: undefined; readonly response: Response }
   | { readonly failure: StatusObject };
 
+/** Aborts a unary call. Most handlers never use the signal, which is expensive, so it is created on demand. */
+export class CallAborter {
+  readonly #controller: AbortController = new AbortController();
+  #reject: ((reason: Error) => void) | undefined;
+
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  abort(reason: Error): void {
+    this.#reject?.(reason);
+    this.#controller.abort(reason);
+  }
+
+  /** Runs a handler. It rejects when the call is aborted or times out, even if the handler ignores the signal. */
+  async run<Response>(handler: () => Response | Promise<Response>, timeoutMs: number): Promise<Response> {
+    const timeout = setTimeout(() => {
+      this.abort(new OutcomeUnknownError('the call took too long; the request may still take effect'));
+    }, timeoutMs);
+    try {
+      return await new Promise((resolve, reject) => {
+        this.#reject = reject;
+        Promise.resolve(handler()).then(resolve, reject);
+      });
+    } finally {
+      clearTimeout(timeout);
+    }
+  }
+}
+
 /** Creates a gRPC method that responds with the handler's result, or with the status for the error that it throws. */
 export function unary<Request, Response>(
   context: HandlerContext,
   rpc: UnaryRpc<Request, Response>,
 ): handleUnaryCall<Request, Response> {
   return (grpcCall, callback) => {
-    const aborter = new AbortController();
-    const call = toUnaryCall(grpcCall, context.identity, aborter.signal);
+    const aborter = new CallAborter();
+    const call = toUnaryCall(grpcCall, context.identity, aborter);
     const onCancelled = (): void => aborter.abort(new CallerGoneError('the caller cancelled the request'));
     grpcCall.on('cancelled', onCancelled);
     runUnary(context, rpc, call, aborter)
@@ -127,27 +156,16 @@ export async function runUnary<Request, Response>(
   context: HandlerContext,
   { method, handler }: UnaryRpc<Request, Response>,
   call: UnaryCall<Request>,
-  aborter: AbortController,
+  aborter: CallAborter,
 ): Promise<UnaryResult<Response>> {
-  const timeout = setTimeout(() => {
-    aborter.abort(new OutcomeUnknownError('the call took too long; the request may still take effect'));
-  }, methodTimeoutMs(method));
   let response: Response;
   try {
-    // Respond to the caller even if the handler ignores the signal.
-    response = await abortable<Response>(aborter.signal, (resolve, reject) => {
-      Promise.resolve()
-        .then(() => handler(context, call))
-        .then(resolve, reject);
-      return () => undefined;
-    });
+    response = await aborter.run(() => handler(context, call), methodTimeoutMs(method));
   } catch (error) {
     context.counts.add(method, status[grpcStatus(error)] ?? 'UNKNOWN');
     reportIfUnexpected(context, method, error);
     noteCommand(context, method, call, errorMessage(error));
     return { failure: statusResponse(error) };
-  } finally {
-    clearTimeout(timeout);
   }
   const code = errorCodeIn(response);
   context.counts.add(method, code ?? 'OK');
@@ -263,7 +281,7 @@ export function identifyCaller({ address, certificate, sent }: LocalCaller, iden
 function toUnaryCall<Request, Response>(
   call: ServerUnaryCall<Request, Response>,
   identity: TlsIdentity | undefined,
-  signal: AbortSignal,
+  aborter: CallAborter,
 ): UnaryCall<Request> {
   const hops = Number(call.metadata.get(HOPS_KEY)[0] ?? 0);
   return {
@@ -272,7 +290,9 @@ function toUnaryCall<Request, Response>(
     // Treat an invalid value as already forwarded, so that the call is not forwarded again.
     hops: Number.isSafeInteger(hops) ? hops : 1,
     deadline: call.getDeadline(),
-    signal,
+    get signal() {
+      return aborter.signal;
+    },
     isRemote: true,
   };
 }

@@ -1,7 +1,8 @@
 /**
- * Tracks the state that a watcher has received. Changes are computed by comparing it with the latest view, so a slow
- * watcher uses bounded memory no matter how much has changed.
+ * The state that watchers receive. All watchers share these snapshots and the messages that lead from one to another.
+ * A watcher only remembers its last snapshot, so a slow one uses bounded memory no matter how much has changed.
  */
+import type { Member } from '../../gen/funk/v1/Member.ts';
 import type { Status } from '../../gen/funk/v1/Status.ts';
 import type { WatchResponse } from '../../gen/funk/v1/WatchResponse.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
@@ -10,97 +11,122 @@ import type { ShardMap } from '../../model/shard-map.ts';
 import { shardMapDelta } from '../../api/management/map-delta.ts';
 import { memberMessages, shardMapMessage, statusMessage } from './node-messages.ts';
 import { settingsMessage } from './shard-messages.ts';
+import { shared } from './shared-responses.ts';
 
-/** The maximum number of notices kept for a slow watcher. When it is exceeded, the oldest are dropped. */
-export const NOTICES_MAX = 64;
 /** If more members than this have changed, the full list is sent. */
 const MEMBER_CHANGES_MAX = 32;
+const SYNCED: WatchResponse = shared({ synced: {} });
 
-/** The format in which the watcher receives shard maps. */
+/** The format in which a watcher receives shard maps. */
 export interface MapFormat {
   /** Whether to send each map as a delta from the previous one. */
   readonly deltas: boolean;
   /** Whether to send full maps in compact form. */
   readonly packed: boolean;
-  /** The map that the watcher already has. */
-  readonly since: ShardMap | undefined;
 }
 
 export class WatchState {
-  readonly #format: MapFormat;
-  #isFirst = true;
-  #status = '';
-  /** The last message sent for each member, as JSON without the age fields, keyed by member name. */
-  readonly #members = new Map<string, string>();
-  #map: ShardMap | undefined;
-  #settingsVersion = 0;
-  #notices: WatchResponse[] = [];
+  readonly #status: StatusPart;
+  readonly #members: MembersPart;
+  readonly #map: MapPart | undefined;
+  readonly #settings: WatchResponse | undefined;
 
-  constructor(format: MapFormat) {
-    this.#format = format;
-    this.#map = format.since;
-  }
-
-  /** Queues a notice for an event that is not reflected in the view. */
-  note(event: NodeEvent): void {
-    const text = noticeText(event);
-    if (text === undefined) return;
-    if (this.#notices.length === NOTICES_MAX) this.#notices.shift();
-    this.#notices.push({ notice: { kind: event.kind, text } });
-  }
-
-  /** Returns the messages that bring the watcher up to date with `view`. The first call returns the full state. */
-  updateTo(view: NodeView, now: number): readonly WatchResponse[] {
-    const messages = [
-      ...this.#statusChange(view, now),
-      ...this.#memberChanges(view, now),
-      ...this.#mapChange(view),
-      ...this.#settingsChange(view),
-    ];
-    if (this.#isFirst) messages.push({ synced: {} });
-    this.#isFirst = false;
-    messages.push(...this.#notices);
-    this.#notices = [];
-    return messages;
-  }
-
-  #statusChange(view: NodeView, now: number): WatchResponse[] {
+  /** The map and the settings are taken from `before` if they have not changed, so they are not encoded again. */
+  constructor(view: NodeView, now: number, before: WatchState | undefined) {
     const status = statusMessage(view, now);
-    const shown = JSON.stringify(withoutProgress(status));
-    if (shown === this.#status) return [];
-    this.#status = shown;
-    return [{ status }];
+    this.#status = { message: shared({ status }), text: JSON.stringify(withoutProgress(status)) };
+    this.#members = new MembersPart(memberMessages(view, now));
+    const { shardMap, shardSettings } = view;
+    const earlierMap = before && before.#map;
+    this.#map = shardMap && (isSameMap(shardMap, earlierMap?.map) ? earlierMap : new MapPart(shardMap));
+    const earlierSettings = before && before.#settings;
+    const earlierVersion = earlierSettings?.shardSettings?.version ?? 0;
+    const hasNewSettings = shardSettings !== undefined && shardSettings.version !== earlierVersion;
+    this.#settings = hasNewSettings ? shared({ shardSettings: settingsMessage(shardSettings) }) : earlierSettings;
   }
 
-  #memberChanges(view: NodeView, now: number): WatchResponse[] {
-    const all = memberMessages(view, now);
-    const names = new Set(all.map((member) => member.name ?? ''));
-    const gone = [...this.#members.keys()].filter((name) => !names.has(name));
-    const changed = all.filter((member) => {
-      const shown = JSON.stringify({ ...member, ageMs: 0, heardMsAgo: 0 });
-      const isNew = this.#members.get(member.name ?? '') !== shown;
-      this.#members.set(member.name ?? '', shown);
-      return isNew;
-    });
-    for (const name of gone) this.#members.delete(name);
-    if (this.#isFirst || gone.length + changed.length > MEMBER_CHANGES_MAX) return [{ members: { members: [...all] } }];
-    return [...gone.map((name) => ({ memberRemoved: name })), ...changed.map((member) => ({ member }))];
+  /** Returns the full state for a new watcher. `known` is the map that it already has. */
+  full(format: MapFormat, known: ShardMap | undefined): WatchResponse[] {
+    const map = this.#map?.changeSince(known, format);
+    return [this.#status.message, this.#members.list, map, this.#settings, SYNCED].filter((one) => one !== undefined);
   }
 
-  #mapChange(view: NodeView): WatchResponse[] {
-    const { shardMap } = view;
-    const before = this.#map;
-    this.#map = shardMap;
-    if (shardMap === undefined || isSameMap(shardMap, before)) return [];
-    const delta = this.#format.deltas && before !== undefined ? shardMapDelta(shardMap, before) : undefined;
-    if (delta !== undefined) return [{ shardMapDelta: delta }];
-    return [{ shardMap: shardMapMessage(shardMap, { parts: this.#format.packed ? 'packed' : 'all' }) }];
+  /** Returns the messages for a watcher that has received `before`. */
+  changesSince(before: WatchState, format: MapFormat): WatchResponse[] {
+    return [
+      this.#status.text === before.#status.text ? undefined : this.#status.message,
+      ...this.#members.changesSince(before.#members),
+      this.#map?.changeSince(before.#map?.map, format),
+      this.#settings === before.#settings ? undefined : this.#settings,
+    ].filter((one) => one !== undefined);
   }
 
-  #settingsChange({ shardSettings }: NodeView): WatchResponse[] {
-    if (shardSettings === undefined || shardSettings.version === this.#settingsVersion) return [];
-    this.#settingsVersion = shardSettings.version;
-    return [{ shardSettings: settingsMessage(shardSettings) }];
+  /** Returns true if only fields that change constantly, such as ages, differ. */
+  isLike(other: WatchState): boolean {
+    const hasSameShards = this.#map === other.#map && this.#settings === other.#settings;
+    const hasSameMembers = this.#members.changesSince(other.#members).length === 0;
+    return hasSameShards && hasSameMembers && this.#status.text === other.#status.text;
+  }
+}
+
+interface StatusPart {
+  readonly message: WatchResponse;
+  /** The status as JSON, without the fields that change constantly. */
+  readonly text: string;
+}
+
+class MembersPart {
+  readonly list: WatchResponse;
+  readonly #members: readonly Member[];
+  /** Each member as JSON without the age fields, by name. */
+  readonly #texts: ReadonlyMap<string, string>;
+  readonly #changes: WeakMap<MembersPart, readonly WatchResponse[]> = new WeakMap();
+
+  constructor(members: readonly Member[]) {
+    this.list = shared({ members: { members: [...members] } });
+    this.#members = members;
+    this.#texts = new Map(members.map((one) => [one.name ?? '', JSON.stringify({ ...one, ageMs: 0, heardMsAgo: 0 })]));
+  }
+
+  changesSince(before: MembersPart): readonly WatchResponse[] {
+    const changes = this.#changes.get(before) ?? this.#compareWith(before.#texts);
+    this.#changes.set(before, changes);
+    return changes;
+  }
+
+  #compareWith(texts: ReadonlyMap<string, string>): readonly WatchResponse[] {
+    const gone = [...texts.keys()].filter((name) => !this.#texts.has(name));
+    const changed = this.#members.filter(({ name = '' }) => texts.get(name) !== this.#texts.get(name));
+    if (gone.length + changed.length > MEMBER_CHANGES_MAX) return [this.list];
+    return [...gone.map((name) => shared({ memberRemoved: name })), ...changed.map((member) => shared({ member }))];
+  }
+}
+
+class MapPart {
+  readonly map: ShardMap;
+  readonly #full: { all?: WatchResponse; packed?: WatchResponse } = {};
+  /** The deltas from earlier maps. One is undefined if the change cannot be sent as a delta. */
+  readonly #deltas: WeakMap<ShardMap, WatchResponse | undefined> = new WeakMap();
+
+  constructor(map: ShardMap) {
+    this.map = map;
+  }
+
+  changeSince(before: ShardMap | undefined, { deltas, packed }: MapFormat): WatchResponse | undefined {
+    if (isSameMap(this.map, before)) return undefined;
+    const delta = deltas && before !== undefined ? this.#deltaFrom(before) : undefined;
+    if (delta !== undefined) return delta;
+    const parts = packed ? 'packed' : 'all';
+    this.#full[parts] ??= shared({ shardMap: shardMapMessage(this.map, { parts }) });
+    return this.#full[parts];
+  }
+
+  #deltaFrom(before: ShardMap): WatchResponse | undefined {
+    if (!this.#deltas.has(before)) {
+      const delta = shardMapDelta(this.map, before);
+      this.#deltas.set(before, delta && shared({ shardMapDelta: delta }));
+    }
+    return this.#deltas.get(before);
   }
 }
 
@@ -116,7 +142,7 @@ function withoutProgress(status: Status): Status {
 }
 
 /** Returns the notice text for an event that leaves no trace in the view, or undefined for other events. */
-function noticeText(event: NodeEvent): string | undefined {
+export function noticeText(event: NodeEvent): string | undefined {
   switch (event.kind) {
     case 'warning':
       return event.text;

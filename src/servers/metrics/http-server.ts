@@ -8,6 +8,7 @@ import type { Duplex } from 'node:stream';
 import type { Peer } from '../../model/access.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { PacedRequests } from '../../io/pacing/http-requests.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
@@ -107,6 +108,7 @@ class RunningServer implements HttpServer {
   readonly #garbage: MalformedRequestLog;
   readonly #counts: HttpCounts = new HttpCounts();
   readonly #unanswered: WeakMap<Duplex, number> = new WeakMap();
+  readonly #paced: PacedRequests = new PacedRequests();
   #closing: Promise<void> | undefined;
 
   constructor(options: HttpServerOptions, scrapeList: ScrapeList) {
@@ -195,6 +197,10 @@ class RunningServer implements HttpServer {
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
     if (!this.#admit(request.socket, response)) return;
     const path = knownPath(pathnameOf(request.url ?? '/'));
+    this.#paced.run(request.socket, isProbe(path), () => this.#respond(path, request, response));
+  }
+
+  #respond(path: HttpPath, request: IncomingMessage, response: ServerResponse): void {
     const { console } = this.#options;
     const answer = async (): Promise<void> => {
       if (console?.canHandle(request) === true) {
@@ -232,8 +238,7 @@ class RunningServer implements HttpServer {
     const { access = OPEN_ACCESS, identity } = this.#options;
     const peer = (): Peer => peerOf(socket, identity);
     if (path === '/readyz' && !maySeeAll(access, peer, headers)) return minimalReadyPage(this.#sources);
-    const isOpen = path === '/healthz' || path === '/readyz';
-    const refused = isOpen ? undefined : await checkPageAccess(access, peer, headers, path);
+    const refused = isProbe(path) ? undefined : await checkPageAccess(access, peer, headers, path);
     if (refused !== undefined) return { ...refused, contentType: 'text/plain; charset=utf-8' };
     return await renderPage(path, headers.accept ?? '', this.#sources);
   }
@@ -290,6 +295,10 @@ const NOT_ALLOWED: Page = {
   body: 'only GET and HEAD are allowed\n',
 };
 const FAILED: Page = { status: 500, contentType: 'text/plain; charset=utf-8', body: 'failed to render this page\n' };
+
+function isProbe(path: HttpPath): boolean {
+  return path === '/healthz' || path === '/readyz';
+}
 
 function isRead(method: string | undefined): boolean {
   return method === 'GET' || method === 'HEAD';

@@ -5,6 +5,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
+import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { encodeRpcAnswer, type RpcBody } from '../../wire/serf/rpc-answer.ts';
 import { readRpcRequest, RPC_REQUEST_BYTES_MAX, type RpcRequest } from '../../wire/serf/rpc-request.ts';
 import { executeCommand } from './commands.ts';
@@ -27,6 +28,7 @@ const WRONG_KEYS_MAX = 8;
 /** The timeout for a client to read its responses. */
 const DRAIN_TIMEOUT_MS = 30_000;
 const DRAIN_CHECK_MS = 50;
+const REQUESTS: JobQueues = new JobQueues();
 
 export interface Answer {
   readonly error: string;
@@ -113,6 +115,7 @@ export class Session {
     while (!this.#socket.destroyed && !this.#isOver && this.#leaveSeq === undefined) {
       const request = this.#next();
       if (request === undefined) break;
+      await REQUESTS.turn(this);
       await this.#serve(request);
       if (!(await this.#waitUntilDrained())) return this.#disconnect('clogged');
     }

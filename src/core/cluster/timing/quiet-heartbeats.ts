@@ -51,6 +51,12 @@ export class QuietHeartbeats {
     this.#quietFrom = now + QUIET_AFTER_MS;
   }
 
+  /** A busy leader needs the full margin of its lease. */
+  onClientBacklog(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.onRequests(now);
+    this.#use(undefined, now, effects);
+  }
+
   /** Runs after the inputs and before Raft's tick. While the leader is quiet, it runs in every turn. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, timing } = this.#context.ownMember;

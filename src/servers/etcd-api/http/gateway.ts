@@ -11,6 +11,7 @@ import { type AccessControl, OPEN_ACCESS } from '../../../api/access/access-cont
 import { AUTHENTICATE, checkPageAccess } from '../../../api/access/page-access.ts';
 import { callerOf } from '../../../api/access/forwarded-caller.ts';
 import { contained } from '../../../model/contained-failures.ts';
+import { PacedRequests } from '../../../io/pacing/http-requests.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { GrpcMethod, GrpcMethods } from '../../../io/grpc/grpc-call.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
@@ -74,6 +75,7 @@ const BROWSER_REJECTED: GrpcStatus = {
 
 /** Creates the HTTP server. It does not need to listen, because connections are handed to it. */
 export function createGateway(options: GatewayOptions): Server {
+  const paced = new PacedRequests();
   const server = createServer(
     {
       headersTimeout: HEADERS_TIMEOUT_MS,
@@ -83,12 +85,14 @@ export function createGateway(options: GatewayOptions): Server {
       maxHeaderSize: HEADER_BYTES_MAX,
     },
     (request, response) => {
-      const start = contained(
+      const handle = contained(
         options.reportFailure,
         'an HTTP request',
         () => route(options, request, response),
         () => response.destroy(),
       );
+      const isProbe = OPEN_PAGES.test((request.url ?? '/').replace(/\?.*/s, ''));
+      const start = (): void => paced.run(request.socket, isProbe, handle);
       // Delay a pipelined request until the earlier responses have been sent. Otherwise, one connection could hold an
       // unlimited number of results in memory.
       if (response.socket === null) response.once('socket', () => setImmediate(start));

@@ -21,6 +21,7 @@ import type { PlanShardsResponse } from '../../../gen/funk/v1/PlanShardsResponse
 import type { ReportLoadRequest__Output } from '../../../gen/funk/v1/ReportLoadRequest.ts';
 import type { ReportLoadResponse } from '../../../gen/funk/v1/ReportLoadResponse.ts';
 import type { ShardId } from '../../../model/ids.ts';
+import type { NodeView } from '../../../model/node-view.ts';
 import { shardCountWarning } from '../../../model/shard-count-warning.ts';
 import { DEFAULT_SHARD_HASH, parseIntegerKey, type ShardKey, shardOfKey } from '../../../model/shard-hash.ts';
 import { LOAD_MAX, type ShardLoad } from '../../../model/shard-load.ts';
@@ -32,6 +33,7 @@ import { atLeader } from '../leader-forwarder.ts';
 import { shardMapMessage } from '../node-messages.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
 import { parseSettingsChange, planMessage, ruleWarnings, settingsMessage } from '../shard-messages.ts';
+import { SharedResponses } from '../shared-responses.ts';
 
 /**
  * Implements funk.v1 Owns, which returns whether this node holds the lease for a shard at this instant, according to
@@ -53,16 +55,22 @@ export function owns(context: HandlerContext, call: UnaryCall<OwnsRequest__Outpu
 
 // Implements funk.v1 GetShardMap and LocateKey, which read the active map that this node has applied.
 
+function shardSources({ shardMap, pendingVersion, shardSettings }: NodeView): unknown[] {
+  return [shardMap, pendingVersion, shardSettings];
+}
+
+const MAPS: SharedResponses<GetShardMapResponse> = new SharedResponses(shardSources);
+const DISTRIBUTIONS: SharedResponses<GetShardDistributionResponse> = new SharedResponses(shardSources);
+
 export function getShardMap(context: HandlerContext, call: UnaryCall<GetShardMapRequest__Output>): GetShardMapResponse {
-  const { id, shardMap, pendingVersion, shardSettings } = context.handle.view();
   const { ownersOnly, packed } = call.request;
   const parts = ownersOnly ? 'owners' : packed ? 'packed' : 'all';
-  return {
+  return MAPS.get(context.handle, parts, ({ id, shardMap, pendingVersion, shardSettings }) => ({
     nodeId: id,
     map: shardMap === undefined ? null : shardMapMessage(shardMap, { parts }),
     pendingVersion: pendingVersion ?? 0,
     settings: shardSettings === undefined ? null : settingsMessage(shardSettings),
-  };
+  }));
 }
 
 export function locateKey(
@@ -97,9 +105,10 @@ export function getShardDistribution(
   context: HandlerContext,
   _call: UnaryCall<GetShardDistributionRequest__Output>,
 ): GetShardDistributionResponse {
-  const { id, shardMap, shardSettings } = context.handle.view();
-  const bytes = shardMap === undefined ? [] : encodeShardDistribution(shardMap, shardSettings?.shardCosts ?? []);
-  return { nodeId: id, distribution: Buffer.from(bytes) };
+  return DISTRIBUTIONS.get(context.handle, '', ({ id, shardMap, shardSettings }) => {
+    const bytes = shardMap === undefined ? [] : encodeShardDistribution(shardMap, shardSettings?.shardCosts ?? []);
+    return { nodeId: id, distribution: Buffer.from(bytes) };
+  });
 }
 
 // Implements funk.v1 ReportLoad and GetLoad, the input and the output of placement by load.

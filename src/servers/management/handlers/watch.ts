@@ -5,23 +5,22 @@
 import { type handleServerStreamingCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import type { WatchRequest__Output } from '../../../gen/funk/v1/WatchRequest.ts';
 import type { WatchResponse } from '../../../gen/funk/v1/WatchResponse.ts';
-import type { NodeView } from '../../../model/node-view.ts';
+import { Lane, type Task } from '../../../io/pacing/time-budget.ts';
+import type { ShardMap } from '../../../model/shard-map.ts';
 import { StoppedError } from '../../../api/handle-errors.ts';
 import { StreamLimitError } from '../../../api/management/errors.ts';
 import { whileAllowed } from '../method-permissions.ts';
 import type { StreamRegistry } from '../stream-registry.ts';
 import { callerOf, failStream, type HandlerContext, reportIfUnexpected, streamLimit } from '../rpc.ts';
 import { statusResponse } from '../../../api/management/status.ts';
-import { WatchState, type MapFormat } from '../watch-state.ts';
-import { contained } from '../../../model/contained-failures.ts';
+import { type FeedListener, WatchFeed } from '../watch-feed.ts';
+import type { WatchState } from '../watch-state.ts';
 
 const METHOD = 'funk.v1.Node/Watch';
-/** The view is also polled, because some changes to it do not emit an event. */
-const POLL_MS = 1_000;
-/** The minimum interval between two updates. Events arrive in bursts, and each update compares all members. */
-const UPDATE_MS_MIN = 50;
 /** A client that stops reading for this long is disconnected. */
 export const STALLED_MS_MAX = 30_000;
+
+const UPDATES: Lane = new Lane();
 
 type WatchCall = ServerWritableStream<WatchRequest__Output, WatchResponse>;
 
@@ -35,10 +34,11 @@ export function watch(
   streams: StreamRegistry,
   limits: WatchLimits = {},
 ): handleServerStreamingCall<WatchRequest__Output, WatchResponse> {
+  const feed = new WatchFeed(context.handle);
   return (call) => {
     const { access } = context;
     const caller = access.forStream(callerOf(call, call.metadata, context.identity));
-    const watcher = new Watcher(context, call, limits.stalledMsMax ?? STALLED_MS_MAX);
+    const watcher = new Watcher(context, feed, call, limits.stalledMsMax ?? STALLED_MS_MAX);
     const leave = streams.enter({ end: () => watcher.end(new StoppedError('the node is stopping')) });
     if (leave === undefined) {
       failStream(context, { method: METHOD, call, error: streamLimit() });
@@ -53,115 +53,112 @@ export function watch(
 }
 
 /**
- * Returns the shard map format that the client requested. Its last known map version is used only if it is from this
- * cluster, because versions are not comparable across clusters.
+ * Returns the map that the client already has. Its version is used only if it is from this cluster, because versions
+ * are not comparable across clusters.
  */
-function formatFor(context: HandlerContext, request: WatchRequest__Output): MapFormat {
-  const { deltas, packed, sinceVersion, clusterId } = request;
+function knownMap(context: HandlerContext, request: WatchRequest__Output): ShardMap | undefined {
+  const { deltas, sinceVersion, clusterId } = request;
   const isOurs = sinceVersion > 0 && clusterId === context.handle.view().clusterId;
-  return { deltas, packed, since: isOurs && deltas ? context.maps.ofVersion(sinceVersion) : undefined };
+  return isOurs && deltas ? context.maps.ofVersion(sinceVersion) : undefined;
 }
 
-class Watcher {
+class Watcher implements FeedListener, Task {
   readonly #context: HandlerContext;
+  readonly #feed: WatchFeed;
   readonly #call: WatchCall;
   readonly #stalledMsMax: number;
-  readonly #state: WatchState;
-  #shown: NodeView | undefined;
-  #scheduled: NodeJS.Timeout | undefined;
-  #flushedAt = Number.NEGATIVE_INFINITY;
+  #sent: WatchState | undefined;
+  #noticesSent: number;
+  /** It runs while an update has not been written to the connection. */
+  #stallTimer: NodeJS.Timeout | undefined;
   #hasEnded = false;
-  /** The time at which the client stopped reading, in monotonic milliseconds, or undefined while it is reading. */
-  #blockedSince: number | undefined;
-  #cleanUp: () => void = () => undefined;
+  #leave: () => void = () => undefined;
 
-  constructor(context: HandlerContext, call: WatchCall, stalledMsMax: number) {
+  constructor(context: HandlerContext, feed: WatchFeed, call: WatchCall, stalledMsMax: number) {
     this.#context = context;
+    this.#feed = feed;
     this.#call = call;
     this.#stalledMsMax = stalledMsMax;
-    this.#state = new WatchState(formatFor(context, call.request));
+    this.#noticesSent = feed.noticeCount;
   }
 
   run(leave: () => void): void {
-    const unsubscribe = this.#context.handle.subscribe((event) => {
-      this.#state.note(event);
-      this.#schedule();
-      if (event.kind === 'stopped') this.#endWith(event.reason);
-    });
-    const timer = setInterval(
-      contained(this.#context.reportFailure, METHOD, () => this.#poll()),
-      POLL_MS,
-    );
-    timer.unref();
-    this.#cleanUp = () => {
-      unsubscribe();
-      clearInterval(timer);
-      clearTimeout(this.#scheduled);
-      leave();
-    };
-    this.#call.on('drain', () => {
-      this.#blockedSince = undefined;
-      this.#schedule();
-    });
+    this.#leave = leave;
+    this.#feed.add(this);
     this.#call.on('cancelled', () => this.#finish('CANCELLED'));
     this.#call.on('close', () => this.#finish('CANCELLED'));
     this.#flush();
   }
 
   /** Ends the stream with the gRPC status that corresponds to an error. */
-  end(error: Error): void {
+  end(error: unknown): void {
     if (this.#hasEnded) return;
     const response = statusResponse(error);
     this.#finish(status[response.code]);
     this.#call.emit('error', response);
   }
 
-  /** Sends the final changes if the client is reading, and then ends the stream. */
-  #endWith(reason: string): void {
+  onChange(): void {
+    UPDATES.add(this);
+  }
+
+  step(): void {
+    if (this.#stallTimer === undefined) this.#flush();
+  }
+
+  onStopped(reason: string): void {
     this.#flush();
     this.end(new StoppedError(reason));
+  }
+
+  onFailure(error: unknown): void {
+    reportIfUnexpected(this.#context, METHOD, error);
+    this.end(error);
   }
 
   #finish(code: string): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#cleanUp();
+    clearTimeout(this.#stallTimer);
+    this.#feed.delete(this);
+    this.#leave();
     this.#context.counts.add(METHOD, code);
   }
 
-  #poll(): void {
-    const now = performance.now();
-    if (this.#blockedSince !== undefined) {
-      if (now - this.#blockedSince > this.#stalledMsMax)
-        this.end(new StreamLimitError('the client is not reading the watch stream'));
+  #flush(): void {
+    if (this.#hasEnded) return;
+    try {
+      const messages = this.#takeMessages();
+      if (messages.length === 0) return;
+      const onStalled = (): void => this.end(new StreamLimitError('the client is not reading the watch stream'));
+      this.#stallTimer ??= setTimeout(onStalled, this.#stalledMsMax).unref();
+      for (const message of messages) this.#call.write(message, () => this.#onWritten());
+    } catch (error) {
+      this.onFailure(error);
+    }
+  }
+
+  #takeMessages(): readonly WatchResponse[] {
+    const feed = this.#feed;
+    const { request } = this.#call;
+    const changes =
+      this.#sent === undefined
+        ? feed.freshState().full(request, knownMap(this.#context, request))
+        : feed.state.changesSince(this.#sent, request);
+    const notices = feed.noticesAfter(this.#noticesSent);
+    this.#sent = feed.state;
+    this.#noticesSent = feed.noticeCount;
+    return [...changes, ...notices];
+  }
+
+  #onWritten(): void {
+    if (this.#hasEnded) return;
+    if (this.#call.writableLength > 0) {
+      this.#stallTimer?.refresh();
       return;
     }
-    if (this.#context.handle.view() !== this.#shown) this.#flush();
-  }
-
-  #schedule(): void {
-    if (this.#scheduled !== undefined || this.#hasEnded) return;
-    const wait = Math.max(0, this.#flushedAt + UPDATE_MS_MIN - performance.now());
-    this.#scheduled = setTimeout(() => {
-      this.#scheduled = undefined;
-      this.#flush();
-    }, wait);
-  }
-
-  #flush(): void {
-    if (this.#hasEnded || this.#blockedSince !== undefined) return;
-    this.#flushedAt = performance.now();
-    try {
-      const { handle } = this.#context;
-      const view = handle.view();
-      this.#shown = view;
-      let isOpen = true;
-      for (const message of this.#state.updateTo(view, handle.now())) isOpen = this.#call.write(message);
-      if (!isOpen) this.#blockedSince = performance.now();
-    } catch (error) {
-      reportIfUnexpected(this.#context, METHOD, error);
-      this.#finish('INTERNAL');
-      this.#call.emit('error', statusResponse(error));
-    }
+    clearTimeout(this.#stallTimer);
+    this.#stallTimer = undefined;
+    if (this.#sent !== this.#feed.state) this.onChange();
   }
 }

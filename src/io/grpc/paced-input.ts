@@ -1,0 +1,58 @@
+/** Passes a client's bytes to its connection in small pieces, within the time budget for clients. */
+import { hasTime, type Lane, noteInput, type Task } from '../pacing/time-budget.ts';
+
+/** One step handles this many bytes, which are at most about a hundred calls. */
+const STEP_BYTES = 4_096;
+/** The socket is not read while this much is waiting. */
+const WAITING_BYTES_MAX = 131_072;
+/** Calls that have waited for longer than this are refused. */
+const WAITING_MS_MAX = 5_000;
+
+export interface InputSink {
+  /** It must not throw. */
+  process(bytes: Buffer, isOverdue: boolean): void;
+  /** Called when `isFull` may have changed. */
+  updateReading(): void;
+}
+
+export class PacedInput implements Task {
+  readonly #lane: Lane;
+  readonly #sink: InputSink;
+  readonly #waiting: { bytes: Buffer; readonly since: number }[] = [];
+  #waitingBytes = 0;
+
+  constructor(lane: Lane, sink: InputSink) {
+    this.#lane = lane;
+    this.#sink = sink;
+  }
+
+  get isFull(): boolean {
+    return this.#waitingBytes >= WAITING_BYTES_MAX;
+  }
+
+  add(bytes: Buffer): void {
+    let rest = bytes;
+    while (this.#waitingBytes === 0 && this.#lane.isEmpty && hasTime()) {
+      if (rest.length <= STEP_BYTES) return this.#sink.process(rest, false);
+      this.#sink.process(rest.subarray(0, STEP_BYTES), false);
+      rest = rest.subarray(STEP_BYTES);
+    }
+    noteInput();
+    this.#waiting.push({ bytes: rest, since: performance.now() });
+    this.#waitingBytes += rest.length;
+    this.#lane.add(this);
+    this.#sink.updateReading();
+  }
+
+  step(): void {
+    const [first] = this.#waiting;
+    if (first === undefined) return;
+    const piece = first.bytes.subarray(0, STEP_BYTES);
+    first.bytes = first.bytes.subarray(STEP_BYTES);
+    if (first.bytes.length === 0) this.#waiting.shift();
+    this.#sink.process(piece, performance.now() - first.since > WAITING_MS_MAX);
+    this.#waitingBytes -= piece.length;
+    if (this.#waiting.length > 0) this.#lane.add(this);
+    this.#sink.updateReading();
+  }
+}

@@ -1,0 +1,62 @@
+/** Lets many callers receive a message that is built and encoded only once. */
+import type { NodeHandle } from '../../api/node-handle.ts';
+import type { NodeView } from '../../model/node-view.ts';
+
+/** The number of different requests to one method whose responses are kept. */
+const REQUESTS_MAX = 16;
+/** The ages in a shared message, such as the time since a member was last heard, are at most this much too low. */
+export const AGES_VALID_MS = 50;
+
+const encodings: WeakMap<object, { bytes?: Buffer }> = new WeakMap();
+
+/** Marks a message that is sent many times. It must not be modified afterwards. */
+export function shared<Message extends object>(message: Message): Message {
+  encodings.set(message, {});
+  return message;
+}
+
+/** Encodes a message, or returns its earlier encoding if it is shared. */
+export function encodeOnce(message: object, encode: (message: object) => Buffer): Buffer {
+  const encoding = encodings.get(message);
+  if (encoding === undefined) return encode(message);
+  encoding.bytes ??= encode(message);
+  return encoding.bytes;
+}
+
+interface Responses<Response> {
+  readonly sources: readonly unknown[];
+  readonly validUntil: number;
+  readonly byRequest: Map<string, Response>;
+}
+
+/** The responses of one method, which are reused until the parts of the view that they are built from change. */
+export class SharedResponses<Response extends object> {
+  readonly #sourcesOf: (view: NodeView) => readonly unknown[];
+  readonly #validMs: number;
+  readonly #ofNode: WeakMap<NodeHandle, Responses<Response>> = new WeakMap();
+
+  /** The sources are compared by identity. A response must not depend on its caller. */
+  constructor(sourcesOf: (view: NodeView) => readonly unknown[], validMs: number = Number.POSITIVE_INFINITY) {
+    this.#sourcesOf = sourcesOf;
+    this.#validMs = validMs;
+  }
+
+  get(handle: NodeHandle, request: unknown, build: (view: NodeView) => Response): Response {
+    const view = handle.view();
+    const { byRequest } = this.#current(handle, this.#sourcesOf(view));
+    const key = JSON.stringify(request);
+    const response = byRequest.get(key) ?? shared(build(view));
+    if (byRequest.size < REQUESTS_MAX) byRequest.set(key, response);
+    return response;
+  }
+
+  #current(handle: NodeHandle, sources: readonly unknown[]): Responses<Response> {
+    const now = handle.now();
+    const kept = this.#ofNode.get(handle);
+    const isUnchanged = kept?.sources.every((source, at) => source === sources[at]) === true;
+    if (isUnchanged && now < kept.validUntil) return kept;
+    const responses = { sources, validUntil: now + this.#validMs, byRequest: new Map() };
+    this.#ofNode.set(handle, responses);
+    return responses;
+  }
+}
