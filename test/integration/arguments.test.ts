@@ -181,6 +181,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
     ['ask', ask, ''],
     ['away', away, ''],
   ],
+  'ShardRouter.onOwnerGone': [listener],
   'ShardRouter.onEndpointGone': [listener],
   'ShardRouter.close': [],
   'HttpRouting.handler': handlers,

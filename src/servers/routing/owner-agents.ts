@@ -22,8 +22,8 @@ const IDLE_MS = 2_000;
 interface Use {
   readonly sentAt: number;
   freedAt: number | undefined;
-  /** The response in progress, unless it carries server-sent events, whose client should reconnect. */
-  download: IncomingMessage | undefined;
+  /** The response in progress. */
+  response: IncomingMessage | undefined;
 }
 
 /**
@@ -50,7 +50,7 @@ export class OwnerAgents implements Disposable {
   constructor(router: ShardRouter, forwardedMax: number) {
     this.#forwardedMax = forwardedMax;
     this.#router = router;
-    this.#unsubscribe = router.onEndpointGone((address) => this.#onGone(address));
+    this.#unsubscribe = router.onOwnerGone((address, hasFailed) => this.#onGone(address, hasFailed));
   }
 
   /** The number of open connections, both active and idle. */
@@ -111,13 +111,12 @@ export class OwnerAgents implements Disposable {
 
   onSending(socket: Socket): void {
     this.#lost.watch(socket);
-    this.#uses.set(socket, { sentAt: performance.now(), freedAt: undefined, download: undefined });
+    this.#uses.set(socket, { sentAt: performance.now(), freedAt: undefined, response: undefined });
   }
 
   onResponse(response: IncomingMessage): void {
     const use = this.#uses.get(response.socket);
-    const isEventStream = /^text\/event-stream/i.test(response.headers['content-type'] ?? '');
-    if (use !== undefined && !isEventStream) use.download = response;
+    if (use !== undefined) use.response = response;
   }
 
   [Symbol.dispose](): void {
@@ -131,7 +130,7 @@ export class OwnerAgents implements Disposable {
     const use = this.#uses.get(socket);
     if (use === undefined) return;
     use.freedAt = performance.now();
-    use.download = undefined;
+    use.response = undefined;
   }
 
   /** Applies the idle timeout, because a request can come before the agent's own timers after a stall. */
@@ -145,7 +144,7 @@ export class OwnerAgents implements Disposable {
     }
   }
 
-  #onGone(address: string): void {
+  #onGone(address: string, hasFailed: boolean): void {
     const agent = this.#agents.get(address);
     if (agent === undefined) return;
     this.#agents.delete(address);
@@ -163,22 +162,27 @@ export class OwnerAgents implements Disposable {
         open.delete(socket);
         if (open.size === 0) this.#leaving.delete(agent);
       });
-      this.#closeWhenStalled(socket, address);
+      this.#closeWhenStalled(socket, address, hasFailed);
     }
   }
 
-  #closeWhenStalled(socket: Socket, address: string): void {
-    const download = (): IncomingMessage | undefined => this.#uses.get(socket)?.download;
+  #closeWhenStalled(socket: Socket, address: string, hasFailed: boolean): void {
+    const response = (): IncomingMessage | undefined => this.#uses.get(socket)?.response;
     closeWhenStalled({
       isOpen: () => !socket.destroyed,
-      progress: () => (download() === undefined ? 0 : socket.bytesRead),
-      isPaused: () => (download()?.readableLength ?? 0) > 0,
+      willFinish: () => !hasFailed && !isEventStream(response()),
+      progress: () => (isEventStream(response()) ? 0 : socket.bytesRead + socket.bytesWritten),
+      isPaused: () => !isEventStream(response()) && (response()?.readableLength ?? 0) > 0,
       close: () => {
         if (this.#uses.has(socket)) this.#router.failures.afterWithdrawal(address);
         socket.destroy();
       },
     });
   }
+}
+
+function isEventStream(response: IncomingMessage | undefined): boolean {
+  return /^text\/event-stream/i.test(response?.headers['content-type'] ?? '');
 }
 
 function countOf(sockets: NodeJS.ReadOnlyDict<readonly unknown[]>): number {

@@ -6,6 +6,7 @@ import { type Metadata, Metadata as GrpcMetadata, status as Status, type StatusO
 import { type ClientHttp2Session, type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { FrameReader, encodeGrpcFrame } from './grpc-frames.ts';
+import type { StreamActivity } from './owner-session.ts';
 
 export interface OwnerCallEvents {
   metadata(metadata: Metadata): void;
@@ -41,7 +42,8 @@ export interface OwnerCallRequest {
   readonly messageBytesMax: number;
   /** Returns whether a GOAWAY has excluded a stream. */
   readonly isRefused?: (streamId: number) => boolean;
-  readonly onStream?: (stream: ClientHttp2Stream) => void;
+  readonly isResponseStream?: boolean;
+  readonly onStream?: (stream: ClientHttp2Stream, activity: StreamActivity) => void;
 }
 
 /** The HTTP/2 and gRPC headers that are not forwarded as metadata. */
@@ -59,6 +61,7 @@ const TIMEOUT_DIGITS_MAX = 99_999_999;
 export class OwnerCall {
   readonly #stream: ClientHttp2Stream;
   readonly #events: OwnerCallEvents;
+  readonly #activity: StreamActivity;
   readonly #frames: FrameReader;
   #hasMetadata = false;
   #hasBody = false;
@@ -72,7 +75,8 @@ export class OwnerCall {
     this.#events = events;
     this.#frames = new FrameReader(request.messageBytesMax);
     this.#stream = session.request(buildHeaders(request), { endStream: false });
-    request.onStream?.(this.#stream);
+    this.#activity = { isResponseStream: request.isResponseStream === true, bytes: 0 };
+    request.onStream?.(this.#stream, this.#activity);
     this.#stream.on('response', (headers) => this.#onHeaders(headers));
     this.#stream.on('data', (chunk: Buffer) => this.#onData(chunk));
     this.#stream.on('trailers', (headers) => {
@@ -95,6 +99,7 @@ export class OwnerCall {
   /** Calls `sent` when the next message can be sent. */
   send(message: Uint8Array, sent?: () => void): void {
     if (this.#stream.destroyed || this.#stream.writableEnded) return;
+    this.#activity.bytes += message.length;
     if (this.#stream.write(encodeGrpcFrame(message))) sent?.();
     else if (sent !== undefined) this.#stream.once('drain', sent);
   }
@@ -132,6 +137,7 @@ export class OwnerCall {
   }
 
   #onData(chunk: Buffer): void {
+    this.#activity.bytes += chunk.length;
     if (this.#isOver) return;
     let messages: Buffer[];
     try {

@@ -1,5 +1,6 @@
 /** One HTTP/2 connection to an owner, which tracks how many calls it can safely carry. */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type SecureClientSessionOptions } from 'node:http2';
+import type { Socket } from 'node:net';
 import { CONNECT_MS, type OwnerTls, REDIAL_MS, TLS_HANDSHAKE_MS, tlsSettings } from './owner-connections.ts';
 import { OwnerUnreachableError } from './shard-router.ts';
 
@@ -25,7 +26,15 @@ const OPTIONS: SecureClientSessionOptions = {
   maxSendHeaderBlockLength: Number.MAX_SAFE_INTEGER,
 };
 
+export interface StreamActivity {
+  readonly isResponseStream: boolean;
+  /** The number of bytes that have been sent and received. */
+  bytes: number;
+}
+
 export class OwnerSession {
+  /** The connected socket. `session.socket` is a proxy that hides some of its methods. */
+  socket: Socket | undefined;
   readonly session: ClientHttp2Session;
   /** Resolves when the owner's settings have arrived, or rejects with {@link OwnerUnreachableError}. */
   readonly dialling: Promise<void>;
@@ -34,8 +43,8 @@ export class OwnerSession {
   #streamsMax = 0;
   #lastStreamId: number = Number.POSITIVE_INFINITY;
   #calls = 0;
-  /** The open streams, and the size of each one's response so far. */
-  readonly streams: Map<ClientHttp2Stream, { bytes: number }> = new Map();
+  /** The open streams. */
+  readonly streams: Map<ClientHttp2Stream, StreamActivity> = new Map();
   #resets = 0;
   #resetsAt = 0;
 
@@ -58,7 +67,8 @@ export class OwnerSession {
           limit = setTimeout(() => session.destroy(), TLS_HANDSHAKE_MS);
         });
       let cause: Error | undefined;
-      session.once('connect', () => {
+      session.once('connect', (_session, socket) => {
+        this.socket = socket;
         clearTimeout(limit);
         // The timeout may have fired at the same moment, in which case `close` follows.
         if (session.destroyed) return;
@@ -95,13 +105,9 @@ export class OwnerSession {
     return this.#lastStreamId;
   }
 
-  onStream(stream: ClientHttp2Stream): void {
-    const received = { bytes: 0 };
-    this.streams.set(stream, received);
+  onStream(stream: ClientHttp2Stream, activity: StreamActivity): void {
+    this.streams.set(stream, activity);
     stream.once('close', () => this.streams.delete(stream));
-    stream.on('data', ({ length }: Buffer) => {
-      received.bytes += length;
-    });
   }
 
   get calls(): number {

@@ -6,8 +6,9 @@
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
 import { backoffMs } from '../../base/backoff.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
+import { LostConnections } from './lost-connections.ts';
 import { REDIAL_MS } from './owner-connections.ts';
-import { OwnerSession } from './owner-session.ts';
+import { OwnerSession, type StreamActivity } from './owner-session.ts';
 import type { Away } from '../../api/routing/route-decision.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 import { OwnerUnreachableError, type ShardRouter } from './shard-router.ts';
@@ -26,13 +27,14 @@ export interface CallSlot {
   /** Returns whether a GOAWAY has excluded a stream. */
   readonly isRefused: (streamId: number) => boolean;
   /** Must be called with the call's stream. */
-  readonly onStream: (stream: ClientHttp2Stream) => void;
+  readonly onStream: (stream: ClientHttp2Stream, activity: StreamActivity) => void;
   /** Must be called exactly once, when the stream has closed or if it was never opened. */
   readonly release: (how: 'closed' | 'reset') => void;
 }
 
 export class OwnerSessions implements Disposable {
   readonly #router: ShardRouter;
+  readonly #lost: LostConnections = new LostConnections();
   /** The connections that accept new calls, by address, oldest first. */
   readonly #pools: Map<string, OwnerSession[]> = new Map();
   /** The address of each connection, including those that are closing. */
@@ -43,7 +45,7 @@ export class OwnerSessions implements Disposable {
 
   constructor(router: ShardRouter) {
     this.#router = router;
-    this.#unsubscribe = router.onEndpointGone((address) => this.#onGone(address));
+    this.#unsubscribe = router.onOwnerGone((address, hasFailed) => this.#onGone(address, hasFailed));
   }
 
   /** The number of connections that are open or being opened. */
@@ -89,7 +91,7 @@ export class OwnerSessions implements Disposable {
     return {
       session: link.session,
       isRefused: (streamId) => streamId > link.lastStreamId,
-      onStream: (stream) => link.onStream(stream),
+      onStream: (stream, activity) => link.onStream(stream, activity),
       release,
     };
   }
@@ -129,18 +131,21 @@ export class OwnerSessions implements Disposable {
     if (others.length > 0) this.#pools.set(address, others);
     else this.#pools.delete(address);
     link.session.close();
+    // Node.js sends no pings on a session that is closing.
+    if (link.calls > 0 && link.socket !== undefined) this.#lost.watch(link.socket);
   }
 
-  #onGone(address: string): void {
+  #onGone(address: string, hasFailed: boolean): void {
     this.#failures.delete(address);
     for (const [link, at] of this.#all) {
       if (at !== address) continue;
       this.#retire(address, link);
       if (!link.isReady) link.session.destroy();
-      for (const [stream, received] of link.streams)
+      for (const [stream, activity] of link.streams)
         closeWhenStalled({
           isOpen: () => !stream.destroyed,
-          progress: () => received.bytes,
+          willFinish: () => !hasFailed && !activity.isResponseStream,
+          progress: () => activity.bytes,
           isPaused: () => stream.isPaused(),
           close: () => {
             this.#router.failures.afterWithdrawal(address);

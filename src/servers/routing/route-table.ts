@@ -14,8 +14,8 @@ import type { Release } from './overdue-requests.ts';
 export interface RouteTableEvents {
   /** Called when a waiting request may have become routable. */
   changed(): void;
-  /** Called when the service is no longer published at this `host:port`. */
-  gone(address: string): void;
+  /** Called when the service is no longer published at this `host:port`, possibly because its node has failed. */
+  gone(address: string, hasFailed: boolean): void;
   /** Called when the node starts to release shards. */
   releasing?(release: Release): void;
   /** Called when the node starts stopping. It will not own shards again, and may not receive a newer shard map. */
@@ -107,9 +107,12 @@ export class RouteTable implements Disposable {
   }
 
   #replaceEndpoints(next: Map<string, Endpoint>): void {
-    const before = new Set([...this.#endpoints.values()].map(formatEndpoint));
+    const before = new Map([...this.#endpoints].map(([node, endpoint]) => [formatEndpoint(endpoint), node]));
     this.#endpoints = next;
     for (const endpoint of next.values()) before.delete(formatEndpoint(endpoint));
-    for (const address of before) this.#events.gone(address);
+    for (const [address, node] of before) {
+      const member = this.#handle.view().members.find(({ name }) => name === node);
+      this.#events.gone(address, member?.status === 'failed');
+    }
   }
 }

@@ -371,6 +371,7 @@ export class RoutedCall extends ServerInterceptingCall {
       timeoutMs: remainingTimeoutMs(this.#next.getDeadline()),
       messageBytesMax,
       isRefused,
+      isResponseStream: this.#route.responseStream,
       onStream,
     } as const;
     return new OwnerCall(session, request, {

@@ -57,6 +57,7 @@ export const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {
     shardOf: 'inside',
     isStillAway: { ask: request, away },
     onAway: { ask: fields({ method: text }), away },
+    onOwnerGone: { listener: callback },
     onEndpointGone: { listener: callback },
   },
 };

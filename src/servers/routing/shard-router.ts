@@ -122,7 +122,7 @@ export class ShardRouter implements Disposable {
   readonly #load: LoadCounter;
   readonly #served: ServedRequests = new ServedRequests();
   readonly #overdue: OverdueRequests;
-  readonly #goneListeners: Map<unknown, (address: string) => void> = new Map();
+  readonly #goneListeners: Map<unknown, (address: string, hasFailed: boolean) => void> = new Map();
   readonly #waitMsMax: number;
   /**
    * Whether the node is stopping. Requests that would have to wait are then rejected, but requests for other owners are
@@ -153,8 +153,8 @@ export class ShardRouter implements Disposable {
     this.#overdue = new OverdueRequests(handle, (shard) => this.#served.isAwaited(shard));
     this.#table = new RouteTable(handle, `ep.${this.service}`, {
       changed: () => this.#queue.retryAll(),
-      gone: (address) => {
-        for (const listener of this.#goneListeners.values()) listener(address);
+      gone: (address, hasFailed) => {
+        for (const listener of this.#goneListeners.values()) listener(address, hasFailed);
       },
       releasing: (release) => this.#overdue.onReleasing(release),
       leaving: () => {
@@ -313,6 +313,16 @@ export class ShardRouter implements Disposable {
 
   /** Calls `listener` when an endpoint is no longer published. Returns a function that unsubscribes. */
   onEndpointGone(listener: (address: string) => void): () => void {
+    const guarded = guardListener('onEndpointGone', listener);
+    this.#goneListeners.set(listener, (address) => guarded(address));
+    return () => this.#goneListeners.delete(listener);
+  }
+
+  /**
+   * Works like `onEndpointGone`, and also reports whether gossip has declared the owner failed.
+   * @internal
+   */
+  onOwnerGone(listener: (address: string, hasFailed: boolean) => void): () => void {
     this.#goneListeners.set(listener, guardListener('onEndpointGone', listener));
     return () => this.#goneListeners.delete(listener);
   }

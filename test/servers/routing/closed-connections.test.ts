@@ -60,37 +60,42 @@ for (const stallMs of [1_000, 7_000])
     assert.equal(await echo('three'), 'three');
   });
 
-it('relays a download from an owner that has left for as long as it advances', OPTIONS, async (t) => {
-  const responses: ServerResponse[] = [];
-  const { cluster, forwarder } = await httpPair(t, (routing) =>
-    routing.handler(OWNED, ({ url }, response) => {
-      response.writeHead(200, url === '/events' ? { 'content-type': 'text/event-stream' } : {}).write('a');
-      if (url !== '/silent') responses.push(response);
-    }),
-  );
-  const forward = forwarder.routing.fetch(OWNED, () => assert.fail());
-  const open = async (path: string): Promise<ReadableStreamDefaultReader> => {
-    const reader = (await forward(new Request(`http://shop/${path}`))).body?.getReader() ?? assert.fail();
-    await reader.read();
-    return reader;
-  };
-  const download = await open('download');
-  const events = await open('events');
-  const silent = await open('silent');
-  const timers = t.mock.method(globalThis, 'setTimeout');
-  cluster.publish('n2', 'shop', undefined);
-  const graces = timers.mock.calls.filter((call) => call.arguments[1] === GRACE_MS);
-  timers.mock.restore();
-  for (const response of responses) response.write('b');
-  await Promise.all([download.read(), events.read()]);
-  for (const grace of graces) grace.arguments[0]();
-  await Promise.all([assert.rejects(events.read()), assert.rejects(silent.read())]);
-  assert.equal(forwarder.errors.length, 2);
-  responses[0]?.end('c');
-  assert.equal(String((await download.read()).value), 'c');
-});
+for (const status of ['left', 'failed'] as const)
+  it(`closes only the responses that an owner that has ${status} will not finish`, OPTIONS, async (t) => {
+    const responses: ServerResponse[] = [];
+    const { cluster, forwarder } = await httpPair(t, (routing) =>
+      routing.handler(OWNED, ({ url }, response) => {
+        response.writeHead(200, url === '/events' ? { 'content-type': 'text/event-stream' } : {}).write('a');
+        responses.push(response);
+      }),
+    );
+    const forward = forwarder.routing.fetch(OWNED, () => assert.fail());
+    const open = async (path: string): Promise<ReadableStreamDefaultReader> => {
+      const reader = (await forward(new Request(`http://shop/${path}`))).body?.getReader() ?? assert.fail();
+      await reader.read();
+      return reader;
+    };
+    const download = await open('download');
+    const events = await open('events');
+    const silent = await open('silent');
+    const handle = cluster.handle('n1');
+    handle.change({ members: handle.view().members.map((one) => (one.name === 'n2' ? { ...one, status } : one)) });
+    const timers = t.mock.method(globalThis, 'setTimeout');
+    cluster.publish('n2', 'shop', undefined);
+    const graces = timers.mock.calls.filter((call) => call.arguments[1] === GRACE_MS);
+    timers.mock.restore();
+    for (const response of responses.slice(0, 2)) response.write('b');
+    await Promise.all([download.read(), events.read()]);
+    for (const grace of graces) grace.arguments[0]();
+    await assert.rejects(events.read());
+    for (const response of responses) response.end('c');
+    if (status === 'failed') await assert.rejects(silent.read());
+    else assert.equal(String((await silent.read()).value), 'c');
+    assert.equal(forwarder.errors.length, status === 'failed' ? 2 : 1);
+    assert.equal(String((await download.read()).value), 'c');
+  });
 
-it('relays a gRPC stream from an owner that has left, until it falls silent', OPTIONS, async (t) => {
+it('relays a silent gRPC call from an owner that has left, but not a silent response stream', OPTIONS, async (t) => {
   const errors: unknown[] = [];
   const cluster = new FakeCluster(['n1', 'n2']);
   const servers = await wordServers(cluster, ['n1', 'n2'], {
@@ -111,11 +116,19 @@ it('relays a gRPC stream from an owner that has left, until it falls silent', OP
     await once(call, 'data');
   };
   await echo();
+  const owner = servers[1] ?? assert.fail();
+  const slow = words.say(1, 'slow');
+  const respond = await new Promise<() => void>((resolve) => {
+    owner.handlers.say = ({ metadata }, callback) => resolve(() => callback(null, owner.echo(metadata, 'late')));
+  });
   const timers = t.mock.method(globalThis, 'setTimeout');
   const endGrace = async (): Promise<void> => {
-    const grace = timers.mock.calls.findLast((one) => one.arguments[1] === GRACE_MS) ?? assert.fail();
-    clearTimeout(grace.result);
-    grace.arguments[0]();
+    const graces = timers.mock.calls.filter((one) => one.arguments[1] === GRACE_MS);
+    timers.mock.resetCalls();
+    for (const grace of graces) {
+      clearTimeout(grace.result);
+      grace.arguments[0]();
+    }
     await nextTurn();
   };
   cluster.publish('n2', 'words', undefined);
@@ -127,6 +140,8 @@ it('relays a gRPC stream from an owner that has left, until it falls silent', OP
   const [failure] = await Promise.all([once(call, 'error'), endGrace()]);
   assert.match(String(failure), /UNAVAILABLE: broken/);
   assert.match(errors.join(), /no longer publishes its endpoint/);
+  respond();
+  assert.equal((await slow).echo?.text, 'late');
 });
 
 it('warns if responses are still open long after the node has stopped', OPTIONS, async (t) => {
