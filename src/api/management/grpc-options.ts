@@ -23,10 +23,8 @@ export const CREATED_KEY = 'funk-cluster-created';
 export const NOW_KEY = 'funk-now';
 export const TERM_KEY = 'funk-term';
 
-const KEEPALIVE: ChannelOptions = keepaliveOptions({ timeMs: 10_000, timeoutMs: 3_000 });
-
 export const CHANNEL_OPTIONS: ChannelOptions = {
-  ...KEEPALIVE,
+  ...keepaliveOptions({ timeMs: 10_000, timeoutMs: 3_000 }),
   'grpc.max_send_message_length': REQUEST_BYTES_MAX,
   'grpc.max_receive_message_length': RESPONSE_BYTES_MAX,
   // By default, channels to the same address share a connection. A dedicated connection can be closed without affecting
@@ -45,7 +43,8 @@ export const KV_CHANNEL_OPTIONS: ChannelOptions = {
 };
 
 export const SERVER_OPTIONS: ChannelOptions = {
-  ...KEEPALIVE,
+  // These pings only free the resources of a vanished client, so they are rare, and allow for any link.
+  ...keepaliveOptions({ timeMs: 60_000, timeoutMs: 20_000 }),
   'grpc.max_receive_message_length': REQUEST_BYTES_MAX,
   'grpc.max_send_message_length': KV_RESPONSE_BYTES_MAX,
   'grpc.max_concurrent_streams': 128,

@@ -3,11 +3,12 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { connect as connectTls, TLSSocket } from 'node:tls';
 import { identityOf } from '../../api/entity-services.ts';
+import { HandshakeTimeouts } from '../../io/handshake-timeouts.ts';
 import { SecureAccept } from '../../io/tls/secure-accept.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import { bindAny } from '../../io/transport/bind.ts';
-import type { Endpoint, ServiceEndpoint } from '../../model/endpoint.ts';
+import { type Endpoint, formatEndpoint, type ServiceEndpoint } from '../../model/endpoint.ts';
 import type { FunkNode } from '../../node/library/funk-node.ts';
 import type { Channel, ChannelListener, EntityNetwork } from '../environment.ts';
 
@@ -16,7 +17,6 @@ const LINE_LENGTH_MAX = 2 * 1024 * 1024;
 /** A caller that leaves this much unread is disconnected. */
 const UNREAD_LENGTH_MAX = 256 * 1024 * 1024;
 const CONNECTIONS_MAX = 8_192;
-const CONNECT_MS = 3_000;
 const HANDSHAKE_MS = 5_000;
 const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 5_000 } as const;
 
@@ -24,6 +24,7 @@ export class TcpNetwork implements EntityNetwork {
   readonly #node: FunkNode;
   readonly #port: number | undefined;
   readonly #sockets: Set<Socket> = new Set();
+  readonly #handshakes: HandshakeTimeouts = new HandshakeTimeouts();
   #server: Server | undefined;
   #accept: SecureAccept | undefined;
   #connect: SecureConnect | undefined;
@@ -73,10 +74,10 @@ export class TcpNetwork implements EntityNetwork {
     const socket = tls === undefined ? connect(to) : connectTls({ ...tls, ...to });
     socket.setNoDelay().setKeepAlive(true, SOCKET_OPTIONS.keepAliveInitialDelay);
     let isOpen = false;
-    const timer = setTimeout(() => socket.destroy(new Error('the connection timed out')), CONNECT_MS);
-    socket.once('close', () => clearTimeout(timer));
+    this.#handshakes.watch(socket, formatEndpoint(to), tls !== undefined, () =>
+      socket.destroy(new Error('the connection timed out')),
+    );
     socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {
-      clearTimeout(timer);
       isOpen = true;
     });
     this.#read(socket, listener, () => isOpen);

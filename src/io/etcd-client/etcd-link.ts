@@ -3,6 +3,7 @@
  * here, because only the core knows which ones are safe to retry.
  */
 import * as grpc from '@grpc/grpc-js';
+import { AdaptiveTimeout } from '../../base/adaptive-timeout.ts';
 import { assert, unreachable } from '../../base/assert.ts';
 import type { EtcdAnswer, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '../../core/etcd-backend/messages.ts';
 import type { Logger } from '../../model/ports/logger.ts';
@@ -24,6 +25,11 @@ import { callEtcd, type EtcdPath, type RequestFor, type ResponseFor, RPC, watchE
 const BRIEF: HedgeTimeouts = { hedgeMs: 250, limitMs: 1_800 };
 /** The timeouts for writes of up to 1 MB, which a majority of the members must store. */
 const WRITE: HedgeTimeouts = { hedgeMs: 400, limitMs: 1_500 };
+/** A write of this size may have timed out for lack of bandwidth, so the next one gets more time. */
+const LARGE_WRITE_BYTES = 16 * 1024;
+const SLOW_WRITE_MS = 15_000;
+/** Every timeout is extended by this many of the connection's round trips. */
+const ROUND_TRIPS = 2;
 /** The timeouts for paged reads. */
 const PAGE: HedgeTimeouts = { hedgeMs: 2_000, limitMs: 10_000 };
 /** A node cannot continue with another log, so it never follows its endpoints to another etcd cluster. */
@@ -54,6 +60,7 @@ export class EtcdLink {
   readonly #members: EtcdMembers;
   readonly #watches: Map<number, Watch> = new Map();
   readonly #calls: Set<grpc.Call> = new Set();
+  readonly #largeWrites: AdaptiveTimeout = new AdaptiveTimeout(WRITE.limitMs, SLOW_WRITE_MS);
   #isClosed = false;
 
   /** Creates the link without connecting yet. Rejects if a certificate file is unreadable. */
@@ -114,10 +121,18 @@ export class EtcdLink {
   }
 
   #ask(etcdRequest: EtcdRequest, onAnswer: (answer: EtcdAnswer) => void): void {
+    const { url, roundTripMs } = this.#members.current;
+    const timeouts = timeoutsFor(etcdRequest);
+    const isLarge = isLargeWrite(etcdRequest);
+    const limitMs = isLarge ? this.#largeWrites.msFor(url) : timeouts.limitMs;
+    const startedAt = performance.now();
     this.#members.ask<EtcdAnswer>(
-      timeoutsFor(etcdRequest),
+      { ...timeouts, limitMs: limitMs + Math.ceil(ROUND_TRIPS * roundTripMs) },
       (member, deadline, onEnd) => this.#askMember(member, etcdRequest, deadline, onEnd),
       (answer) => {
+        const elapsedMs = performance.now() - startedAt;
+        if (isLarge && answer.kind !== 'failed') this.#largeWrites.onCompleted(url, elapsedMs);
+        else if (isLarge && elapsedMs >= limitMs) this.#largeWrites.onExpired(url);
         const { conflict } = this.#members.home;
         if (answer.kind === 'failed' && conflict !== undefined)
           return onAnswer({ kind: 'failed', reason: `${conflict}: check --etcd-endpoints`, isRefused: true });
@@ -250,6 +265,11 @@ export class EtcdLink {
     for (const [watch, { member, range, nextRevision }] of this.#watches)
       if (member !== this.#members.current) this.#watch(watch, range, nextRevision);
   }
+}
+
+function isLargeWrite(etcdRequest: EtcdRequest): boolean {
+  if (etcdRequest.kind !== 'txn') return false;
+  return etcdRequest.puts.reduce((bytes, { value }) => bytes + value.length, 0) >= LARGE_WRITE_BYTES;
 }
 
 function timeoutsFor(etcdRequest: EtcdRequest): HedgeTimeouts {

@@ -5,6 +5,7 @@
 import { Agent as PlainAgent, type IncomingMessage } from 'node:http';
 import { Agent as TlsAgent, type RequestOptions } from 'node:https';
 import type { Socket } from 'node:net';
+import { HandshakeTimeouts } from '../../io/handshake-timeouts.ts';
 import { SERVER_IDLE_MS_MIN } from '../../io/next-poll.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { LostConnections } from './lost-connections.ts';
@@ -37,6 +38,7 @@ class SharedTlsAgent extends TlsAgent {
 }
 
 export class OwnerAgents implements Disposable {
+  readonly handshakes: HandshakeTimeouts = new HandshakeTimeouts();
   readonly #lost: LostConnections = new LostConnections();
   readonly #uses: WeakMap<Socket, Use> = new WeakMap();
   readonly #router: ShardRouter;

@@ -1,13 +1,6 @@
 /** The TLS settings and timeouts for connections to shard owners. */
 import type { ConnectionOptions } from 'node:tls';
 
-/**
- * The timeout for the TCP handshake, which is one round trip. The kernel repeats a SYN after 1 s and then backs off, so
- * a longer attempt would be slower to notice the end of an outage.
- */
-export const CONNECT_MS = 2_000;
-/** The timeout for the TLS handshake that follows. It leaves time for another attempt within the default `waitMsMax`. */
-export const TLS_HANDSHAKE_MS = 3_000;
 /** The initial back-off before reconnecting to an owner that did not respond. */
 export const REDIAL_MS = 50;
 /** The grace period for in-flight requests to an owner that no longer publishes its endpoint. */

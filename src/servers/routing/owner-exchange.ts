@@ -14,7 +14,7 @@ import { nextPoll } from '../../io/next-poll.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { HeaderValues } from './http-headers.ts';
 import type { OwnerAgents } from './owner-agents.ts';
-import { CONNECT_MS, type OwnerTlsSettings, REDIAL_MS, TLS_HANDSHAKE_MS, tlsSettings } from './owner-connections.ts';
+import { type OwnerTlsSettings, REDIAL_MS, tlsSettings } from './owner-connections.ts';
 import type { Away } from '../../api/routing/route-decision.ts';
 import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
 import type { RouteReason } from '../../api/routing/route-headers.ts';
@@ -126,7 +126,7 @@ class OwnerExchange {
     const { signal, onInformation } = this.#ownerRequest;
     const onAbort = (): void => this.#fail(new RouteAbandonedError('the caller cancelled the request'));
     signal.addEventListener('abort', onAbort, { once: true });
-    this.#awaitHandshake(CONNECT_MS);
+    this.#awaitConnection();
     request.once('socket', (socket) => {
       const send = (): void => {
         if (this.#isSettled || socket.destroyed) return;
@@ -134,7 +134,7 @@ class OwnerExchange {
         this.#send();
       };
       if (socket.connecting) {
-        if (isTls) socket.once('connect', () => this.#awaitHandshake(TLS_HANDSHAKE_MS));
+        agents.handshakes.watch(socket, formatEndpoint(this.#away.endpoint), isTls, () => this.#onLost(undefined));
         socket.once(isTls ? 'secureConnect' : 'connect', send);
       } else if (agents.mayBeClosed(socket)) void nextPoll().then(send);
       else send();
@@ -154,11 +154,9 @@ class OwnerExchange {
     });
   }
 
-  #awaitHandshake(timeoutMs: number): void {
-    clearTimeout(this.#timer);
+  #awaitConnection(): void {
     this.#timer = setTimeout(() => {
-      const leftMs = timeoutMs - REROUTE_CHECK_MS;
-      if (leftMs > 0 && this.#ownerRequest.keepsConnecting?.() !== false) this.#awaitHandshake(leftMs);
+      if (this.#ownerRequest.keepsConnecting?.() !== false) this.#awaitConnection();
       else this.#onLost(undefined);
     }, REROUTE_CHECK_MS);
   }

@@ -1,7 +1,8 @@
 /** One HTTP/2 connection to an owner, which tracks how many calls it can safely carry. */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type SecureClientSessionOptions } from 'node:http2';
 import type { Socket } from 'node:net';
-import { CONNECT_MS, type OwnerTls, REDIAL_MS, TLS_HANDSHAKE_MS, tlsSettings } from './owner-connections.ts';
+import type { HandshakeTimeouts } from '../../io/handshake-timeouts.ts';
+import { type OwnerTls, REDIAL_MS, tlsSettings } from './owner-connections.ts';
 import { OwnerUnreachableError } from './shard-router.ts';
 
 /** The interval between pings on a connection, which is also how long it may stay silent after a ping. */
@@ -49,7 +50,7 @@ export class OwnerSession {
   #resetsAt = 0;
 
   /** `now` returns monotonic milliseconds. */
-  constructor(address: string, tls: OwnerTls | undefined, now: () => number) {
+  constructor(address: string, tls: OwnerTls | undefined, handshakes: HandshakeTimeouts, now: () => number) {
     const session =
       tls === undefined
         ? connect(`http://${address}`, { ...OPTIONS })
@@ -60,16 +61,10 @@ export class OwnerSession {
       this.#lastStreamId = lastStreamId;
     });
     this.dialling = new Promise((resolve, reject) => {
-      let limit = setTimeout(() => session.destroy(), CONNECT_MS);
-      if (tls !== undefined)
-        session.socket.once('connect', () => {
-          clearTimeout(limit);
-          limit = setTimeout(() => session.destroy(), TLS_HANDSHAKE_MS);
-        });
+      handshakes.watch(session.socket, address, tls !== undefined, () => session.destroy());
       let cause: Error | undefined;
       session.once('connect', (_session, socket) => {
         this.socket = socket;
-        clearTimeout(limit);
         // The timeout may have fired at the same moment, in which case `close` follows.
         if (session.destroyed) return;
         session.setLocalWindowSize(SESSION_WINDOW_BYTES);
@@ -85,7 +80,6 @@ export class OwnerSession {
         cause = error;
       });
       session.once('close', () => {
-        clearTimeout(limit);
         reject(new OwnerUnreachableError(`${address} is not responding`, REDIAL_MS, { cause }));
       });
     });

@@ -5,6 +5,7 @@
  */
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
 import { backoffMs } from '../../base/backoff.ts';
+import { HandshakeTimeouts } from '../../io/handshake-timeouts.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { LostConnections } from './lost-connections.ts';
 import { REDIAL_MS } from './owner-connections.ts';
@@ -34,6 +35,7 @@ export interface CallSlot {
 
 export class OwnerSessions implements Disposable {
   readonly #router: ShardRouter;
+  readonly #handshakes: HandshakeTimeouts = new HandshakeTimeouts();
   readonly #lost: LostConnections = new LostConnections();
   /** The connections that accept new calls, by address, oldest first. */
   readonly #pools: Map<string, OwnerSession[]> = new Map();
@@ -105,7 +107,7 @@ export class OwnerSessions implements Disposable {
   }
 
   #dial(address: string): OwnerSession {
-    const link = new OwnerSession(address, this.#router.tls, () => this.#router.now());
+    const link = new OwnerSession(address, this.#router.tls, this.#handshakes, () => this.#router.now());
     this.#router.counts.onConnections(1);
     this.#all.set(link, address);
     this.#pools.set(address, [...(this.#pools.get(address) ?? []), link]);
