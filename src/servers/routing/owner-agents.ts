@@ -173,7 +173,7 @@ export class OwnerAgents implements Disposable {
     closeWhenStalled({
       isOpen: () => !socket.destroyed,
       willFinish: () => !hasFailed && !isEventStream(response()),
-      progress: () => (isEventStream(response()) ? 0 : socket.bytesRead + socket.bytesWritten),
+      progress: () => (isEventStream(response()) ? 0 : socket.bytesRead),
       isPaused: () => !isEventStream(response()) && (response()?.readableLength ?? 0) > 0,
       close: () => {
         if (this.#uses.has(socket)) this.#router.failures.afterWithdrawal(address);

@@ -75,7 +75,7 @@ export class OwnerCall {
     this.#events = events;
     this.#frames = new FrameReader(request.messageBytesMax);
     this.#stream = session.request(buildHeaders(request), { endStream: false });
-    this.#activity = { isResponseStream: request.isResponseStream === true, bytes: 0 };
+    this.#activity = { isResponseStream: request.isResponseStream === true, bytesSent: 0, bytesReceived: 0 };
     request.onStream?.(this.#stream, this.#activity);
     this.#stream.on('response', (headers) => this.#onHeaders(headers));
     this.#stream.on('data', (chunk: Buffer) => this.#onData(chunk));
@@ -99,7 +99,7 @@ export class OwnerCall {
   /** Calls `sent` when the next message can be sent. */
   send(message: Uint8Array, sent?: () => void): void {
     if (this.#stream.destroyed || this.#stream.writableEnded) return;
-    this.#activity.bytes += message.length;
+    this.#activity.bytesSent += message.length;
     if (this.#stream.write(encodeGrpcFrame(message))) sent?.();
     else if (sent !== undefined) this.#stream.once('drain', sent);
   }
@@ -137,7 +137,7 @@ export class OwnerCall {
   }
 
   #onData(chunk: Buffer): void {
-    this.#activity.bytes += chunk.length;
+    this.#activity.bytesReceived += chunk.length;
     if (this.#isOver) return;
     let messages: Buffer[];
     try {

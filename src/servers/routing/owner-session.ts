@@ -18,6 +18,8 @@ const SESSION_WINDOW_BYTES = 16 * 1024 * 1024;
  */
 const RESETS_MAX = 800;
 const RESET_REFILL_PER_MS = 25 / 1_000;
+/** Stream IDs end at 2^31 - 1. The margin is for the calls that already have a slot. */
+const STREAM_ID_MAX = 2 ** 31 - 4 * RESETS_MAX;
 
 const OPTIONS: SecureClientSessionOptions = {
   settings: { enablePush: false, initialWindowSize: WINDOW_BYTES },
@@ -29,8 +31,8 @@ const OPTIONS: SecureClientSessionOptions = {
 
 export interface StreamActivity {
   readonly isResponseStream: boolean;
-  /** The number of bytes that have been sent and received. */
-  bytes: number;
+  bytesSent: number;
+  bytesReceived: number;
 }
 
 export class OwnerSession {
@@ -40,6 +42,8 @@ export class OwnerSession {
   /** Resolves when the owner's settings have arrived, or rejects with {@link OwnerUnreachableError}. */
   readonly dialling: Promise<void>;
   readonly #now: () => number;
+  /** Whether the connection is running out of stream IDs, and must be replaced. */
+  isExhausted = false;
   #isReady = false;
   #streamsMax = 0;
   #lastStreamId: number = Number.POSITIVE_INFINITY;
@@ -100,6 +104,7 @@ export class OwnerSession {
   }
 
   onStream(stream: ClientHttp2Stream, activity: StreamActivity): void {
+    this.isExhausted ||= stream.id === undefined || stream.id >= STREAM_ID_MAX;
     this.streams.set(stream, activity);
     stream.once('close', () => this.streams.delete(stream));
   }
@@ -113,7 +118,7 @@ export class OwnerSession {
    * call until another one ends.
    */
   get hasCapacity(): boolean {
-    if (this.session.closed || this.session.destroyed) return false;
+    if (this.isExhausted || this.session.closed || this.session.destroyed) return false;
     return this.#calls < this.#streamsMax && this.#calls + this.#recentResets() < RESETS_MAX;
   }
 

@@ -88,6 +88,7 @@ export class OwnerSessions implements Disposable {
     link.onCallStarted();
     const release: CallSlot['release'] = (how) => {
       link.onCallEnded(how);
+      if (link.isExhausted && link.calls === 0) this.#retire(address, link);
       this.#trim(address);
     };
     return {
@@ -147,7 +148,8 @@ export class OwnerSessions implements Disposable {
         closeWhenStalled({
           isOpen: () => !stream.destroyed,
           willFinish: () => !hasFailed && !activity.isResponseStream,
-          progress: () => activity.bytes,
+          // Data can be sent to a frozen process too.
+          progress: () => activity.bytesReceived + (hasFailed ? 0 : activity.bytesSent),
           isPaused: () => stream.isPaused(),
           close: () => {
             this.#router.failures.afterWithdrawal(address);
