@@ -181,6 +181,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
     ['ask', ask, ''],
     ['away', away, ''],
   ],
+  'ShardRouter.keepCertificateCurrent': [['server', { setSecureContext: () => undefined }, ''], options],
   'ShardRouter.onOwnerGone': [listener],
   'ShardRouter.onEndpointGone': [listener],
   'ShardRouter.close': [],

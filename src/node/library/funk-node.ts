@@ -231,8 +231,8 @@ export class FunkNode implements AsyncDisposable {
    * certificate and everything needed to verify other nodes' certificates. For example, use
    * `https.createServer(node.tls, …)`, or `tls: () => node.tls ?? {}` in a router's options.
    *
-   * Certificates are renewed periodically, so read this property again for each new connection. It is undefined before
-   * `start`, and if the cluster is not secured.
+   * Certificates are renewed periodically, so read this property again for each new connection, and pass a server to
+   * `router.keepCertificateCurrent`. It is undefined before `start`, and if the cluster is not secured.
    */
   get tls(): ClusterTls | undefined {
     const material = this.#runner?.material;

@@ -28,6 +28,10 @@ const shards: Check = kind(
 );
 const request: Check = fields({ shardOf: callback, method: text, bytes: count, until: number, signal });
 const away: Check = fields({ owner: text, endpoint: fields({ host: text, port: count }) });
+const tlsServer: Check = kind(
+  'a TLS server or gRPC ServerCredentials',
+  (value) => isObject(value) && ('setSecureContext' in value || '_isSecure' in value),
+);
 const handlers: ArgumentChecks = { shardOf: callback, handle: callback };
 
 /** Argument checks for the `ShardRouter` constructor. */
@@ -57,6 +61,7 @@ export const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {
     shardOf: 'inside',
     isStillAway: { ask: request, away },
     onAway: { ask: fields({ method: text }), away },
+    keepCertificateCurrent: { server: tlsServer, options: optional(object) },
     onOwnerGone: { listener: callback },
     onEndpointGone: { listener: callback },
   },

@@ -2,6 +2,9 @@
  * Finds the owner for each request to a service (`route-decision.ts`), and queues requests whose shard does not have an
  * owner yet. `grpc-routing.ts` and `http-routing.ts` do the forwarding.
  */
+import type { SecureContextOptions } from 'node:tls';
+import { identityOf } from '../../api/entity-services.ts';
+import { clusterTls } from '../../io/tls/secure-options.ts';
 import { checkCall } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { backoffMs } from '../../base/backoff.ts';
@@ -21,6 +24,7 @@ import { type Away, decideRoute, type RouteFacts, type RouteQuestion } from '../
 import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
 import { RouteTable } from './route-table.ts';
 import { ROUTER, ROUTER_ARGUMENTS } from './routing-arguments.ts';
+import { setServerContext, type TlsServer } from './server-certificates.ts';
 import { ServedRequests } from './served-requests.ts';
 import { applicationErrorReporter } from '../../api/application-errors.ts';
 import { guardListener } from '../../api/guarded-calls.ts';
@@ -115,6 +119,8 @@ export class ShardRouter implements Disposable {
   readonly tls: OwnerTls | undefined;
   readonly counts: RouteCounts;
   readonly failures: RouteFailures;
+  readonly #node: RoutedNode;
+  readonly #certificateSubscriptions: (() => void)[] = [];
   readonly #handle: NodeHandle;
   readonly #table: RouteTable;
   readonly #facts: RouteFacts;
@@ -139,6 +145,7 @@ export class ShardRouter implements Disposable {
   constructor(node: RoutedNode, options: ShardRouterOptions) {
     checkCall(ROUTER, node, options);
     const handle = node.handle;
+    this.#node = node;
     this.#handle = handle;
     this.#load = new LoadCounter(handle);
     this.service = options.service.replace(/^ep\./, '');
@@ -232,6 +239,26 @@ export class ShardRouter implements Disposable {
     const isResizing = this.#table.map?.nextShardCount !== undefined;
     const released = isResizing ? [...shards].filter((shard) => this.#handle.owns(shard) === undefined) : shards;
     return this.#served.whenIdle(released, options.signal);
+  }
+
+  /**
+   * Gives a server the node's certificate and the cluster's CAs, now and after every renewal, until the router is closed.
+   * For a grpc-js server, pass its `ServerCredentials`. It does nothing if the cluster is not secured.
+   *
+   * An update resets the options of the server's TLS context, so repeat your own, such as `ca` or `ciphers`, in `options`.
+   */
+  keepCertificateCurrent(server: TlsServer, options: SecureContextOptions = {}): void {
+    const identity = identityOf(this.#node);
+    if (identity === undefined || this.#isOver) return;
+    let applied: unknown;
+    const update = (): void => {
+      const { material } = identity;
+      if (material !== applied) setServerContext(server, { ...clusterTls(material), ...options });
+      applied = material;
+    };
+    update();
+    const report: ReportFailure = (error, operation) => this.failures.report(error, operation);
+    this.#certificateSubscriptions.push(identity.onChange(contained(report, 'updating a certificate', update)));
   }
 
   /**
@@ -433,6 +460,7 @@ export class ShardRouter implements Disposable {
   #end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
+    for (const unsubscribe of this.#certificateSubscriptions.splice(0)) unsubscribe();
     this.#queue.retryAll();
   }
 }
