@@ -61,6 +61,7 @@ const PUBLIC = [
   'src/model/',
   'src/config/',
   'src/servers/discovery/',
+  'src/client/client-errors.ts',
   'src/client/login.ts',
   'src/io/package-version.ts',
   'src/io/platform/',

@@ -13,6 +13,7 @@ import {
   UnreachableError,
   WrongClusterError,
 } from '../../src/client.ts';
+import { TurnedAwayError } from '../../src/client/client-errors.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import { candidates, chooseInterface, thisHost } from '../../src/config/host-interface.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
@@ -175,7 +176,9 @@ async function connectLocal(options: GlobalOptions): Promise<ManagementClient | 
   const reasons: readonly unknown[] = results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
   const closed = reasons.find((reason) => reason instanceof NoCredentialError);
   if (closed !== undefined && options.clusterName === undefined) return closed;
-  const others = reasons.flatMap((reason) => (isNotInCluster(reason) ? [reason.message] : []));
+  const others = reasons.flatMap((reason) =>
+    isNotInCluster(reason) || reason instanceof TurnedAwayError ? [reason.message] : [],
+  );
   return others.length > 0 ? others.join(', ') : `no node responds at ${endpoints.map(formatEndpoint).join(' or ')}`;
 }
 

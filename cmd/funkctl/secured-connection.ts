@@ -118,7 +118,9 @@ function refuseDowngrade(at: Endpoint, credentials: readonly StoredCredential[],
     throw new NoCredentialError(`${silence}: ${advice}`, { exitCode: EXIT_UNREACHABLE });
   }
   const what = `${address} does not respond over TLS, but ${known.path} lists it as a node of a secured cluster`;
-  throw new NoCredentialError(`${what}: nothing was sent. If it now belongs to another cluster, run "funkctl logout"`);
+  throw new NoCredentialError(
+    `${what}: nothing was sent. The node may be at its connection limit, so try another. If it now belongs to another cluster, run "funkctl logout"`,
+  );
 }
 
 function noCredential(at: Endpoint, { hasOwnAuthority }: SecuredCluster, cause?: unknown): NoCredentialError {

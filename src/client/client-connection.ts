@@ -32,7 +32,7 @@ export class ClientConnection {
   #retired: readonly Client[] = [];
   #isClosed = false;
 
-  /** A client that opens one connection after another passes its `home`, and closes that itself. */
+  /** A client that opens one connection after another passes its `home`. It closes that, and renews its credential. */
   constructor(
     at: Endpoint,
     {
@@ -46,7 +46,7 @@ export class ClientConnection {
     home?: HomeCluster,
   ) {
     this.#at = at;
-    this.#credentials = new CurrentCredentials(credentials);
+    this.#credentials = new CurrentCredentials(credentials, home === undefined ? { nodes: () => [at] } : undefined);
     this.timeoutMs = timeoutMs;
     this.#options = options;
     const identify = identifyNode(() => this.credentials);
@@ -79,13 +79,18 @@ export class ClientConnection {
     return client;
   }
 
+  /** Must be called when a stream receives a message. */
+  onMessage(): void {
+    if (this.#ownsHome) this.#credentials.onUse();
+  }
+
   /** Makes a call. If it fails because of the credentials, throws an error that explains the cause. */
   async withCredentialDiagnosis<Response>(call: (client: Client) => Promise<Response>): Promise<Response> {
     // The credentials may be replaced during the call, and the new ones would not explain its failure.
     const { credentials, client } = this;
     try {
       const answer = await call(client);
-      this.#credentials.onUse(this.#at);
+      this.#credentials.onUse();
       return answer;
     } catch (error) {
       if (error instanceof TimedOutError) this.#disconnect(client);
@@ -114,6 +119,7 @@ export class ClientConnection {
 
   close(): void {
     this.#isClosed = true;
+    this.#credentials.close();
     if (this.#ownsHome) this.#home.close();
     this.#cachedClient?.client.close();
     for (const client of this.#retired) client.close();

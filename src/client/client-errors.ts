@@ -6,6 +6,18 @@ export class UnreachableError extends FunkError {
   readonly code = 'FUNK_UNREACHABLE';
 }
 
+/** The server accepted the connection, and closed it without sending anything. */
+export class TurnedAwayError extends UnreachableError {
+  constructor(address: string, cause: unknown) {
+    super(
+      `cannot connect to ${address}: it closed the connection without responding, as a node does at its connection ` +
+        'limit; try another node, or see funknode_node_connections in its metrics',
+      { cause },
+    );
+    this.name = 'UnreachableError';
+  }
+}
+
 /** The call timed out. A call that changes state may still have taken effect. */
 export class TimedOutError extends FunkError {
   readonly code = 'FUNK_TIMED_OUT';

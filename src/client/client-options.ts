@@ -8,7 +8,7 @@ export interface ConnectOptions {
   readonly timeoutMs?: number;
   /**
    * The timeout for each step of connecting (TCP, TLS and HTTP/2), in milliseconds. `timeoutMs` limits the total.
-   * Default: 3,000.
+   * Default: 3,000 for TCP, and 10,000 for the others.
    */
   readonly connectTimeoutMs?: number;
   /**

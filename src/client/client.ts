@@ -56,6 +56,7 @@ import {
   type UserChange,
   type WatchOptions,
 } from './client-options.ts';
+import { retryWhileBusy } from './busy-nodes.ts';
 import type { ClientConnection } from './client-connection.ts';
 import { openConnection, readStream, toClientError } from './management-calls.ts';
 import { OperationsClient } from './operations-client.ts';
@@ -577,6 +578,8 @@ export class ManagementClient implements Disposable {
       metadata: this.#metadata,
       errorOf: (error: ServiceError) => toClientError(error, this.address),
     };
-    return this.#connection.withCredentialDiagnosis((client) => callUnary(client, method, request, callOptions));
+    const attempt = (): Promise<Response> =>
+      this.#connection.withCredentialDiagnosis((client) => callUnary(client, method, request, callOptions));
+    return retryWhileBusy(attempt, timeoutMs, signal);
   }
 }

@@ -3,21 +3,27 @@
  * the watch switches to another node. The last known state is kept until the new node has sent its full state, so
  * subscribers do not see a gap.
  */
+import type { Client } from '@grpc/grpc-js';
 import { backoffMs } from '../base/backoff.ts';
 import { Listeners } from '../base/listeners.ts';
 import { type Random, shuffle } from '../base/random.ts';
 import { handshakeOf } from '../io/channels/channel.ts';
-import { HomeCluster } from '../io/channels/home-cluster.ts';
+import { HomeCluster, type Identify } from '../io/channels/home-cluster.ts';
 import { namedEndpoint } from '../io/host-names.ts';
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
+import { TAG_AUTHORITY } from '../model/tags.ts';
+import { isNodeFull, retryWhileBusy } from './busy-nodes.ts';
+import type { ClusterMember } from './client-messages.ts';
 import type { ClientConnection } from './client-connection.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { ManagementClient, managementEndpoint } from './client.ts';
 import { CallRefusedError, WrongClusterError } from './client-errors.ts';
 import { type Connected, ConnectionAttempts } from './connection-attempts.ts';
+import { CurrentCredentials } from './current-credentials.ts';
 import { openConnection } from './management-calls.ts';
 import { identifyNode } from './node-identity.ts';
+import { NodeSearch } from './node-search.ts';
 import { WatchedCluster } from './watched-cluster.ts';
 
 export interface ClusterWatchOptions {
@@ -50,21 +56,28 @@ export interface ClusterWatchStats {
 
 /** After this long without a connection, the next node is tried as well. */
 const NEXT_NODE_AFTER_MS = 1_000;
+/** The average additional time for a node that has accepted the connection. */
+const BUSY_NODE_MS = 3_000;
 /** The total time for a connection attempt that keeps making progress. */
-const CONNECT_TIMEOUT_MS = 15_000;
+const CONNECT_TIMEOUT_MS = 30_000;
+/** This share of the attempts allows for a slow TCP handshake. The others notice the end of an outage sooner. */
+const SLOW_LINK_SHARE = 0.25;
+const SLOW_LINK_STEP_MS = 10_000;
+/** The readers of a failed node reconnect at random times within this period. */
+const RECONNECT_JITTER_MS = 200;
 /** The time allowed between connecting and receiving `synced`, in addition to the round trips. */
-const SYNC_TIMEOUT_MS = 3_000;
+const SYNC_TIMEOUT_MS = 15_000;
 const SYNC_ROUND_TRIPS = 10;
 /** The keepalive settings. An unreachable host is detected after `timeMs` plus `timeoutMs`. */
 const KEEPALIVE = { timeMs: 2_000, timeoutMs: 1_000 };
 /** The back-off after a round of attempts in which no node responded. It doubles each round, with jitter. */
 const ROUND_BACKOFF_MS_MIN = 100;
 const ROUND_BACKOFF_MS_MAX = 2_000;
-/**
- * How long a node may be without a leader before it is assumed to be partitioned. This is longer than an election
- * takes.
- */
-const LEADERLESS_TIMEOUT_MS = 3_000;
+/** The same if a node was full, because each attempt then costs it a handshake. */
+const FULL_BACKOFF_MS_MIN = 500;
+const FULL_BACKOFF_MS_MAX = 10_000;
+/** How long a reader may be without a node before it warns. */
+const STALE_AFTER_MS = 30_000;
 /** The maximum number of node addresses to keep. */
 const KNOWN_MAX = 1_000;
 /** The number of known nodes that are checked before the watch moves to another cluster. */
@@ -73,10 +86,12 @@ const SURVEYED_MAX = 5;
 export class ClusterWatch implements ClusterSource {
   readonly #options: ClusterWatchOptions;
   readonly #home: HomeCluster;
+  readonly #identify: Identify;
+  readonly #credentials: CurrentCredentials;
   readonly #attempts: ConnectionAttempts = new ConnectionAttempts(
-    (address, signal) => this.#connect(address, signal),
+    (...attempt) => this.#connect(...attempt),
     (error) => {
-      this.#lastError = this.#home.rejection ?? error;
+      this.#onError(error);
       this.#home.rejection = undefined;
     },
   );
@@ -93,16 +108,32 @@ export class ClusterWatch implements ClusterSource {
   #watched: string | undefined;
   #lastError: Error | undefined;
   #watches = 0;
+  #failedRounds = 0;
+  /** Whether a node has been full in the current round. */
+  #hasMetFullNode = false;
+  /** When to warn that no node is being watched, or Infinity after the warning. */
+  #warnAt: number = performance.now() + STALE_AFTER_MS;
+  /** The connection for which the last watch was ended. */
+  #betterNode: Connected | undefined;
 
   constructor(options: ClusterWatchOptions) {
     this.#options = options;
+    this.#identify = identifyNode(
+      () => options.credentials?.(),
+      () => this.#clusterName,
+      () => this.#home.id,
+    );
+    this.#credentials = new CurrentCredentials(options.credentials?.(), {
+      nodes: () =>
+        [this.#watched ?? '', ...options.contacts(), ...this.#known].flatMap((one) => parseEndpoint(one) ?? []),
+      mayBeRotating: () =>
+        this.#state?.members.some(({ tags }) => tags.has(TAG_AUTHORITY)) === true || this.#watched === undefined,
+    });
     this.#home = new HomeCluster({
       endpoints: () => options.contacts().flatMap((contact) => parseEndpoint(contact) ?? []),
       members: () => this.#known.slice(0, SURVEYED_MAX).flatMap((address) => parseEndpoint(address) ?? []),
-      identify: identifyNode(
-        () => options.credentials?.(),
-        () => this.#clusterName,
-      ),
+      identify: this.#identify,
+      spreadsLoad: true,
     });
   }
 
@@ -115,6 +146,7 @@ export class ClusterWatch implements ClusterSource {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#home.close();
+    this.#credentials.close();
     this.#watchAborter?.abort();
     this.#attempts.cancel();
     this.#listeners.clear();
@@ -134,7 +166,9 @@ export class ClusterWatch implements ClusterSource {
    * responds.
    */
   get refusal(): Error | undefined {
-    return this.#watched === undefined && this.#lastError instanceof CallRefusedError ? this.#lastError : undefined;
+    const error = this.#lastError;
+    if (this.#watched !== undefined || !(error instanceof CallRefusedError)) return undefined;
+    return isNodeFull(error) || error.status === 'UNAVAILABLE' ? undefined : error;
   }
 
   stats(): ClusterWatchStats {
@@ -146,44 +180,73 @@ export class ClusterWatch implements ClusterSource {
   }
 
   async #run(): Promise<void> {
-    let retries = 0;
+    const { random } = this.#options;
     let last: string | undefined;
     while (!this.#isClosed) {
       const startedAt = performance.now();
       let hasSynced = false;
+      this.#hasMetFullNode = false;
       for (const address of this.#candidates(last)) {
-        const connected = await this.#attempts.connect(address, NEXT_NODE_AFTER_MS);
-        if (this.#isClosed) return connected?.connection.close();
-        if (connected !== undefined) hasSynced = await this.#follow(connected);
-        last = connected?.address ?? address;
+        let connected = await this.#attempts.connect(address, NEXT_NODE_AFTER_MS, BUSY_NODE_MS * (0.5 + random.next()));
+        last = address;
+        while (connected !== undefined) {
+          if (this.#isClosed) return connected.connection.close();
+          last = connected.address;
+          hasSynced = await this.#follow(connected);
+          connected = this.#betterNode;
+          this.#betterNode = undefined;
+        }
         // A synced watch has refreshed the list of candidates, so start over.
         if (hasSynced || this.#isClosed) break;
       }
-      if (hasSynced) {
-        retries = 0;
-        continue;
-      }
+      if (!hasSynced && !this.#isClosed) this.#onRoundFailed();
       if (this.#isClosed) return;
-      this.#forgetLeader();
-      if (this.refusal !== undefined) this.#listeners.call();
-      const delayMs = backoffMs(retries++, ROUND_BACKOFF_MS_MIN, ROUND_BACKOFF_MS_MAX);
-      // A round that has waited for timeouts needs no further delay.
-      const roundMs = performance.now() - startedAt;
-      await this.#attempts.wait(Math.max(0, delayMs * (0.5 + this.#options.random.next()) - roundMs));
+      await this.#attempts.wait(hasSynced ? RECONNECT_JITTER_MS * random.next() : this.#roundBackoffMs(startedAt));
     }
   }
 
+  #onError(error: Error): void {
+    this.#lastError = this.#home.rejection ?? error;
+    this.#hasMetFullNode ||= isNodeFull(error);
+  }
+
+  #onRoundFailed(): void {
+    this.#failedRounds += 1;
+    this.#forgetLeader();
+    if (this.refusal !== undefined) this.#listeners.call();
+    if (performance.now() < this.#warnAt) return;
+    this.#warnAt = Number.POSITIVE_INFINITY;
+    const cause = this.#lastError?.message ?? 'no node is known';
+    process.emitWarning(`a cluster reader gets no updates, and keeps its last known state while it retries: ${cause}`, {
+      type: 'FunknodeWarning',
+      code: 'FUNK_READER_STALE',
+    });
+  }
+
+  #roundBackoffMs(startedAt: number): number {
+    const retries = this.#failedRounds - 1;
+    const jitter = 0.5 + this.#options.random.next();
+    if (this.#hasMetFullNode) return jitter * backoffMs(retries, FULL_BACKOFF_MS_MIN, FULL_BACKOFF_MS_MAX);
+    // A round that has waited for timeouts needs no further delay.
+    const roundMs = performance.now() - startedAt;
+    return Math.max(0, jitter * backoffMs(retries, ROUND_BACKOFF_MS_MIN, ROUND_BACKOFF_MS_MAX) - roundMs);
+  }
+
+  #shuffled(addresses: readonly string[]): string[] {
+    const copy = [...addresses];
+    shuffle(this.#options.random, copy);
+    return copy;
+  }
+
   /**
-   * Returns the addresses to try: the known nodes, then the contacts, and finally the node that just failed. The known
-   * nodes are shuffled, so that the clients of a failed node spread out across the cluster. The known nodes may all
+   * Returns the addresses to try: the known nodes, then the contacts, and finally the node that just failed. Both lists
+   * are shuffled, so that readers spread out across the cluster. The known nodes may all
    * have moved, so contacts with a host name are also tried after each connection timeout.
    */
   *#candidates(last: string | undefined): Generator<string> {
-    const shuffled = [...this.#known];
-    shuffle(this.#options.random, shuffled);
-    const contacts = this.#options.contacts();
+    const contacts = this.#shuffled(this.#options.contacts());
     const names = contacts.filter((contact) => namedEndpoint(contact) !== undefined);
-    const all = [...new Set([...shuffled, ...contacts])];
+    const all = [...new Set([...this.#shuffled(this.#known), ...contacts])];
     const order = all.length < 2 || last === undefined ? all : [...all.filter((one) => one !== last), last];
     let turn = 0;
     for (const address of order) {
@@ -194,15 +257,21 @@ export class ClusterWatch implements ClusterSource {
     }
   }
 
-  async #connect(address: string, signal: AbortSignal): Promise<ClientConnection> {
+  async #connect(
+    address: string,
+    signal: AbortSignal,
+    onConnecting: (client: Client) => void,
+  ): Promise<ClientConnection> {
     const credentials = this.#options.credentials?.();
+    const allowsSlowLink = this.#options.random.next() < SLOW_LINK_SHARE;
     const options = {
       timeoutMs: CONNECT_TIMEOUT_MS,
+      ...(allowsSlowLink && { connectTimeoutMs: SLOW_LINK_STEP_MS }),
       keepalive: KEEPALIVE,
       signal,
       ...(credentials && { credentials }),
     };
-    return await openConnection(managementEndpoint(address), options, this.#home);
+    return await openConnection(managementEndpoint(address), options, this.#home, onConnecting);
   }
 
   /**
@@ -216,30 +285,86 @@ export class ClusterWatch implements ClusterSource {
     this.#home.rejection = undefined;
     const client = new ManagementClient(connection);
     const cluster = new WatchedCluster();
-    const timers = new WatchTimers((error) => aborter.abort(error));
-    try {
-      timers.expectSync(address, handshakeOf(connection.client)?.roundTripMs ?? 0);
+    const syncMs = SYNC_TIMEOUT_MS + SYNC_ROUND_TRIPS * (handshakeOf(connection.client)?.roundTripMs ?? 0);
+    const syncTimer = setTimeout(() => aborter.abort(new Error(`${address} did not send its state in time`)), syncMs);
+    let search: NodeSearch | undefined;
+    const watch = async (): Promise<void> => {
       for await (const change of client.watch({ signal })) {
         cluster.take(change);
         this.#checkCluster(cluster);
         if (!cluster.isSynced) continue;
-        if (change.kind === 'synced') this.#onSynced(address, timers);
-        if (!isUseless(cluster)) this.#attempts.cancel();
+        clearTimeout(syncTimer);
+        if (change.kind === 'synced') this.#onSynced(address);
         this.#publish(cluster);
-        timers.onStatus({ isUseless: isUseless(cluster), hasOthers: this.#known.some((one) => one !== address) });
+        this.#credentials.onUse();
+        if (isUseless(cluster)) search ??= this.#searchBetterNode(address, cluster, aborter);
+        else {
+          search?.cancel();
+          search = undefined;
+        }
       }
+    };
+    try {
+      await retryWhileBusy(watch, SYNC_TIMEOUT_MS, signal);
     } catch (error) {
-      if (!this.#isClosed) this.#lastError = this.#home.rejection ?? (error as Error);
+      if (!this.#isClosed) this.#onError(error as Error);
+      if (isNodeFull(error) && this.#state === undefined) await this.#listOtherNodes(client, signal);
     } finally {
-      timers.clear();
+      clearTimeout(syncTimer);
+      search?.cancel();
+      if (cluster.isSynced) this.#warnAt = performance.now() + STALE_AFTER_MS;
       client.close();
       this.#watched = undefined;
     }
     return cluster.isSynced;
   }
 
-  #onSynced(address: string, timers: WatchTimers): void {
-    timers.onSynced();
+  /** A full node may be the only one whose address the reader has. */
+  async #listOtherNodes(client: ManagementClient, signal: AbortSignal): Promise<void> {
+    const list = await client.members({}, { signal }).catch(() => undefined);
+    if (list !== undefined) this.#learnNodes(list.members);
+  }
+
+  /** In a partition, the nodes that have the leader are the ones that the watched node takes for failed. */
+  #searchBetterNode(watched: string, cluster: WatchedCluster, watch: AbortController): NodeSearch {
+    const candidates = (): string[] => {
+      const failed = cluster.members.filter((member) => member.serfState === 'failed' && keepsMap(member));
+      const lists = [this.#options.contacts(), failed.map((member) => member.managementAddress), this.#known];
+      // A non-member that has a leader is left only for a node that is known to keep the map.
+      const useful = cluster.status?.leaderId === '' ? lists : [this.#known];
+      const all = new Set(useful.flatMap((list) => this.#shuffled(list)));
+      // A host name may lead to another node next time.
+      return [...all].filter((one) => one !== '' && (one !== watched || namedEndpoint(one) !== undefined));
+    };
+    return new NodeSearch({
+      random: this.#options.random,
+      candidates,
+      open: async (address, signal, onConnecting) => {
+        const connection = await this.#connect(address, signal, onConnecting);
+        if (cluster.status?.kind === 'non-member' && this.#known.includes(address)) return connection;
+        const check = new AbortController();
+        const timer = setTimeout(() => check.abort(), SYNC_TIMEOUT_MS);
+        signal.addEventListener('abort', () => check.abort());
+        try {
+          await this.#identify(connection.client, check.signal, true);
+          return connection;
+        } catch (error) {
+          connection.close();
+          throw error;
+        } finally {
+          clearTimeout(timer);
+        }
+      },
+      onFound: (connected) => {
+        this.#betterNode = connected;
+        watch.abort(new Error('the node has no leader or no shard map'));
+      },
+    });
+  }
+
+  #onSynced(address: string): void {
+    this.#attempts.cancel();
+    this.#failedRounds = 0;
     this.#watched = address;
     this.#watches += 1;
   }
@@ -249,12 +374,15 @@ export class ClusterWatch implements ClusterSource {
     this.#state = cluster.picture(this.#state);
     // The watched node takes the reader along if its cluster merges into another.
     if (this.#state?.clusterId !== before) this.#home.id = this.#state?.clusterId ?? this.#home.id;
-    const alive = cluster.members.filter((member) => member.serfState === 'alive' && member.managementAddress !== '');
-    const keepsMap = alive.filter((member) => member.kind === 'voter' || member.kind === 'non-voter');
-    // Seeds and service nodes have the member list, but not the shard map.
-    const useful = keepsMap.length > 0 ? keepsMap : alive;
-    this.#known = useful.slice(0, KNOWN_MAX).map((member) => member.managementAddress);
+    this.#learnNodes(cluster.members);
     this.#listeners.call();
+  }
+
+  #learnNodes(members: readonly ClusterMember[]): void {
+    const alive = members.filter((member) => member.serfState === 'alive' && member.managementAddress !== '');
+    // Seeds and service nodes have the member list, but not the shard map.
+    const useful = alive.some(keepsMap) ? alive.filter(keepsMap) : alive;
+    this.#known = useful.slice(0, KNOWN_MAX).map((member) => member.managementAddress);
   }
 
   /** Marks the leader as unknown after a round in which no node responded. The members and the shard map are kept. */
@@ -279,40 +407,6 @@ function isUseless({ status }: WatchedCluster): boolean {
   return status === undefined || status.kind === 'non-member' || status.leaderId === '';
 }
 
-/** The timeouts that end a watch. */
-class WatchTimers {
-  readonly #end: (error: Error) => void;
-  #sync: NodeJS.Timeout | undefined;
-  #switchTimer: NodeJS.Timeout | undefined;
-
-  constructor(end: (error: Error) => void) {
-    this.#end = end;
-  }
-
-  expectSync(address: string, roundTripMs: number): void {
-    const timeoutMs = SYNC_TIMEOUT_MS + SYNC_ROUND_TRIPS * roundTripMs;
-    this.#sync = setTimeout(() => this.#end(new Error(`${address} did not send its state in time`)), timeoutMs);
-  }
-
-  onSynced(): void {
-    clearTimeout(this.#sync);
-  }
-
-  /** Schedules a switch to another node if the current one has incomplete information and another is available. */
-  onStatus({ isUseless: useless, hasOthers }: { readonly isUseless: boolean; readonly hasOthers: boolean }): void {
-    if (useless && hasOthers) {
-      this.#switchTimer ??= setTimeout(
-        () => this.#end(new Error('the node has no leader or no shard map')),
-        LEADERLESS_TIMEOUT_MS,
-      );
-      return;
-    }
-    clearTimeout(this.#switchTimer);
-    this.#switchTimer = undefined;
-  }
-
-  clear(): void {
-    clearTimeout(this.#sync);
-    clearTimeout(this.#switchTimer);
-  }
+function keepsMap({ kind }: ClusterMember): boolean {
+  return kind === 'voter' || kind === 'non-voter';
 }

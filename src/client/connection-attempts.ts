@@ -1,20 +1,31 @@
 /** Lets a client try the next node while a slow connection attempt continues. */
+import type { Client } from '@grpc/grpc-js';
+import { handshakeOf } from '../io/channels/channel.ts';
 import type { ClientConnection } from './client-connection.ts';
 import { UnreachableError } from './client-errors.ts';
 
 /** `open` must have a timeout. */
-type Open = (address: string, signal: AbortSignal) => Promise<ClientConnection>;
+export type Open = (
+  address: string,
+  signal: AbortSignal,
+  onConnecting: (client: Client) => void,
+) => Promise<ClientConnection>;
 
 export interface Connected {
   readonly address: string;
   readonly connection: ClientConnection;
 }
 
+interface Attempt {
+  readonly aborter: AbortController;
+  client?: Client;
+}
+
 export class ConnectionAttempts {
   readonly #open: Open;
   readonly #onError: (error: Error) => void;
   /** The attempts by address, each until it fails or the caller takes its connection. */
-  readonly #pending: Map<string, AbortController> = new Map();
+  readonly #pending: Map<string, Attempt> = new Map();
   readonly #connected: Connected[] = [];
   /** The address that `connect` is waiting for. */
   #awaited: string | undefined;
@@ -27,12 +38,15 @@ export class ConnectionAttempts {
 
   /**
    * Resolves with a connection to this address or an earlier one, which the caller must close. Resolves with undefined
-   * if this attempt fails, or after `waitMs`. The other attempts continue, because the node may prove unusable.
+   * if this attempt fails, or after `waitMs`. A host that has accepted the connection gets `busyMs` more, because another
+   * attempt would add to an overload. The other attempts continue, because the node may prove unusable.
    */
-  async connect(address: string, waitMs: number): Promise<Connected | undefined> {
+  async connect(address: string, waitMs: number, busyMs: number): Promise<Connected | undefined> {
     if (this.#connected.length === 0 && !this.#pending.has(address)) void this.#attempt(address);
     this.#awaited = address;
     await this.wait(waitMs);
+    const client = this.#pending.get(address)?.client;
+    if (client !== undefined && handshakeOf(client)?.isAccepted) await this.wait(busyMs);
     this.#awaited = undefined;
     const connected = this.#connected.shift();
     if (connected !== undefined) this.#pending.delete(connected.address);
@@ -54,22 +68,25 @@ export class ConnectionAttempts {
 
   /** Ends the wait and the attempts. */
   cancel(): void {
-    for (const attempt of this.#pending.values()) attempt.abort();
+    for (const attempt of this.#pending.values()) attempt.aborter.abort();
     this.#pending.clear();
     for (const { connection } of this.#connected.splice(0)) connection.close();
     this.#endWait();
   }
 
   async #attempt(address: string): Promise<void> {
-    const attempt = new AbortController();
+    const attempt: Attempt = { aborter: new AbortController() };
+    const { signal } = attempt.aborter;
     this.#pending.set(address, attempt);
     try {
-      const connection = await this.#open(address, attempt.signal);
-      if (attempt.signal.aborted) return connection.close();
+      const connection = await this.#open(address, signal, (client) => {
+        attempt.client = client;
+      });
+      if (signal.aborted) return connection.close();
       this.#connected.push({ address, connection });
       this.#endWait();
     } catch (error) {
-      if (attempt.signal.aborted) return;
+      if (signal.aborted) return;
       this.#pending.delete(address);
       this.#onError(error as Error);
       if (address === this.#awaited) this.#endWait();

@@ -1,27 +1,30 @@
 /**
- * Tracks a client's current credentials. Credentials from a `funkctl login` file are reloaded when the file changes,
- * and renewed while the client is in use. Even a program that runs for years therefore needs to load them only once.
+ * Tracks a client's current credentials. A user's credential is reloaded and renewed for as long as the client is open,
+ * so even a program that runs for years needs to load it only once.
  */
-import { statSync } from 'node:fs';
-import { type Credential, readCredential, type StoredCredential, writeCredential } from '../io/tls/credential-file.ts';
+import type { Credential } from '../io/tls/credential-file.ts';
 import { SecureConnect } from '../io/tls/secure-connect.ts';
-import type { Endpoint } from '../model/endpoint.ts';
 import type { ClusterCredentials } from './client-options.ts';
+import { RenewedCredential, type RenewingClient } from './renewed-credential.ts';
 
-/** The minimum intervals between checks of the file and between renewal attempts. */
-export const FILE_CHECK_INTERVAL_MS = 100;
-const RENEW_EVERY_MS = 600_000;
-const RENEWAL_TIMEOUT_MS = 10_000;
+/** Clients that were given the same object share its renewals, which may exist only in memory. */
+const renewed: WeakMap<Credential, RenewedCredential> = new WeakMap();
 
 export class CurrentCredentials {
   readonly connect: SecureConnect;
-  #current: ClusterCredentials | undefined;
-  #seen = '';
-  #nextCheckAt = 0;
-  #renewAt = 0;
+  readonly #given: ClusterCredentials | undefined;
+  readonly #client: RenewingClient | undefined;
+  readonly #renewed: RenewedCredential | undefined;
 
-  constructor(given: ClusterCredentials | undefined) {
-    this.#current = given;
+  /** Without `client`, it only follows the file and the renewals of other clients. */
+  constructor(given: ClusterCredentials | undefined, client?: RenewingClient) {
+    this.#given = given;
+    this.#client = client;
+    if (given !== undefined && isUserCredential(given)) {
+      this.#renewed = renewed.get(given) ?? new RenewedCredential(given);
+      renewed.set(given, this.#renewed);
+      if (client !== undefined) this.#renewed.add(client);
+    }
     const isPlain = given === undefined || (given.login !== undefined && given.authorities.length === 0);
     const material = (): ClusterCredentials => this.value ?? { authorities: [] };
     const identity = {
@@ -35,60 +38,19 @@ export class CurrentCredentials {
 
   /** The current credentials. After a change, this returns a new object. */
   get value(): ClusterCredentials | undefined {
-    const held = this.#current;
-    if (held === undefined || !isStored(held) || performance.now() < this.#nextCheckAt) return held;
-    this.#nextCheckAt = performance.now() + FILE_CHECK_INTERVAL_MS;
-    const stamp = fileFingerprint(held.path);
-    if (stamp !== undefined && stamp !== this.#seen) {
-      this.#seen = stamp;
-      this.#current = { ...held, ...readRenewed(held) };
-    }
-    return this.#current;
+    return this.#renewed?.value ?? this.#given;
   }
 
-  /**
-   * Records that the credentials were used with the node at `at`. They are renewed through that node once half of their
-   * lifetime has passed, or if a new CA has started issuing certificates.
-   */
-  onUse(at: Endpoint): void {
-    const held = this.#current;
-    if (held === undefined || !isStored(held) || performance.now() < this.#renewAt) return;
-    this.#renewAt = performance.now() + RENEW_EVERY_MS;
-    // Ignore failures, because there will be many more attempts before the certificate expires.
-    this.#renew(at, held).catch(() => undefined);
+  /** Must be called when the client uses the cluster, because the program may exit before the timer fires. */
+  onUse(): void {
+    this.#renewed?.onUse();
   }
 
-  async #renew(at: Endpoint, held: StoredCredential): Promise<void> {
-    const { credentialExpiry: endOf, isCaBeingRotated: isExchanging, renewLogin } = await import('./login.ts');
-    const signal = AbortSignal.timeout(RENEWAL_TIMEOUT_MS);
-    if (!endOf(held).isHalfOver && !(await isExchanging(at, held, signal))) return;
-    const renewed = { ...held, ...(await renewLogin(at, held, { signal })) };
-    this.#current = renewed;
-    // If the program is not allowed to write the file, the renewed credential is kept only in memory.
-    writeCredential(renewed, held.path);
+  close(): void {
+    if (this.#client !== undefined) this.#renewed?.remove(this.#client);
   }
 }
 
-function isStored(credentials: ClusterCredentials): credentials is ClusterCredentials & StoredCredential {
-  return 'path' in credentials && 'user' in credentials && credentials.certificate !== undefined;
-}
-
-/** Returns a fingerprint of the file, or undefined if it is inaccessible or missing, as after `funkctl logout`. */
-function fileFingerprint(path: string): string | undefined {
-  try {
-    const found = statSync(path, { throwIfNoEntry: false });
-    return found && `${found.ino} ${found.mtimeMs} ${found.size}`;
-  } catch {
-    return undefined;
-  }
-}
-
-/** Reads the stored credential. Returns an empty object if the file is corrupt or now holds a different identity. */
-function readRenewed({ path, user, domain }: StoredCredential): Partial<Credential> {
-  try {
-    const found = readCredential(path);
-    return found.user === user && found.domain === domain ? found : {};
-  } catch {
-    return {};
-  }
+function isUserCredential(credentials: ClusterCredentials): credentials is ClusterCredentials & Credential {
+  return 'user' in credentials && 'endpoints' in credentials && credentials.certificate !== undefined;
 }

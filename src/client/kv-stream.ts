@@ -27,6 +27,7 @@ import { MANAGEMENT_PORT } from './client.ts';
 import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
 import { type ClusterCredentials, authorizationMetadata } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
+import { isNodeFull } from './busy-nodes.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
 import { identifyNode } from './node-identity.ts';
@@ -91,7 +92,9 @@ class KvStream implements Disposable {
   /** The connection is opened on the first request. */
   constructor(endpoints: readonly Endpoint[], credentials: ClusterCredentials | undefined) {
     this.#endpoints = endpoints;
-    this.#credentials = new CurrentCredentials(credentials);
+    this.#credentials = new CurrentCredentials(credentials, {
+      nodes: () => [...(this.#connection ? [this.#connection.at] : []), ...endpoints],
+    });
     this.#home = new HomeCluster({
       endpoints: () => endpoints,
       identify: identifyNode(() => this.#credentials.value),
@@ -172,6 +175,7 @@ class KvStream implements Disposable {
   [Symbol.dispose](): void {
     this.#isClosed = true;
     this.#home.close();
+    this.#credentials.close();
     if (this.#connection !== undefined) this.#abandon(this.#connection, 'the client is closed');
   }
 
@@ -199,7 +203,7 @@ class KvStream implements Disposable {
     };
     this.#connection = connection;
     stream.on('data', (message: KvExchangeResponse__Output) => {
-      this.#credentials.onUse(at);
+      this.#credentials.onUse();
       connection.keepsOrder ||= message.keepsOrder;
       for (const answer of message.answers)
         if (answer.error?.code === 'FUNK_STOPPED') this.#abandon(connection, 'the node is stopping');
@@ -219,6 +223,7 @@ class KvStream implements Disposable {
     if (connection.hasFailed) return;
     connection.hasFailed = true;
     const status = statusOf(error);
+    if (isNodeFull(error)) return this.#abandon(connection, error.message, new BusyError(status.details));
     const refusal = toAuthError(status);
     const isTlsError = refusal?.status === 'UNAUTHENTICATED' || /certificate|issuer/i.test(status.details);
     const problem = isTlsError ? await credentialProblem(connection.at, this.#credentials.value) : undefined;

@@ -105,7 +105,8 @@ export async function findCredential(endpoint: string | Endpoint, options: Login
 /** Returns true if the node's certificate chain shows that the credential's CA is being rotated out. */
 export async function isCaBeingRotated(at: Endpoint, credential: Credential, signal: AbortSignal): Promise<boolean> {
   const { domain, chain } = await fetchPresentedNode(at, signal);
-  return domain === credential.domain && caStatus(credential, chain) === 'exchanging';
+  if (domain !== credential.domain) throw new NodeNotReachedError(`${formatEndpoint(at)} belongs to another cluster`);
+  return caStatus(credential, chain) === 'exchanging';
 }
 
 /**

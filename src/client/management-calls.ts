@@ -1,6 +1,6 @@
 /** The gRPC side of the management client: connecting, reading streams, and converting errors. */
 import { type Client, type ClientDuplexStream, status as grpcStatus } from '@grpc/grpc-js';
-import { handshakeOf } from '../io/channels/channel.ts';
+import { handshakeOf, wasTurnedAway } from '../io/channels/channel.ts';
 import type { HomeCluster } from '../io/channels/home-cluster.ts';
 import { deadlineIn } from '../io/deadlines.ts';
 import type { Endpoint } from '../model/endpoint.ts';
@@ -10,14 +10,20 @@ import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import type { CallableMethod } from '../api/management/unary-call.ts';
 import { statusOf } from '../io/grpc-status.ts';
 import { ClientConnection } from './client-connection.ts';
-import { CallRefusedError, TimedOutError, UnreachableError } from './client-errors.ts';
+import { CallRefusedError, TimedOutError, TurnedAwayError, UnreachableError } from './client-errors.ts';
 import { type ConnectOptions, authorizationMetadata } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 
+const TCP_TIMEOUT_MS = 3_000;
+/** A node that has accepted the connection may have thousands of handshakes to do first. */
+const ACCEPTED_STEP_MS = 10_000;
+
+/** `onConnecting` is called with the gRPC client when the attempt starts. */
 export async function openConnection(
   endpoint: Endpoint,
   options: ConnectOptions,
   home?: HomeCluster,
+  onConnecting?: (client: Client) => void,
 ): Promise<ClientConnection> {
   options.signal?.throwIfAborted();
   const { credentials, timeoutMs = 10_000 } = options;
@@ -25,14 +31,19 @@ export async function openConnection(
   const connection = new ClientConnection(endpoint, { ...channelOptions, credentials, timeoutMs }, home);
   const onAbort = (): void => connection.close();
   options.signal?.addEventListener('abort', onAbort, { once: true });
-  const { credentials: presented, client } = connection;
+  const presented = connection.credentials;
+  let client: Client | undefined;
   try {
-    await connectedInSteps(client, options.connectTimeoutMs ?? 3_000, timeoutMs);
+    client = connection.client;
+    onConnecting?.(client);
+    await connectedInSteps(client, options.connectTimeoutMs, timeoutMs);
   } catch (error) {
     connection.close();
     options.signal?.throwIfAborted();
+    if (client === undefined) throw error;
     const hasFailed = error instanceof ConnectionFailedError;
     const problem = hasFailed ? await credentialProblem(endpoint, presented) : undefined;
+    if (problem === undefined && wasTurnedAway(client)) throw new TurnedAwayError(connection.address, error);
     throw problem ?? new UnreachableError(`cannot connect to ${connection.address}`, { cause: error });
   } finally {
     options.signal?.removeEventListener('abort', onAbort);
@@ -41,16 +52,18 @@ export async function openConnection(
 }
 
 /** Allows `stepMs` for each step of the handshake. The check of the cluster is a call, which only `totalMs` limits. */
-async function connectedInSteps(client: Client, stepMs: number, totalMs: number): Promise<void> {
+async function connectedInSteps(client: Client, stepMs: number | undefined, totalMs: number): Promise<void> {
   const endAt = performance.now() + totalMs;
-  let waitMs = Math.min(stepMs, totalMs);
+  let waitMs = Math.min(stepMs ?? TCP_TIMEOUT_MS, totalMs);
   for (;;) {
     try {
       return await connected(client, deadlineIn(waitMs));
     } catch (error) {
       const handshake = handshakeOf(client);
       if (error instanceof ConnectionFailedError || handshake === undefined) throw error;
-      const until = handshake.isEstablished ? endAt : Math.min(endAt, handshake.steppedAt + stepMs);
+      const until = handshake.isEstablished
+        ? endAt
+        : Math.min(endAt, handshake.steppedAt + (stepMs ?? ACCEPTED_STEP_MS));
       waitMs = until - performance.now();
       if (waitMs < 1) throw error;
     }
@@ -77,7 +90,10 @@ export async function* readStream<Request, Response>(
   const onAbort = (): void => stream.cancel();
   signal?.addEventListener('abort', onAbort, { once: true });
   try {
-    for await (const message of stream) yield message as Response;
+    for await (const message of stream) {
+      connection.onMessage();
+      yield message as Response;
+    }
   } catch (error) {
     signal?.throwIfAborted();
     throw toClientError(error, connection.address);

@@ -8,6 +8,7 @@ import type { Identify } from '../io/channels/home-cluster.ts';
 import type { Lineage } from '../io/channels/survey.ts';
 import { deadlineIn } from '../io/deadlines.ts';
 import { statusOf } from '../io/grpc-status.ts';
+import { isNodeFull, retryWhileBusy } from './busy-nodes.ts';
 import { WrongClusterError } from './client-errors.ts';
 import { authorizationMetadata, type ClusterCredentials } from './client-options.ts';
 
@@ -24,19 +25,26 @@ interface NodeIdentity extends Lineage {
   readonly id: string;
 }
 
-/** If `clusterName` returns a name, a node in a cluster with another name is rejected with `WrongClusterError`. */
+/**
+ * If `clusterName` returns a name, a node in a cluster with another name is rejected with `WrongClusterError`. That takes
+ * a more expensive call, which is skipped in the cluster whose ID `knownId` returns.
+ */
 export function identifyNode(
   credentials: () => ClusterCredentials | undefined,
   clusterName?: () => string | undefined,
+  knownId?: () => string | undefined,
 ): Identify {
   return async (client, signal, needsLeader) => {
     let node: NodeIdentity | undefined;
     try {
       const name = clusterName?.();
-      if (name === undefined) node = await fromHealthCheck(client, signal);
-      node ??= await fromStatus(client, signal, credentials(), name);
+      const id = knownId?.();
+      const checked = name === undefined || id !== undefined ? await fromHealthCheck(client, signal) : undefined;
+      if (name === undefined || checked?.id === id) node = checked;
+      node ??= await retryWhileBusy(() => fromStatus(client, signal, credentials(), name), STATUS_TIMEOUT_MS, signal);
     } catch (error) {
-      if (error instanceof WrongClusterError || NO_RESPONSE.includes(statusOf(error).code)) throw error;
+      if (error instanceof WrongClusterError || isNodeFull(error) || NO_RESPONSE.includes(statusOf(error).code))
+        throw error;
     }
     if (needsLeader && node?.hasLeader !== true) throw new Error('the node has no leader');
     return { id: node?.id, lineage: node?.createdMs ? node : undefined };

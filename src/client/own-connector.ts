@@ -5,6 +5,7 @@ import { HomeCluster } from '../io/channels/home-cluster.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ConnectOptions } from './client-options.ts';
+import { CurrentCredentials } from './current-credentials.ts';
 import { type DuplexCall, openConnection, openDuplexCall } from './management-calls.ts';
 import { identifyNode } from './node-identity.ts';
 
@@ -26,6 +27,7 @@ export function grpcConnector(
   { signal: _first, ...options }: ConnectOptions,
   logger: Logger,
 ): OwnConnector {
+  const credentials = new CurrentCredentials(options.credentials, { nodes: () => [endpoint] });
   const home = new HomeCluster({
     endpoints: () => [endpoint],
     identify: identifyNode(() => options.credentials),
@@ -35,6 +37,7 @@ export function grpcConnector(
     const connection = await openConnection(endpoint, { ...options, ...(signal && { signal }) }, home);
     try {
       signal?.throwIfAborted();
+      credentials.onUse();
       const stream: OwnStream = openDuplexCall(connection, connection.protos.ownership.Own);
       return { address: connection.address, stream, close: () => connection.close() };
     } catch (error) {
@@ -42,5 +45,9 @@ export function grpcConnector(
       throw error;
     }
   };
-  return { connect, close: () => home.close() };
+  const close = (): void => {
+    home.close();
+    credentials.close();
+  };
+  return { connect, close };
 }

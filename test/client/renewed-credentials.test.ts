@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { CallRefusedError, connectKv, connectManagement, openClusterReader, readCredential } from '../../src/client.ts';
-import { FILE_CHECK_INTERVAL_MS } from '../../src/client/current-credentials.ts';
+import { FILE_CHECK_INTERVAL_MS } from '../../src/client/renewed-credential.ts';
 import { credentialExpiry } from '../../src/client/login.ts';
 import { signerOf } from '../../src/io/tls/authority-exchange.ts';
 import { writeCredential } from '../../src/io/tls/credential-file.ts';
@@ -70,6 +70,17 @@ describe('the credentials of a long-running client', { timeout: 120_000 }, () =>
     using client = await connectManagement(node.address, { ...LONG_TIMEOUTS, credentials: readCredential(path) });
     while (credentialExpiry(readCredential(path)).endsAt < Date.now() + 86_400_000) await client.status();
     await client.status();
+  });
+
+  it('cause a warning weeks ahead if no node can renew them', async (t) => {
+    const refusing = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })), { store, identity });
+    t.after(() => refusing.server.close());
+    const { material } = ours.user('root', { now: Date.now() - 65 * 86_400_000 });
+    const credentials = { ...material, clusterName: 'shop', user: 'root', endpoints: [] };
+    const warning = new Promise((resolve) => t.mock.method(process, 'emitWarning', resolve));
+    await using reader = openClusterReader(refusing.address, { credentials });
+    await reader.ready();
+    assert.match(String(await warning), /credential for root is valid only until .* cannot be renewed/);
   });
 
   it('are renewed when the CA is rotated', async () => {

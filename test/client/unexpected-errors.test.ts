@@ -9,7 +9,7 @@ import { after, describe, it } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { Client, type ClientDuplexStream, credentials, type ServiceError } from '@grpc/grpc-js';
 import { connectKv, connectManagement, readCredential } from '../../src/client.ts';
-import { FILE_CHECK_INTERVAL_MS } from '../../src/client/current-credentials.ts';
+import { FILE_CHECK_INTERVAL_MS } from '../../src/client/renewed-credential.ts';
 import type { EtcdFailure } from '../../src/io/etcd-client/etcd-failures.ts';
 import { EtcdMembers } from '../../src/io/etcd-client/etcd-members.ts';
 import { type CallResult, callEtcd, RPC, watchEtcd, type WatchEnd } from '../../src/io/etcd-client/etcd-rpc.ts';

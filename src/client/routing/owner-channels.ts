@@ -13,12 +13,17 @@ import { CLUSTER_CHANNEL_OPTIONS } from './cluster-resolver.ts';
 
 /** The connection timeout. A live host responds within milliseconds, whereas the call's deadline may be much later. */
 const CONNECT_MS_MAX = 3_000;
+/** Half of a connection's stream IDs. The application's own copy of grpc-js would not replace it when they run out. */
+const CALLS_MAX = 2 ** 29;
+/** How long the last calls on a replaced channel have to start. */
+const REPLACED_CLOSE_MS = 10_000;
 
 interface OwnerChannel {
   readonly channel: ChannelInterface;
   /** The callbacks that are waiting for the connection attempt. Each is called once with the result. */
   readonly waiting: Set<(isReady: boolean) => void>;
   isWatched: boolean;
+  calls: number;
 }
 
 export class OwnerChannels {
@@ -46,8 +51,14 @@ export class OwnerChannels {
 
   /** Returns the channel to `address` if it is already connected, and undefined otherwise. */
   ready(address: string): ChannelInterface | undefined {
-    const { channel } = this.#getOrCreate(address);
-    return channel.getConnectivityState(true) === connectivityState.READY ? channel : undefined;
+    const held = this.#getOrCreate(address);
+    if (held.channel.getConnectivityState(true) !== connectivityState.READY) return undefined;
+    held.calls += 1;
+    if (held.calls >= CALLS_MAX) {
+      this.#open.delete(address);
+      setTimeout(() => held.channel.close(), REPLACED_CLOSE_MS).unref();
+    }
+    return held.channel;
   }
 
   /**
@@ -86,7 +97,7 @@ export class OwnerChannels {
     const args = [`dns:///${address}`, this.#credentials, this.#options] as const;
     // This package's channels depend on the internals of its own version.
     const channel = isPackageGrpc(this.#grpc) ? openChannel(...args) : new this.#grpc.Channel(...args);
-    const created: OwnerChannel = { channel, waiting: new Set(), isWatched: false };
+    const created: OwnerChannel = { channel, waiting: new Set(), isWatched: false, calls: 0 };
     this.#open.set(address, created);
     return created;
   }

@@ -2,6 +2,7 @@
  * Connects to the first usable address of an endpoint. The name is looked up again while the attempts are pending,
  * because an attempt to reach an address that drops packets, such as a deleted pod's, takes two minutes to fail.
  */
+import { randomInt } from 'node:crypto';
 import { isIP } from 'node:net';
 import { type ChannelInterface, connectivityState } from '@grpc/grpc-js';
 import { backoffMs } from '../../base/backoff.ts';
@@ -15,6 +16,8 @@ import { type HomeCluster, labelOf } from './home-cluster.ts';
 
 /** The delay before the next address is tried, and before a slow lookup gives way to the last known addresses. */
 const STEP_MS = 250;
+/** The same delay for one of a fleet of clients, if a host has accepted its connection and so may just be busy. */
+const BUSY_STEP_MS = 3_000;
 /** The longest time between two lookups, or two attempts at one address. */
 const RETRY_MS = 1_000;
 /** How long a slow lookup is awaited if the last known addresses have failed. */
@@ -47,6 +50,8 @@ export interface Connection {
 }
 
 export class AddressRace {
+  /** Whether a server has closed a connection without responding. */
+  wasTurnedAway = false;
   readonly #to: Destination;
   readonly #onEnd: (result: Connection | string) => void;
   readonly #pending: Map<string, Omit<Connection, 'channel'>> = new Map();
@@ -85,7 +90,8 @@ export class AddressRace {
 
   #onTick(): void {
     if (performance.now() >= this.#lookUpAt) void this.#lookUp();
-    this.#advance();
+    const isQueued = performance.now() < (this.handshake?.steppedAt ?? Number.NEGATIVE_INFINITY) + BUSY_STEP_MS;
+    if (!isQueued || this.#to.home?.spreadsLoad !== true) this.#advance();
   }
 
   async #lookUp(): Promise<void> {
@@ -104,11 +110,19 @@ export class AddressRace {
     if (this.#isOver) return;
     const now = performance.now();
     const idle = this.#addresses.filter((address) => !this.#pending.has(address));
-    const untried = idle.find((address) => !this.#failedAt.has(address));
+    const untried = this.#pick(idle.filter((address) => !this.#failedAt.has(address)));
     const awaitsLookup = this.#lookups === 0 && (idle.length === 0 || now - this.#startedAt < SLOW_LOOKUP_MS);
     if (untried === undefined && this.#pending.size === 0 && !awaitsLookup) return this.#end(this.#failure);
     const next = untried ?? idle.find((address) => now - (this.#failedAt.get(address) ?? 0) >= RETRY_MS);
     if (next !== undefined) void this.#try(next);
+  }
+
+  /** A random choice keeps to the address family that the resolver prefers. */
+  #pick(addresses: readonly string[]): string | undefined {
+    const [first] = addresses;
+    if (first === undefined || this.#to.home?.spreadsLoad !== true) return first;
+    const preferred = addresses.filter((address) => isIP(address) === isIP(first));
+    return preferred[randomInt(preferred.length)];
   }
 
   async #try(address: string): Promise<void> {
@@ -120,7 +134,7 @@ export class AddressRace {
     let isClosedByServer = false;
     try {
       const how = { credentials: handshake.observe(this.#to.credentials), options: handshake.extendPings(options) };
-      home?.onConnecting({ credentials, options });
+      home?.onConnecting({ credentials, options }, labelOf({ at, address }));
       const client = await dial(at, address, how, lifetime.signal);
       handshake.onEstablished();
       const channel = client.getChannel();
@@ -137,6 +151,7 @@ export class AddressRace {
     } catch (error) {
       const reason = lifetime.signal.aborted ? 'the connection was closed or timed out' : statusOf(error).details;
       this.#failure = reason.startsWith(NOT_CONNECTED) ? reason : `${NOT_CONNECTED}. Last error: ${reason}`;
+      this.wasTurnedAway ||= !lifetime.signal.aborted && handshake.isUnanswered;
       home?.onFailed(labelOf({ at, address }), reason);
       lifetime.abort();
       this.#pending.delete(address);

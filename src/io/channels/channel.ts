@@ -1,18 +1,17 @@
 /**
  * A gRPC channel that looks its host name up for every new connection, and verifies the connection before a call uses
  * it. A channel of grpc-js does neither: it reconnects to the addresses that it has, and sends its calls immediately.
- * This channel therefore also takes over the resending of calls that a closing connection has not accepted.
+ * This channel therefore also takes over the resending of calls that a closing connection has not accepted. It
+ * replaces a connection that has run out of stream IDs, on which grpc-js would fail every call.
  */
 import * as grpc from '@grpc/grpc-js';
 import { backoffMs } from '../../base/backoff.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { grpcTarget, parseEndpoint } from '../../model/endpoint.ts';
 import { grpcForChannels } from '../grpc-channel.ts';
-import { namedEndpoint } from '../host-names.ts';
-import { openAddressChannel } from './address-channel.ts';
 import { AddressRace, type Connection, type Destination } from './address-race.ts';
 import type { Handshake } from './handshake.ts';
-import { type Call, CHANNEL_CLOSED, ResendableCall } from './resendable-call.ts';
+import { type Call, CHANNEL_CLOSED, isOutOfStreamIds, ResendableCall } from './resendable-call.ts';
 
 const { IDLE, CONNECTING, READY, TRANSIENT_FAILURE, SHUTDOWN } = grpc.connectivityState;
 const BACKOFF_MS = 100;
@@ -37,8 +36,6 @@ export function openChannel(
   const address = target.replace(/^dns:\/\/\//, '');
   const at = parseEndpoint(address);
   if (at === undefined) return new (grpcForChannels().Channel)(target, credentials, options);
-  if (checks.home === undefined && namedEndpoint(address) === undefined)
-    return openAddressChannel(at, credentials, options);
   return new VerifiedChannel({ at, credentials, options, ...checks, known: checks.home?.addresses ?? new Map() });
 }
 
@@ -58,6 +55,12 @@ export function isSettingUp(client: grpc.Client): boolean {
 export function hasNeverConnected(client: grpc.Client): boolean {
   const channel = client.getChannel();
   return channel instanceof VerifiedChannel && !channel.hasConnected;
+}
+
+/** Returns true if a server has closed the client's latest connection without responding. */
+export function wasTurnedAway(client: grpc.Client): boolean {
+  const channel = client.getChannel();
+  return channel instanceof VerifiedChannel && channel.wasTurnedAway;
 }
 
 /** Closes a client once none of its calls can need another connection. Calls in flight continue. */
@@ -92,6 +95,10 @@ class VerifiedChannel implements grpc.ChannelInterface {
 
   get handshake(): Handshake | undefined {
     return this.#state === CONNECTING ? this.#race?.handshake : this.#connection?.handshake;
+  }
+
+  get wasTurnedAway(): boolean {
+    return this.#race?.wasTurnedAway === true;
   }
 
   createCall(...args: Request['args']): Call {
@@ -175,7 +182,8 @@ class VerifiedChannel implements grpc.ChannelInterface {
         connection.handshake.onResponse(sentAt);
       },
       onMessage: () => this.#to.home?.onMessage(connection.lifetime),
-      resend: () => {
+      resend: (result) => {
+        if (isOutOfStreamIds(result)) connection.lifetime.abort();
         calls.refused += 1;
         // On a connection that remains open, grpc-js has already sent the call again.
         if (connection === this.#connection || this.#refusingConnections >= REFUSING_CONNECTIONS_MAX) return false;

@@ -2,6 +2,7 @@
  * Times the steps of a new connection: TCP, TLS, HTTP/2 and the check of its cluster. Each takes a round trip, so their
  * times tell a slow link from a silent server, and show how much longer everything else will take on that link.
  */
+import type { Socket } from 'node:net';
 import type { ChannelCredentials, ChannelOptions } from '@grpc/grpc-js';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 
@@ -17,6 +18,17 @@ export class Handshake {
   /** An estimate that errs on the high side. It is 0 until the server has responded. */
   roundTripMs = 0;
   #acceptedAt = 0;
+  #socket: Socket | undefined;
+
+  /** Whether the TCP handshake has completed, which shows that the host is up. */
+  get isAccepted(): boolean {
+    return this.#socket !== undefined;
+  }
+
+  /** Whether the server has accepted the connection, but sent nothing on it. */
+  get isUnanswered(): boolean {
+    return this.#socket?.bytesRead === 0;
+  }
 
   /** Returns credentials that report the steps. They are the one place to which grpc-js passes its sockets. */
   observe(credentials: ChannelCredentials): ChannelCredentials {
@@ -25,6 +37,7 @@ export class Handshake {
       const connector = credentials._createSecureConnector(...args);
       const connect = connector.connect.bind(connector);
       connector.connect = async (socket) => {
+        this.#socket = socket;
         this.#acceptedAt = performance.now();
         this.#onStep();
         const secured = await connect(socket);

@@ -58,6 +58,11 @@ export interface HomeClusterOptions {
   readonly stayAdvice?: string | undefined;
   /** Whether a new client refuses to choose between clusters that have equal shares of its endpoints. */
   readonly refusesTie?: boolean;
+  /**
+   * Whether the client may be one of thousands. It then starts at a random address, and compares that with as few others
+   * as a majority needs. A tie goes to the endpoint that is listed first.
+   */
+  readonly spreadsLoad?: boolean;
   /** The methods that may be called on a node that has no cluster, and so may yet join another. Default: none. */
   readonly diagnostics?: readonly string[];
 }
@@ -91,6 +96,8 @@ export class HomeCluster {
   #choosing: Promise<void> | undefined;
   #reviewing: Promise<void> | undefined;
   #firstSurvey: Survey | undefined;
+  /** With `spreadsLoad`, this takes the place of the first survey, unless it leaves a doubt. */
+  #spotCheck: Survey | undefined;
   #latestSurvey: Survey | undefined;
   /** Which clusters have responded at which addresses, as `ID LABEL`. */
   readonly #sites: Set<string> = new Set();
@@ -106,11 +113,16 @@ export class HomeCluster {
     this.#options = options;
   }
 
+  get spreadsLoad(): boolean {
+    return this.#options.spreadsLoad === true;
+  }
+
   /** Must be called when a connection attempt starts. `how` is used for the connections of surveys. */
-  onConnecting(how: DialOptions): void {
+  onConnecting(how: DialOptions, label: string): void {
     this.#how = how;
-    if (this.id === undefined && this.#hasChoice)
-      this.#firstSurvey ??= this.#survey(this.#options.endpoints(), FIRST_SURVEY);
+    if (this.id !== undefined || !this.#hasChoice) return;
+    if (!this.spreadsLoad) this.#firstSurvey ??= this.#survey(this.#options.endpoints(), FIRST_SURVEY);
+    else if (!this.#winsTie(label)) this.#spotCheck ??= this.#startSpotCheck(label);
   }
 
   /** Rejects with the reason if a new connection must not be used. `label` names its address in messages. */
@@ -174,6 +186,7 @@ export class HomeCluster {
     clearTimeout(this.#timer);
     clearTimeout(this.#recheckTimer);
     this.#firstSurvey?.end();
+    this.#spotCheck?.end();
     this.#latestSurvey?.end();
   }
 
@@ -183,7 +196,7 @@ export class HomeCluster {
 
   /** Whether the other addresses could overrule the one that responds first. */
   get #hasChoice(): boolean {
-    return this.#addressCount >= (this.#options.refusesTie ? 2 : 3);
+    return this.#addressCount >= (this.#options.refusesTie || this.spreadsLoad ? 2 : 3);
   }
 
   /** Surveys the endpoints, at most once a second, and resolves with true if one of them leads to this cluster. */
@@ -225,9 +238,11 @@ export class HomeCluster {
   #choose(first: string, label: string): Promise<void> {
     const { refusesTie = false } = this.#options;
     const choose = async (): Promise<void> => {
-      const surveyed = this.#hasChoice ? await this.#finishFirstSurvey(first) : [];
+      const isSettled = !this.#hasChoice || (this.spreadsLoad && (await this.#isConfirmed(first, label)));
+      const surveyed = isSettled ? [] : await this.#finishFirstSurvey(first);
       const seen = surveyed.map((one) => (labelOf(one) === label ? { ...one, id: one.id ?? first } : one));
-      const ids = [...new Set([first, ...seen.flatMap(({ id }) => id ?? [])])];
+      const listed = seen.flatMap(({ id }) => id ?? []);
+      const ids = [...new Set(this.spreadsLoad ? [...listed, first] : [first, ...listed])];
       const [most = first, second] = ids.sort((a, b) => count(seen, b) - count(seen, a));
       const isTie = refusesTie && second !== undefined && count(seen, second) === count(seen, most);
       const labels = ids.flatMap((id) => seen.find((one) => one.id === id) ?? []).map(labelOf);
@@ -240,6 +255,36 @@ export class HomeCluster {
       this.#choosing = undefined;
     });
     return this.#choosing;
+  }
+
+  #startSpotCheck(label: string): Survey {
+    const total = Math.min(this.#addressCount, FIRST_SURVEY.addressesMax);
+    return new Survey(this.#isClosed ? [] : this.#options.endpoints(), {
+      ...FIRST_SURVEY,
+      addressesMax: Math.floor(total / 2),
+      skips: (one) => labelOf(one) === label,
+      probe: (one, signal) => this.#probe(one, signal),
+    });
+  }
+
+  /** Resolves with true if the addresses that the spot check has left out are too few to overrule `first`. */
+  async #isConfirmed(first: string, label: string): Promise<boolean> {
+    const total = Math.min(this.#addressCount, FIRST_SURVEY.addressesMax);
+    if (this.#winsTie(label)) return true;
+    // The servers may have started since they were probed, or the client may have ended up at the probed one.
+    const hasWitness = this.#spotCheck?.seen.some((one) => one.id !== undefined && labelOf(one) !== label);
+    if (this.#spotCheck === undefined || (this.#spotCheck.isOver && !hasWitness))
+      this.#spotCheck = this.#startSpotCheck(label);
+    this.#spotCheck.endIn(CHOICE_MS);
+    const others = (await this.#spotCheck.result()).filter((one) => labelOf(one) !== label);
+    const leftOut = Math.ceil(total / 2) - 1;
+    return others.every(({ id = first }) => id === first) && 1 + count(others, first) >= leftOut;
+  }
+
+  /** Returns true if there are only two addresses, and this one belongs to the first endpoint. */
+  #winsTie(label: string): boolean {
+    const [at] = this.#options.endpoints();
+    return this.#addressCount === 2 && at !== undefined && label.split(' ')[0] === formatEndpoint(at);
   }
 
   #finishFirstSurvey(first: string): Promise<readonly Sighting[]> {

@@ -20,14 +20,19 @@ const NOT_ACCEPTED: readonly string[] = [
  * Returns true if grpc-js reports that no server has processed the call. A server can relay the same words from a call
  * of its own, but a status that is the whole response has a content type.
  */
-export function wasNotAccepted({ code, details, metadata }: StatusObject): boolean {
-  if (code !== status.UNAVAILABLE || metadata.get('content-type').length > 0) return false;
-  return NOT_ACCEPTED.includes(details);
+export function wasNotAccepted(result: StatusObject): boolean {
+  if (result.code === status.OK || result.metadata.get('content-type').length > 0) return false;
+  return (result.code === status.UNAVAILABLE && NOT_ACCEPTED.includes(result.details)) || isOutOfStreamIds(result);
+}
+
+/** Recognizes `ERR_HTTP2_OUT_OF_STREAMS`, of which grpc-js passes on only the message. */
+export function isOutOfStreamIds({ details }: StatusObject): boolean {
+  return details.includes('No stream ID is available');
 }
 
 interface AttemptListener {
   /** Called if the server has not accepted the attempt. It either continues the call again, or returns false. */
-  readonly resend: () => boolean;
+  readonly resend: (result: StatusObject) => boolean;
   readonly onAccepted: () => void;
   readonly onMessage: () => void;
 }
@@ -128,7 +133,7 @@ export class ResendableCall implements Call {
       onReceiveStatus: (result) => {
         if (this.#isResendable && !this.#isCanceled && wasNotAccepted(result)) {
           this.#attempt = undefined;
-          const isResent = attempt.listener.resend();
+          const isResent = attempt.listener.resend(result);
           if (isResent) return;
           this.#attempt = attempt;
         }

@@ -29,6 +29,8 @@ export interface Sighting extends Identity {
 export interface SurveyOptions {
   readonly addressesMax: number;
   readonly timeoutMs: number;
+  /** Returns true for an address that needs no probe. */
+  readonly skips?: (one: Sighting) => boolean;
   readonly probe: (one: Sighting, signal: AbortSignal) => Promise<Identity>;
 }
 
@@ -104,7 +106,7 @@ export class Survey {
     const staleAt = this.#staleAt.get(one);
     const probed = this.seen.filter((other) => this.#staleAt.has(other));
     const isDue = staleAt === undefined ? probed.length < this.#options.addressesMax : performance.now() >= staleAt;
-    if (this.isOver || one.id !== undefined || !isDue) return;
+    if (this.isOver || one.id !== undefined || !isDue || this.#options.skips?.(one)) return;
     this.#staleAt.set(one, performance.now() + STALE_PROBE_MS);
     const connection = new AbortController();
     this.#probes.push(connection);

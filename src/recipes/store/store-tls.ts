@@ -1,18 +1,16 @@
 /**
  * Sets up TLS for connections to the store, using certificate files, a credential, or an embedded node's certificate.
  */
-import { randomInt } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { InvalidArgumentError } from '../../base/arguments.ts';
 import type { ClusterCredentials } from '../../client/client-options.ts';
 import { CurrentCredentials } from '../../client/current-credentials.ts';
-import type { Credential } from '../../io/tls/credential-file.ts';
 import { type ClusterTls, clusterTls } from '../../io/tls/secure-options.ts';
 import { EtcdCertificates } from '../../io/etcd-client/etcd-certificates.ts';
-import { parseEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { renewalNodes } from './renewal-nodes.ts';
 import type { ResolvedSource } from './source.ts';
 import { callGuarded } from '../failure-reports.ts';
 
@@ -40,7 +38,7 @@ export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
   try {
     if (nodeTls !== undefined) return createPolledTls(nodeTls);
     if (credentials !== undefined && credentials.authorities.length > 0)
-      return createPolledTls(createRenewingTls(credentials));
+      return createRenewingTls(credentials, endpoints);
     return await fromFiles(source);
   } catch (error) {
     const what = credentials === undefined ? 'certificate files' : 'credentials';
@@ -59,18 +57,16 @@ async function fromFiles(source: ResolvedSource): Promise<StoreTls> {
   return { credentials: () => credentials, close: () => certificates[Symbol.dispose]() };
 }
 
-/**
- * Returns a function that provides the current TLS settings. A credential from `funkctl login` is reloaded when its
- * file changes, and is renewed through the management addresses that it lists.
- */
-function createRenewingTls(given: ClusterCredentials & Partial<Pick<Credential, 'endpoints'>>): () => ClusterTls {
-  const current = new CurrentCredentials(given);
-  const management = (given.endpoints ?? []).map((endpoint) => parseEndpoint(endpoint));
-  return () => {
-    const at = management.length === 0 ? undefined : management[randomInt(management.length)];
-    if (at !== undefined) current.onUse(at);
-    return clusterTls(current.value ?? given);
-  };
+/** A user's credential is reloaded when its file changes, and is renewed until the result is closed. */
+function createRenewingTls(given: ClusterCredentials, urls: readonly string[]): StoreTls {
+  const followed = new CurrentCredentials(given);
+  // This throws if the credential is unusable, so it comes before the renewal's timer is started.
+  const { credentials } = createPolledTls(() => clusterTls(followed.value ?? given));
+  const renewing = new CurrentCredentials(given, {
+    nodes: () => renewalNodes(followed.value ?? given, urls, credentials()),
+  });
+  renewing.onUse();
+  return { credentials, close: () => renewing.close() };
 }
 
 /**

@@ -1,0 +1,243 @@
+/** Takes every client and router through what a year brings: new certificates, and the end of its stream IDs. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import http2 from 'node:http2';
+import { createServer } from 'node:https';
+import { syncBuiltinESMExports } from 'node:module';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { after, describe, it, mock } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Client, credentials as grpcCredentials, ServerCredentials } from '@grpc/grpc-js';
+import { identityOf, provideIdentity } from '../../src/api/entity-services.ts';
+import {
+  connectKv,
+  connectManagement,
+  openClusterReader,
+  ownShards,
+  readCredential,
+  shardCalls,
+} from '../../src/client.ts';
+import { RENEWAL_CHECK_INTERVAL_MS } from '../../src/client/renewed-credential.ts';
+import { FunkNode, formatEndpoint, resolveNodeConfig } from '../../src/index.ts';
+import { type StoredCredential, writeCredential } from '../../src/io/tls/credential-file.ts';
+import { coordination } from '../../src/recipes.ts';
+import { HttpRouting, type RoutedNode, ShardRouter } from '../../src/routing.ts';
+import { FakeCluster } from '../servers/routing/fake-cluster.ts';
+import { WORDS, WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
+import { tempDir } from '../support/temp-dir.ts';
+
+const host = '127.0.0.1';
+const anyPort = `${host}:0`;
+const directory = tempDir('long-lived-clients');
+process.env['XDG_CONFIG_HOME'] = directory;
+const connections = mock.method(http2, 'connect');
+syncBuiltinESMExports();
+const intervals = mock.method(globalThis, 'setInterval');
+const warnings = mock.method(process, 'emitWarning', () => undefined);
+const opened: { close(): unknown }[] = [];
+
+function closedLater<T extends { close(): unknown }>(resource: T): T {
+  opened.push(resource);
+  return resource;
+}
+
+async function eventually(check: () => unknown): Promise<void> {
+  const deadline = performance.now() + 30_000;
+  for (;;) {
+    try {
+      await check();
+      return;
+    } catch (error) {
+      if (performance.now() > deadline) throw error;
+      await sleep(50);
+    }
+  }
+}
+
+function addressOf(node: FunkNode, name: string): string {
+  return formatEndpoint(node.endpoints(name).get(node.id) ?? assert.fail(name));
+}
+
+const ports = {
+  interface: host,
+  managementEndpoint: anyPort,
+  clientEndpoint: anyPort,
+  serfEndpoint: anyPort,
+  raftEndpoint: anyPort,
+};
+const voter = new FunkNode({ ...ports, bootstrap: true, secure: true, shards: 13, dataDir: join(directory, 'voter') });
+await voter.start();
+await voter.ready();
+const root = readCredential(join(directory, 'funkctl', 'clusterfunk.json'));
+const admin = closedLater(await connectManagement(addressOf(voter, 'clusterfunk.management'), { credentials: root }));
+const { token } = await admin.createToken({ nodeRole: 'non-voter' });
+// The clients know only this node, which cannot issue certificates.
+const config = resolveNodeConfig({
+  ...ports,
+  role: 'non-voter',
+  token,
+  join: [addressOf(voter, 'serf')],
+  dataDir: join(directory, 'node'),
+});
+const asProgram = { ...config, thread: 'caller', attachment: 'optional' } as const;
+const node = new FunkNode(asProgram);
+await node.start();
+await node.ready();
+const address = addressOf(node, 'clusterfunk.management');
+after(async () => {
+  for (const resource of opened.toReversed()) await resource.close();
+  await node.stop();
+  await voter.stop();
+});
+
+const logins: StoredCredential[] = [];
+
+/** Returns a credential in its own file, whose login node is gone. */
+function login(): StoredCredential {
+  const path = join(directory, `${logins.length}.json`);
+  writeCredential({ ...root, endpoints: [`${host}:1`] }, path);
+  logins.push(readCredential(path));
+  return readCredential(path);
+}
+
+const cluster = new FakeCluster(['n1', 'n2']);
+const tls = (): NonNullable<FunkNode['tls']> => voter.tls ?? assert.fail();
+
+function routedNode(id: string): RoutedNode {
+  const routed = { handle: cluster.handle(id) };
+  provideIdentity(routed, () => identityOf(voter));
+  return routed;
+}
+
+async function openReader(credentials: StoredCredential): Promise<Check> {
+  const reader = closedLater(openClusterReader(address, { credentials }));
+  await reader.ready();
+  return async (port) => {
+    await node.setEndpoint('probe', { port });
+    await eventually(() => assert.equal(reader.endpoints('probe').get(node.id)?.port, port));
+  };
+}
+
+/** Rejects unless the client works. Each call gets a new number. */
+type Check = (serial: number) => Promise<unknown>;
+
+const ROWS: Readonly<Record<string, () => Promise<Check>>> = {
+  connectManagement: async () => {
+    const client = closedLater(await connectManagement(address, { credentials: login() }));
+    return () => Promise.all([client.status(), client.status(), client.status()]);
+  },
+  connectKv: async () => {
+    const kv = closedLater(connectKv(address, { credentials: login() }));
+    return () => kv.put('key', 'value');
+  },
+  'a reader': () => openReader(login()),
+  'a reader whose file cannot be written': () => {
+    writeFileSync(join(directory, 'read-only'), '');
+    return openReader({ ...root, path: join(directory, 'read-only', 'credential.json') });
+  },
+  ownShards: async () => {
+    const shards = closedLater(await ownShards(address, {}, { credentials: login() }));
+    return () =>
+      eventually(() => assert.ok(Array.from({ length: 13 }, (_, shard) => shards.owns(shard)).some(Boolean)));
+  },
+  'the recipes': async () => {
+    const endpoints = [`https://${addressOf(voter, 'client')}`];
+    const shared = closedLater(coordination({ endpoints, credentials: login() }, { namespace: 'test' }));
+    const copy = await shared.sync('stock/');
+    const writer = closedLater(coordination(voter, { namespace: 'test' }));
+    return async (serial) => {
+      await writer.transaction((tx) => tx.put('stock/apples', String(serial)));
+      await eventually(() => assert.equal(copy.get('stock/apples')?.text, String(serial)));
+      await (await shared.lock('lock', { timeoutMs: 20_000 })).release();
+    };
+  },
+  shardCalls: async () => {
+    const server = closedLater(new WordServer('n1', { handle: new FakeCluster(['n1']).handle('n1') }));
+    await server.listen();
+    await node.setEndpoint('words', server.endpoint);
+    const credentials = grpcCredentials.createInsecure();
+    const calls = closedLater(
+      shardCalls({ source: closedLater(await node.openReader()), endpoint: 'words', credentials, shardOf: {} }),
+    );
+    const client = new Client('words', credentials, calls.clientOptions());
+    const { path, requestSerialize, responseDeserialize } = WORDS.Here;
+    return () =>
+      new Promise((resolve, reject) =>
+        client.makeUnaryRequest(path, requestSerialize, responseDeserialize, { shard: 0, text: '' }, (error, echo) =>
+          error ? reject(error) : resolve(echo),
+        ),
+      );
+  },
+  HttpRouting: async () => {
+    const server = closedLater(
+      createServer(tls(), (_request, response) => response.setHeader('connection', 'close').end('served')),
+    );
+    closedLater(new ShardRouter(routedNode('n2'), { service: 'web' })).keepCertificateCurrent(server);
+    await once(server.listen(0, host), 'listening');
+    cluster.publish('n2', 'web', { host, port: (server.address() as AddressInfo).port });
+    const router = closedLater(new ShardRouter(routedNode('n1'), { service: 'web', tls }));
+    const forward = closedLater(new HttpRouting(router)).fetch(
+      () => 1,
+      () => assert.fail(),
+    );
+    return async () => assert.equal(await (await forward(new Request('http://web/'))).text(), 'served');
+  },
+  GrpcRouting: async () => {
+    const serverCredentials = ServerCredentials.createSsl(null, []);
+    const owner = closedLater(new WordServer('n2', routedNode('n2'), { serverCredentials }));
+    owner.router.keepCertificateCurrent(serverCredentials);
+    const forwarder = closedLater(new WordServer('n1', routedNode('n1'), { tls, waitMsMax: 30_000 }));
+    await Promise.all([owner.listen(), forwarder.listen()]);
+    cluster.publish('n2', 'words', owner.endpoint);
+    return async () => {
+      const caller = new WordClient(forwarder);
+      const { error } = await caller.say(1, 'word');
+      caller.close();
+      assert.ifError(error);
+    };
+  },
+};
+
+const checks = new Map<string, Check>();
+for (const [name, open] of Object.entries(ROWS)) checks.set(name, await open());
+const serials = { last: 0 };
+
+function checkAll(times: number): void {
+  for (const [name, check] of checks)
+    it(`${name} works`, async () => {
+      for (let time = 0; time < times; time++) await check(++serials.last);
+    });
+}
+
+describe('at first', () => checkAll(1));
+
+describe('when the certificates are replaced while the clients are idle', () => {
+  it('every client renews its credential, and warns if it cannot save it', async () => {
+    const { exchange } = await admin.rotateCa();
+    await eventually(async () => {
+      await admin.rotateCa({ exchange });
+      for (const {
+        arguments: [tick, ms],
+      } of intervals.mock.calls)
+        if (ms === RENEWAL_CHECK_INTERVAL_MS) tick();
+      for (const { path } of [root, ...logins]) assert.ok(readCredential(path).certificate !== root.certificate, path);
+      assert.match(warnings.mock.calls.map((call) => call.arguments[0]).join(), /read-only.* only in memory/);
+    });
+    await eventually(async () => {
+      await admin.rotateCa({ exchange, dropsFormer: true });
+      for (const one of [voter, node]) assert.equal(identityOf(one)?.material.authorities.length, 1);
+    });
+  });
+  checkAll(1);
+});
+
+describe('when the connections run out of stream IDs', () => {
+  it('each has one left', () => {
+    const sessions = connections.mock.calls.flatMap(({ result }) => (result?.destroyed === false ? [result] : []));
+    assert.ok(sessions.length > 0);
+    for (const session of sessions) Reflect.apply(Reflect.get(session, 'setNextStreamID'), session, [2 ** 31 - 1]);
+  });
+  checkAll(3);
+});
