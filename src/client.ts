@@ -93,6 +93,8 @@ export type {
 export { withDelta } from './api/management/map-delta.ts';
 export type { ClusterState, ClusterPicture, ClusterSource, SeenMember } from './model/cluster-source.ts';
 export type { Endpoint } from './model/endpoint.ts';
+export type { ListedEndpoint } from './model/cluster-source.ts';
+export type { EndpointHealth } from './model/endpoint-health.ts';
 export type { EndpointChange } from './model/endpoint-table.ts';
 export type { KeyOperation } from './model/gossip-request.ts';
 export { PORT_NAMES, type PortKind, portKindAt } from './io/transport/port-kind.ts';

@@ -5,6 +5,8 @@ export type { ClusterReader } from './client/cluster-reader.ts';
 export type { NodeStreams } from './servers/events/node-streams.ts';
 export { LivenessSettingsError } from './core/liveness/errors.ts';
 export { type Endpoint, formatEndpoint, parseEndpoint, type ServiceEndpoint } from './model/endpoint.ts';
+export type { ListedEndpoint } from './model/cluster-source.ts';
+export type { EndpointHealth } from './model/endpoint-health.ts';
 export type { EndpointChange } from './model/endpoint-table.ts';
 export type { Boot, ClusterId, LogIndex, NodeId, ShardId, Term } from './model/ids.ts';
 export type { Member, MemberStatus } from './model/member.ts';

@@ -4,7 +4,7 @@
  */
 import { onAbort } from './abortable.ts';
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
-import { endpointTag } from '../model/cluster-source.ts';
+import { endpointTag, publishedEndpoints } from '../model/cluster-source.ts';
 import { type EndpointChange, EndpointTable, currentEndpoints } from '../model/endpoint-table.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { timersOf } from './timers-of.ts';
@@ -143,6 +143,7 @@ export function observeEndpoints(
 }
 
 function endpointsIn(picture: ClusterState, name: string | undefined): EndpointChange[] {
-  const all = currentEndpoints(picture.members);
-  return name === undefined ? all : all.filter((one) => one.name === endpointTag(name));
+  if (name === undefined) return currentEndpoints(picture.members);
+  const endpoints = [...publishedEndpoints(picture.members, name)];
+  return endpoints.map(([node, endpoint]) => ({ change: 'added', node, name: endpointTag(name), endpoint }));
 }

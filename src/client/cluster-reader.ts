@@ -23,8 +23,11 @@ import {
   type ClusterState,
   type ClusterSource,
   endpointTag,
+  type ListedEndpoint,
+  listEndpoints,
   liveEndpoints,
   ownerOf,
+  preferHealthy,
   type SeenMember,
 } from '../model/cluster-source.ts';
 import type { Timers } from '../model/ports/timers.ts';
@@ -78,7 +81,7 @@ const following: ArgumentChecks = { options: signalOptions };
 /**
  * Provides a cluster's members, endpoints, leader and shard map, both as values and as streams. The reader is not a
  * member of the cluster, and gets its updates from any node that responds. While no node responds, it keeps the last
- * known values.
+ * known members and shard map, and reports no leader.
  *
  * ```ts
  * const reader = openClusterReader(['10.0.0.1:7948', '10.0.0.2:7948']);
@@ -95,6 +98,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
         ownerOf: 'inside',
         shardOf: 'inside',
         endpoints: { name: endpointName },
+        endpointList: { name: endpointName },
         clusterStates: following,
         pictures: following,
         leaders: following,
@@ -151,7 +155,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
 
   /**
    * The `host:port` of the node that the reader is connected to. It is undefined while the reader is searching for a
-   * node, and always undefined for a reader opened on a local node.
+   * node, and for a reader opened on a local voter or non-voter.
    */
   get watched(): string | undefined {
     return this.#deps.watched();
@@ -162,7 +166,10 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     return this.clusterState()?.clusterName;
   }
 
-  /** All gossip members, sorted by name. The list is empty until the first node has responded. */
+  /**
+   * All gossip members, including those that have recently left or failed, sorted by name. The list is empty until the
+   * first node has responded.
+   */
   get members(): readonly SeenMember[] {
     return this.clusterState()?.members ?? [];
   }
@@ -203,10 +210,15 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
 
   /**
    * Returns the endpoints that live members publish under `name`, keyed by node. The `ep.` prefix is optional. The
-   * endpoints are not guaranteed to respond.
+   * endpoints are not guaranteed to respond, and include unhealthy ones: see {@link endpointList}.
    */
   endpoints(name: string): ReadonlyMap<string, Endpoint> {
     return liveEndpoints(this.members, name);
+  }
+
+  /** Returns the same endpoints as {@link endpoints}, sorted by node, each with its health. */
+  endpointList(name: string): readonly ListedEndpoint[] {
+    return listEndpoints(this.members, name);
   }
 
   /**
@@ -235,7 +247,10 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     return distinctValues(this, (picture) => picture.shardMap, options);
   }
 
-  /** Yields every current endpoint as `added`, and then every change. */
+  /**
+   * Yields every current endpoint as `added`, and then the differences from what it has yielded. An endpoint is removed
+   * once its member has left or failed. A change in health is not reported: use `memberLists` and `endpointList`.
+   */
   endpointChanges(options?: EndpointFollowOptions): AsyncGenerator<EndpointChange, void, undefined> {
     return endpointChanges(this, options);
   }
@@ -256,7 +271,8 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   /**
-   * Resolves with the cluster's state once the first node has responded. It waits indefinitely, so pass a signal to
+   * Resolves with the cluster's state once the first node has responded, which is immediately for a reader opened on a
+   * local node. The state may not have a leader or a shard map yet. It waits indefinitely, so pass a signal to
    * limit the wait. Rejects with the signal's abort reason, with {@link ReaderClosedError}, or with
    * {@link CallRefusedError} if the cluster rejects the credentials.
    */
@@ -267,13 +283,15 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   /**
-   * Resolves with a live endpoint that has this name, as soon as one is available. The `ep.` prefix is optional. It
-   * waits indefinitely, so pass a signal to limit the wait. Rejects with the same errors as `ready`.
+   * Resolves with a live endpoint that has this name, as soon as one is available. It prefers a healthy one. The `ep.`
+   * prefix is optional. It waits indefinitely, so pass a signal to limit the wait.
+   *
+   * Rejects with the same errors as `ready`.
    */
   async waitForEndpoint(name: string, options: FollowOptions = {}): Promise<NamedEndpoint> {
     using waiting = this.#untilRefused(options);
     for await (const { members } of this.clusterStates(waiting)) {
-      for (const [node, endpoint] of liveEndpoints(members, name)) return { node, endpoint };
+      for (const [node, endpoint] of liveEndpoints(preferHealthy(members, name), name)) return { node, endpoint };
     }
     throw new ReaderClosedError(`the reader was closed before any node published ${endpointTag(name)}`);
   }
@@ -327,7 +345,8 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
  * there. Each address has the form `host:port`. If the port is omitted, it defaults to 7948.
  *
  * The function returns immediately and connects in the background. Use `ready` to wait for the connection. If the node
- * that the reader is connected to fails, the reader switches to another one within milliseconds.
+ * that the reader is connected to fails, the reader switches to another one as soon as the connection closes, or after
+ * a few seconds if the node has become unreachable.
  * @throws {InvalidEndpointError} if an address cannot be parsed.
  */
 export function openClusterReader(addresses: string | readonly string[], options: ReaderOptions = {}): ClusterReader {

@@ -284,7 +284,7 @@ export class ClusterWatch implements ClusterSource {
     this.#watchAborter = aborter;
     this.#home.rejection = undefined;
     const client = new ManagementClient(connection);
-    const cluster = new WatchedCluster();
+    const cluster: WatchedCluster = new WatchedCluster(() => this.#publish(cluster));
     const syncMs = SYNC_TIMEOUT_MS + SYNC_ROUND_TRIPS * (handshakeOf(connection.client)?.roundTripMs ?? 0);
     const syncTimer = setTimeout(() => aborter.abort(new Error(`${address} did not send its state in time`)), syncMs);
     let search: NodeSearch | undefined;
@@ -313,6 +313,7 @@ export class ClusterWatch implements ClusterSource {
       clearTimeout(syncTimer);
       search?.cancel();
       if (cluster.isSynced) this.#warnAt = performance.now() + STALE_AFTER_MS;
+      cluster.close();
       client.close();
       this.#watched = undefined;
     }

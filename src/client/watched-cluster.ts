@@ -1,14 +1,16 @@
 /** A cluster's state, built from the messages in a watch stream. */
 import { NO_STANDBY, type ShardHash, type ShardMap as ShardMapModel } from '../model/shard-map.ts';
-import type { ClusterState, SeenMember } from '../model/cluster-source.ts';
+import { type ClusterState, reuseUnchanged, type SeenMember } from '../model/cluster-source.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
-import { type Boot, type ClusterId, isClusterId, isNodeId, type LogIndex, type NodeId } from '../model/ids.ts';
+import { type Boot, isClusterId, isNodeId, type LogIndex, type NodeId } from '../model/ids.ts';
 import type { MemberStatus } from '../model/member.ts';
 import { DEFAULT_SHARD_HASH } from '../model/shard-hash.ts';
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from './client-messages.ts';
 
 const STATUSES: readonly MemberStatus[] = ['none', 'alive', 'leaving', 'left', 'failed'];
 const UNKNOWN_ADDRESS = { host: '0.0.0.0', port: 0 };
+/** A node that has just started may need this long to find all members, which retry their joins every 15 s. */
+const DISCOVERY_MS = 30_000;
 
 /** The accumulated state, which is incomplete until `isSynced` is true. */
 export class WatchedCluster {
@@ -16,6 +18,21 @@ export class WatchedCluster {
   #status: NodeStatus | undefined;
   #map: ShardMapModel | undefined;
   #isSynced = false;
+  /** The converted members. Unchanged ones keep their identity, which makes states cheap to compare. */
+  readonly #seen: WeakMap<ClusterMember, SeenMember | undefined> = new WeakMap();
+  /** The live members from an earlier watch that this node has not found yet. It is set by the first `picture`. */
+  #undiscovered: readonly SeenMember[] | undefined;
+  #discoveryTimer: NodeJS.Timeout | undefined;
+  readonly #onChange: () => void;
+
+  /** `onChange` is called if the state changes without a message. */
+  constructor(onChange: () => void = () => undefined) {
+    this.#onChange = onChange;
+  }
+
+  close(): void {
+    clearTimeout(this.#discoveryTimer);
+  }
 
   get isSynced(): boolean {
     return this.#isSynced;
@@ -67,32 +84,44 @@ export class WatchedCluster {
     const status = this.#status;
     if (status === undefined) return undefined;
     const clusterId = isClusterId(status.clusterId) ? status.clusterId : undefined;
-    const members = this.members.flatMap((member) => seenMember(member) ?? []);
-    return {
+    const isSameCluster = clusterId === undefined || before?.clusterId === undefined || before.clusterId === clusterId;
+    const known = isSameCluster ? before : undefined;
+    const candidates = this.#undiscovered ?? this.#awaitDiscovery(status.nodeId, known?.members ?? []);
+    this.#undiscovered = candidates.filter(({ name }) => (this.#members.get(name)?.serfState ?? '') === '');
+    const members = [...this.members.flatMap((member) => this.#convert(member) ?? []), ...this.#undiscovered];
+    return reuseUnchanged(before, {
       clusterName: status.clusterName,
       clusterId,
       leader: isNodeId(status.leaderId) ? status.leaderId : undefined,
       members: members.sort((a, b) => (a.name < b.name ? -1 : 1)),
-      shardMap: newestMap({ clusterId, map: this.#map, before }),
-    };
+      shardMap: newestMap(this.#map, known?.shardMap),
+    });
+  }
+
+  /** Returns the members to keep while the watched node is too new for their absence to mean anything. */
+  #awaitDiscovery(nodeId: string, members: readonly SeenMember[]): readonly SeenMember[] {
+    const leftMs = DISCOVERY_MS - (this.#members.get(nodeId)?.ageMs ?? 0);
+    if (leftMs <= 0 || members.length === 0) return [];
+    this.#discoveryTimer = setTimeout(() => {
+      if (this.#undiscovered?.length === 0) return;
+      this.#undiscovered = [];
+      this.#onChange();
+    }, leftMs);
+    return members.filter(({ status }) => status === 'alive');
+  }
+
+  #convert(member: ClusterMember): SeenMember | undefined {
+    if (!this.#seen.has(member)) this.#seen.set(member, seenMember(member));
+    return this.#seen.get(member);
   }
 }
 
 /**
  * Returns the most recent shard map. The known map is kept if a node in the same cluster reports an older map or none.
  */
-function newestMap({
-  clusterId,
-  map,
-  before,
-}: {
-  readonly clusterId: ClusterId | undefined;
-  readonly map: ShardMapModel | undefined;
-  readonly before: ClusterState | undefined;
-}): ShardMapModel | undefined {
-  const isSameCluster = clusterId === undefined || before?.clusterId === undefined || before.clusterId === clusterId;
-  const held = isSameCluster ? before?.shardMap : undefined;
+function newestMap(map: ShardMapModel | undefined, held: ShardMapModel | undefined): ShardMapModel | undefined {
   if (map === undefined || held === undefined) return map ?? held;
+  if (map.committedAt === held.committedAt && map.shardHash === held.shardHash) return held;
   return map.committedAt >= held.committedAt ? map : held;
 }
 

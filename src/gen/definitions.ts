@@ -1727,6 +1727,10 @@ export const DEFINITIONS: object = {
         "serfState": {
          "type": "string",
          "id": 6
+        },
+        "health": {
+         "type": "string",
+         "id": 7
         }
        }
       },
@@ -1772,6 +1776,10 @@ export const DEFINITIONS: object = {
         "settings": {
          "type": "ShardSettings",
          "id": 4
+        },
+        "mayBeStale": {
+         "type": "bool",
+         "id": 5
         }
        }
       },
@@ -1833,6 +1841,10 @@ export const DEFINITIONS: object = {
         "keyType": {
          "type": "string",
          "id": 7
+        },
+        "mayBeStale": {
+         "type": "bool",
+         "id": 8
         }
        }
       },
@@ -2293,6 +2305,10 @@ export const DEFINITIONS: object = {
         "distribution": {
          "type": "bytes",
          "id": 2
+        },
+        "mayBeStale": {
+         "type": "bool",
+         "id": 3
         }
        }
       },

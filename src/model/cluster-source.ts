@@ -3,7 +3,8 @@
  * holds only the current state and notifies listeners of changes. A slow listener misses intermediate states, and
  * nothing is queued for it.
  */
-import { type Endpoint, parseEndpoint } from './endpoint.ts';
+import { type Endpoint, parseEndpointTag, sameEndpoint } from './endpoint.ts';
+import { type EndpointHealth, endpointHealth, isHealthy } from './endpoint-health.ts';
 import type { ClusterId, NodeId } from './ids.ts';
 import { isPresent, type Member } from './member.ts';
 import type { Timers } from './ports/timers.ts';
@@ -44,6 +45,27 @@ export interface ClusterSource {
   subscribe(listener: () => void): () => void;
 }
 
+/** An endpoint, the node that publishes it, and its health. */
+export interface ListedEndpoint {
+  readonly node: string;
+  readonly endpoint: Endpoint;
+  readonly health: EndpointHealth;
+}
+
+export function isSameMember(a: SeenMember, b: SeenMember): boolean {
+  if (a.name !== b.name || a.status !== b.status || !sameEndpoint(a.address, b.address)) return false;
+  if (a.tags === b.tags) return true;
+  return a.tags.size === b.tags.size && [...a.tags].every(([name, value]) => b.tags.get(name) === value);
+}
+
+/** Returns `next`, but reuses `before` or its member list if they are unchanged, because streams compare identities. */
+export function reuseUnchanged(before: ClusterState | undefined, next: ClusterState): ClusterState {
+  if (before?.members.length !== next.members.length) return next;
+  if (!next.members.every((member, at) => isSameMember(member, before.members[at] as SeenMember))) return next;
+  const fields = ['clusterName', 'clusterId', 'leader', 'shardMap'] as const;
+  return fields.every((field) => before[field] === next[field]) ? before : { ...next, members: before.members };
+}
+
 /** Adds the `ep.` prefix, unless the name already has it. */
 export function endpointTag(name: string): string {
   return name.startsWith('ep.') ? name : `ep.${name}`;
@@ -67,11 +89,36 @@ export function liveEndpoints(members: readonly SeenMember[], name: string): Map
 export function publishedEndpoints(members: readonly SeenMember[], name: string): Map<string, Endpoint> {
   const tag = endpointTag(name);
   const found = new Map<string, Endpoint>();
-  for (const { name: node, tags } of members.filter(isPresent)) {
-    const endpoint = parseEndpoint(tags.get(tag) ?? tags.get(ENDPOINT_ALIASES[tag] ?? '') ?? '');
-    if (endpoint !== undefined && endpoint.port !== 0) found.set(node, endpoint);
+  for (const member of members.filter(isPresent)) {
+    const endpoint = endpointOf(member, tag);
+    if (endpoint !== undefined) found.set(member.name, endpoint);
   }
   return found;
+}
+
+/** Like {@link liveEndpoints}, but with the health of each endpoint. */
+export function listEndpoints(members: readonly SeenMember[], name: string): ListedEndpoint[] {
+  const endpoints = liveEndpoints(members, name);
+  return members.flatMap(({ name: node, tags }) => {
+    const endpoint = endpoints.get(node);
+    return endpoint === undefined ? [] : [{ node, endpoint, health: endpointHealth((tag) => tags.get(tag)) }];
+  });
+}
+
+/**
+ * Returns the members that should get requests without a key. These are the healthy ones among the live members that
+ * publish `name`, or all of them if none is healthy, because the check itself may then be at fault.
+ */
+export function preferHealthy(members: readonly SeenMember[], name: string): SeenMember[] {
+  const endpoints = liveEndpoints(members, name);
+  const publishers = members.filter((member) => endpoints.has(member.name));
+  const healthy = publishers.filter(({ tags }) => isHealthy(tags));
+  return healthy.length > 0 ? healthy : publishers;
+}
+
+function endpointOf({ tags, address }: SeenMember, tag: string): Endpoint | undefined {
+  const value = tags.get(tag) ?? tags.get(ENDPOINT_ALIASES[tag] ?? '');
+  return value === undefined ? undefined : parseEndpointTag(value, address.host);
 }
 
 /**

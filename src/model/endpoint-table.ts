@@ -3,7 +3,7 @@
  * current endpoints.
  */
 import type { SeenMember } from './cluster-source.ts';
-import { parseEndpoint, sameEndpoint, type Endpoint } from './endpoint.ts';
+import { parseEndpointTag, sameEndpoint, type Endpoint } from './endpoint.ts';
 import { isPresent } from './member.ts';
 import type { NodeEvent } from './node-event.ts';
 
@@ -23,7 +23,7 @@ export function currentEndpoints(members: readonly SeenMember[]): EndpointChange
   for (const member of members) {
     if (!isPresent(member)) continue;
     for (const [name, value] of [...member.tags].sort(([a], [b]) => (a < b ? -1 : 1))) {
-      const endpoint = name.startsWith('ep.') ? parseEndpoint(value) : undefined;
+      const endpoint = name.startsWith('ep.') ? parseEndpointTag(value, member.address.host) : undefined;
       if (endpoint !== undefined) found.push({ change: 'added', node: member.name, name, endpoint });
     }
   }

@@ -35,6 +35,30 @@ export function parseEndpoint(text: string, defaultPort?: number): Endpoint | un
   return { host, port };
 }
 
+const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
+  ['http', 80],
+  ['https', 443],
+]);
+
+/**
+ * Parses the value of an `ep.*` tag, which is `host:port` or a URL. A missing or wildcard host stands for `memberHost`,
+ * the gossip address of the member that publishes the tag. Returns undefined if the value cannot be dialed.
+ */
+export function parseEndpointTag(value: string, memberHost: string): Endpoint | undefined {
+  const [, scheme = '', address = value] = /^([a-z][a-z0-9+.-]*):\/\/(?:[^/?#@]*@)?([^/?#]*)/i.exec(value) ?? [];
+  const withHost = /^:\d+$/.test(address) ? `0.0.0.0${address}` : address;
+  const endpoint = parseEndpoint(withHost, DEFAULT_PORTS.get(scheme.toLowerCase()));
+  if (endpoint === undefined || endpoint.port === 0) return undefined;
+  return isWildcard(endpoint.host) ? { host: memberHost, port: endpoint.port } : endpoint;
+}
+
+/** Returns the value of an `ep.*` tag with a missing or wildcard host replaced by `memberHost`. A URL stays a URL. */
+export function resolveEndpointTag(value: string, memberHost: string): string {
+  const host = memberHost.includes(':') ? `[${memberHost}]` : memberHost;
+  const noHost = /^((?:[a-z][a-z0-9+.-]*:\/\/)?)(?:(?:0\.0\.0\.0|\[::\])(?=[:/]|$)|(?=:\d+(?:\/|$)))/i;
+  return value.replace(noHost, (_, scheme: string) => scheme + host);
+}
+
 /** Explains why an address is invalid or cannot be dialed. Returns undefined if the reason is unknown. */
 export function endpointFault(text: string): string | undefined {
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return 'omit the scheme, such as "http://"';

@@ -1,5 +1,5 @@
 /**
- * Resolves `cluster:///ep.name` to all live endpoints with that name for grpc-js clients, and tracks changes. It uses
+ * Resolves `cluster:///ep.name` to the healthy endpoints with that name for grpc-js clients, and tracks changes. It uses
  * the experimental resolver interface of grpc-js (grpc-node #719), and its test fails if that interface changes.
  *
  * A resolver must call its listener **only when the list of addresses has changed**. grpc-js resolves again whenever a
@@ -11,7 +11,13 @@ import { checkCall } from '../../base/arguments.ts';
 import { Listeners } from '../../base/listeners.ts';
 import { once } from '../../base/once.ts';
 import { isBundledWithAnotherGrpc } from '../../io/grpc-channel.ts';
-import { type ClusterState, type ClusterSource, endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
+import {
+  type ClusterState,
+  type ClusterSource,
+  endpointTag,
+  liveEndpoints,
+  preferHealthy,
+} from '../../model/cluster-source.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { TAG_ZONE } from '../../model/tags.ts';
 import { CLUSTER_SCHEME as SCHEME_ARGUMENTS } from './routing-arguments.ts';
@@ -31,7 +37,7 @@ export interface ClusterSchemeOptions {
   readonly authority?: string;
   /**
    * The zone that this program runs in. Channels use only nodes whose `zone` tag has this value, as long as one of them
-   * is alive and publishes the endpoint. Default: no preference.
+   * is healthy and publishes the endpoint. Default: no preference.
    */
   readonly zone?: string;
   /**
@@ -214,9 +220,10 @@ class ClusterResolver implements experimental.Resolver {
   #resolveNow(): void {
     const picture = this.#slot.source?.picture();
     if (picture === undefined) return;
-    const near = picture.members.filter(({ tags }) => tags.get(TAG_ZONE) === this.#slot.zone);
+    const members = preferHealthy(picture.members, this.#tag);
+    const near = members.filter(({ tags }) => tags.get(TAG_ZONE) === this.#slot.zone);
     const inZone = this.#slot.zone === undefined ? [] : distinctEndpoints(near, this.#tag);
-    const endpoints = inZone.length > 0 ? inZone : distinctEndpoints(picture.members, this.#tag);
+    const endpoints = inZone.length > 0 ? inZone : distinctEndpoints(members, this.#tag);
     const addressList = endpoints.map(formatEndpoint).join(' ');
     if (addressList === this.#lastReported) return;
     const before = this.#lastReported;

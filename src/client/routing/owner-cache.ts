@@ -1,5 +1,11 @@
 /** Finds the owners of shards, using the latest shard map or redirects from nodes that have a newer one. */
-import { type ClusterState, type ClusterSource, endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
+import {
+  type ClusterState,
+  type ClusterSource,
+  endpointTag,
+  liveEndpoints,
+  preferHealthy,
+} from '../../model/cluster-source.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
@@ -53,6 +59,7 @@ export class OwnerCache {
   readonly #hints: Map<ShardId, Hint> = new Map();
   #clusterState: ClusterState | undefined;
   #endpoints: ReadonlyMap<string, Endpoint> = new Map();
+  /** The nodes that get requests without a shard. */
   #nodes: readonly NearNode[] = [];
   #turn = 0;
   readonly #zone: string | undefined;
@@ -84,9 +91,10 @@ export class OwnerCache {
       this.#clusterState = picture;
       const members = picture?.members ?? [];
       this.#endpoints = liveEndpoints(members, this.#tag);
-      this.#nodes = members
-        .filter(({ name }) => this.#endpoints.has(name))
-        .map(({ name, tags }) => ({ node: name, isNear: tags.get(TAG_ZONE) === this.#zone }));
+      this.#nodes = preferHealthy(members, this.#tag).map(({ name, tags }) => ({
+        node: name,
+        isNear: tags.get(TAG_ZONE) === this.#zone,
+      }));
     }
     return this.#endpoints;
   }

@@ -4,7 +4,7 @@ import { checkCall, fields } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import type { ClusterReader } from '../../client/cluster-reader.ts';
 import { type NodeStreams, nodeStreams } from '../../servers/events/node-streams.ts';
-import { endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
+import { endpointTag, type ListedEndpoint, listEndpoints, liveEndpoints } from '../../model/cluster-source.ts';
 import type { Endpoint, ServiceEndpoint } from '../../model/endpoint.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
@@ -135,7 +135,7 @@ export class FunkNode implements AsyncDisposable {
    * Resolves when the node is Operational, which means that its cluster has a leader, and the `onAcquire` hook, if any,
    * has completed for the node's shards. You must call `start` first, but do not need to await it. If the node is still
    * not ready after 5 to 10 s, the reason is written to the logger, or emitted as a process warning if there is no
-   * logger.
+   * logger. A non-member is Operational as soon as it sees a node of the cluster, even if there is no leader.
    *
    * After `timeoutMs`, it rejects with {@link NotReadyError}, which describes what the node is waiting for. It rejects
    * with the abort reason if the signal is aborted, and with `StoppedError` if the node stops first. If the cluster
@@ -287,22 +287,27 @@ export class FunkNode implements AsyncDisposable {
     return this.#runner?.handle === undefined ? 'Unknown' : this.view().role;
   }
 
-  /** The leader, or undefined while no leader is known. */
+  /** The leader, or undefined while no leader is known. On a non-member, use {@link openReader} instead. */
   get leader(): NodeId | undefined {
     return this.#runner?.handle?.view().leader;
   }
 
-  /** All gossip members, including this node, sorted by name. */
+  /** All gossip members, including this node and those that have recently left or failed, sorted by name. */
   get members(): readonly MemberView[] {
     return this.#runner?.handle?.view().members ?? [];
   }
 
   /**
    * Returns the endpoints that live members publish under `name`, keyed by node. The `ep.` prefix is optional. The
-   * endpoints are not guaranteed to respond.
+   * endpoints are not guaranteed to respond, and include unhealthy ones: see {@link endpointList}.
    */
   endpoints(name: string): ReadonlyMap<string, Endpoint> {
     return liveEndpoints(this.members, name);
+  }
+
+  /** Returns the same endpoints as {@link endpoints}, sorted by node, each with its health. */
+  endpointList(name: string): readonly ListedEndpoint[] {
+    return listEndpoints(this.members, name);
   }
 
   /**
@@ -362,7 +367,8 @@ export class FunkNode implements AsyncDisposable {
 
   /**
    * Returns the node that owns a key's shard according to the active map, or undefined if there is no map yet. Keys are
-   * mapped with {@link shardOf}. If your service uses its own function, call `shards.ownerOf` instead.
+   * mapped with {@link shardOf}. If your service uses its own function, call `shards.ownerOf` instead. A non-member has
+   * no map, so use {@link openReader} there.
    * @throws {ShardKeyError} if the key is not a string, bytes or a non-negative integer.
    */
   ownerOf(key: ShardKey): NodeId | undefined {

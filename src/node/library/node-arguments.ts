@@ -52,6 +52,7 @@ export const NODE_ARGUMENTS: MethodChecks<FunkNode> = {
   },
   throwing: {
     endpoints: { name: endpointName },
+    endpointList: { name: endpointName },
     owns: 'inside',
     ownerOf: 'inside',
     shardOf: 'inside',

@@ -56,7 +56,8 @@ export class NodeGossip {
    * must not exceed 512 bytes in total. With `coalesce`, which defaults to true, receivers may drop the event in favor
    * of a newer one with the same name.
    *
-   * Resolves when the event has been queued. If it rejects with `RefusedError`, nothing was sent.
+   * Resolves when the event has been queued. A node that has just started first waits up to 5 s to reach its peers,
+   * which would otherwise discard the event. If it rejects with `RefusedError`, nothing was sent.
    */
   async userEvent(
     name: string,

@@ -6,7 +6,7 @@ import { ClusterReader } from '../../client/cluster-reader.ts';
 import { NodeSource } from '../../servers/events/node-source.ts';
 import type { ClusterCredentials } from '../../client/client-options.ts';
 import { ClusterWatch } from '../../client/cluster-watch.ts';
-import type { ClusterState, ClusterSource } from '../../model/cluster-source.ts';
+import { type ClusterState, type ClusterSource, reuseUnchanged } from '../../model/cluster-source.ts';
 import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { SystemRandom } from '../../io/system-random.ts';
@@ -59,7 +59,7 @@ class NonMemberSource implements ClusterSource {
     const [own, seen] = [this.#own.picture(), this.#watch.picture()];
     if (this.#combinedState === undefined || this.#parts?.[0] !== own || this.#parts[1] !== seen) {
       const { clusterId, leader, shardMap } = seen ?? own;
-      this.#combinedState = { ...own, clusterId, leader, shardMap };
+      this.#combinedState = reuseUnchanged(this.#combinedState, { ...own, clusterId, leader, shardMap });
       this.#parts = [own, seen];
     }
     return this.#combinedState;

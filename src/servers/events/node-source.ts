@@ -1,6 +1,6 @@
 /** A `ClusterSource` for a node in this process. It rereads the node's view only after a change. */
 import { Listeners } from '../../base/listeners.ts';
-import type { ClusterState, ClusterSource } from '../../model/cluster-source.ts';
+import { type ClusterState, type ClusterSource, reuseUnchanged } from '../../model/cluster-source.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
@@ -11,6 +11,7 @@ export class NodeSource implements ClusterSource {
   readonly #listeners: Listeners = new Listeners();
   readonly #unsubscribe: () => void;
   #clusterState: ClusterState | undefined;
+  #isStale = false;
   #soon: Timer | undefined;
   #hasStopped = false;
 
@@ -31,7 +32,9 @@ export class NodeSource implements ClusterSource {
 
   picture(): ClusterState {
     // Reading the view may involve another thread, so it is cached until the next change.
-    this.#clusterState ??= this.#read();
+    if (this.#clusterState === undefined || this.#isStale)
+      this.#clusterState = reuseUnchanged(this.#clusterState, this.#read());
+    this.#isStale = false;
     return this.#clusterState;
   }
 
@@ -53,7 +56,7 @@ export class NodeSource implements ClusterSource {
   #onEvent(event: NodeEvent): void {
     if (event.kind === 'stopped') this.#hasStopped = true;
     if (!changesClusterState(event)) return;
-    this.#clusterState = undefined;
+    this.#isStale = true;
     // Send one notification for all events in a turn.
     this.#soon ??= this.timers.soon(() => {
       this.#soon = undefined;

@@ -34,8 +34,8 @@ export interface NodeStreams {
   /** Emits the current shard map as soon as there is one, and then every new map. */
   readonly shardMaps: Observable<ShardMap>;
   /**
-   * Emits the current members, and then a new list after each change. Changes that arrive together produce a single
-   * list.
+   * Emits the current members, sorted by name, and then a new list after each change. Changes that arrive together
+   * produce a single list. A new `lastHeard` time or the brief status `leaving` does not count as a change.
    */
   readonly members: Observable<readonly MemberView[]>;
   /** Emits an `added` change for every current endpoint, and then every later change. */

@@ -1,4 +1,6 @@
 /** Lists the endpoints that members publish in `ep.*` tags, including any aliases for those tags. */
+import { parseEndpointTag, resolveEndpointTag } from '../../model/endpoint.ts';
+import { type EndpointHealth, endpointHealth } from '../../model/endpoint-health.ts';
 import type { MemberStatus } from '../../model/member.ts';
 import type { MemberView } from '../../model/node-view.ts';
 import { ENDPOINT_ALIASES, TAG_SERVICE_NAME } from '../../model/tags.ts';
@@ -12,6 +14,7 @@ export interface DirectoryEntry {
   /** The tag that an alias stands for, or an empty string if this is not an alias. */
   readonly aliasOf: string;
   readonly status: MemberStatus;
+  readonly health: EndpointHealth | 'inactive' | 'invalid';
 }
 
 export interface DirectoryQuery {
@@ -44,11 +47,18 @@ function entriesOf(member: MemberView): DirectoryEntry[] {
     node: member.name,
     service,
     name,
-    address: endpointOf(member, name),
+    address: resolveEndpointTag(endpointOf(member, name), member.address.host),
     aliasOf,
     status: member.status,
+    health: healthOf(member, name),
   });
   return [...published.map((name) => entry(name, '')), ...aliases.map(([alias, tag]) => entry(alias, tag))];
+}
+
+function healthOf(member: MemberView, name: string): DirectoryEntry['health'] {
+  if (member.status !== 'alive') return 'inactive';
+  if (parseEndpointTag(endpointOf(member, name), member.address.host) === undefined) return 'invalid';
+  return endpointHealth((tag) => member.tags.get(tag));
 }
 
 function compare(a: string, b: string): number {

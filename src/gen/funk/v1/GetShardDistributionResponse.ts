@@ -4,9 +4,11 @@
 export interface GetShardDistributionResponse {
   'nodeId'?: (string);
   'distribution'?: (Buffer | Uint8Array | string);
+  'mayBeStale'?: (boolean);
 }
 
 export interface GetShardDistributionResponse__Output {
   'nodeId': (string);
   'distribution': (Buffer);
+  'mayBeStale': (boolean);
 }

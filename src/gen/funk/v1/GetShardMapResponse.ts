@@ -9,6 +9,7 @@ export interface GetShardMapResponse {
   'map'?: (_funk_v1_ShardMap | null);
   'pendingVersion'?: (number | string | Long);
   'settings'?: (_funk_v1_ShardSettings | null);
+  'mayBeStale'?: (boolean);
 }
 
 export interface GetShardMapResponse__Output {
@@ -16,4 +17,5 @@ export interface GetShardMapResponse__Output {
   'map': (_funk_v1_ShardMap__Output | null);
   'pendingVersion': (number);
   'settings': (_funk_v1_ShardSettings__Output | null);
+  'mayBeStale': (boolean);
 }

@@ -10,6 +10,7 @@ export interface LocateKeyResponse {
   'mapVersion'?: (number | string | Long);
   'shardHash'?: (string);
   'keyType'?: (string);
+  'mayBeStale'?: (boolean);
 }
 
 export interface LocateKeyResponse__Output {
@@ -20,4 +21,5 @@ export interface LocateKeyResponse__Output {
   'mapVersion': (number);
   'shardHash': (string);
   'keyType': (string);
+  'mayBeStale': (boolean);
 }

@@ -8,6 +8,7 @@ export interface PublishedEndpoint {
   'address'?: (string);
   'aliasOf'?: (string);
   'serfState'?: (string);
+  'health'?: (string);
 }
 
 export interface PublishedEndpoint__Output {
@@ -17,4 +18,5 @@ export interface PublishedEndpoint__Output {
   'address': (string);
   'aliasOf': (string);
   'serfState': (string);
+  'health': (string);
 }

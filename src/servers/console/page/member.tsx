@@ -7,6 +7,8 @@ import { useState } from 'preact/hooks';
 import { actionsFor, weightAction } from '../view/actions.ts';
 import { displayedStatus, type MemberRow, toMemberRows } from '../view/member-rows.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
+import { parseEndpoint, resolveEndpointTag } from '../../../model/endpoint.ts';
+import { endpointHealth } from '../../../model/endpoint-health.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton } from './action-button.tsx';
@@ -32,7 +34,11 @@ export function MemberView(): JSX.Element | null {
   const isGone = row.status === 'failed' || row.status === 'left';
   const age = formatShortDuration(picture.now - row.since);
   const tags = Object.entries(row.tags).sort(([a], [b]) => (a < b ? -1 : 1));
-  const endpoints = tags.filter(([tag]) => tag.startsWith('ep.'));
+  const host = parseEndpoint(row.address)?.host ?? '';
+  const health = row.status === 'alive' ? endpointHealth((tag) => row.tags[tag]) : 'inactive';
+  const endpoints = tags
+    .filter(([tag]) => tag.startsWith('ep.'))
+    .map(([tag, value]): [string, string] => [tag.slice('ep.'.length), resolveEndpointTag(value, host)]);
   const others = tags.filter(([tag]) => !tag.startsWith('ep.'));
   return (
     <section class="panel" aria-labelledby="member">
@@ -71,7 +77,7 @@ export function MemberView(): JSX.Element | null {
       <div class="columns even">
         <SelfReport name={row.name} />
         <PeerReports name={row.name} picture={picture} />
-        <Pairs title="Endpoints" pairs={endpoints.map(([tag, value]) => [tag.slice('ep.'.length), value])} />
+        <Pairs title={health === 'healthy' ? 'Endpoints' : `Endpoints (${health})`} pairs={endpoints} />
         <Pairs title="Tags" pairs={others} />
       </div>
     </section>

@@ -134,7 +134,7 @@ function Facts({ picture, facts }: { readonly picture: ClusterState; readonly fa
 }
 
 function describeShards(picture: ClusterState, { unserved, pauses = [], isMoving }: ClusterFacts): string {
-  if (isLeaderless(picture)) return 'not served';
+  if (isLeaderless(picture)) return 'last known, may be stale';
   if (unserved > 0) return `${countText(unserved)} without a live owner`;
   if (pauses.length > 0) return 'moves are paused';
   return isMoving ? 'moves in progress' : 'none moving';

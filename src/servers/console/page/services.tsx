@@ -1,6 +1,6 @@
 /** Shows the cluster's services and their endpoints. */
 import type { JSX } from 'preact';
-import { type MemberRow, toMemberRows } from '../view/member-rows.ts';
+import { displayedStatus, type MemberRow, toMemberRows } from '../view/member-rows.ts';
 import { usePageState } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 
@@ -11,7 +11,7 @@ export function ServicesView(): JSX.Element | null {
   return (
     <section class="panel" aria-labelledby="services">
       <h1 id="services">Services</h1>
-      <PlainTable heads={['Service', 'Live members', 'Zones', 'Endpoints']}>
+      <PlainTable heads={['Service', 'Live members', 'Healthy', 'Zones', 'Endpoints']}>
         {services.map((service) => (
           <ServiceRow key={service.name} service={service} />
         ))}
@@ -20,13 +20,18 @@ export function ServicesView(): JSX.Element | null {
   );
 }
 
-function ServiceRow({ service: { name, alive, known, zones, endpoints } }: { readonly service: Service }): JSX.Element {
+function ServiceRow({
+  service: { name, alive, healthy, known, zones, endpoints },
+}: {
+  readonly service: Service;
+}): JSX.Element {
   return (
     <tr>
       <th scope="row">
         <a href={`#/members?find=${encodeURIComponent(`service:${name}`)}`}>{name === '' ? 'none' : name}</a>
       </th>
       <td>{alive === known ? alive : `${alive} of ${known}`}</td>
+      <td>{healthy === alive ? healthy : `${healthy} of ${alive}`}</td>
       <td>{zones.map(([zone, count]) => `${zone === '' ? 'no zone' : zone} (${count})`).join(', ')}</td>
       <td>{endpoints.join(', ')}</td>
     </tr>
@@ -36,6 +41,7 @@ function ServiceRow({ service: { name, alive, known, zones, endpoints } }: { rea
 interface Service {
   readonly name: string;
   readonly alive: number;
+  readonly healthy: number;
   readonly known: number;
   /** The number of live members in each zone. Members without a zone are counted under an empty name. */
   readonly zones: readonly (readonly [zone: string, count: number])[];
@@ -61,6 +67,7 @@ function groupByService(rows: readonly MemberRow[]): readonly Service[] {
       return {
         name,
         alive: alive.length,
+        healthy: alive.filter((row) => displayedStatus(row) === 'alive').length,
         known: members.length,
         zones: [...zones].sort(([a], [b]) => (a < b ? -1 : 1)),
         endpoints: [...new Set(tags)].map((tag) => tag.slice('ep.'.length)).sort(),

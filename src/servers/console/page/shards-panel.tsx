@@ -102,7 +102,7 @@ export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JS
 function explainGray(picture: ClusterState, isDisconnected: boolean): string {
   if (isDisconnected) return 'The map may be out of date.';
   return isLeaderless(picture)
-    ? 'No shards are served while there is no leader. The last known owners are listed below.'
+    ? 'This node has no leader, so it serves no shards. The last known owners are listed below, and may be stale.'
     : 'Gray shards are not served, because their owner is down.';
 }
 

@@ -3,7 +3,8 @@
  * `funkctl` command.
  */
 import type { ManagementRight } from '../../../model/access.ts';
-import { displayedStatus, type MemberRow } from './member-rows.ts';
+import { TAG_DRAINED } from '../../../model/tags.ts';
+import type { MemberRow } from './member-rows.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 
 export interface Action {
@@ -29,7 +30,7 @@ const PERMIT_MS = 300_000;
 export function actionsFor(row: MemberRow, permit: string | undefined): readonly Action[] {
   const { name, role, shards, status } = row;
   // Older nodes do not advertise that they are drained, so treat any node without shards as possibly drained.
-  const mayBeDrained = displayedStatus(row) === 'drained' || shards === 0;
+  const mayBeDrained = TAG_DRAINED in row.tags || shards === 0;
   const isAlive = status === 'alive';
   const node = { nodeId: name };
   const word = shellWord(name);

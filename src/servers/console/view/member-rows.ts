@@ -1,5 +1,6 @@
 /** Converts the members to table rows, and filters and sorts them. */
-import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
+import { endpointHealth } from '../../../model/endpoint-health.ts';
+import { TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { KnownVitals, Vitals } from './vitals.ts';
@@ -54,9 +55,10 @@ export function toMemberRows(picture: ClusterState): readonly MemberRow[] {
   }));
 }
 
-/** Returns the status to display. A live member that has been drained is shown as `drained` instead of `alive`. */
+/** Returns the status to display. For a live member whose endpoints are not healthy, it is their health. */
 export function displayedStatus({ status, tags }: MemberRow): string {
-  return status === 'alive' && TAG_DRAINED in tags ? 'drained' : status;
+  const health = endpointHealth((name) => tags[name]);
+  return status === 'alive' && health !== 'healthy' ? health : status;
 }
 
 function cellValue(row: MemberRow, column: RowColumn): string | number {
@@ -74,6 +76,8 @@ function roleOf({ name, tags }: MemberPart, { leader, voters, learners }: RaftRo
   if (voters.has(name)) return 'voter';
   if (learners.has(name)) return 'learner';
   const kind = tags[TAG_ROLE] ?? '';
+  // A node that does not know who votes, such as a non-member, can show only the configured role.
+  if (kind === 'voter' && leader === '' && voters.size === 0) return 'voter or spare';
   return kind === 'voter' ? 'non-voter' : kind === '' ? 'serf agent' : kind;
 }
 

@@ -71,6 +71,7 @@ export function listEndpoints(
       address: entry.address,
       aliasOf: entry.aliasOf,
       serfState: entry.status,
+      health: entry.health,
     })),
   };
 }
