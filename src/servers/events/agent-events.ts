@@ -12,6 +12,7 @@ import type {
 import type { Member } from '../../model/member.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { MemberBatch } from './member-batch.ts';
 
 /**
  * The maximum number of distinct names in a batch of user events, and the maximum number of events per name. A full
@@ -35,10 +36,7 @@ export class AgentEvents {
   /** The coalescers, which are undefined if batching is disabled. */
   readonly #members: Coalescer | undefined;
   readonly #users: Coalescer | undefined;
-  /** The latest event for each member, keyed by member name. */
-  #memberBatch: Map<string, { readonly event: MemberEventName; readonly member: Member }> = new Map();
-  /** The last event delivered for each member, which is used to suppress duplicates. */
-  readonly #delivered: Map<string, MemberEventName> = new Map();
+  readonly #memberBatch: MemberBatch = new MemberBatch();
   #userBatch: Map<string, UserEvent[]> = new Map();
   readonly #reportFailure: ReportFailure;
 
@@ -95,7 +93,7 @@ export class AgentEvents {
       this.#deliver({ event, members: [member] });
       return;
     }
-    this.#memberBatch.set(member.name, { event, member });
+    this.#memberBatch.add(event, member);
     this.#members.note();
   }
 
@@ -117,18 +115,7 @@ export class AgentEvents {
   }
 
   #flushMembers(): void {
-    const gathered = this.#memberBatch;
-    this.#memberBatch = new Map();
-    const byEvent = new Map<MemberEventName, Member[]>();
-    for (const [name, { event, member }] of gathered) {
-      if (this.#delivered.get(name) === event && event !== 'member-update') continue;
-      if (event === 'member-reap') this.#delivered.delete(name);
-      else this.#delivered.set(name, event);
-      const members = byEvent.get(event) ?? [];
-      members.push(member);
-      byEvent.set(event, members);
-    }
-    for (const [event, members] of byEvent) this.#deliver({ event, members });
+    for (const event of this.#memberBatch.take()) this.#deliver(event);
   }
 }
 

@@ -59,7 +59,7 @@ describe('a handler spec', () => {
 });
 
 describe('handler events', () => {
-  it('19.2: are coalesced per burst, with the latest event of each member and no repeats', () => {
+  it('19.2: are coalesced per burst, with departures first and no repeats', () => {
     mock.timers.enable({ apis: ['setTimeout'] });
     const told: AgentEvent[] = [];
     const events = new AgentEvents(AS_AGENTS, failTest);
@@ -73,7 +73,7 @@ describe('handler events', () => {
     mock.timers.tick(999);
     assert.deepEqual(brief(), []);
     mock.timers.tick(1);
-    assert.deepEqual(brief(), ['member-join a,c', 'member-failed b']);
+    assert.deepEqual(brief(), ['member-failed b', 'member-join a,c']);
     events.note({ kind: 'memberJoined', member: member('a') });
     events.note({ kind: 'memberUpdated', member: member('c') });
     mock.timers.tick(1_000);
