@@ -61,6 +61,7 @@ export function toClusterConfig(
     clusterName: config.clusterName,
     kind: config.kind,
     creation: toCreationConfig(config),
+    isServiceNode: !config.doors.has('raft'),
     seekers: { zeroconf: config.zeroconf, join: config.join.length > 0 || remembersPeers },
     isAutoJoin: config.autoJoin,
     votersWanted: config.voters,

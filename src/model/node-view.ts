@@ -32,6 +32,7 @@ export interface NodeView {
   readonly stateSince: number;
   readonly role: NodeRole;
   readonly term: Term;
+  /** The leader, or undefined while none is known. A non-member does not track the leader. */
   readonly leader: NodeId | undefined;
   /** All gossip members known to this node, including itself, sorted by name. */
   readonly members: readonly MemberView[];
@@ -51,10 +52,10 @@ export interface NodeView {
   /** The version of a proposed shard map that is not active yet. */
   readonly pendingVersion: LogIndex | undefined;
   /**
-   * The operator-defined shard settings that this node has applied. They are absent on a node that does not replicate
-   * the log.
+   * The operator-defined shard settings that this node has applied. They are undefined until the node has applied the
+   * cluster's log, which a non-member normally never does.
    */
-  readonly shardSettings?: ShardSettings;
+  readonly shardSettings?: ShardSettings | undefined;
   /** Whether the cluster's shard hash was chosen explicitly, which turns off the warnings about shard counts. */
   readonly isShardHashChosen?: boolean;
   /** Whether this node currently holds a lease to serve its shards. */

@@ -20,7 +20,7 @@ import type { NodeLoop } from './node-loop.ts';
 /** Creates this node's access control, based on the users in its store. */
 export function createUserAccess(
   store: LocalStoreAccess,
-  { kind, auditFile: file, clientCertAuth, authTokenTtl }: NodeConfig,
+  { kind, doors, auditFile: file, clientCertAuth, authTokenTtl }: NodeConfig,
   dataDir: string | undefined,
   parts: {
     readonly identity: TlsIdentity | undefined;
@@ -45,6 +45,7 @@ export function createUserAccess(
   const access = new UserAccess({
     store,
     followsStore: kind !== 'non-member',
+    isServiceNode: !doors.has('raft'),
     get isSecured() {
       return identity?.plain === 'refused';
     },

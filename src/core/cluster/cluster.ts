@@ -219,6 +219,7 @@ export class Cluster {
       permits.nextDeadline(),
       pauses.nextDeadline(),
       gossip.rememberAt,
+      this.#context.earlyBroadcasts.nextDeadline(),
       gracefulLeave.nextDeadline(),
     );
     if (clusterJoin.mayDecide) next = Math.min(next, clusterIdentity.nextDeadline());
@@ -609,6 +610,7 @@ export class Cluster {
     const input = this.#stateInput(now);
     if (nodeState.evaluate(input, known.term, effects)) livenessWatch.refreshSoon();
     shardHolds.evaluate(input, effects);
+    this.#context.earlyBroadcasts.evaluate(now, effects);
     this.#componentsDueAt = this.#componentsDeadline();
     // After a change, run one more pass, because some components are updated before the one whose change affects them.
     const isSteady = !hasChanged && nodeState.state === 'Operational';

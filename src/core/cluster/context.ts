@@ -22,6 +22,7 @@ import { ClusterIdentity } from './identity/cluster-identity.ts';
 import { ClusterJoin } from './identity/cluster-join.ts';
 import { StartCheck } from './identity/start-check.ts';
 import { OwnMember } from './own-member.ts';
+import { EarlyBroadcasts } from './peers/early-broadcasts.ts';
 import { Gossip } from './peers/gossip.ts';
 import { PeerRouter } from './peers/peer-router.ts';
 import { mergeFilterFor, Peers } from './peers/peers.ts';
@@ -38,6 +39,7 @@ export class ClusterContext implements BaseContext {
   readonly serf: Serf;
   /** Passes inputs to `serf`, and performs its effects. */
   readonly gossip: Gossip;
+  readonly earlyBroadcasts: EarlyBroadcasts;
   /**
    * The members of `serf` whose tags identify them as nodes with this cluster name, and the addresses to contact to
    * discover more.
@@ -81,9 +83,11 @@ export class ClusterContext implements BaseContext {
       mergeFilter,
       relations: this.boundary,
       ownClaim: () => this.startCheck.ownClaim(),
+      hasFoundCluster: () => this.hasFoundCluster,
     });
     this.peers = new Peers(this);
     this.gossip = new Gossip(this);
+    this.earlyBroadcasts = new EarlyBroadcasts(this);
     this.router = new PeerRouter(this);
     this.startCheck = new StartCheck(this);
     this.clusterCreation = new ClusterCreation(config.creation);
@@ -102,6 +106,11 @@ export class ClusterContext implements BaseContext {
   /** The cluster's timing. It can change in any turn, so components must not keep it. */
   get timing(): Timing {
     return this.ownMember.timing.current;
+  }
+
+  /** Whether this node knows of a leader or, as a non-member, sees a node of a cluster. */
+  get hasFoundCluster(): boolean {
+    return this.nodeState.leader !== undefined || this.nodeState.state === 'Operational';
   }
 
   /** Throws if the state of any component is inconsistent. */

@@ -2,6 +2,7 @@
 import { InvariantError, unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
+import { isHealthy } from '../../model/endpoint-health.ts';
 import { type MemberId, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
 import { parseHealthReport } from '../../model/health/health-report.ts';
 import { hasLongSelector } from '../../model/node-selector.ts';
@@ -28,6 +29,7 @@ import { type Done, toFailedOutcome, refusal, reply } from './effects.ts';
 import { yieldedMessage } from './identity/conflict-advice.ts';
 import type { StartCheck } from './identity/start-check.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from './messages.ts';
+import type { EarlyBroadcasts } from './peers/early-broadcasts.ts';
 import type { Gossip } from './peers/gossip.ts';
 import type { Peers } from './peers/peers.ts';
 import type { Features } from './replica/features.ts';
@@ -89,7 +91,8 @@ type LeaderRequest =
   | 'setTiming';
 
 interface RequestsContext extends Pick<BaseContext, 'check' | 'serf'> {
-  readonly gossip: Pick<Gossip, 'join' | 'readdress' | 'request' | 'step'>;
+  readonly earlyBroadcasts: Pick<EarlyBroadcasts, 'request'>;
+  readonly gossip: Pick<Gossip, 'join' | 'readdress' | 'step'>;
   readonly gracefulLeave: Pick<GracefulLeave, 'drain' | 'leave' | 'undrain'>;
   readonly ownMember: {
     readonly autopilot: Pick<Autopilot, 'addNode' | 'removeNode'>;
@@ -184,7 +187,7 @@ export class Requests {
         this.#onLeaderRequest(requestId, request, now, effects);
         return;
       case 'gossip':
-        gossip.request(requestId, request.request, now, effects);
+        this.#context.earlyBroadcasts.request(requestId, request.request, now, effects);
         return;
       case 'drain':
         gracefulLeave.drain(requestId, now, effects);
@@ -334,9 +337,11 @@ export class Requests {
     if (problem !== undefined) return refusal('TAGS_TOO_LARGE', problem);
     // Shards follow an admission at once, so callers need the endpoint of the entities just as soon. Other nodes
     // may reject a new certificate until they have seen its announcement. Gossip can miss a node until the next full
-    // sync, and that node would count shards as served that the application has not loaded.
+    // sync, and that node would count shards as served that the application has not loaded. It would also keep
+    // sending requests to an application that has started to fail.
     const isUrgent =
       changes.has(TAG_ENTITIES) ||
+      (isHealthy(before) && !isHealthy(tags)) ||
       countLoading(tags) !== countLoading(before) ||
       (changes.has(TAG_CERTIFICATE) && kind === 'setTrustTags');
     if (peers.setTags(tags)) gossip.step({ kind: 'setTags', tags, isUrgent }, now, effects);

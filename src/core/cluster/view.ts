@@ -16,6 +16,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
   const { sharding } = shardingDriver;
   const { configuration } = replica;
   const known = replica.knownLeader(self, now);
+  const hasSettings = replica.state.creation !== undefined && !context.startCheck.isReplaying;
   return {
     id: config.nodeId,
     stamp: dataIdOf(self),
@@ -37,7 +38,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     appliedIndex: replica.state.appliedIndex,
     shardMap: shownMap(context),
     pendingVersion: sharding.pendingVersion,
-    shardSettings: sharding.settings,
+    shardSettings: hasSettings ? sharding.settings : undefined,
     isShardHashChosen: ownMember.hash.isChosen,
     holdsLease: input.holdsLease,
     restartPermit: replica.state.permit,

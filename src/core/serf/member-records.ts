@@ -337,7 +337,7 @@ export class MemberRecords {
   }
 
   #readTags(record: MemberRecord, isBack: boolean): void {
-    const { tags, isComplete } = this.#tags.read(record.name, record.gossipedTags, isBack);
+    const { tags, isComplete } = this.#tags.read(record.name, record.gossipedTags, isBack ? undefined : record.tags);
     record.tags = tags;
     record.tagsComplete = isComplete;
   }

@@ -22,6 +22,7 @@ export interface MessageHandlerHost extends ExchangeDependencies {
   readonly broadcasts: Broadcasts;
   /** Returns true if this node is not leaving, in which case a leave intent for it is wrong. */
   isStaying(): boolean;
+  hasFoundCluster(): boolean;
   deliverEvent(event: UserEvent): void;
   reportTooOld(buffer: 'event' | 'query'): void;
 }
@@ -29,6 +30,7 @@ export interface MessageHandlerHost extends ExchangeDependencies {
 export class MessageHandler {
   readonly #host: MessageHandlerHost;
   readonly #reportedAt = { event: Number.NEGATIVE_INFINITY, query: Number.NEGATIVE_INFINITY };
+  hasMergedState = false;
 
   constructor(host: MessageHandlerHost) {
     this.#host = host;
@@ -82,12 +84,16 @@ export class MessageHandler {
   }
 
   /** Merges the peer's state from a push/pull. Returns false if it cannot be decoded. */
-  onRemoteState(bytes: Uint8Array, skipOldEvents: boolean, now: MonotonicMs): boolean {
+  onRemoteState(bytes: Uint8Array, isJoining: boolean, now: MonotonicMs): boolean {
     const state = decodePushPull(bytes);
     if (state.kind !== 'pushPull') return false;
     const { selfName, deliverEvent } = this.#host;
     const isStaying = this.#host.isStaying();
     const refute = (): void => this.announceJoin(now);
+    // An established member also joins the newcomers that it discovers. Their latest events are not old.
+    const isEstablished = this.hasMergedState && this.#host.hasFoundCluster() && state.statusTimes.has(selfName);
+    const skipOldEvents = isJoining && !isEstablished;
+    this.hasMergedState = true;
     mergeState(this.#host, state, { selfName, isStaying, skipOldEvents, refute, deliverEvent }, now);
     return true;
   }

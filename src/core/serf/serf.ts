@@ -58,6 +58,8 @@ export interface SerfOptions {
   /** Returns the claim that decides a conflict with another process that has the same name. */
   readonly ownClaim?: () => OwnClaim;
   readonly relations?: ClusterRelations;
+  /** Returns true once this node is no longer a newcomer, so that later joins do not make it skip events. */
+  readonly hasFoundCluster?: () => boolean;
 }
 
 /** The purpose of a pending request to SWIM. */
@@ -100,7 +102,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     return this.#swim.keyring;
   }
 
-  constructor({ config, random, mergeFilter, ownClaim, relations }: SerfOptions) {
+  constructor({ config, random, mergeFilter, ownClaim, relations, hasFoundCluster = () => false }: SerfOptions) {
     const problems = validateSerfConfig(config);
     assert(problems.length === 0, `the configuration must be valid: ${problems.join('; ')}`);
     this.#config = config;
@@ -178,7 +180,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       leaveStage: () => this.#leaveStages.stage,
       dial: (address, now) => this.#join({ kind: 'reconnect' }, [address], now),
     });
-    this.#messageHandler = this.#makeMessageHandler();
+    this.#messageHandler = this.#makeMessageHandler(hasFoundCluster);
     this.#swim = new Swim({ config: config.swim, random, delegate: this.#delegate() });
     const held = (name: string): SwimMember | undefined => this.#swim.member(name);
     this.#strangers = relations && new StrangerFilter({ relations, records: memberRecords, held });
@@ -197,6 +199,11 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
   /** Whether this node is leaving or has left, in which case it no longer joins other nodes. */
   get isLeaving(): boolean {
     return this.#leaveStages.stage !== 'staying';
+  }
+
+  /** Whether a push/pull has set this node's Lamport clocks. */
+  get hasMergedState(): boolean {
+    return this.#messageHandler.hasMergedState;
   }
 
   readonly isSuspect = (name: string): boolean => this.#swim.member(name)?.state === 'suspect';
@@ -385,8 +392,9 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     });
   }
 
-  #makeMessageHandler(): MessageHandler {
+  #makeMessageHandler(hasFoundCluster: () => boolean): MessageHandler {
     return new MessageHandler({
+      hasFoundCluster,
       selfName: this.name,
       memberRecords: this.#memberRecords,
       queries: this.#receivedQueries,

@@ -92,10 +92,14 @@ export class TagStore {
   }
 
   /**
-   * Returns a member's full tags, given the tags that it has gossiped. `isNew` is true if the member has just joined or
-   * rejoined, in which case its previous tags are ignored.
+   * Returns a member's full tags, given the tags that it has gossiped. `previous` holds its tags until now, and is
+   * undefined if the member has just joined or rejoined.
    */
-  read(node: string, gossiped: ReadonlyMap<string, string>, isNew: boolean): TagReading {
+  read(
+    node: string,
+    gossiped: ReadonlyMap<string, string>,
+    previous: ReadonlyMap<string, string> | undefined,
+  ): TagReading {
     if (node === this.#host.selfName) return this.#readSelf(gossiped);
     const text = gossiped.get(TAG_SET);
     const held = this.#held.get(node);
@@ -118,9 +122,14 @@ export class TagStore {
       return { tags: gossiped, isComplete: false };
     }
     this.#fetcher.want(node, digest, gossiped);
-    if (isNew) this.#drop(node);
-    const known = isNew ? undefined : held?.tags;
-    return { tags: known === undefined ? gossiped : new Map([...known, ...gossiped]), isComplete: false };
+    if (previous === undefined) {
+      this.#drop(node);
+      return { tags: gossiped, isComplete: false };
+    }
+    const merged = new Map([...(held?.tags ?? previous), ...gossiped]);
+    // Without a limit, a member whose set can never be fetched would accumulate tags.
+    const isTooLarge = held === undefined && encodeTags(merged).length > this.#host.bytesMax;
+    return { tags: isTooLarge ? gossiped : merged, isComplete: false };
   }
 
   /** Stops fetching the tags of a member that is gone. Its known tags remain visible. */

@@ -109,7 +109,7 @@ function toleranceText(spare: number): string {
     : `The cluster can tolerate ${spare} more voter ${spare === 1 ? 'failure' : 'failures'}`;
 }
 
-function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
+function waitFindings({ node, waiting, members }: ClusterFacts): Finding[] {
   if (waiting === undefined) return [];
   const { reason, nodes, forMs, advice } = waiting;
   const toFindings = (severity: Severity, text: string): Finding[] => [
@@ -119,14 +119,25 @@ function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
     case 'quorum': {
       if (nodes.length === 0) return toFindings('fault', 'etcd is not responding, so no shards are served.');
       const voters = members.filter(({ isVoter }) => isVoter).length;
-      return toFindings('fault', noQuorumText(nodes, voters));
+      const mayBeRunning = nodes.filter((name) => members.find((one) => one.name === name)?.status !== 'left');
+      if (2 * mayBeRunning.length <= voters) return toFindings('fault', noQuorumText(nodes, voters));
+      const effect = `Either no shards are served, or ${node} is cut off and its view is stale.`;
+      const check = `Run funkctl status on ${mayBeRunning[0]}, and repair the network if it has a leader.`;
+      return [
+        {
+          severity: 'fault',
+          text: noQuorumText(nodes, voters, effect),
+          advice: `${check} Otherwise, ${advice}.`,
+          forMs,
+        },
+      ];
     }
     case 'conflict':
       return toFindings('fault', CONFLICT_TEXT);
     case 'leader':
       return toFindings(
         'fault',
-        `No leader${nodes.length === 0 ? '' : `; waiting for ${list(nodes)}`}. No shards are served.`,
+        `No leader${nodes.length === 0 ? '' : `; waiting for ${list(nodes)}`}. ${node} serves no shards, and its view may be stale.`,
       );
     case 'members':
       return toFindings('warning', 'This node is waiting for other members.');
@@ -136,9 +147,13 @@ function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
   }
 }
 
-export function noQuorumText(missing: readonly string[], voters: number): string {
+export function noQuorumText(
+  missing: readonly string[],
+  voters: number,
+  effect = 'No shards are served, and nothing can be written.',
+): string {
   const share = `${missing.length} of ${Math.max(voters, missing.length)} voters ${are(missing)} missing`;
-  return `No quorum: ${share}: ${list(missing)}. No shards are served, and nothing can be written.`;
+  return `No quorum: ${share}: ${list(missing)}. ${effect}`;
 }
 
 export const CONFLICT_TEXT = 'Another cluster has the same name. This requires manual intervention.';

@@ -38,6 +38,8 @@ export interface UserAccessOptions {
   readonly store: StoreAccess;
   /** Whether the node replicates the store. If not, it fetches users and roles from other nodes. */
   readonly followsStore: boolean;
+  /** Whether the node cannot fetch users either, because it has no Raft port. */
+  readonly isServiceNode?: boolean;
   /**
    * Whether the node rejects plaintext connections. If so, permissions are checked even when authentication is disabled
    * in the store. `recheck` must be called after this changes.
@@ -132,7 +134,9 @@ export class UserAccess implements AccessControl, Logins {
     const credential = this.#credentials.of(caller, this.#view);
     if (credential === undefined) {
       const reason = describeAuthFailure(caller, this.#view);
-      return { kind: 'unknown', reason, ...(reason === NO_USERS_LOADED && { isUnverifiable: true }) };
+      if (reason !== NO_USERS_LOADED) return { kind: 'unknown', reason };
+      const cause = this.#options.isServiceNode === true ? SERVICE_HAS_NO_USERS : reason;
+      return { kind: 'unknown', reason: cause, isUnverifiable: true };
     }
     const refusal = this.#missingPermission(credential, need);
     if (refusal !== undefined || this.#confirmedAt !== undefined) return refusal;
@@ -297,6 +301,9 @@ export class UserAccess implements AccessControl, Logins {
 
 const NO_USERS_LOADED =
   'this node has had no leader since it started, so it has not loaded any users: use a certificate for the root user';
+
+const SERVICE_HAS_NO_USERS =
+  "a service node does not know the cluster's users: use another node, or a certificate for the root user";
 
 const UNREADY: Refusal = {
   kind: 'unready',

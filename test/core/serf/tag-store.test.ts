@@ -76,14 +76,14 @@ function answerOf(bytes: Uint8Array | undefined): TagSetAnswer {
 describe('fetching tag sets', () => {
   it('is limited to eight concurrent requests and 100 per second', () => {
     const bench = new Harness();
-    for (let i = 0; i < 500; i++) bench.desk.read(`n${i}`, NAMED, true);
+    for (let i = 0; i < 500; i++) bench.desk.read(`n${i}`, NAMED, undefined);
     bench.run(2_000);
     assert.equal(bench.asked.length, 8, 'no more while none is answered');
     bench.asked.splice(0);
     const begun: number[] = [];
     const set = encodeTagSetMessage({ kind: 'tagSetAnswer', digest: DIGEST, set: BYTES });
     const many = new Harness();
-    for (let i = 0; i < 300; i++) many.desk.read(`n${i}`, NAMED, true);
+    for (let i = 0; i < 300; i++) many.desk.read(`n${i}`, NAMED, undefined);
     for (let ms = 0; ms < 2_000; ms++) {
       many.run(1);
       for (const { request, at } of many.asked.splice(0)) {
@@ -98,7 +98,7 @@ describe('fetching tag sets', () => {
 
   it('retries with back-off, alternating between the owner and other nodes', () => {
     const bench = new Harness();
-    bench.desk.read('n1', NAMED, true);
+    bench.desk.read('n1', NAMED, undefined);
     for (let i = 0; i < 400; i++) {
       bench.run(1_000);
       bench.fail();
@@ -114,16 +114,16 @@ describe('fetching tag sets', () => {
 
   it('stops when no member references the set, or a different set is referenced', () => {
     const bench = new Harness();
-    bench.desk.read('n1', NAMED, true);
+    bench.desk.read('n1', NAMED, undefined);
     bench.run(1_000);
     bench.desk.onGone('n1');
     bench.fail();
     bench.run(60_000);
     assert.equal(bench.asked.length, 1);
     // A late response is not mistaken for the set that is currently referenced.
-    bench.desk.read('n2', NAMED, true);
+    bench.desk.read('n2', NAMED, undefined);
     bench.run(1_000);
-    bench.desk.read('n2', new Map([[TAG_SET, computeTagDigest(encodeTags(new Map([['a', 'x']]))).text]]), false);
+    bench.desk.read('n2', new Map([[TAG_SET, computeTagDigest(encodeTags(new Map([['a', 'x']]))).text]]), new Map());
     const late = bench.asked.at(-1) as FetchRequest;
     late.request.client.onAnswer(encodeTagSetMessage({ kind: 'tagSetAnswer', digest: DIGEST, set: BYTES }), bench.now);
     assert.deepEqual(bench.changed, []);
@@ -134,7 +134,7 @@ describe('fetching tag sets', () => {
   it('is skipped if the member that references the set is not a funknode', () => {
     const bench = new Harness();
     bench.sources = undefined;
-    assert.equal(bench.desk.read('agent', NAMED, true).isComplete, false);
+    assert.equal(bench.desk.read('agent', NAMED, undefined).isComplete, false);
     bench.run(100_000);
     assert.equal(bench.asked.length, 0);
   });

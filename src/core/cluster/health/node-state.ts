@@ -175,7 +175,7 @@ export function buildNodeStateInput(
     ownsShards:
       config.ownsShards &&
       !isAssignedNoShards(config.nodeId, shardingDriver) &&
-      ownMember.pauses.active(now).length === 0,
+      (sharding.ownedCount > 0 || ownMember.pauses.active(now).length === 0),
     isApplicationDown: applicationState((name) => peers.tags.get(name)) !== undefined,
     isApplicationAbsent: peers.tags.has(TAG_ATTACHMENT),
     hold: shardHolds.own,

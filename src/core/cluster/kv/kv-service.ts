@@ -90,6 +90,10 @@ type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs
     readonly peers: Pick<Peers, 'peer' | 'votersOf'>;
   };
 
+const NO_PEER_PORT =
+  'a service node cannot reach the store, because it has no Raft port: use another node, or start this one with ' +
+  '--role non-member instead of --service-name';
+
 export class KvService {
   readonly #context: KvServiceContext;
   readonly #leaderTimeoutMs: number;
@@ -389,6 +393,10 @@ export class KvService {
       // NO_LEADER makes a forwarding node try another voter.
       const code = open.asker.kind === 'peer' ? 'NO_LEADER' : 'NOT_A_MEMBER';
       this.#pending.answer(open.asker, refused(code, NODE_REMOVED));
+      return true;
+    }
+    if (this.#context.config.isServiceNode === true) {
+      this.#pending.answer(open.asker, refused('NOT_A_MEMBER', NO_PEER_PORT));
       return true;
     }
     const isInGroup = replica.isInGroup(self);

@@ -1,15 +1,13 @@
 /** Derives endpoint change events from changes in members' tags. */
-import { type Endpoint, parseEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
+import { type Endpoint, parseEndpointTag, sameEndpoint } from '../../../model/endpoint.ts';
 import { isPresent, type Member } from '../../../model/member.ts';
 import type { NodeEvent } from '../../../model/node-event.ts';
 
 type EndpointChanged = Extract<NodeEvent, { kind: 'endpointChanged' }>;
 
-type Tags = Member['tags'];
-
 export class EndpointChanges {
-  /** The tags of each present member. They are shared with gossip, unlike parsed endpoints. */
-  readonly #published: Map<string, Tags> = new Map();
+  /** The present members. They are shared with gossip, unlike parsed endpoints. */
+  readonly #published: Map<string, Member> = new Map();
 
   /**
    * Returns the changes to the endpoints of `member` since the last call. A member that has left or failed is treated
@@ -17,7 +15,7 @@ export class EndpointChanges {
    */
   onMember(member: Member): EndpointChanged[] {
     const before = this.#published.get(member.name);
-    const after = isPresent(member) ? member.tags : undefined;
+    const after = isPresent(member) ? member : undefined;
     if (after === undefined) this.#published.delete(member.name);
     else this.#published.set(member.name, after);
     return differences(member.name, endpointsOf(before), endpointsOf(after));
@@ -41,10 +39,11 @@ function differences(
   return changes;
 }
 
-function endpointsOf(tags: Tags | undefined): ReadonlyMap<string, Endpoint> {
+function endpointsOf(member: Member | undefined): ReadonlyMap<string, Endpoint> {
   const found = new Map<string, Endpoint>();
-  for (const [name, value] of tags ?? []) {
-    const endpoint = name.startsWith('ep.') ? parseEndpoint(value) : undefined;
+  if (member === undefined) return found;
+  for (const [name, value] of member.tags) {
+    const endpoint = name.startsWith('ep.') ? parseEndpointTag(value, member.address.host) : undefined;
     if (endpoint !== undefined) found.set(name, endpoint);
   }
   return found;

@@ -37,6 +37,7 @@ type GossipContext = Pick<BaseContext, 'hasChanged' | 'nextRequestId' | 'serf'> 
     readonly livenessWatch: Pick<LivenessWatch, 'refreshSoon'>;
     readonly ownMember: {
       readonly autopilot: Pick<Autopilot, 'evaluateSoon'>;
+      readonly replica: { readonly isLeader: boolean };
       tags(): ReadonlyMap<string, string | undefined>;
     };
     readonly peers: Pick<
@@ -46,6 +47,7 @@ type GossipContext = Pick<BaseContext, 'hasChanged' | 'nextRequestId' | 'serf'> 
       | 'nextJoin'
       | 'onJoinEnded'
       | 'readdress'
+      | 'serviceAddresses'
       | 'setTags'
       | 'tags'
       | 'tagsWith'
@@ -71,6 +73,8 @@ export class Gossip {
   #serfDueAt: MonotonicMs | undefined;
   #leaving: RequestId | undefined;
   #rememberAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  /** The addresses of the other voters and non-voters, as of the last time that any of them was alive. */
+  #nodeAddresses: readonly Endpoint[] = [];
 
   constructor(context: GossipContext) {
     this.#context = context;
@@ -180,7 +184,12 @@ export class Gossip {
   rememberPeers(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (now < this.#rememberAt) return;
     this.#rememberAt = Number.POSITIVE_INFINITY;
-    const gossip = this.#context.peers.addressesToRemember();
+    const { peers, ownMember } = this.#context;
+    const alive = peers.addressesToRemember();
+    // The saved addresses may be the only way back to a quorum.
+    if (alive.length === 0 && !ownMember.replica.isLeader) return;
+    if (alive.length > 0) this.#nodeAddresses = alive;
+    const gossip = [...this.#nodeAddresses, ...peers.serviceAddresses()];
     if (gossip.length > 0) effects.push({ kind: 'rememberPeers', gossip });
   }
 

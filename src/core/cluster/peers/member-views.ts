@@ -24,6 +24,8 @@ export class MemberViews {
   readonly #context: MemberViewsContext;
   /** The members and the configuration that `#views` was built from. */
   #members: readonly Member[] = [];
+  #sorted: readonly Member[] = [];
+  #byMember: WeakMap<Member, MemberView> = new WeakMap();
   #configuration: Configuration | undefined;
   #views: readonly MemberView[] = [];
   #isStale = true;
@@ -42,16 +44,22 @@ export class MemberViews {
     this.#configuration = undefined;
   }
 
+  /** Returns the members, sorted by name. */
   list(now: MonotonicMs): readonly MemberView[] {
     const { serf, ownMember } = this.#context;
     const { configuration } = ownMember.replica;
     const isSameConfiguration = configuration === this.#configuration;
     if (isSameConfiguration && !this.#isStale) return this.#views;
     const members = serf.members();
-    this.#views = members.map((member, index) => {
+    if (members !== this.#members) this.#sorted = members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+    if (!isSameConfiguration) this.#byMember = new WeakMap();
+    this.#views = this.#sorted.map((member) => {
       const lastHeard = serf.lastHeard(member.name);
-      const before = isSameConfiguration && this.#members[index] === member ? this.#views[index] : undefined;
-      return before !== undefined && before.lastHeard === lastHeard ? before : this.#build(member, lastHeard, now);
+      const before = this.#byMember.get(member);
+      if (before !== undefined && before.lastHeard === lastHeard) return before;
+      const view = this.#build(member, lastHeard, now);
+      this.#byMember.set(member, view);
+      return view;
     });
     this.#members = members;
     this.#configuration = configuration;

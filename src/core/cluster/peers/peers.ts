@@ -42,6 +42,8 @@ import { PeerTable } from './peer-table.ts';
 
 /** The maximum number of discovered addresses to track that do not belong to a member yet. */
 const DISCOVERED_MAX = 256;
+/** Any one of these members can supply the whole member list. */
+const SERVICES_REMEMBERED_MAX = 8;
 /** The delay before retrying an address that did not respond. It doubles after each attempt, up to the maximum. */
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 15_000;
@@ -236,6 +238,20 @@ export class Peers {
       .filter((address) => address !== undefined);
   }
 
+  /**
+   * Returns the gossip addresses of a few live members that only publish endpoints. They are the only ones that know
+   * each other after all other nodes have restarted.
+   */
+  serviceAddresses(): Endpoint[] {
+    const addresses: Endpoint[] = [];
+    for (const { name, status, address, tags } of this.#serf.members()) {
+      if (addresses.length === SERVICES_REMEMBERED_MAX) break;
+      if (status !== 'alive' || name === this.#self || (tags.get(TAG_ROLE) ?? 'non-member') !== 'non-member') continue;
+      if ([...tags.keys()].some((tag) => tag.startsWith('ep.'))) addresses.push(address);
+    }
+    return addresses;
+  }
+
   /** Returns the node's gossip address. */
   gossipOf(node: NodeId): Endpoint | undefined {
     return this.#serf.member(node)?.address;
@@ -408,6 +424,11 @@ export class Peers {
       if (failure === undefined) return [`${name}: no response yet`];
       return [keys.includes(name) ? failure.text : `${name}: ${failure.text}`];
     });
+  }
+
+  /** Whether a `--join` name, or a discovered or remembered address, has not led to a member. */
+  get hasUnreached(): boolean {
+    return this.unreached().length > 0 || [...this.#found.values()].some(({ endpoint }) => !this.#isMember(endpoint));
   }
 
   /** Returns the addresses that refused to gossip with this node, each with the reason. */

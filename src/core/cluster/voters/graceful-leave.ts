@@ -445,7 +445,8 @@ export class GracefulLeave {
   }
 
   #answerDrains(effects: ClusterEffect[]): void {
-    if (this.#drains.size === 0 || !this.#context.ownMember.shardingDriver.isDrained) return;
+    const { config, ownMember } = this.#context;
+    if (this.#drains.size === 0 || (config.kind !== 'non-member' && !ownMember.shardingDriver.isDrained)) return;
     for (const requestId of this.#drains) reply(requestId, { kind: 'done', count: 1 }, effects);
     this.#drains.clear();
   }
