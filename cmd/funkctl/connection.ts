@@ -57,7 +57,7 @@ export async function withNodeOrOnlyCluster<T>(options: GlobalOptions, work: Wor
   return await runAndClose(await connect(options, { mayGuess: true }), work);
 }
 
-async function runAndClose<T>(client: ManagementClient, work: Work<T>): Promise<T> {
+export async function runAndClose<T>(client: ManagementClient, work: Work<T>): Promise<T> {
   try {
     const result = await work(client);
     await rememberNodes(client);
@@ -262,7 +262,7 @@ function storedEndpoints(clusterName: string | undefined): readonly string[] {
   return credentials.filter((one) => one.clusterName === name).flatMap(({ endpoints }) => endpoints);
 }
 
-async function connectToFirst(
+export async function connectToFirst(
   candidates: readonly (string | Endpoint)[],
   options: GlobalOptions,
 ): Promise<ManagementClient | undefined> {

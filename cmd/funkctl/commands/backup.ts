@@ -1,7 +1,7 @@
 /** `funkctl backup`: saves one node's copy of the replicated state to a checksummed file. */
 import { rm } from 'node:fs/promises';
 import { type BackupFile, storeBackup } from '../../../src/offline.ts';
-import { withNode } from '../connection.ts';
+import { withReplica } from '../any-node.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
@@ -12,7 +12,7 @@ const NO_LEADER =
 
 export async function takeBackup(file: string, requiresLeader: boolean, options: GlobalOptions): Promise<void> {
   const signal = AbortSignal.timeout(options.timeoutMs);
-  const backup = await withNode(options, (client) => storeBackup(file, client.backup({ signal })));
+  const backup = await withReplica(options, (client) => storeBackup(file, client.backup({ signal })));
   if (backup.ledBy === '' && requiresLeader) {
     await rm(file);
     throw new ExitError(

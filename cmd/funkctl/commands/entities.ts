@@ -1,14 +1,8 @@
 /** `funkctl entities`: lists, shows and deletes entities, and lists their failing alarms. */
-import {
-  CallRefusedError,
-  type EntityAddress,
-  type EntityFilter,
-  type ManagementClient,
-  type SavedEntity,
-} from '../../../src/client.ts';
+import type { EntityAddress, EntityFilter, SavedEntity } from '../../../src/client.ts';
 import { ENTITY_LIST_MAX } from '../../../src/model/entity-requests.ts';
 import { shellWord } from '../../../src/model/text/printed-text.ts';
-import { withNode } from '../connection.ts';
+import { withVoter } from '../any-node.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
@@ -16,7 +10,7 @@ import { printable, printJson, printLine, printNotice, printPairs, printTable } 
 export type EntityFlags = Omit<EntityFilter, 'className'>;
 
 export async function listEntities(filter: EntityFilter, options: GlobalOptions): Promise<void> {
-  const entities = await withAnyNode(options, (client) => client.operations.listEntities(filter));
+  const entities = await withVoter(options, (client) => client.operations.listEntities(filter));
   if (options.json) return printJson({ entities });
   const rows = entities.map((one) => [one.key, one.owner, String(one.stateBytes), formatAlarm(one)]);
   printTable([['KEY', 'OWNER', 'BYTES', 'ALARM'], ...rows]);
@@ -25,7 +19,7 @@ export async function listEntities(filter: EntityFilter, options: GlobalOptions)
 }
 
 export async function showEntity(address: EntityAddress, options: GlobalOptions): Promise<void> {
-  const entity = await withAnyNode(options, (client) => client.operations.getEntity(address));
+  const entity = await withVoter(options, (client) => client.operations.getEntity(address));
   if (entity === undefined) throw notSaved(address);
   if (options.json) return printJson(entity);
   const { className, key, owner, alarmFailures, alarmError, stateJson } = entity;
@@ -39,14 +33,14 @@ export async function showEntity(address: EntityAddress, options: GlobalOptions)
 }
 
 export async function deleteEntity(address: EntityAddress, options: GlobalOptions): Promise<void> {
-  if (!(await withAnyNode(options, (client) => client.operations.deleteEntity(address)))) throw notSaved(address);
+  if (!(await withVoter(options, (client) => client.operations.deleteEntity(address)))) throw notSaved(address);
   const deleted = `${address.className}/${address.key}`;
   if (options.json) printJson({ deleted });
   else printLine(`${printable(deleted)} deleted`);
 }
 
 export async function listFailingAlarms(flags: EntityFlags, options: GlobalOptions): Promise<void> {
-  const entities = await withAnyNode(options, (client) => client.operations.failingAlarms(flags));
+  const entities = await withVoter(options, (client) => client.operations.failingAlarms(flags));
   if (options.json) return printJson({ entities });
   const rows = entities.map((one) => [
     one.className,
@@ -56,31 +50,6 @@ export async function listFailingAlarms(flags: EntityFlags, options: GlobalOptio
     one.alarmError,
   ]);
   printTable([['CLASS', 'KEY', 'DUE', 'FAILURES', 'LAST ERROR'], ...rows]);
-}
-
-/**
- * Repeats a request at a voter if another kind of node refuses it. Only a voter can forward a user's certificate to the
- * node that hosts the entities. A refused request has changed nothing.
- */
-function withAnyNode<T>(options: GlobalOptions, request: (client: ManagementClient) => Promise<T>): Promise<T> {
-  return withNode(options, async (client) => {
-    try {
-      return await request(client);
-    } catch (error) {
-      const endpoint = error instanceof CallRefusedError ? await findVoterInstead(client) : undefined;
-      if (endpoint === undefined) throw error;
-      return await withNode({ ...options, endpoint }, request);
-    }
-  });
-}
-
-/** Returns a voter's management address, unless the connected node is a voter or does not list one for this user. */
-async function findVoterInstead(client: ManagementClient): Promise<string | undefined> {
-  const answer = await client.members({ status: 'alive' }).catch(() => undefined);
-  // A non-member does not know who votes, but the certificate depends only on the configured role.
-  const voters = answer?.members.filter(({ kind }) => kind === 'voter') ?? [];
-  if (voters.some(({ name }) => name === answer?.nodeId)) return undefined;
-  return voters.find(({ managementAddress }) => managementAddress !== '')?.managementAddress;
 }
 
 function formatAlarm({ alarmAtMs }: SavedEntity): string {

@@ -3,7 +3,7 @@
  * base64.
  */
 import { connectKv, type KeyValue, type KvClient, type KvKeys } from '../../../src/client.ts';
-import { withNode } from '../connection.ts';
+import { withReplica } from '../any-node.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
@@ -77,7 +77,7 @@ export async function withKv<T>(
   options: GlobalOptions,
   work: (kv: KvClient, call: { readonly timeoutMs: number }) => Promise<T>,
 ): Promise<T> {
-  return await withNode(options, async ({ address, credentials }) => {
+  return await withReplica(options, async ({ address, credentials }) => {
     const kv = connectKv(address, credentials && { credentials });
     try {
       return await work(kv, { timeoutMs: options.timeoutMs });

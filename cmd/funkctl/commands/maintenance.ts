@@ -8,6 +8,7 @@ import {
 } from '../../../src/model/node-certificate.ts';
 import { namedKey, poolKeyAdvice, sharedCertificateText } from '../../../src/model/removal.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
+import { withVoter } from '../any-node.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_TIMED_OUT, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -15,7 +16,7 @@ import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 /** `funkctl node add`: adds a node to the cluster as a voter. */
 export async function addNode(node: string, options: GlobalOptions): Promise<void> {
-  const { leaderId, members } = await withNode(options, async (client) => ({
+  const { leaderId, members } = await withVoter(options, async (client) => ({
     members: (await client.members()).members,
     leaderId: await client.addNode(node),
   }));
@@ -36,7 +37,7 @@ const TRANSIENT_REASONS: readonly string[] = ['FUNK_NO_LEADER', 'FUNK_NOT_LEADER
  * the one handling the request.
  */
 export async function removeNode(node: string, options: GlobalOptions): Promise<void> {
-  const { leaderId, warning } = await withNode(options, async (client) => ({
+  const { leaderId, warning } = await withVoter(options, async (client) => ({
     warning: await certificateWarning(client, node),
     leaderId: await remove(client, node),
   }));
@@ -96,7 +97,7 @@ async function removeViaNextLeader(client: ManagementClient, node: string): Prom
 
 /** `funkctl step-down`: makes the leader transfer leadership. */
 export async function stepDown(options: GlobalOptions): Promise<void> {
-  const { formerLeaderId, leaderId } = await withNode(options, (client) => client.stepDown());
+  const { formerLeaderId, leaderId } = await withVoter(options, (client) => client.stepDown());
   if (options.json) return printJson({ formerLeaderId, leaderId });
   printLine(`Leader node ${printable(formerLeaderId)} has stepped down`);
   if (leaderId !== '') printLine(`Leader node ${printable(leaderId)} has taken over`);
@@ -111,7 +112,8 @@ const POLL_INTERVAL_MS = 250;
  * Drains a node (by default, the one that funkctl is connected to) and prints the number of remaining shards to stderr.
  */
 export async function drainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
-  const drained = await withNode(options, async (client) => {
+  const connect = node === undefined ? withNode : withVoter;
+  const drained = await connect(options, async (client) => {
     const name = node ?? (await client.status()).status.nodeId;
     const finished = new AbortController();
     const progress = options.json ? Promise.resolve() : printProgress(client, name, finished.signal);
@@ -127,7 +129,8 @@ export async function drainNode(node: string | undefined, options: GlobalOptions
 }
 
 export async function undrainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
-  const undrained = await withNode(options, (client) =>
+  const connect = node === undefined ? withNode : withVoter;
+  const undrained = await connect(options, (client) =>
     client.undrain({ ...(node !== undefined && { node }), timeoutMs: options.timeoutMs }),
   );
   if (options.json) return printJson({ nodeId: undrained, drained: false });

@@ -2,6 +2,7 @@
 import { CallRefusedError, type ClusterEndpoint, type ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/tags.ts';
 import { formatDuration, formatShortDuration } from '../../../src/model/text/durations.ts';
+import { warnIfStale, warningIfStale } from '../any-node.ts';
 import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import { type GlobalOptions, tagFilter } from '../options.ts';
@@ -25,6 +26,7 @@ export async function showMembers(options: MembersOptions): Promise<void> {
     throw new ExitError(EXIT_USAGE, `--status ${status}: expected one of ${STATES.join(', ')}`);
   const filter = { name, status, tags: Object.fromEntries(tag.map(tagFilter)) };
   const answer = await withNodeOrOnlyCluster(options, (client) => client.members(filter));
+  warnIfStale(answer);
   if (options.json) return printJson(answer);
   const more = options.tags === true;
   printTable([
@@ -114,6 +116,7 @@ export async function getResource(kind: string, name: string | undefined, option
       `get ${printable(kind)}: only "get member" is supported; to read a key, use "funkctl kv get KEY"`,
     );
   const answer = await withNode(options, (client) => client.members());
+  warnIfStale(answer);
   // Skip members that only take part in gossip, such as seeds, services and Serf agents.
   const nodes = answer.members.filter((member) => isNode(member) && (name ?? member.name) === member.name);
   if (name !== undefined && nodes.length === 0)
@@ -146,6 +149,7 @@ function formatEasegressRow(member: ClusterMember): Cell[] {
 function formatState({ role, serfState }: ClusterMember): Cell {
   if (serfState === '') return { text: 'unknown', color: 'red' };
   if (serfState === 'failed' || serfState === 'left') return { text: serfState, color: 'red' };
+  if (role === 'Unknown') return 'unknown';
   return role === 'Leader' || role === 'Follower' ? role : 'Standby';
 }
 
@@ -161,7 +165,10 @@ export interface EndpointsOptions extends GlobalOptions {
 /** `funkctl endpoints`: lists the endpoints that nodes publish, in one of four formats. */
 export async function showEndpoints(options: EndpointsOptions): Promise<void> {
   const { filter, service, showInactive } = options;
-  const answer = await withNode(options, (client) => client.endpoints({ filter, includeInactive: showInactive }));
+  const answer = await withNode(
+    options,
+    warningIfStale((client) => client.endpoints({ filter, includeInactive: showInactive })),
+  );
   const rows = answer.endpoints
     .filter((endpoint) => service === undefined || endpoint.service === service)
     // Aliases are listed only when a filter is given.
@@ -175,15 +182,15 @@ export async function showEndpoints(options: EndpointsOptions): Promise<void> {
 interface NodeEndpoints {
   readonly nodeId: string;
   readonly service: string;
-  readonly endpoints: { readonly name: string; readonly listenAddress: string }[];
+  readonly endpoints: { readonly name: string; readonly listenAddress: string; readonly health: string }[];
 }
 
 function byNode(rows: readonly ClusterEndpoint[]): ReadonlyMap<string, NodeEndpoints> {
   const nodes = new Map<string, NodeEndpoints>();
-  for (const { nodeId, service, name, address } of rows) {
+  for (const { nodeId, service, name, address, health } of rows) {
     const node = nodes.get(nodeId) ?? { nodeId, service, endpoints: [] };
     nodes.set(nodeId, node);
-    node.endpoints.push({ name, listenAddress: address });
+    node.endpoints.push({ name, listenAddress: address, health });
   }
   return nodes;
 }
@@ -194,15 +201,18 @@ function printTree(rows: readonly ClusterEndpoint[]): void {
     printLine(printable(`Node: ${node.nodeId}, Service: ${node.service}`));
     node.endpoints.forEach((endpoint, at) => {
       const branch = at === node.endpoints.length - 1 ? '\\-' : '|-';
-      printLine(`  ${branch} ${printable(`${endpoint.name} -> ${endpoint.listenAddress}`)}`);
+      const note = endpoint.health === 'healthy' || endpoint.health === '' ? '' : ` (${endpoint.health})`;
+      printLine(`  ${branch} ${printable(`${endpoint.name} -> ${endpoint.listenAddress}${note}`)}`);
     });
   }
 }
 
 function printPlain(rows: readonly ClusterEndpoint[]): void {
   printTable([
-    ['Node', 'Service', 'Name', 'Endpoint'],
-    ...rows.map(({ nodeId, service, name, address }) => [nodeId, service, name, address].map(printable)),
+    ['Node', 'Service', 'Name', 'Endpoint', 'Health'],
+    ...rows.map(({ nodeId, service, name, address, health }) =>
+      [nodeId, service, name, address, health || '-'].map(printable),
+    ),
   ]);
 }
 

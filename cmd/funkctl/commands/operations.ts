@@ -5,6 +5,7 @@ import { reloadLines } from '../../../src/model/reload-report.ts';
 import { formatDuration, formatLongDuration } from '../../../src/model/text/durations.ts';
 import { formatDurations, TIMING_CAUSE_TEXTS } from '../../../src/model/text/timing-text.ts';
 import { type Durations, electionWarning, TIMING_PROFILES, type TimingCause } from '../../../src/model/timing.ts';
+import { readClusterStatus, withVoter } from '../any-node.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -29,7 +30,7 @@ export async function pauseMoves(
       EXIT_USAGE,
       'a pause requires a reason and a duration, such as: --reason "new switch" --for 2h',
     );
-  await withNode(options, (client) => client.operations.pause({ holder, reason, forMs }));
+  await withVoter(options, (client) => client.operations.pause({ holder, reason, forMs }));
   if (options.json) return printJson({ holder, reason, endsInMs: forMs });
   printLine(`Voluntary moves are paused for ${formatDuration(forMs)} (held by ${printable(holder)})`);
 }
@@ -38,8 +39,8 @@ export async function resumeMoves(
   { holder = userName(), all }: { readonly holder?: string; readonly all: boolean },
   options: GlobalOptions,
 ): Promise<void> {
-  const ended = await withNode(options, async (client) => {
-    const holders = all ? (await client.status()).status.pauses.map((pause) => pause.holder) : [holder];
+  const ended = await withVoter(options, async (client) => {
+    const holders = all ? (await readClusterStatus(client)).pauses.map((pause) => pause.holder) : [holder];
     for (const one of holders) await client.operations.resume(one);
     return holders;
   });
@@ -48,7 +49,7 @@ export async function resumeMoves(
 }
 
 async function listPauses(options: GlobalOptions): Promise<void> {
-  const { pauses } = await withNode(options, async (client) => (await client.status()).status);
+  const { pauses } = await withNode(options, readClusterStatus);
   if (options.json) return printJson({ pauses });
   if (pauses.length === 0) return printLine('No pause is active: shards and voter roles are reassigned as needed');
   printTable([
@@ -82,9 +83,10 @@ const UNKNOWN = 'this node does not report a timing: it has not joined a cluster
 
 export async function showOrSetTiming(flags: TimingFlags, options: GlobalOptions): Promise<void> {
   const change = toChange(flags);
-  const timing = await withNode(options, async (client) =>
-    change === undefined ? (await client.status()).status.timing : await client.operations.setTiming(change),
-  );
+  const timing =
+    change === undefined
+      ? (await withNode(options, readClusterStatus)).timing
+      : await withVoter(options, (client) => client.operations.setTiming(change));
   if (timing === null) throw new ExitError(EXIT_REFUSED, UNKNOWN);
   if (options.json) return printJson(timing);
   printLine(`Timing: ${timingText(timing)}`);
@@ -127,7 +129,8 @@ export function timingText(timing: ClusterTiming): string {
  * rejected.
  */
 export async function reloadNode(node: string | undefined, options: GlobalOptions): Promise<void> {
-  const report = await withNode(options, (client) => client.operations.reload(node));
+  const connect = node === undefined ? withNode : withVoter;
+  const report = await connect(options, (client) => client.operations.reload(node));
   if (options.json) printJson(report);
   else for (const line of reloadLines(report)) printLine(printable(`${report.nodeId}: ${line}`));
   if (report.refused.length > 0) throw new ExitError(EXIT_REFUSED, 'some settings were rejected');

@@ -9,6 +9,7 @@ import type {
 import { formatLoad } from '../../../src/model/shard-load.ts';
 import { formatDuration, parseDuration, SECOND_MS } from '../../../src/model/text/durations.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
+import { warnIfStale, warningIfStale, withVoter } from '../any-node.ts';
 import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -24,7 +25,8 @@ const LOAD_TIMEOUT_MS = 3_000;
 
 export async function showShards(options: GlobalOptions): Promise<void> {
   const { nodeId, map, pendingVersion, load } = await withNodeOrOnlyCluster(options, async (client) => {
-    const answer = await client.shardMap({ ownersOnly: true });
+    const [answer, { status }] = await Promise.all([client.shardMap({ ownersOnly: true }), client.status()]);
+    warnIfStale(status);
     return { ...answer, load: answer.settings?.balance === 'load' ? await readLoad(client) : undefined };
   });
   if (map === null) throw new ExitError(EXIT_REFUSED, NO_MAP);
@@ -66,7 +68,10 @@ async function readLoad(client: ManagementClient): Promise<LoadAnswer | undefine
 
 /** Shows one shard. During a resize, `count` specifies whether `shard` refers to the old or the new set of shards. */
 export async function showShard(shard: number, count: number | undefined, options: GlobalOptions): Promise<void> {
-  const { nodeId, map } = await withNode(options, (client) => client.shardMap());
+  const { nodeId, map } = await withNode(
+    options,
+    warningIfStale((client) => client.shardMap()),
+  );
   if (map === null) throw new ExitError(EXIT_REFUSED, NO_MAP);
   const numbering = count ?? map.shardCount;
   const isKnown = numbering === map.shardCount || (numbering === map.nextShardCount && numbering > 0);
@@ -93,7 +98,10 @@ export async function showOwner(key: string, keyType: 'text' | 'integer', option
   const integer = parseIntegerKey(key);
   const hashed = keyType === 'integer' ? integer : key;
   if (hashed === undefined) throw usage(`--integer: "${printable(key)}" is not a whole number from 0 to 2^64 - 1`);
-  const { nodeId, map } = await withNode(options, (client) => client.shardMap());
+  const { nodeId, map } = await withNode(
+    options,
+    warningIfStale((client) => client.shardMap()),
+  );
   if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` to see why');
   const { shardCount, version: mapVersion } = map;
   const shard = shardOfKey(map, hashed);
@@ -200,9 +208,16 @@ const REASONS: Readonly<Record<string, (from: string) => string>> = {
 // `funkctl shards set`, `unset`, `resize` and `settings`: change and show the shard distribution settings.
 
 export async function showSettings(options: GlobalOptions): Promise<void> {
-  const { settings, map } = await withNode(options, (client) => client.shardMap({ ownersOnly: true }));
-  if (settings === null)
-    throw new ExitError(EXIT_REFUSED, 'this node has not joined a cluster yet, so there are no settings');
+  const { settings, map } = await withNode(
+    options,
+    warningIfStale((client) => client.shardMap({ ownersOnly: true })),
+  );
+  // Before version 0.7.0, a node without the settings reports the defaults.
+  if (settings === null || (map === null && settings.version === 0))
+    throw new ExitError(
+      EXIT_REFUSED,
+      "this node does not have the cluster's settings; run `funkctl status` to see why",
+    );
   const shardHash = map === null ? undefined : map.shardHash || DEFAULT_SHARD_HASH;
   if (options.json) return printJson({ ...settings, shardHash });
   printSettings(settings, shardHash);
@@ -214,7 +229,7 @@ export async function configureShards(change: ShardSettingsChange, options: Glob
     settings,
     unknown,
     warnings = [],
-  } = await withNode(options, async (client) => {
+  } = await withVoter(options, async (client) => {
     const applied = await client.configureShards(change);
     const memberNames = new Set((await client.members()).members.map(({ name }) => name));
     return { ...applied, unknown: nodesIn(change).filter((node) => !memberNames.has(node)) };

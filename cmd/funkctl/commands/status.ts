@@ -2,6 +2,7 @@
 import type { NodeStatus } from '../../../src/client.ts';
 import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
 import { waitingText } from '../../../src/model/text/waiting-text.ts';
+import { lacksClusterState, requireContact, warnIfStale } from '../any-node.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -11,6 +12,7 @@ import { pausesText, timingText } from './operations.ts';
 /** `funkctl status`: shows the state of a node and its cluster. */
 export async function showStatus(options: GlobalOptions): Promise<void> {
   const { status, yourAddress } = await withNode(options, (client) => client.status());
+  warnIfStale(status);
   if (options.json) return printJson({ ...status, yourAddress });
   printPairs([...statusPairs(status), ['Your IP', yourAddress]]);
 }
@@ -28,6 +30,8 @@ const HEALTH_TEXTS: Readonly<Record<string, string>> = {
 function statusPairs(status: NodeStatus): [string, string][] {
   const raftCount = status.voterCount + status.learnerCount;
   const { waiting } = status;
+  const isUnknown = status.kind === 'non-member' && lacksClusterState(status);
+  const ifKnown = (text: string): string => (isUnknown ? 'unknown' : text);
   return [
     ['Cluster name', printable(status.clusterName)],
     ['Cluster ID', status.clusterId === '' ? 'none yet' : printable(status.clusterId)],
@@ -35,12 +39,12 @@ function statusPairs(status: NodeStatus): [string, string][] {
     ['Node ID', printable(status.nodeId)],
     ['State', `${status.state} for ${formatDuration(status.stateForMs)}`],
     ['Role', status.role],
-    ['Leader ID', status.leaderId === '' ? 'none' : printable(status.leaderId)],
-    ['Term', String(status.term)],
-    ['Nodes', `${raftCount} Raft, ${status.memberCount} Serf`],
+    ['Leader ID', status.leaderId === '' ? ifKnown('none') : printable(status.leaderId)],
+    ['Term', ifKnown(String(status.term))],
+    ['Nodes', `${ifKnown(String(raftCount))} Raft, ${status.memberCount} Serf`],
     ...(status.voterCount === 0 ? [] : ([['Voters', votersText(status, raftCount)]] satisfies [string, string][])),
     ...sizePairs(status),
-    ['Shards', shardsText(status)],
+    ['Shards', ifKnown(shardsText(status))],
     ...(status.timing === null ? [] : ([['Timing', timingText(status.timing)]] satisfies [string, string][])),
     ...drainedPairs(status),
     // Omit features that are disabled only because they have not been needed yet.
@@ -148,7 +152,9 @@ function waitingReasonText(waiting: NonNullable<NodeStatus['waiting']>): string 
 
 /** `funkctl leader`: prints the ID of the leader, for scripts. */
 export async function showLeader(options: GlobalOptions): Promise<void> {
-  const { nodeId, leaderId, term } = (await withNode(options, (client) => client.status())).status;
+  const { status } = await withNode(options, (client) => client.status());
+  requireContact(status);
+  const { nodeId, leaderId, term } = status;
   if (leaderId === '')
     throw new ExitError(
       EXIT_REFUSED,

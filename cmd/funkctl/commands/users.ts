@@ -13,6 +13,7 @@ import { MANAGEMENT_ROLES, type ManagementRight } from '../../../src/model/acces
 import { TAG_EP_HTTP, TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../../src/model/tags.ts';
 import { formatDuration, formatExactDuration } from '../../../src/model/text/durations.ts';
 import { shellOperand, shellWord } from '../../../src/model/text/printed-text.ts';
+import { withVoter } from '../any-node.ts';
 import { DEFAULT_CLUSTER_NAME, withNode } from '../connection.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -30,7 +31,7 @@ const PERMISSIONS = ['admin', 'operate', 'read'] as const satisfies readonly Man
 const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
 
 export async function listUsers(options: GlobalOptions): Promise<void> {
-  const { users } = await withNode(options, (client) => client.users());
+  const { users } = await withVoter(options, (client) => client.users());
   if (options.json) return printJson({ users });
   const rows = users.map(({ name, roles, hasPassword }) => [
     printable(name),
@@ -84,7 +85,7 @@ export async function setPassword(
 }
 
 export async function listRoles(options: GlobalOptions): Promise<void> {
-  const { users, roles } = await withNode(options, (client) => client.users());
+  const { users, roles } = await withVoter(options, (client) => client.users());
   const own = roles.filter(({ name }) => !RESERVED.includes(name));
   if (options.json) return printJson({ roles: own });
   const rows = own.map(({ name, keys }) => {
@@ -95,7 +96,7 @@ export async function listRoles(options: GlobalOptions): Promise<void> {
 }
 
 export async function changeRole(role: string, wanted: RoleChange, options: GlobalOptions): Promise<void> {
-  await withNode(options, (client) => client.changeRole(role, wanted));
+  await withVoter(options, (client) => client.changeRole(role, wanted));
   if (options.json) return printJson({ role, ...wanted });
   const done = {
     add: 'added',
@@ -107,7 +108,7 @@ export async function changeRole(role: string, wanted: RoleChange, options: Glob
 }
 
 async function change(user: string, wanted: UserChange, options: GlobalOptions): Promise<void> {
-  await withNode(options, (client) => client.changeUser(user, wanted));
+  await withVoter(options, (client) => client.changeUser(user, wanted));
   if (options.json) printJson({ user, change: wanted.change, ...(wanted.roles && { roles: wanted.roles }) });
 }
 
@@ -133,12 +134,12 @@ const VOTER_TOKEN_FLAGS: TokenFlags = { role: [], once: false };
 
 export async function createToken(flags: TokenFlags, options: GlobalOptions): Promise<void> {
   const tokenRequest = toTokenRequest(flags);
-  const issued = await withNode(options, (client) => issueToken(client, tokenRequest));
+  const issued = await withVoter(options, (client) => issueToken(client, tokenRequest));
   print(issued, options);
 }
 
 export async function listTokens(options: GlobalOptions): Promise<void> {
-  const tokens = await withNode(options, (client) => client.tokens());
+  const tokens = await withVoter(options, (client) => client.tokens());
   if (options.json) return printJson({ tokens });
   const rows = tokens.map(({ id, nodeRole, user, endsInMs, isForOneUse }) => [
     printable(id),
@@ -153,13 +154,13 @@ export async function listTokens(options: GlobalOptions): Promise<void> {
 export async function revokeToken(idOrToken: string, options: GlobalOptions): Promise<void> {
   const id = /^fnk1-[^-]+-([^-]+)-/i.exec(idOrToken)?.[1]?.toLowerCase() ?? idOrToken;
   if (id === '') throw new ExitError(EXIT_USAGE, 'specify a token or its ID; "funkctl token list" shows the IDs');
-  await withNode(options, (client) => client.revokeToken(id));
+  await withVoter(options, (client) => client.revokeToken(id));
   if (options.json) return printJson({ revoked: id });
   printLine(`token ${printable(id)} revoked`);
 }
 
 export async function rotateTokens(options: GlobalOptions): Promise<void> {
-  const issued = await withNode(options, async (client) => {
+  const issued = await withVoter(options, async (client) => {
     await client.revokeAllTokens();
     return await issueToken(client, toTokenRequest(VOTER_TOKEN_FLAGS));
   });

@@ -13,6 +13,7 @@ import { LeaderForwarder } from './leader-forwarder.ts';
 import { LocalMethods } from './local-methods.ts';
 import type { MapHistory } from './map-history.ts';
 import { createAuthInterceptor } from './method-permissions.ts';
+import { NonMemberForwarding } from './non-member/forwarding.ts';
 import { METHODS } from '../../api/management/methods.ts';
 import { loadProtos } from '../../api/management/protos.ts';
 import { PacedCalls } from './paced-calls.ts';
@@ -32,6 +33,7 @@ export class CallServer implements Disposable {
   readonly #injector: ConnectionInjector;
   readonly #counts: CallCounts = new CallCounts();
   readonly #forwarder: LeaderForwarder;
+  readonly #nonMember: NonMemberForwarding;
   readonly #streams: StreamRegistry = new StreamRegistry();
   readonly #exchanges: StreamRegistry = new StreamRegistry(EXCHANGES_MAX);
   readonly #reportFailure: ReportFailure;
@@ -66,7 +68,9 @@ export class CallServer implements Disposable {
     // Nothing reads channelz's statistics, which grpc-js would update for every call.
     const server = new Server({ ...SERVER_OPTIONS, 'grpc.enable_channelz': 0, interceptors });
     const host = containingHost(server, reportFailure);
-    const handlers = createHandlers({ streams: this.#streams, exchanges: this.#exchanges, watchLimits: options.watch });
+    const registries = { streams: this.#streams, exchanges: this.#exchanges };
+    this.#nonMember = new NonMemberForwarding(context, registries);
+    const handlers = this.#nonMember.wrap(createHandlers({ ...registries, watchLimits: options.watch }));
     this.local = new LocalMethods(context, handlers);
     const services: readonly ServiceDefinition[] = Object.values(protos);
     for (const service of services) host.addService(service, implementService(context, service, handlers));
@@ -88,7 +92,7 @@ export class CallServer implements Disposable {
   }
 
   get forwarded(): number {
-    return this.#forwarder.forwarded;
+    return this.#forwarder.forwarded + this.#nonMember.forwarded;
   }
 
   get streams(): number {
@@ -116,5 +120,6 @@ export class CallServer implements Disposable {
 
   [Symbol.dispose](): void {
     this.#forwarder[Symbol.dispose]();
+    this.#nonMember[Symbol.dispose]();
   }
 }

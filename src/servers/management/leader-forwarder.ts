@@ -168,7 +168,7 @@ export class LeaderForwarder implements Disposable {
   }
 }
 
-function managementEndpoint(tags: ReadonlyMap<string, string>): Endpoint | undefined {
+export function managementEndpoint(tags: ReadonlyMap<string, string>): Endpoint | undefined {
   const published = tags.get(TAG_EP_MANAGEMENT) ?? tags.get(TAG_EP_MANAGEMENT_OLD);
   return published === undefined ? undefined : parseEndpoint(published);
 }
@@ -177,7 +177,7 @@ function managementEndpoint(tags: ReadonlyMap<string, string>): Endpoint | undef
  * Returns an explanation if another node's management endpoint is a loopback address on a different machine, which this
  * node cannot reach. Otherwise returns undefined.
  */
-function explainUnreachable(
+export function explainUnreachable(
   { endpoints }: NodeView,
   tags: ReadonlyMap<string, string> | undefined,
 ): string | undefined {
@@ -229,7 +229,7 @@ export async function atLeader<Request, Response>(
  * Converts the error of a forwarded call. The request has been sent, so it may have taken effect if the other node did
  * not respond.
  */
-function toForwardingError(error: ServiceError): Error {
+export function toForwardingError(error: ServiceError): Error {
   const funkCode = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
   if (funkCode === '') {
     if (error.code === status.CANCELLED) return new CallerGoneError('the caller cancelled the request');

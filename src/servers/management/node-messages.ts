@@ -105,7 +105,7 @@ export function memberMessage(view: NodeView, member: MemberView, now: number): 
   const isSelf = member.name === view.id;
   return {
     name: member.name,
-    role: isSelf ? view.role : roleOf(member, view.leader),
+    role: isSelf ? view.role : roleOf(member, view),
     kind: member.tags.get(TAG_ROLE) ?? '',
     serfState: member.status,
     raftState: member.raft,
@@ -173,12 +173,13 @@ function waitingMessage(waiting: Waiting, now: number): WaitingMessage {
 }
 
 /** Derives another member's role from its tags and the Raft configuration. */
-function roleOf(member: MemberView, leader: string | undefined): NodeRole {
+function roleOf(member: MemberView, { leader, configuration }: NodeView): NodeRole {
   if (member.name === leader) return 'Leader';
   if (member.raft === 'Voter') return 'Follower';
   if (member.raft !== '') return 'NonVoter';
   const kind = member.tags.get(TAG_ROLE);
   if (kind === 'non-member') return 'NonMember';
+  if (kind === 'voter' && leader === undefined && configuration.voters.length === 0) return 'Unknown';
   // A node with the voter role that is not in the Raft configuration follows the log without voting. clusterfunk nodes
   // do not have a role tag, so they are recognized by their Raft endpoint.
   if (kind === 'voter' || kind === 'non-voter' || member.tags.has(TAG_EP_RAFT)) return 'NonVoter';

@@ -55,8 +55,8 @@ export function owns(context: HandlerContext, call: UnaryCall<OwnsRequest__Outpu
 
 // Implements funk.v1 GetShardMap and LocateKey, which read the active map that this node has applied.
 
-function shardSources({ shardMap, pendingVersion, shardSettings }: NodeView): unknown[] {
-  return [shardMap, pendingVersion, shardSettings];
+function shardSources({ leader, shardMap, pendingVersion, shardSettings }: NodeView): unknown[] {
+  return [leader, shardMap, pendingVersion, shardSettings];
 }
 
 const MAPS: SharedResponses<GetShardMapResponse> = new SharedResponses(shardSources);
@@ -65,11 +65,12 @@ const DISTRIBUTIONS: SharedResponses<GetShardDistributionResponse> = new SharedR
 export function getShardMap(context: HandlerContext, call: UnaryCall<GetShardMapRequest__Output>): GetShardMapResponse {
   const { ownersOnly, packed } = call.request;
   const parts = ownersOnly ? 'owners' : packed ? 'packed' : 'all';
-  return MAPS.get(context.handle, parts, ({ id, shardMap, pendingVersion, shardSettings }) => ({
+  return MAPS.get(context.handle, parts, ({ id, leader, shardMap, pendingVersion, shardSettings }) => ({
     nodeId: id,
     map: shardMap === undefined ? null : shardMapMessage(shardMap, { parts }),
     pendingVersion: pendingVersion ?? 0,
     settings: shardSettings === undefined ? null : settingsMessage(shardSettings),
+    mayBeStale: leader === undefined,
   }));
 }
 
@@ -88,7 +89,16 @@ export function locateKey(
   const { shardHash = DEFAULT_SHARD_HASH } = map;
   const slot = slotOf(map, shard, shardCount) as number;
   const owner = map.owners[map.ownerOf[slot] as number]?.node ?? '';
-  return { shard, shardCount, owner, epoch: map.epochs[slot] as number, mapVersion: map.version, shardHash, keyType };
+  return {
+    shard,
+    shardCount,
+    owner,
+    epoch: map.epochs[slot] as number,
+    mapVersion: map.version,
+    shardHash,
+    keyType,
+    mayBeStale: view.leader === undefined,
+  };
 }
 
 function parseKey({ text, data, integer }: LocateKeyRequest__Output): [keyType: string, key: ShardKey] {
@@ -105,9 +115,9 @@ export function getShardDistribution(
   context: HandlerContext,
   _call: UnaryCall<GetShardDistributionRequest__Output>,
 ): GetShardDistributionResponse {
-  return DISTRIBUTIONS.get(context.handle, '', ({ id, shardMap, shardSettings }) => {
+  return DISTRIBUTIONS.get(context.handle, '', ({ id, leader, shardMap, shardSettings }) => {
     const bytes = shardMap === undefined ? [] : encodeShardDistribution(shardMap, shardSettings?.shardCosts ?? []);
-    return { nodeId: id, distribution: Buffer.from(bytes) };
+    return { nodeId: id, distribution: Buffer.from(bytes), mayBeStale: leader === undefined };
   });
 }
 
