@@ -25,8 +25,10 @@ import { StreamRegistry } from './stream-registry.ts';
 import { containingHost } from './contained-service.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
-/** The maximum number of Exchange streams. Each client of the key-value store opens one. */
-const EXCHANGES_MAX = 1_024;
+/** The limit for watches, and for Exchange streams. It is below the port's limit, so that operators can connect. */
+const FLEET_STREAMS_MAX = 8_192;
+/** The limit for queries and backups, and for applications that try to attach. */
+const OTHER_STREAMS_MAX = 256;
 
 export class CallServer implements Disposable {
   readonly #server: Server;
@@ -34,8 +36,7 @@ export class CallServer implements Disposable {
   readonly #counts: CallCounts = new CallCounts();
   readonly #forwarder: LeaderForwarder;
   readonly #nonMember: NonMemberForwarding;
-  readonly #streams: StreamRegistry = new StreamRegistry();
-  readonly #exchanges: StreamRegistry = new StreamRegistry(EXCHANGES_MAX);
+  readonly #registries: readonly StreamRegistry[];
   readonly #reportFailure: ReportFailure;
   readonly #endHealth: () => void;
   /** Lets the node's other servers call the methods in-process. */
@@ -68,7 +69,13 @@ export class CallServer implements Disposable {
     // Nothing reads channelz's statistics, which grpc-js would update for every call.
     const server = new Server({ ...SERVER_OPTIONS, 'grpc.enable_channelz': 0, interceptors });
     const host = containingHost(server, reportFailure);
-    const registries = { streams: this.#streams, exchanges: this.#exchanges };
+    const registries = {
+      streams: new StreamRegistry(OTHER_STREAMS_MAX),
+      watches: new StreamRegistry(options.watch?.streamsMax ?? FLEET_STREAMS_MAX),
+      exchanges: new StreamRegistry(FLEET_STREAMS_MAX),
+      attachments: new StreamRegistry(OTHER_STREAMS_MAX),
+    };
+    this.#registries = Object.values(registries);
     this.#nonMember = new NonMemberForwarding(context, registries);
     const handlers = this.#nonMember.wrap(createHandlers({ ...registries, watchLimits: options.watch }));
     this.local = new LocalMethods(context, handlers);
@@ -76,7 +83,7 @@ export class CallServer implements Disposable {
     for (const service of services) host.addService(service, implementService(context, service, handlers));
     addReflection(host, reportFailure);
     this.#injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-    this.#endHealth = addHealth({ server: host, handle, services: Object.keys(METHODS), streams: this.#streams });
+    this.#endHealth = addHealth({ server: host, handle, services: Object.keys(METHODS), streams: registries.watches });
     this.#server = server;
     this.#reportFailure = reportFailure;
     this.#forwarder = forwarder;
@@ -96,7 +103,7 @@ export class CallServer implements Disposable {
   }
 
   get streams(): number {
-    return this.#streams.count + this.#exchanges.count;
+    return this.#registries.reduce((sum, { count }) => sum + count, 0);
   }
 
   /**
@@ -108,8 +115,7 @@ export class CallServer implements Disposable {
    */
   end(): void {
     this.#endHealth();
-    this.#streams.endAll();
-    this.#exchanges.endAll();
+    for (const registry of this.#registries) registry.endAll();
     this.#server.tryShutdown(() => undefined);
   }
 

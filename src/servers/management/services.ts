@@ -58,12 +58,14 @@ export type Handlers = ReadonlyMap<string, UnaryHandler<unknown, unknown> | Stre
 
 export interface StreamOptions {
   readonly streams: StreamRegistry;
-  /** The registry for the streams of key-value clients and applications, which have their own limit. */
+  /** Watchers and key-value clients have their own limits, so that they cannot lock out operators and applications. */
+  readonly watches: StreamRegistry;
   readonly exchanges: StreamRegistry;
+  readonly attachments: StreamRegistry;
   readonly watchLimits: WatchLimits | undefined;
 }
 
-export function createHandlers({ streams, exchanges, watchLimits }: StreamOptions): Handlers {
+export function createHandlers({ streams, watches, exchanges, attachments, watchLimits }: StreamOptions): Handlers {
   const table: HandlerTable = {
     'managepb.ClusterManagement': {
       ...clusterfunk,
@@ -76,14 +78,14 @@ export function createHandlers({ streams, exchanges, watchLimits }: StreamOption
       ...shards,
       ...gossip,
       ...maintenance,
-      watch: { create: (context) => watch(context, streams, watchLimits) },
+      watch: { create: (context) => watch(context, watches, watchLimits) },
       query: { create: (context, method) => streaming(context, streams, { method, handler: gossip.query }) },
       backup: { create: (context, method) => streaming(context, streams, { method, handler: maintenance.backup }) },
     },
     'funk.v1.Kv': { ...kv, delete: kv.deleteKeys, exchange: { create: (context) => exchange(context, exchanges) } },
     'funk.v1.Security': { ...certificates, ...tokens, ...users },
     'funk.v1.Operations': operations,
-    'funk.v1.Ownership': { own: { create: (context) => own(context, exchanges) } },
+    'funk.v1.Ownership': { own: { create: (context) => own(context, attachments) } },
   };
   // Look up only the declared methods, because the modules also export helpers.
   const exported = indexByMethod<unknown>(table);

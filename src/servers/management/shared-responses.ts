@@ -8,6 +8,7 @@ const REQUESTS_MAX = 16;
 export const AGES_VALID_MS = 50;
 
 const encodings: WeakMap<object, { bytes?: Buffer }> = new WeakMap();
+const PARTS: unique symbol = Symbol('parts');
 
 /** Marks a message that is sent many times. It must not be modified afterwards. */
 export function shared<Message extends object>(message: Message): Message {
@@ -15,8 +16,16 @@ export function shared<Message extends object>(message: Message): Message {
   return message;
 }
 
+/** Adds one caller's fields to a shared message that does not have them. Only they have to be encoded. */
+export function withOwnFields<Message extends object>(common: Message, own: Partial<Message>): Message {
+  // The parts are not enumerable, so that a modified copy does not inherit them.
+  return Object.defineProperty({ ...common, ...own }, PARTS, { value: [common, own] });
+}
+
 /** Encodes a message, or returns its earlier encoding if it is shared. */
-export function encodeOnce(message: object, encode: (message: object) => Buffer): Buffer {
+export function encodeOnce(message: { readonly [PARTS]?: object[] }, encode: (message: object) => Buffer): Buffer {
+  const parts = message[PARTS];
+  if (parts !== undefined) return Buffer.concat(parts.map((part) => encodeOnce(part, encode)));
   const encoding = encodings.get(message);
   if (encoding === undefined) return encode(message);
   encoding.bytes ??= encode(message);

@@ -1,8 +1,5 @@
 /** Counts and limits the open streams, and ends them when the server stops. */
 
-/** The maximum number of open streams. Further streams are refused. */
-export const STREAMS_MAX = 256;
-
 export interface EndableStream {
   end(): void;
 }
@@ -11,7 +8,7 @@ export class StreamRegistry {
   readonly #open = new Set<EndableStream>();
   readonly #max: number;
 
-  constructor(max: number = STREAMS_MAX) {
+  constructor(max: number) {
     this.#max = max;
   }
 

@@ -32,6 +32,10 @@ import {
 import { lookUpEndpoints } from '../endpoint-directory.ts';
 import { atLeader } from '../leader-forwarder.ts';
 import { type HandlerContext, reportIfUnexpected, type UnaryCall } from '../rpc.ts';
+import { SharedResponses } from '../shared-responses.ts';
+
+const FOUND: SharedResponses<EndpointResponse> = new SharedResponses(({ members }) => [members]);
+const LISTED: SharedResponses<ListEndpointResponse> = new SharedResponses(({ members }) => [members]);
 
 /** Implements managepb GetStatus. A follower fetches the node counts from the leader, whose view is authoritative. */
 export async function getStatus(
@@ -163,8 +167,11 @@ export function listShards(
 // contains the given text.
 
 export function findEndpoint(context: HandlerContext, call: UnaryCall<EndpointRequest__Output>): EndpointResponse {
-  const view = context.handle.view();
-  return { nodeId: view.id, endpoints: endpointInfos(view, call.request.endpointName) };
+  const { endpointName } = call.request;
+  return FOUND.get(context.handle, endpointName, (view) => ({
+    nodeId: view.id,
+    endpoints: endpointInfos(view, endpointName),
+  }));
 }
 
 function endpointInfos(view: NodeView, fragment: string): EndpointInfo[] {
@@ -180,8 +187,7 @@ export function listEndpoints(
   context: HandlerContext,
   _call: UnaryCall<ListEndpointRequest__Output>,
 ): ListEndpointResponse {
-  const view = context.handle.view();
-  return { nodeId: view.id, endpoints: endpointInfos(view, '') };
+  return LISTED.get(context.handle, '', (view) => ({ nodeId: view.id, endpoints: endpointInfos(view, '') }));
 }
 
 /**

@@ -15,9 +15,29 @@ import type { NodeId } from '../../../model/ids.ts';
 import { lookUpEndpoints } from '../endpoint-directory.ts';
 import { memberMessages, statusMessage } from '../node-messages.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
+import { AGES_VALID_MS, SharedResponses, withOwnFields } from '../shared-responses.ts';
+import type { Status } from '../../../gen/funk/v1/Status.ts';
+import type { NodeView } from '../../../model/node-view.ts';
 import { compilePattern, PATTERN_LENGTH_MAX } from '../../../base/pattern.ts';
 import type { Member } from '../../../gen/funk/v1/Member.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
+
+/** A status has the node's clock, so it is shared only briefly. */
+const STATUS_VALID_MS = 10;
+
+/** The view's other objects are created for every view. They depend on the log, or change with the node's state. */
+function statusSources(view: NodeView): unknown[] {
+  const { members, configuration, shardMap, waiting } = view;
+  const scalars = Object.values(view).map((value: unknown) => typeof value === 'object' || value);
+  return [members, configuration, shardMap, waiting?.reason, ...scalars];
+}
+
+const STATUSES: SharedResponses<GetStatusResponse> = new SharedResponses(statusSources, STATUS_VALID_MS);
+const MEMBERS: SharedResponses<ListMembersResponse> = new SharedResponses(
+  ({ members, configuration, leader, role, isRemoved }) => [members, configuration, leader, role, isRemoved],
+  AGES_VALID_MS,
+);
+const ENDPOINTS: SharedResponses<ListEndpointsResponse> = new SharedResponses(({ members }) => [members]);
 
 /** Implements funk.v1 GetStatus, which returns this node's status in any state. */
 export async function getStatus(
@@ -25,33 +45,36 @@ export async function getStatus(
   call: UnaryCall<GetStatusRequest__Output>,
 ): Promise<GetStatusResponse> {
   if (call.request.probe) await context.probePeers?.();
-  const { handle, identity, securing, store, issuer } = context;
+  const common = STATUSES.get(context.handle, context.identity?.version, (view) => ({
+    status: ownStatus(context, view),
+  }));
+  return withOwnFields(common, { yourAddress: call.caller.address });
+}
+
+function ownStatus({ handle, identity, securing, store, issuer }: HandlerContext, view: NodeView): Status {
   const nowMs = new SystemClock().wall();
   const own = { version: packageVersion(), loopDelayMs: handle.stats().loop.delayP99Ms, nowMs };
-  const view = handle.view();
   const problems = observedFindings(memberFactsOf(view)).map(({ text, advice }) => `${text} ${advice}`);
   const status = { ...statusMessage(view, handle.now()), ...own, problems };
-  if (identity === undefined) return { status, yourAddress: call.caller.address };
+  if (identity === undefined) return status;
   const { leftMs: certificateEndsInMs, isOverdue } = certificateTime(identity.material, nowMs);
   const certificate = { certificateEndsInMs, certificateIsOverdue: isOverdue };
   const notReady = securing?.notReady;
   const changeover = notReady && { securing: { notReady: [...notReady] } };
   const exchange = store?.auth.exchange;
   const isRemoved = (node: NodeId): boolean => issuer?.isRemoved(node) === true;
-  const waitingFor = exchange && exchangeProgress(exchange, handle.view().members, isRemoved).waitingFor;
+  const waitingFor = exchange && exchangeProgress(exchange, view.members, isRemoved).waitingFor;
   const authority = { authorityPhase: exchange?.phase ?? '', authorityWaitingFor: [...(waitingFor ?? [])] };
-  return { status: { ...status, ...certificate, ...changeover, ...authority }, yourAddress: call.caller.address };
+  return { ...status, ...certificate, ...changeover, ...authority };
 }
 
 /** Implements funk.v1 ListMembers, which returns the members as this node sees them. */
 export function listMembers(context: HandlerContext, call: UnaryCall<ListMembersRequest__Output>): ListMembersResponse {
-  const isWanted = memberFilter(call.request);
-  const view = context.handle.view();
-  return {
+  return MEMBERS.get(context.handle, call.request, (view) => ({
     nodeId: view.id,
     leaderId: view.leader ?? '',
-    members: memberMessages(view, context.handle.now()).filter(isWanted),
-  };
+    members: memberMessages(view, context.handle.now()).filter(memberFilter(call.request)),
+  }));
 }
 
 /** Implements funk.v1 ListEndpoints, which returns the members' published endpoints and their aliases. */
@@ -59,8 +82,13 @@ export function listEndpoints(
   context: HandlerContext,
   call: UnaryCall<ListEndpointsRequest__Output>,
 ): ListEndpointsResponse {
-  const view = context.handle.view();
-  const { filter, includeInactive } = call.request;
+  return ENDPOINTS.get(context.handle, call.request, (view) => endpointList(view, call.request));
+}
+
+function endpointList(
+  view: NodeView,
+  { filter, includeInactive }: ListEndpointsRequest__Output,
+): ListEndpointsResponse {
   const entries = lookUpEndpoints(view.members, { fragment: filter, members: includeInactive ? 'all' : 'alive' });
   return {
     nodeId: view.id,

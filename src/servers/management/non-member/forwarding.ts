@@ -46,7 +46,7 @@ type Unary = UnaryHandler<unknown, unknown>;
 type StreamCall = ServerDuplexStream<unknown, unknown> & ServerWritableStream<unknown, unknown>;
 type ServeStream = (call: StreamCall) => void;
 type CreateStream = (context: HandlerContext, method: string) => ServeStream;
-type Registries = Pick<StreamOptions, 'streams' | 'exchanges'>;
+type Registries = Pick<StreamOptions, 'streams' | 'watches' | 'exchanges'>;
 
 export class NonMemberForwarding implements Disposable {
   readonly #context: HandlerContext;
@@ -162,7 +162,7 @@ export class NonMemberForwarding implements Disposable {
       return (call) => {
         if (call.cancelled) return;
         let isStopping = false;
-        const leave = this.#registries.streams.enter({
+        const leave = this.#registries.watches.enter({
           end: () => {
             isStopping = true;
           },
