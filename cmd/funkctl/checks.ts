@@ -8,11 +8,12 @@ import {
   isMissing,
   isReplicating,
   isServing,
+  lacksApplication,
   type ListedMember,
   markDispensable,
   type MemberFacts,
 } from '../../src/model/health/member-facts.ts';
-import { REPORT_CHECKS, type ReportCheck, reportedFindings } from '../../src/model/health/reported-problems.ts';
+import { PLAIN_CHECKS, PROBLEMS } from '../../src/model/health/problems.ts';
 import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
 import * as rules from '../../src/model/health/verdict.ts';
 
@@ -26,7 +27,8 @@ export interface Limits {
 }
 
 export interface Thresholds {
-  readonly spareVoters: Limits;
+  /** Without it, the health rules decide, which accept a cluster that has only ever had one voter. */
+  readonly spareVoters?: Limits | undefined;
   readonly unserved: Limits;
   readonly clock: Limits;
   readonly loopDelay: Limits;
@@ -64,7 +66,7 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
   const nodes = [...reading.nodes.values()];
   const owned = reading.owners.map(({ nodeId, shardCount }) => [nodeId, shardCount] as const);
   const members = markDispensable(memberFacts(reading), owned, leaderOf(nodes));
-  return [
+  const lines = [
     checkVoters(nodes, members, thresholds.spareVoters),
     checkShards(reading, members, thresholds.unserved),
     checkNodes(reading, members),
@@ -74,12 +76,23 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
     checkCertificates(nodes, thresholds.certificate),
     checkVersions(nodes),
     checkApplications(members),
-    toCheck('replication', rules.replicationFindings(members), 'no running voter is behind the leader'),
-    ...Object.entries(REPORT_CHECKS).map(([name, healthy]) =>
-      toCheck(name, reportedFindings(members, name as ReportCheck), healthy),
-    ),
+    ...Object.entries(PLAIN_CHECKS).map(([name, healthy]) => toCheck(name, [], healthy)),
     checkWaiting(nodes),
   ];
+  const found = rules.nodeFindings(members);
+  return lines.map((line) => withFindings(line, found));
+}
+
+/** Adds the findings that belong on a line, unless it already states them. */
+function withFindings(line: CheckResult, findings: readonly Finding[]): CheckResult {
+  const missing = findings.filter(
+    ({ problem, text }) =>
+      problem !== undefined && PROBLEMS[problem].check === line.name && !line.text.includes(joinSentences([text])),
+  );
+  if (missing.length === 0) return line;
+  const added = toCheck(line.name, missing, '');
+  const text = line.grade === 'ok' ? added.text : `${line.text}. ${added.text}`;
+  return { ...line, grade: worstGrade([line, added]), text };
 }
 
 /**
@@ -169,16 +182,24 @@ function below(value: number, { warning, critical }: Limits): Grade {
  * Checks the voters as the leader sees them. If there is no leader, it uses the view of the node that reports the most
  * voters as down.
  */
-function checkVoters(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): CheckResult {
+function checkVoters(
+  nodes: readonly NodeReading[],
+  members: readonly MemberFacts[],
+  limits: Limits | undefined,
+): CheckResult {
+  const leader = leaderOf(nodes);
+  const hasLeader = leader !== '';
   const all = nodes.map(({ status }) => status).filter(({ voterCount }) => voterCount > 0);
   const [first] = all.toSorted(
     (a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown,
   );
+  if (first === undefined && nodes.some(({ status }) => status.role === 'Leader'))
+    return { name: 'voters', grade: 'ok', text: 'a standalone etcd holds the votes' };
   if (first === undefined) return { name: 'voters', grade: 'unknown', text: 'no node reported the list of voters' };
   const { voterCount } = first;
   const votersDown = Math.max(first.votersDown, members.filter((one) => one.isVoter && !isReplicating(one)).length);
   const spare = rules.toleratedFailures(voterCount, votersDown);
-  const hasLeader = leaderOf(nodes) !== '';
+  const redundancy = rules.redundancyFindings({ members, leader });
   const down = members.filter(({ isVoter, status }) => isVoter && status !== 'alive').map(({ name }) => name);
   // A node that has lost quorum knows which voters are missing before gossip detects their failure.
   const missing = !hasLeader && first.waiting?.reason === 'quorum' ? first.waiting.nodes : spare < 0 ? down : [];
@@ -186,23 +207,31 @@ function checkVoters(nodes: readonly NodeReading[], members: readonly MemberFact
   if (missing.length > 0) sentences.push(rules.noQuorumText(missing, voterCount));
   else {
     if (!hasLeader) sentences.push(rules.NO_LEADER_TEXT);
-    if (votersDown > 0) sentences.push(...rules.downVoterFindings(down, spare, { leader: first.leaderId, members }));
+    if (votersDown > 0)
+      sentences.push(...rules.downVoterFindings(down, spare, { leader: first.leaderId, members }), ...redundancy);
     else if (spare === 0) sentences.push(rules.noToleranceText(voterCount));
   }
   const text = joinSentences(sentences) || `${Math.max(0, spare)} of ${voterCount} voters can fail`;
-  return { name: 'voters', grade: hasLeader ? below(spare, limits) : 'critical', text, value: spare };
+  // An older leader does not report that it is the last voter.
+  const hasShrunk = redundancy.length > 0 || (first.shrunkFrom > 2 && first.minVoters !== 1);
+  const wanted = { warning: voterCount === 1 && !hasShrunk ? 0 : 1, critical: 0 };
+  const grade = below(spare, limits ?? wanted);
+  const isDegraded = limits === undefined && grade === 'ok' && down.length > 0;
+  return { name: 'voters', grade: !hasLeader ? 'critical' : isDegraded ? 'warning' : grade, text, value: spare };
 }
 
 function checkShards({ owners, nodes }: ClusterReading, members: readonly MemberFacts[], limits: Limits): CheckResult {
-  if (owners.length === 0) return { name: 'shards', grade: 'ok', text: 'there is no shard map', value: 0 };
+  if (owners.length === 0)
+    return { ...toCheck('shards', rules.unassignedFindings(members), 'there is no shard map'), value: 0 };
   // The leader would have moved the shards of a node that had stopped renewing its lease.
   const hasLeader = leaderOf([...nodes.values()]) !== '';
   const presumed = new Set(members.filter((member) => hasLeader && isServing(member)).map(({ name }) => name));
   const loading = new Map(members.map(({ name, report }) => [name, report?.loading ?? 0]));
+  const unhealthy = new Set(members.filter(lacksApplication).map(({ name }) => name));
   const idle = owners.flatMap(({ nodeId, boot, shardCount }) => {
     const status = nodes.get(nodeId)?.status;
     const hasLease = status === undefined ? presumed.has(nodeId) : status.boot === boot && status.holdsLease;
-    const count = hasLease ? Math.min(shardCount, loading.get(nodeId) ?? 0) : shardCount;
+    const count = hasLease && !unhealthy.has(nodeId) ? Math.min(shardCount, loading.get(nodeId) ?? 0) : shardCount;
     return count > 0 ? [{ nodeId, count }] : [];
   });
   const unserved = idle.reduce((sum, { count }) => sum + count, 0);

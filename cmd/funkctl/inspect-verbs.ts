@@ -175,7 +175,7 @@ function addCheckVerb(funkctl: Command): void {
     .addOption(
       limitsOption(
         '--spare-voters <warn:crit>',
-        'alert when the cluster can tolerate fewer voter failures than this',
+        'alert when the cluster can tolerate fewer voter failures than this; unless you set it, a cluster that has only ever had one voter is OK',
         '1:0',
         parseCount,
       ),
@@ -203,6 +203,8 @@ function addCheckVerb(funkctl: Command): void {
     .action(async ({ format, ...thresholds }: CheckFlags, command) => {
       const options = globals(command);
       const { checkCluster } = await import('./commands/monitoring.ts');
-      await checkCluster(thresholds, options.json ? 'json' : format, options);
+      const spareVoters =
+        command.getOptionValueSource('spareVoters') === 'default' ? undefined : thresholds.spareVoters;
+      await checkCluster({ ...thresholds, spareVoters }, options.json ? 'json' : format, options);
     });
 }

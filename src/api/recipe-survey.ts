@@ -1,10 +1,11 @@
-/** Finds the queues and schedules in the store and summarizes them, for a node's metrics and its console. */
+/** Finds the locks, queues and schedules in the store and summarizes them, for a node's health, its metrics and its console. */
 import { compareBytes, concatBytes, utf8 } from '../base/bytes.ts';
-import type { KeyValue, StoreQuery } from '../model/kv.ts';
+import { type KeyValue, NO_LEASE, type StoreQuery } from '../model/kv.ts';
 import { prefixRange } from '../model/prefix-range.ts';
 import {
   type JobName,
   type JobSummaries,
+  NEVER,
   parseJobKey,
   queueCountQueries,
   recipePrefix,
@@ -14,15 +15,21 @@ import {
 const PAGE_KEYS = 250;
 /** After this many keys, the search skips directories that are full of other keys. */
 export const SURVEYED_KEYS: number = 20 * PAGE_KEYS;
+/** The page size after a long queue, because more of them are likely to follow. */
+const SHORT_PAGE_KEYS = 8;
+/** The maximum number of pages that reveal no further queue or schedule. */
 const PAGES_MAX = 60;
-const JOBS_MAX = 100;
+/** The default limit on queues, and on schedules. */
+export const JOBS_MAX = 100;
 /** The number of recent attempt logs in which to look for an error. Those of running jobs have none. */
 const RECENT_LOGS = 64;
 const SLASH = 0x2f;
+const DOT = 0x2e;
+const LOCK_KEY = /\/\.(?:lock|election|singleton|semaphore|read-write-lock|once)\//;
 
 export type ReadRange = (query: StoreQuery) => Promise<{ readonly kvs: readonly KeyValue[]; readonly count: number }>;
 
-interface FoundJob extends JobName {
+export interface FoundJob extends JobName {
   readonly kind: string;
   readonly prefix: string;
   /** The prefix of a schedule's failed runs. */
@@ -30,79 +37,171 @@ interface FoundJob extends JobName {
 }
 
 export interface Survey {
-  /** The first keys in the store that do not belong to a queue, without their values. */
+  /** The keys of schedules, and of the holders and waiters of locks and elections, without their values. */
   readonly keys: readonly KeyValue[];
   readonly jobs: readonly FoundJob[];
   /** Whether `keys` and `jobs` are known to be complete. */
   readonly isComplete: boolean;
 }
 
-/** Namespaces are not registered anywhere, so this searches the keys, with a limited number of reads. */
-export async function surveyStore(read: ReadRange): Promise<Survey> {
-  const all = { ...under(''), limit: PAGE_KEYS, keysOnly: true };
-  const keys: KeyValue[] = [];
-  const jobs = new Map<string, FoundJob>();
-  let from: Uint8Array | undefined = all.key;
-  for (let page = 0; page < PAGES_MAX && from !== undefined; page++) {
-    const { kvs } = await read({ ...all, key: from });
-    const found = kvs.map(parseJob);
-    for (const [at, job] of found.entries()) {
-      if (job !== undefined) jobs.set(job.prefix, job);
-      if (job?.kind !== 'queue' && keys.length < SURVEYED_KEYS) keys.push(kvs[at] as KeyValue);
-    }
-    const [first, last, lastJob] = [kvs[0], kvs[PAGE_KEYS - 1], found.at(-1)];
-    if (first === undefined || last === undefined) from = undefined;
-    else if (lastJob?.kind === 'queue') from = under(lastJob.prefix).rangeEnd;
-    else {
-      const maySkip = keys.length === SURVEYED_KEYS && !found.some(Boolean);
-      from = (maySkip ? skipDirectory(first.key, last.key) : undefined) ?? concatBytes([last.key, Uint8Array.of(0)]);
-    }
-  }
-  const isComplete = from === undefined && keys.length < SURVEYED_KEYS && jobs.size <= JOBS_MAX;
-  return { keys, jobs: [...jobs.values()].slice(0, JOBS_MAX), isComplete };
+export interface SurveyOptions {
+  readonly jobsMax?: number;
+  /** The namespaces that are known to have queues or schedules, which are then never skipped. */
+  readonly namespaces?: Iterable<string>;
 }
 
-/** Returns the next key in the directory of both keys at which recipes may start, or else the directory's end. */
-function skipDirectory(first: Uint8Array, last: Uint8Array): Uint8Array | undefined {
+/** Namespaces are not registered anywhere, so this searches the keys, with a limited number of reads. */
+export async function surveyStore(
+  read: ReadRange,
+  { jobsMax = JOBS_MAX, namespaces = [] }: SurveyOptions = {},
+): Promise<Survey> {
+  const search = new Search(read, jobsMax);
+  await search.scan('');
+  for (const namespace of search.isComplete ? [] : namespaces) {
+    await search.scanUnlessSeen(`${namespace}/.queue/`);
+    await search.scanUnlessSeen(`${namespace}/.schedule/`);
+  }
+  return { keys: search.keys, jobs: [...search.jobs.values()], isComplete: search.isComplete };
+}
+
+class Search {
+  readonly keys: KeyValue[] = [];
+  readonly jobs: Map<string, FoundJob> = new Map();
+  isComplete = true;
+  readonly #read: ReadRange;
+  readonly #jobsMax: number;
+  readonly #counts: Map<string, number> = new Map();
+  /** The directories in which jobs were found. */
+  readonly #seen: Set<string> = new Set();
+  #otherKeys = 0;
+
+  constructor(read: ReadRange, jobsMax: number) {
+    this.#read = read;
+    this.#jobsMax = jobsMax;
+  }
+
+  async scanUnlessSeen(directory: string): Promise<void> {
+    if (!this.#seen.has(directory)) await this.scan(directory);
+  }
+
+  async scan(prefix: string): Promise<void> {
+    let query = { ...under(prefix), limit: PAGE_KEYS, keysOnly: true };
+    for (let pagesLeft = PAGES_MAX; pagesLeft > 0; ) {
+      const { kvs } = await this.#read(query);
+      const known = this.jobs.size;
+      const found = kvs.map((kv) => this.#add(kv));
+      const first = kvs[0];
+      const last = kvs[query.limit - 1];
+      if (first === undefined || last === undefined) return;
+      if (this.jobs.size === known) pagesLeft -= 1;
+      const job = found.at(-1);
+      const isLongQueue = job?.kind === 'queue' && job.prefix === found[0]?.prefix;
+      const key = this.#skip(first.key, last.key, job) ?? keyAfter(last.key);
+      query = { ...query, key, limit: isLongQueue ? SHORT_PAGE_KEYS : PAGE_KEYS };
+    }
+    this.isComplete = false;
+  }
+
+  #add(kv: KeyValue): FoundJob | undefined {
+    const job = parseJob(kv);
+    if (job === undefined) this.#otherKeys += 1;
+    else if (!this.jobs.has(job.prefix)) {
+      const count = this.#counts.get(job.kind) ?? 0;
+      this.#counts.set(job.kind, count + 1);
+      this.#seen.add(directoryOf(job));
+      if (count < this.#jobsMax) this.jobs.set(job.prefix, job);
+      else this.isComplete = false;
+    }
+    if (job === undefined ? isLockKey(kv) : job.kind === 'schedule') {
+      if (this.keys.length < SURVEYED_KEYS) this.keys.push(kv);
+      else this.isComplete = false;
+    }
+    return job;
+  }
+
+  /** Returns the key at which to continue, if the keys that follow a page need not be read. */
+  #skip(first: Uint8Array, last: Uint8Array, job: FoundJob | undefined): Uint8Array | undefined {
+    if (job !== undefined && !this.jobs.has(job.prefix)) return under(directoryOf(job)).rangeEnd;
+    if (job?.kind === 'queue') return under(job.prefix).rangeEnd;
+    if (job !== undefined || this.#otherKeys < SURVEYED_KEYS) return undefined;
+    this.isComplete = false;
+    return skipSimilar(first, last);
+  }
+}
+
+/** Skips the keys that resemble a page, but not the recipes in their directory, whose names start with a dot. */
+function skipSimilar(first: Uint8Array, last: Uint8Array): Uint8Array | undefined {
   const common = last.subarray(
     0,
     last.findIndex((byte, at) => byte !== first[at]),
   );
   const directory = common.subarray(0, common.lastIndexOf(SLASH) + 1);
-  if (directory.length === 0) return undefined;
-  const starts = ['.queue/', '.schedule/'].map((name) => concatBytes([directory, utf8(name)]));
-  return starts.find((start) => compareBytes(last, start) < 0) ?? prefixRange(directory).rangeEnd;
+  if (directory.length === 0) {
+    // Keys such as `user:123` have a stem instead of a directory.
+    const stem = /^[a-z]+[:_-](?=[\da-f-]*$)/i.exec(toText(common))?.[0];
+    return stem === undefined ? undefined : under(stem).rangeEnd;
+  }
+  if (last[directory.length] === DOT) return undefined;
+  const recipes = concatBytes([directory, Uint8Array.of(DOT)]);
+  return compareBytes(last, recipes) < 0 ? recipes : prefixRange(directory).rangeEnd;
 }
 
-function parseJob({ key }: KeyValue): FoundJob | undefined {
-  const job = parseJobKey(toText(key));
+function isLockKey({ key, lease = NO_LEASE }: KeyValue): boolean {
+  if (lease === NO_LEASE) return false;
+  const text = toText(key);
+  // etcd's clients append the lease ID to the name of a lock.
+  return LOCK_KEY.test(text) || text.endsWith(`/${BigInt.asUintN(64, BigInt(lease)).toString(16)}`);
+}
+
+function directoryOf({ namespace, kind }: FoundJob): string {
+  return `${namespace}/.${kind}/`;
+}
+
+export function keyAfter(key: Uint8Array): Uint8Array {
+  return concatBytes([key, Uint8Array.of(0)]);
+}
+
+export function parseJob({ key }: KeyValue): FoundJob | undefined {
+  const job = key.includes(DOT) ? parseJobKey(toText(key)) : undefined;
   return job && { ...job, failedPrefix: recipePrefix(job.namespace, 'schedule-failed', job.name) };
 }
 
 /** `lastError` is empty unless `withErrors` is set, because finding it examines every failure. */
 export async function summarizeJobs(
   read: ReadRange,
-  { jobs }: Survey,
+  { jobs }: Pick<Survey, 'jobs'>,
   now: number,
   withErrors: boolean,
 ): Promise<JobSummaries> {
   const lastErrorIn = (...prefixes: string[]): Promise<string> => readLastError(read, withErrors ? prefixes : []);
-  const summarizeQueue = async ({ namespace, name, prefix }: FoundJob) => ({
-    namespace,
-    name,
-    counts: toQueueCounts(await Promise.all(queueCountQueries(prefix, now).map(read))),
-    lastError: await lastErrorIn(`${prefix}attempts/`, `${prefix}errors/`),
-  });
+  const summarizeQueue = async ({ namespace, name, prefix }: FoundJob) => {
+    const results = await Promise.all(queueCountQueries(prefix, now).map(read));
+    return {
+      namespace,
+      name,
+      counts: toQueueCounts(results),
+      claimRevision: results.flatMap(({ kvs }) => kvs).reduce((newest, kv) => Math.max(newest, kv.modRevision), 0),
+      lastError: await lastErrorIn(`${prefix}attempts/`, `${prefix}errors/`),
+    };
+  };
   const summarizeSchedule = async ({ namespace, name, prefix, failedPrefix }: FoundJob) => {
     const { kvs } = await read(under(prefix));
     const values = new Map(kvs.map(({ key, value }) => [toText(key).slice(prefix.length), toText(value)]));
-    const lastRunAt = Date.parse(values.get('last')?.split(' ')[0] ?? '');
+    const [time, state] = values.get('last')?.split(' ') ?? [];
+    const lastRunAt = parseTime(time);
+    const nextAt = values.get('next') === NEVER ? Number.POSITIVE_INFINITY : parseTime(values.get('next'));
+    const failedRuns = (await read({ ...under(failedPrefix), countOnly: true })).count;
     return {
       namespace,
       name,
       isRunning: values.has('running'),
-      lastRunAt: Number.isNaN(lastRunAt) ? undefined : lastRunAt,
-      failedRuns: (await read({ ...under(failedPrefix), countOnly: true })).count,
+      lastRunAt,
+      // Processes before version 0.7.0 update only `last`.
+      succeededAt:
+        Math.max(parseTime(values.get('succeeded')) ?? 0, state === 'done' ? (lastRunAt ?? 0) : 0) || undefined,
+      dueAt: (nextAt ?? 0) > (lastRunAt ?? 0) ? nextAt : undefined,
+      isFailing: failedRuns > 0 && (state === 'failed' || (state !== 'done' && values.has('failing'))),
+      failedRuns,
       lastError: await lastErrorIn(failedPrefix),
     };
   };
@@ -128,10 +227,15 @@ function parseError({ value }: KeyValue): string {
   }
 }
 
-function under(prefix: string): StoreQuery {
+function parseTime(text = ''): number | undefined {
+  const at = Date.parse(text);
+  return Number.isNaN(at) ? undefined : at;
+}
+
+export function under(prefix: string): StoreQuery {
   return { ...prefixRange(utf8(prefix)), limit: 0, keysOnly: false, countOnly: false };
 }
 
-function toText(bytes: Uint8Array): string {
+export function toText(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }

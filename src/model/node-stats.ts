@@ -130,6 +130,8 @@ export interface KvServiceStats extends KvStats {
   /** The number of requests that were rejected before anything was changed. */
   readonly refused: number;
   readonly unknown: number;
+  /** A histogram of the seconds from proposing a batch of writes to applying it. */
+  readonly commitSeconds?: RoundTrips;
 }
 
 export interface ShardingStats {

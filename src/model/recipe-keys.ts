@@ -66,6 +66,9 @@ export function toQueueCounts(
   };
 }
 
+/** The value of a schedule's `next` key once it has no more scheduled times. */
+export const NEVER = 'never';
+
 export interface JobName {
   readonly namespace: string;
   readonly name: string;
@@ -88,6 +91,10 @@ export function parseJobKey(key: string): (JobName & { readonly kind: string; re
 
 export interface QueueSummary extends JobName {
   readonly counts: QueueCounts;
+  /** The revision of the newest claim or back-off, or 0 if there is none. */
+  readonly claimRevision: number;
+  /** How long the oldest waiting item has been due. Only the leader measures it. */
+  readonly oldestDueMs?: number | undefined;
   /** The most recent error of an item that has failed or is waiting for a retry, or an empty string. */
   readonly lastError: string;
 }
@@ -96,6 +103,12 @@ export interface ScheduleSummary extends JobName {
   readonly isRunning: boolean;
   /** The scheduled time of the latest run that was started, in Unix milliseconds. */
   readonly lastRunAt: number | undefined;
+  /** The time at which a run last succeeded. */
+  readonly succeededAt: number | undefined;
+  /** The scheduled time of the next run that has not started, or Infinity if there is none. */
+  readonly dueAt: number | undefined;
+  /** Whether an attempt has failed since the last success. */
+  readonly isFailing: boolean;
   readonly failedRuns: number;
   readonly lastError: string;
 }

@@ -108,6 +108,7 @@ export class LocalNodeHandle extends NodeHandle {
   }
 
   stats(): NodeStats {
+    this.#routing.dropDeparted(this.now(), () => this.view().members);
     return {
       ...this.#loop.cluster.stats(),
       storage: this.#io.storage(),

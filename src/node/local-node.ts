@@ -46,6 +46,7 @@ import type { TlsIdentity, TlsMaterial } from '../io/tls/tls-identity.ts';
 import { bindAny } from '../io/transport/bind.ts';
 import { GossipSnapshot } from './gossip-snapshot.ts';
 import { HealthMonitor } from './health/health-monitor.ts';
+import { JobMonitor } from './health/job-monitor.ts';
 import { LocalNodeHandle } from './local-node-handle.ts';
 import { createUserAccess, LocalStoreAccess } from './local-store-access.ts';
 import { LoopDelay } from '../io/loop-delay.ts';
@@ -107,6 +108,7 @@ export class LocalNode implements NodeRunner {
   #store: LocalStoreAccess | undefined;
   #access: UserAccess | undefined;
   #health: HealthMonitor | undefined;
+  #jobs: JobMonitor | undefined;
   #history: History | undefined;
   #metrics: NodeMetrics | undefined;
   #loop: NodeLoop | undefined;
@@ -301,8 +303,11 @@ export class LocalNode implements NodeRunner {
   }
 
   #monitorHealth(handle: LocalNodeHandle, cluster: Cluster): void {
+    const clock = new SystemClock();
+    this.#jobs = new JobMonitor(handle, present(this.#store, 'a running node must have a store'), () => clock.wall());
     this.#health = new HealthMonitor({
       handle,
+      jobs: this.#jobs,
       contactWith: (node) => cluster.contactWith(node),
       discovery: {
         peers: () => allowedPeers(this.#discovery?.peers() ?? [], this.#config),
@@ -491,6 +496,7 @@ export class LocalNode implements NodeRunner {
       logger: this.#logger('http'),
       failures: this.#failures,
       connections: this.#connections,
+      readJobs: async () => await this.#jobs?.read(),
       ask: management && ((call) => management.ask(call)),
       servers: {
         management: () => management?.stats(),

@@ -19,7 +19,7 @@ import { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import type { ServerStats } from '../servers/metrics/server-stats.ts';
 import type { ContainedFailures } from '../model/contained-failures.ts';
 import type { ConnectionBudget } from '../model/connection-budget.ts';
-import { readStoredJobs } from '../servers/metrics/stored-jobs.ts';
+import type { JobSummaries } from '../model/recipe-keys.ts';
 
 export interface HttpDependencies {
   readonly handle: NodeHandle;
@@ -34,6 +34,7 @@ export interface HttpDependencies {
   readonly connections: ConnectionBudget;
   /** Calls the management server. It is undefined if there is no management port. */
   readonly ask: CallManagement | undefined;
+  readonly readJobs: () => Promise<JobSummaries | undefined>;
   /** The statistics of the other servers. */
   readonly servers: ServerStats;
 }
@@ -45,12 +46,11 @@ export interface OpenHttp {
 }
 
 export async function openHttp(parts: HttpDependencies): Promise<OpenHttp> {
-  const { handle, config, dataDir, access, store, history, identity, logger, ask } = parts;
+  const { handle, config, dataDir, access, store, history, identity, logger, ask, readJobs } = parts;
   const clock = new SystemClock();
   const wall = (): number => clock.wall();
   const version = packageVersion();
   const servers = { ...parts.servers, http: () => http.stats(), listeners: () => parts.connections.usage() };
-  const readJobs = () => readStoredJobs(handle, store, wall());
   const metrics =
     config.metrics === 'none' ? undefined : new NodeMetrics({ handle, readJobs, servers, version, wall, identity });
   const scrapeStore = dataDir === undefined ? undefined : { path: join(dataDir, 'SCRAPED'), wall };

@@ -3,6 +3,7 @@ import { DestinationTroubles } from '../model/destination-troubles.ts';
 import type { EntityClassStats, EntityCounts } from '../model/entity-counts.ts';
 import type { RoutingStats } from '../model/node-stats.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/routing-report.ts';
+import type { Member } from '../model/member.ts';
 
 /**
  * The maximum number of destination and method combinations across all services. Beyond this, requests are counted
@@ -11,6 +12,8 @@ import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/routing-report
 const ROWS_MAX = 1_000;
 const REFUSALS_MAX = 200;
 const OTHER = 'other';
+/** A departed node's rows are kept for at least this long, so that their final counts are scraped. */
+const DEPARTED_MS = 60_000;
 
 type Counted<Row> = Row & { count: number };
 
@@ -26,6 +29,8 @@ export class RoutingTally {
   #retries = 0;
   #waiting = 0;
   #connections = 0;
+  #departed: ReadonlySet<string> = new Set();
+  #sweepAt = 0;
 
   add(report: RoutingReport): void {
     const { service } = report;
@@ -55,6 +60,20 @@ export class RoutingTally {
     this.#waitCount += report.waits.count;
     for (const [at, count] of report.waits.counts.entries())
       if (at < this.#waitCounts.length) this.#waitCounts[at] = (this.#waitCounts[at] ?? 0) + count;
+  }
+
+  /** Deletes the rows of destinations that were not running at this sweep or the previous one. */
+  dropDeparted(now: number, members: () => readonly Pick<Member, 'name' | 'status'>[]): void {
+    if (now < this.#sweepAt || this.#requests.size === 0) return;
+    this.#sweepAt = now + DEPARTED_MS;
+    const running = new Set(members().flatMap(({ name, status }) => (status === 'alive' ? [name] : [])));
+    const departed = new Set<string>();
+    for (const [key, { destination }] of this.#requests) {
+      if (destination === OTHER || running.has(destination)) continue;
+      if (this.#departed.has(destination)) this.#requests.delete(key);
+      else departed.add(destination);
+    }
+    this.#departed = departed;
   }
 
   stats(): RoutingStats {

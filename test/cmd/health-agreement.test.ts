@@ -1,4 +1,4 @@
-/** `funkctl check`, `funkctl top` and the console give the same cluster the same severity and the same wording. */
+/** `funkctl check`, `funkctl top`, the console and the metrics give the same cluster the same severity and the same wording. */
 import { markDispensable, type MemberFacts } from '../../src/model/health/member-facts.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -13,16 +13,21 @@ import { memberMessages, shardMapMessage, statusMessage } from '../../src/server
 import { ScrapeList } from '../../src/servers/metrics/scrape-list.ts';
 import { type FakeMember, FakeNodeHandle, fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { pictureOf } from '../servers/console/view/pictures.ts';
+import { sampleMetrics } from '../servers/metrics/sample-node.ts';
+import { NODE_PROBLEMS } from '../../src/model/health/reported-problems.ts';
+import { PROBLEMS } from '../../src/model/health/problems.ts';
+import { JOB_LISTS } from '../../src/model/health/health-report.ts';
 
 const DAY_MS = 86_400_000;
 const DEFAULTS: Thresholds = {
-  spareVoters: { warning: 1, critical: 0 },
   unserved: { warning: 1, critical: 1 },
   clock: { warning: 500, critical: 5_000 },
   loopDelay: { warning: 100, critical: 1_000 },
   certificate: { warning: 20 * DAY_MS, critical: 7 * DAY_MS },
 };
 const GRADES = { fault: 'critical', warning: 'warning', notice: 'ok', well: 'ok' } as const;
+
+type Case = readonly [string, Finding['severity'], Omit<FakeMember, 'name'>, owners?: string[]];
 
 function statusOf(view: NodeView): NodeStatus {
   return { ...statusMessage(view, 0), certificateEndsInMs: 0, loopDelayMs: 0 } as unknown as NodeStatus;
@@ -59,7 +64,7 @@ function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[], more: re
 }
 
 describe('check, top and the console', () => {
-  const cases: readonly [string, Finding['severity'], Omit<FakeMember, 'name'>, owners?: string[]][] = [
+  const cases: readonly Case[] = [
     ['a healthy cluster', 'well', {}],
     ['a drained node', 'notice', { tags: { 'fn.drained': 'yes' } }],
     ['a nearly full disk', 'warning', { tags: { 'fn.storage': 'low' } }],
@@ -82,12 +87,25 @@ describe('check, top and the console', () => {
     ['malformed rules', 'well', { tags: { 'fn.health': 'noOwner=0-9:,x,-1:n1,0-9:a/b' } }],
     ['a malformed report', 'well', { tags: { 'fn.health': 'store=x raft=n2,:1,n2:x future=n2 = stalled' } }],
     ['the stale report of a failed voter', 'warning', { status: 'failed', tags: { 'fn.health': 'store=full' } }],
+    ['an owner whose application is failing', 'fault', { tags: { 'fn.app': 'down' } }, ['n3']],
+    ['a store that is full of history', 'fault', { tags: { 'fn.health': 'store=full history=1' } }],
+    ['malformed jobs', 'well', { tags: { 'fn.health': 'deadLetters=%/x,y' } }],
+    ...JOB_LISTS.map((field): Case => [field, 'warning', { tags: { 'fn.health': `${field}=a%2Fb/c%20d` } }]),
+    ...NODE_PROBLEMS.map(
+      ({ field, problem }): Case => [problem, PROBLEMS[problem].severity, { tags: { 'fn.health': `${field}=n2` } }],
+    ),
     ['a failed voter', 'warning', { status: 'failed' }],
     ['shards of a failed owner', 'fault', { status: 'failed' }, ['n1', 'n2', 'n3']],
   ];
   for (const [name, severity, n3, owners = ['n1', 'n2']] of cases)
-    it(`agree on ${name}`, () => {
-      const { check, top, page } = judge(n3, owners);
+    it(`agree on ${name}`, async () => {
+      const { view, check, top, page } = judge(n3, owners);
+      const { body } = await sampleMetrics(new FakeNodeHandle(view)).render('text');
+      const exported = [...body.matchAll(/\{problem="(\w+)",severity="(\w+)"/g)].map(
+        ([, id, grade]) => `${id} ${grade}`,
+      );
+      const shown = top.map((one) => `${one.problem} ${GRADES[one.severity]}`).filter((one) => !one.endsWith(' ok'));
+      assert.deepEqual(new Set(exported), new Set(shown));
       assert.deepEqual(top, page);
       assert.equal(top[0].severity, severity);
       assert.equal(worstGrade(check), GRADES[severity]);

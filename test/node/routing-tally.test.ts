@@ -14,6 +14,16 @@ const NOTHING: RoutingReport = {
 };
 
 describe('the routing tally', () => {
+  it('drops the rows of departed nodes, after a scrape has had time to read them', () => {
+    const tally = new RoutingTally();
+    tally.add({ ...NOTHING, requests: ['n1', 'old'].map((destination) => ({ destination, method: 'GET', count: 1 })) });
+    const sweep = (now: number): string[] => {
+      tally.dropDeparted(now, () => [{ name: 'n1', status: 'alive' }]);
+      return tally.stats().requests.map(({ destination }) => destination);
+    };
+    assert.deepEqual([0, 59_000, 60_000].map(sweep), [['n1', 'old'], ['n1', 'old'], ['n1']]);
+  });
+
   it('sums values across reports and routers', () => {
     const tally = new RoutingTally();
     const requests = [{ destination: 'n2', method: 'GET', count: 2 }];

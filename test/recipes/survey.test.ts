@@ -4,6 +4,7 @@ import { it } from 'node:test';
 import { type ReadRange, summarizeJobs, surveyStore } from '../../src/api/recipe-survey.ts';
 import { compareBytes, utf8 } from '../../src/base/bytes.ts';
 import { FakeWorld } from './fake-world.ts';
+import { readerOf } from './listed-keys.ts';
 
 it('summarizes queues and schedules with their last errors', async () => {
   await using world = new FakeWorld();
@@ -12,16 +13,32 @@ it('summarizes queues and schedules with their last errors', async () => {
   const queue = shared.queue('a/b%', options);
   for (const delayMs of [0, 0, 0, 0, 0, 60_000]) await queue.put('x', { delayMs });
   for (const error of ['older', 'newer']) await (await queue.take()).fail(error);
-  await queue.take();
+  const { token } = await queue.take();
   shared.schedule('s', '* * * * * *', () => Promise.reject(new Error('no')), options);
   await world.pass(2_000);
   const read: ReadRange = (query) => connection.read(query);
   assert.deepEqual(await summarizeJobs(read, await surveyStore(read), Date.now(), true), {
     queues: [
-      { namespace: 'test', name: 'a/b%', counts: { waiting: 2, active: 1, delayed: 1, failed: 2 }, lastError: 'newer' },
+      {
+        namespace: 'test',
+        name: 'a/b%',
+        counts: { waiting: 2, active: 1, delayed: 1, failed: 2 },
+        claimRevision: token,
+        lastError: 'newer',
+      },
     ],
     schedules: [
-      { namespace: 'test', name: 's', isRunning: false, lastRunAt: Date.now(), failedRuns: 2, lastError: 'no' },
+      {
+        namespace: 'test',
+        name: 's',
+        isRunning: false,
+        lastRunAt: Date.now(),
+        succeededAt: undefined,
+        dueAt: Date.now() + 1_000,
+        isFailing: true,
+        failedRuns: 2,
+        lastError: 'no',
+      },
     ],
   });
 });
@@ -42,3 +59,17 @@ it('finds queues and schedules behind large directories', async () => {
     ['a/.queue/q/', 'b/c/.schedule/s/'],
   );
 });
+
+for (const other of ['entities/state/Cart/', 'shop/-', 'shop/.once/', 'cart:'])
+  it(`finds a lock and a schedule among 120 queues and 30,000 keys that start with ${other}`, async () => {
+    const lock = 'shop/.lock/stock/7';
+    const keys = [
+      ...Array.from({ length: 30_000 }, (_, at) => `${other}${at}`),
+      ...Array.from({ length: 120 }, (_, at) => `shop/.queue/q${at}/items/1`),
+      lock,
+      'shop/.schedule/s/last',
+    ];
+    const survey = await surveyStore(readerOf(keys, [lock]));
+    assert.ok(survey.keys.some(({ key }) => compareBytes(key, utf8(lock)) === 0));
+    assert.equal(survey.jobs.at(-1)?.prefix, 'shop/.schedule/s/');
+  });

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { alertFiles } from './alert-rules.ts';
 import { apiPages } from './api-pages.ts';
 import { errorsPage } from './errors-page.ts';
 import { OPTIONS_PAGE, optionsPage } from './options-page.ts';
@@ -10,6 +11,7 @@ import { ROOT } from './source-tree.ts';
 /** Returns the text of each page, keyed by its path. */
 export function referencePages(): Map<string, string> {
   return new Map([
+    ...alertFiles(),
     [OPTIONS_PAGE, optionsPage()],
     [join(ROOT, 'docs/reference/errors.md'), errorsPage()],
     ...[...apiPages()].map(([name, text]) => [join(ROOT, `docs/reference/api/${name}.md`), text] as const),

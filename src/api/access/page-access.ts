@@ -45,3 +45,9 @@ export async function checkPageAccess(
   access.record(caller, `GET ${path}`, refusal);
   return { status: refusal.kind === 'unknown' ? 401 : 403, body: `${refusal.reason}\n` };
 }
+
+/** Returns the expiry time of the request's token in Unix milliseconds, if it has one. */
+export function tokenExpiry(access: AccessControl, peer: () => Peer, headers: IncomingHttpHeaders): number | undefined {
+  if (!access.isEnforced || headers.authorization === undefined) return undefined;
+  return access.principalOf(callerOf(peer(), (name) => headers[name]?.toString())).endsAt;
+}

@@ -5,6 +5,7 @@
 import { isNodeId, type NodeId } from '../ids.ts';
 import { isRuleTarget } from '../node-selector.ts';
 import type { ShardRule } from '../shard-settings.ts';
+import type { JobName } from '../recipe-keys.ts';
 
 /** The ports that nodes use among themselves. */
 export const SERVICES = {
@@ -68,10 +69,25 @@ const NODE_LISTS = [
   'noLease',
   // From the leader: the voters in a zone whose loss would break the quorum, although there are three or more zones.
   'sameZone',
+  // From the leader: itself, if it is the only voter of a cluster that has had more, or is declared to have more.
+  'lastVoter',
+  // From the leader: the nodes that have failed several times recently.
+  'flapping',
+  // This node, if its recent syncs or commits were slow, or if many of its recent requests have failed.
+  'slowDisk',
+  'slowWrites',
+  'routingErrors',
+  'storeErrors',
 ] as const;
 export type NodeList = (typeof NODE_LISTS)[number];
 
+/** The fields in which the leader lists queues and schedules. */
+export const JOB_LISTS = ['stalledQueues', 'deadLetters', 'overdueSchedules', 'failingSchedules'] as const;
+export type JobList = (typeof JOB_LISTS)[number];
+export type JobProblems = Readonly<Partial<Record<JobList, readonly JobName[]>>>;
+
 export interface HealthReport extends Readonly<Record<NodeList, readonly string[]>> {
+  readonly jobs: JobProblems;
   readonly unreachable: readonly NodePort[];
   /** The nodes that respond to mDNS queries, but that this node cannot join. */
   readonly discovered: readonly DiscoveredNode[];
@@ -79,23 +95,38 @@ export interface HealthReport extends Readonly<Record<NodeList, readonly string[
   readonly loading: number;
   /** From the leader, whose quota is the one in force. */
   readonly store: StoreProblem | undefined;
+  /** Whether most of the used quota is history. It is reported only together with `store`. */
+  readonly isMostlyHistory: boolean;
   /** From the leader. */
   readonly unmetRules: readonly UnmetRule[];
 }
 
 /** The maximum length of each list in a tag. */
 const ITEMS_MAX = 8;
+/** The maximum length of a tag's value. The lists are shortened until they fit. */
+const TAG_LENGTH_MAX = 1_024;
+/** The maximum encoded length of a job's namespace, and of its name. */
+const NAME_LENGTH_MAX = 80;
 
 /** Returns the value of the tag, or undefined if there is nothing to report. */
 export function formatHealthReport(report: HealthReport): string | undefined {
+  for (let itemsMax = ITEMS_MAX; ; itemsMax--) {
+    const text = formatFields(report, itemsMax);
+    if (itemsMax === 1 || (text?.length ?? 0) <= TAG_LENGTH_MAX) return text;
+  }
+}
+
+function formatFields(report: HealthReport, itemsMax: number): string | undefined {
   const portsOf = (name: Service): string[] =>
     report.unreachable.filter(({ service }) => service === name).map(({ node, port }) => `${node}:${port}`);
   const rulesWith = (name: RuleProblem): string[] =>
     report.unmetRules.filter(({ problem }) => problem === name).map(({ from, to, node }) => `${from}-${to}:${node}`);
   const field = (name: string, items: readonly string[]): string[] =>
-    items.length === 0 ? [] : [`${name}=${[...new Set(items)].sort().slice(0, ITEMS_MAX).join()}`];
+    items.length === 0 ? [] : [`${name}=${[...new Set(items)].sort().slice(0, itemsMax).join()}`];
   const fields = [
     ...field('store', report.store === undefined ? [] : [report.store]),
+    ...field('history', report.store !== undefined && report.isMostlyHistory ? ['1'] : []),
+    ...JOB_LISTS.flatMap((name) => field(name, (report.jobs[name] ?? []).map(formatJob))),
     ...NODE_LISTS.flatMap((name) => field(name, report[name])),
     ...field('loading', report.loading > 0 ? [String(report.loading)] : []),
     ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
@@ -133,7 +164,32 @@ export function parseHealthReport(text: string): HealthReport {
     ...(lists as Record<NodeList, NodeId[]>),
     loading: Number(items('loading').find((item) => /^\d{1,5}$/.test(item)) ?? 0),
     store: STORE_PROBLEMS.find((problem) => problem === fields.get('store')),
+    isMostlyHistory: fields.has('history'),
+    jobs: Object.fromEntries(JOB_LISTS.map((name) => [name, items(name).flatMap(parseJob)])),
   };
+}
+
+function formatJob({ namespace, name }: JobName): string {
+  return `${encodeName(namespace)}/${encodeName(name)}`;
+}
+
+function encodeName(name: string): string {
+  let encoded = '';
+  for (const character of name) {
+    const longer = encoded + encodeURIComponent(character);
+    if (longer.length > NAME_LENGTH_MAX) return `${encoded}...`;
+    encoded = longer;
+  }
+  return encoded;
+}
+
+function parseJob(item: string): JobName[] {
+  try {
+    const [namespace = '', name] = item.split('/').map(decodeURIComponent);
+    return name === undefined ? [] : [{ namespace, name }];
+  } catch {
+    return [];
+  }
 }
 
 /** Anyone on the link can advertise any name and host. */

@@ -44,6 +44,8 @@ export interface MemberFacts {
   readonly isDoubtful?: boolean;
   readonly isDrained?: boolean;
   readonly isApplicationDown?: boolean;
+  /** Whether the application has not passed its check since the node started. */
+  readonly isApplicationStarting?: boolean;
   /** Whether the member needs an attached application and has none. */
   readonly isApplicationAbsent?: boolean;
   /** Whether the member's entities cannot use their database. */
@@ -103,6 +105,7 @@ export function factsFromTags(
     ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
     ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),
     ...(applicationState(tag) === 'down' && { isApplicationDown: true }),
+    ...(applicationState(tag) === 'starting' && { isApplicationStarting: true }),
     ...(tag(TAG_ATTACHMENT) === 'absent' && { isApplicationAbsent: true }),
     ...(tag(TAG_ENTITIES) === 'down' && { isDatabaseDown: true }),
     ...(report !== undefined && { report: parseHealthReport(report) }),
@@ -189,11 +192,15 @@ export function isReplicating(member: MemberFacts): boolean {
   return isRunning(member) && member.isStalled !== true && member.room !== 'full' && member.ailment !== 'disk';
 }
 
+export function lacksApplication(member: MemberFacts): boolean {
+  return (
+    member.isApplicationAbsent === true || member.isApplicationDown === true || member.isApplicationStarting === true
+  );
+}
+
 /** Returns true if the member can serve the shards that it owns. */
 export function isServing(member: MemberFacts): boolean {
-  return (
-    isRunning(member) && member.isApplicationAbsent !== true && member.report?.noLease.includes(member.name) !== true
-  );
+  return isRunning(member) && !lacksApplication(member) && member.report?.noLease.includes(member.name) !== true;
 }
 
 export function countUnserved(members: readonly MemberFacts[], owned: Iterable<readonly [string, number]>): number {

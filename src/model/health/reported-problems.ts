@@ -1,5 +1,5 @@
 /** Describes the problems in the members' health reports. `NODE_PROBLEMS` has a row for each that concerns a node. */
-import { type Finding, list, type Severity } from './finding.ts';
+import { type Finding, findingAbout, findingFor, list } from './finding.ts';
 import {
   type HealthReport,
   type NodeList,
@@ -7,32 +7,24 @@ import {
   RULE_PROBLEMS,
   type RuleProblem,
   SERVICES,
-  type StoreProblem,
+  JOB_LISTS,
+  type JobList,
   type UnmetRule,
 } from './health-report.ts';
 import { isRunning, type MemberFacts } from './member-facts.ts';
 import { selectorText } from '../node-selector.ts';
-import { printable } from '../text/printed-text.ts';
-
-/** The lines of `funkctl check` for reported problems, each with its text when there is none. */
-export const REPORT_CHECKS = {
-  network: 'no node reports an unreachable port',
-  store: 'no quota or memory problem is reported',
-  entities: 'no node reports unreachable entities',
-  zones: 'no avoidable dependence on one zone is reported',
-  placement: 'no unmet pin or avoid rule is reported',
-} as const;
-export type ReportCheck = keyof typeof REPORT_CHECKS;
+import { printable, shellOperand, shellWord } from '../text/printed-text.ts';
+import { type JobName, recipePrefix } from '../recipe-keys.ts';
+import { type ProblemName, PROBLEMS, withSubject } from './problems.ts';
 
 export interface NodeProblem {
   /** The field of the `fn.health` tag that lists the affected nodes. */
   readonly field: NodeList;
-  /** Selects among those nodes, if the field has several rows. */
+  readonly problem: ProblemName;
+  /** Selects among those nodes. Default: the running ones. */
   readonly applies?: (member: MemberFacts) => boolean;
-  readonly check: ReportCheck;
-  readonly severity: Severity;
-  readonly text: (nodes: string, isOne: boolean, first: MemberFacts) => string;
-  readonly advice: string;
+  /** Default: the problem's summary. */
+  readonly text?: (nodes: string, isOne: boolean, first: MemberFacts) => string;
   /** The gauge that the reporting node exports for each node in the field, with the label `peer`. */
   readonly metric?: { readonly name: string; readonly help: string };
 }
@@ -40,22 +32,16 @@ export interface NodeProblem {
 export const NODE_PROBLEMS: readonly NodeProblem[] = [
   {
     field: 'noEntities',
-    applies: ({ isDatabaseDown }) => isDatabaseDown === true,
-    check: 'entities',
-    severity: 'fault',
+    applies: (member) => isRunning(member) && member.isDatabaseDown === true,
+    problem: 'DatabaseDown',
     text: (nodes) => `Entity calls fail: the entities on ${nodes} cannot use their database.`,
-    advice:
-      "Check that the database is reachable and writable, and that its synchronous standbys are running. The node's /readyz page has the error.",
   },
   {
     field: 'noEntities',
-    applies: ({ isDatabaseDown }) => isDatabaseDown !== true,
-    check: 'entities',
-    severity: 'fault',
+    applies: (member) => isRunning(member) && member.isDatabaseDown !== true,
+    problem: 'OwnerWithoutEntities',
     text: (nodes, isOne) =>
       `Entity calls fail: ${nodes} ${isOne ? 'owns shards but runs' : 'own shards but run'} no entities.`,
-    advice:
-      'Call entities() on every shard owner, and start other nodes with --no-shards. If it is already called, check the database and the errors that it reports.',
     metric: {
       name: 'funknode_health_owner_without_entities',
       help: 'A shard owner that does not run the entities that this node runs; always 1.',
@@ -63,12 +49,8 @@ export const NODE_PROBLEMS: readonly NodeProblem[] = [
   },
   {
     field: 'small',
-    check: 'store',
-    severity: 'warning',
+    problem: 'NodeTooSmall',
     text: (nodes, isOne) => `${nodes} ${isOne ? 'has' : 'have'} too little memory for the stored data.`,
-    advice:
-      'Such a node is not promoted, and limits the quota if it is already a voter. Raise its memory limit, or set ' +
-      '--quota-backend-bytes on it.',
     metric: {
       name: 'funknode_health_node_too_small',
       help: 'A node that has too little memory for the stored data; always 1. Only on the leader.',
@@ -76,18 +58,19 @@ export const NODE_PROBLEMS: readonly NodeProblem[] = [
   },
   {
     field: 'sameZone',
-    check: 'zones',
-    severity: 'warning',
+    problem: 'ZoneLossStopsCluster',
     text: (nodes, _isOne, { zone = '' }) =>
       `The loss of zone ${printable(zone)} would stop the cluster, because too many voters are in it: ${nodes}.`,
-    advice:
-      'Unless moves are paused or --auto-join is off, the leader moves votes to spare nodes in other zones. If there ' +
-      'are none, start more nodes there.',
     metric: {
       name: 'funknode_health_voter_in_critical_zone',
       help: 'A voter in a zone whose loss would break the quorum, although there are three or more zones; always 1. Only on the leader.',
     },
   },
+  { field: 'flapping', problem: 'NodeFlapping', applies: ({ status }) => status !== 'left' },
+  { field: 'slowDisk', problem: 'DiskSlow' },
+  { field: 'slowWrites', problem: 'WritesSlow' },
+  { field: 'routingErrors', problem: 'RoutedRequestsFailing' },
+  { field: 'storeErrors', problem: 'StoreRequestsFailing' },
 ];
 
 const AVOID_ADVICE =
@@ -118,47 +101,58 @@ const RULE_TEXTS: Readonly<Record<RuleProblem, Readonly<Record<'noun' | 'predica
 
 /** The maximum number of sentences about unreachable ports, because a partition affects many pairs of nodes. */
 const SENTENCES_MAX = 6;
-const NETWORK_ADVICE = 'Check the firewalls and routes between these nodes, and the addresses that they advertise.';
-const DISCOVERED_ADVICE =
-  'Nodes that cannot reach each other form separate clusters. Allow that port for TCP and UDP in the firewalls, and ' +
-  'check that the nodes share a network. If they are meant to be separate, give them different cluster names.';
 
-const STORE_FINDINGS: Readonly<Record<StoreProblem, Finding>> = {
-  low: {
-    severity: 'warning',
-    text: 'The store uses more than 80% of its quota.',
-    advice: "Delete keys, or raise --quota-backend-bytes and the voters' memory limits.",
-  },
-  full: {
-    severity: 'fault',
-    text: 'The store is full: writes that would exceed its quota are rejected.',
-    advice: "Delete keys and compact the history, or raise --quota-backend-bytes and the voters' memory limits.",
-  },
-  alarm: {
-    severity: 'fault',
-    text: 'An etcd client has raised an alarm, so the store rejects writes.',
-    advice: 'To clear it: etcdctl alarm disarm',
-  },
+const JOB_PROBLEMS: Readonly<Record<JobList, readonly [ProblemName, subjectOf: (job: JobName) => string]>> = {
+  stalledQueues: ['QueueStalled', queueSubject],
+  deadLetters: ['DeadLetters', queueSubject],
+  overdueSchedules: ['ScheduleOverdue', scheduleSubject],
+  failingSchedules: ['ScheduleFailing', scheduleSubject],
 };
 
-/** Returns the findings for one line of `funkctl check`, or for all of them. */
-export function reportedFindings(members: readonly MemberFacts[], only?: ReportCheck): Finding[] {
-  const about = (check: ReportCheck, findings: readonly Finding[]): readonly Finding[] =>
-    (only ?? check) === check ? findings : [];
-  const storeProblems = new Set(members.flatMap(({ report }) => report?.store ?? []));
-  const entityPorts = unreachableText(members, ({ service }) => service === 'entities');
-  const otherPorts = unreachableText(members, ({ service }) => service !== 'entities');
+export function reportedFindings(members: readonly MemberFacts[]): Finding[] {
+  const reports = members.flatMap(({ report }) => report ?? []);
+  if (reports.length === 0) return [];
+  const discovered = [...new Set(reports.flatMap((report) => report.discovered.map(({ node }) => node)))];
   return [
-    ...about(
-      'store',
-      [...storeProblems].map((problem) => STORE_FINDINGS[problem]),
-    ),
-    ...NODE_PROBLEMS.flatMap((problem) => about(problem.check, describe(problem, members))),
-    ...about('entities', ifAny('fault', entityPorts && `Entity calls fail: ${entityPorts}`, NETWORK_ADVICE)),
-    ...about('network', ifAny('warning', otherPorts, NETWORK_ADVICE)),
-    ...about('network', ifAny('warning', discoveredText(members), DISCOVERED_ADVICE)),
-    ...about('placement', ruleFindings(members.flatMap(({ report }) => report?.unmetRules ?? []))),
+    ...storeFindings(reports),
+    ...NODE_PROBLEMS.flatMap((problem) => describe(problem, members)),
+    ...portFindings('EntitiesUnreachable', 'Entity calls fail: ', members, ({ service }) => service === 'entities'),
+    ...portFindings('PortUnreachable', '', members, ({ service }) => service !== 'entities'),
+    ...(discovered.length > 0 ? [findingFor('DiscoveredUnreachable', discoveredText(members), discovered)] : []),
+    ...ruleFindings(reports.flatMap(({ unmetRules }) => unmetRules)),
+    ...JOB_LISTS.flatMap((field) => jobFindings(field, reports)),
   ];
+}
+
+function storeFindings(reports: readonly HealthReport[]): Finding[] {
+  const problems = reports.flatMap(({ store, isMostlyHistory }): ProblemName[] => {
+    if (store === 'full') return [isMostlyHistory ? 'HistoryFull' : 'StoreFull'];
+    if (store === 'low') return [isMostlyHistory ? 'HistoryNearlyFull' : 'StoreNearlyFull'];
+    return store === 'alarm' ? ['StoreAlarm'] : [];
+  });
+  return [...new Set(problems)].map((problem) => {
+    const isFull = problem === 'StoreFull' || problem === 'HistoryFull';
+    const effect = isFull ? ': writes that would exceed its quota are rejected' : '';
+    return findingFor(problem, `${PROBLEMS[problem].summary}${effect}.`);
+  });
+}
+
+function jobFindings(field: JobList, reports: readonly HealthReport[]): Finding[] {
+  const [problem, subjectOf] = JOB_PROBLEMS[field];
+  const subjects = [...new Set(reports.flatMap(({ jobs }) => jobs[field] ?? []).map(subjectOf))];
+  return subjects.length === 0 ? [] : [findingAbout(problem, summarize(problem, subjects), subjects)];
+}
+
+function queueSubject({ namespace, name }: JobName): string {
+  return `${shellOperand(namespace)} ${namespace.startsWith('-') ? shellWord(name) : shellOperand(name)}`;
+}
+
+function scheduleSubject({ namespace, name }: JobName): string {
+  return shellOperand(recipePrefix(namespace, 'schedule', name).slice(0, -1));
+}
+
+function summarize(problem: ProblemName, subjects: readonly string[]): string {
+  return `${withSubject(PROBLEMS[problem].summary, list(subjects))}.`;
 }
 
 /** Describes the rules in the form that `funkctl shards set` accepts. */
@@ -169,24 +163,41 @@ export function ruleFindings(unmet: readonly UnmetRule[]): Finding[] {
     const rules = [...new Set(unmet.filter(({ problem }) => problem === name).map(format))];
     if (rules.length === 0) return [];
     const { noun, predicate, advice } = RULE_TEXTS[name];
-    return [
-      { severity: 'warning', text: `The ${noun}${rules.length === 1 ? '' : 's'} ${list(rules)} ${predicate}.`, advice },
-    ];
+    const text = `The ${noun}${rules.length === 1 ? '' : 's'} ${list(rules)} ${predicate}.`;
+    return [{ ...findingFor('PlacementRuleUnmet', text), advice }];
   });
 }
 
-function describe({ field, applies, severity, text, advice }: NodeProblem, members: readonly MemberFacts[]): Finding[] {
+function describe(
+  { field, applies = isRunning, problem, text }: NodeProblem,
+  members: readonly MemberFacts[],
+): Finding[] {
   const reported = new Set(members.flatMap(({ report }) => report?.[field] ?? []));
-  const nodes = members.filter(
-    (member) => isRunning(member) && reported.has(member.name) && applies?.(member) !== false,
-  );
+  const nodes = members.filter((member) => reported.has(member.name) && applies(member));
   const [first] = nodes;
   if (first === undefined) return [];
-  return [{ severity, text: text(list(nodes.map(({ name }) => name)), nodes.length === 1, first), advice }];
+  const names = nodes.map(({ name }) => name);
+  return [findingFor(problem, text?.(list(names), nodes.length === 1, first) ?? summarize(problem, names), names)];
 }
 
-function ifAny(severity: Severity, text: string, advice: string): Finding[] {
-  return text === '' ? [] : [{ severity, text, advice }];
+/** Attributes each blocked link to the end that has more of them, so that one firewall yields one subject. */
+function portFindings(
+  problem: ProblemName,
+  opening: string,
+  members: readonly MemberFacts[],
+  matches: (port: NodePort) => boolean,
+): Finding[] {
+  const links = members.flatMap(({ name, report }) =>
+    (report?.unreachable ?? []).filter(matches).map(({ node }) => [name, node] as const),
+  );
+  if (links.length === 0) return [];
+  const counts = new Map<string, number>();
+  for (const end of links.flat()) counts.set(end, (counts.get(end) ?? 0) + 1);
+  const running = new Set(members.filter(isRunning).map(({ name }) => name));
+  const suspects = links.map(([from, to]) =>
+    running.has(to) && (counts.get(from) ?? 0) > (counts.get(to) ?? 0) ? from : to,
+  );
+  return [findingFor(problem, opening + unreachableText(members, matches), [...new Set(suspects)].sort())];
 }
 
 /** Returns sentences such as `n1, n2 cannot reach n3 on TCP port 7947 (Raft).` */

@@ -1,12 +1,13 @@
 /**
  * Summarizes a cluster's health in one sentence, with advice if it is unhealthy. The console and `funkctl top` display
- * the result.
+ * the result, and `/metrics` exports it for the alerts.
  */
-import { type Finding, list, type Severity } from './finding.ts';
-import { isMissing, isReplicating, isRunning, type MemberFacts } from './member-facts.ts';
+import { type Finding, findingFor, list, type Severity } from './finding.ts';
+import { isMissing, isReplicating, isRunning, lacksApplication, type MemberFacts } from './member-facts.ts';
 import { reportedFindings } from './reported-problems.ts';
 import { formatDuration } from '../text/durations.ts';
 import { shellOperand } from '../text/printed-text.ts';
+import type { ProblemName } from './problems.ts';
 
 /** One node's view of its cluster. */
 export interface ClusterFacts {
@@ -24,7 +25,7 @@ export interface ClusterFacts {
   readonly isNonMember?: boolean;
   readonly members: readonly MemberFacts[];
   readonly shardCount: number;
-  /** The number of shards whose owner is down or has no lease. */
+  /** The number of shards whose owner is down, or has no lease or no healthy application. */
   readonly unserved: number;
   /** Whether a new shard map has been proposed. */
   readonly isMoving: boolean;
@@ -56,10 +57,8 @@ export function diagnoseCluster(facts: ClusterFacts): readonly [Finding, ...Find
     ...shardFindings(facts),
     ...voterFindings(facts),
     ...memberFindings(facts),
-    ...diskFindings(facts.members),
-    ...observedFindings(facts.members),
-    ...overloadFindings(facts.members),
-    ...applicationFindings(facts.members),
+    ...nodeFindings(facts.members),
+    ...redundancyFindings(facts),
     ...certificateFindings(facts),
     ...drainFindings(facts),
     ...ownFindings(facts),
@@ -84,6 +83,31 @@ export function toleratedFailures(voters: number, down: number): number {
   return Math.floor((voters - 1) / 2) - down;
 }
 
+/** Returns the problems that the members publish. `funkctl check` puts each on the line that the catalog names. */
+export function nodeFindings(members: readonly MemberFacts[]): Finding[] {
+  return [
+    ...diskFindings(members),
+    ...observedFindings(members),
+    ...overloadFindings(members),
+    ...applicationFindings(members),
+  ];
+}
+
+/** Reports a cluster that has a leader, but no voter to spare. One that has only ever had one voter is healthy. */
+export function redundancyFindings({ members, leader }: Pick<ClusterFacts, 'members' | 'leader'>): Finding[] {
+  const voters = members.filter(({ isVoter }) => isVoter);
+  const spare = spareVoters({ members });
+  if (leader === '' || voters.length === 0 || spare > 0) return [];
+  const broken = voters.filter((voter) => !isReplicating(voter));
+  const names = broken.map(({ name }) => name);
+  // A leader proves that a majority is running, whatever gossip says.
+  if (spare < 0 && broken.some(isRunning))
+    return [findingFor('NoQuorum', `Nothing can be written, because ${list(names)} cannot store writes.`)];
+  if (voters.length === 1 && !voters.some(({ name, report }) => report?.lastVoter.includes(name))) return [];
+  const working = `Only ${voters.length - broken.length} of ${voters.length} voters can store writes.`;
+  return [findingFor('NextLossStopsCluster', broken.length > 0 ? working : noToleranceText(voters.length), names)];
+}
+
 /** Returns the problems that the nodes have observed and gossip alone does not show. */
 export function observedFindings(members: readonly MemberFacts[]): Finding[] {
   return [...replicationFindings(members), ...reportedFindings(members)];
@@ -94,13 +118,12 @@ function isCutOff({ node, leader, members }: ClusterFacts): boolean {
   return leader === '' && members.some(({ name, isStalled }) => name === node && isStalled);
 }
 
-export function replicationFindings(members: readonly MemberFacts[]): Finding[] {
+function replicationFindings(members: readonly MemberFacts[]): Finding[] {
   const nodes = liveNames(members, ({ isStalled }) => isStalled === true);
   if (nodes.length === 0) return [];
   const who = nodes.length === 1 ? 'A voter is' : `${nodes.length} voters are`;
   const text = `${who} not replicating the log: ${list(nodes)}. ${toleranceText(spareVoters({ members }))}.`;
-  const advice = "Unless it is still catching up, check the voter's disk and its Raft connection to the leader.";
-  return [{ severity: 'warning', text, advice }];
+  return [findingFor('VoterNotReplicating', text, nodes)];
 }
 
 function toleranceText(spare: number): string {
@@ -112,38 +135,37 @@ function toleranceText(spare: number): string {
 function waitFindings({ node, waiting, members }: ClusterFacts): Finding[] {
   if (waiting === undefined) return [];
   const { reason, nodes, forMs, advice } = waiting;
-  const toFindings = (severity: Severity, text: string): Finding[] => [
-    { severity, text, advice: sentence(advice), forMs },
+  const toFindings = (problem: ProblemName, text: string): Finding[] => [
+    { ...findingFor(problem, text, problem === 'Waiting' ? [node] : []), advice: sentence(advice), forMs },
   ];
   switch (reason) {
     case 'quorum': {
-      if (nodes.length === 0) return toFindings('fault', 'etcd is not responding, so no shards are served.');
+      if (nodes.length === 0) return toFindings('NoLeader', 'etcd is not responding, so no shards are served.');
       const voters = members.filter(({ isVoter }) => isVoter).length;
       const mayBeRunning = nodes.filter((name) => members.find((one) => one.name === name)?.status !== 'left');
-      if (2 * mayBeRunning.length <= voters) return toFindings('fault', noQuorumText(nodes, voters));
+      if (2 * mayBeRunning.length <= voters) return toFindings('NoLeader', noQuorumText(nodes, voters));
       const effect = `Either no shards are served, or ${node} is cut off and its view is stale.`;
       const check = `Run funkctl status on ${mayBeRunning[0]}, and repair the network if it has a leader.`;
       return [
         {
-          severity: 'fault',
-          text: noQuorumText(nodes, voters, effect),
+          ...findingFor('NoLeader', noQuorumText(nodes, voters, effect)),
           advice: `${check} Otherwise, ${advice}.`,
           forMs,
         },
       ];
     }
     case 'conflict':
-      return toFindings('fault', CONFLICT_TEXT);
+      return toFindings('SeveralClusters', CONFLICT_TEXT);
     case 'leader':
       return toFindings(
-        'fault',
+        'NoLeader',
         `No leader${nodes.length === 0 ? '' : `; waiting for ${list(nodes)}`}. ${node} serves no shards, and its view may be stale.`,
       );
     case 'members':
-      return toFindings('warning', 'This node is waiting for other members.');
+      return toFindings('Waiting', 'This node is waiting for other members.');
     default:
       // A newer node may report other reasons.
-      return toFindings('warning', `This node is waiting for ${reason}.`);
+      return toFindings('Waiting', `This node is waiting for ${reason}.`);
   }
 }
 
@@ -168,20 +190,25 @@ function leaderFindings({ node, leader, waiting, state, stateForMs, isNonMember 
   }
   const advice =
     'Elections usually take a second or two. If this persists, check that a majority of voters are running.';
-  return [{ severity: 'fault', text: NO_LEADER_TEXT, advice, forMs: stateForMs }];
+  return [{ ...findingFor('NoLeader', NO_LEADER_TEXT), advice, forMs: stateForMs }];
 }
 
 function shardFindings({ unserved, shardCount, leader, isMoving, members }: ClusterFacts): Finding[] {
-  if (shardCount === 0) return [];
+  if (shardCount === 0) return leader === '' ? [] : unassignedFindings(members);
   if (unserved > 0 && leader !== '') {
-    const advice = members.some(
-      ({ isApplicationAbsent, report }) => isApplicationAbsent === true || (report?.loading ?? 0) > 0,
-    )
-      ? 'Check the applications on their owners.'
-      : 'They are being reassigned, which takes a second or two.';
-    return [{ severity: 'fault', text: unservedText(unserved, shardCount), advice }];
+    const text = unservedText(unserved, shardCount);
+    const leaseless = liveNames(members, ({ name, report }) => report?.noLease.includes(name) === true);
+    const unready = liveNames(members, (member) => lacksApplication(member) || (member.report?.loading ?? 0) > 0);
+    if (unready.length > 0) return [findingFor('ApplicationsDown', text)];
+    return [findingFor(leaseless.length > 0 ? 'ShardsUnserved' : 'ShardsNotReassigned', text, leaseless)];
   }
   return isMoving ? [{ severity: 'notice', text: 'Shards are moving to other owners.', advice: '' }] : [];
+}
+
+/** Explains a missing shard map, if the nodes are waiting for their applications. */
+export function unassignedFindings(members: readonly MemberFacts[]): Finding[] {
+  if (liveNames(members, lacksApplication).length === 0) return [];
+  return [findingFor('ApplicationsDown', 'No shards are served, because no node has a healthy application.')];
 }
 
 export function unservedText(unserved: number, shardCount: number): string {
@@ -213,8 +240,7 @@ export function downVoterFindings(
       : `${down.length === 1 ? 'A voter is' : `${down.length} voters are`} down: ${list(down)}`;
   return [
     {
-      severity: 'warning',
-      text: `${who}. ${left}.`,
+      ...findingFor('NodeDown', `${who}. ${left}.`, down),
       advice: `Restart ${again}${where}. If ${they} will not return: funkctl node rm ${shellOperand(down[0] ?? '')}`,
     },
   ];
@@ -237,63 +263,81 @@ export function failedMemberFindings(members: readonly MemberFacts[]): Finding[]
   const advice =
     `Restart or replace ${failed.length === 1 ? 'it' : 'them'}. To remove a member that will not ` +
     `return: funkctl force-leave ${shellOperand(failed[0] ?? '')}`;
-  return [{ severity: 'warning', text, advice }];
+  return [{ ...findingFor('MemberDown', text, failed), advice }];
+}
+
+/** Returns a finding about the live members that match, if there are any. */
+function about(
+  members: readonly MemberFacts[],
+  problem: ProblemName,
+  matches: (member: MemberFacts) => boolean,
+  text: (nodes: string, isOne: boolean) => string,
+): Finding[] {
+  const nodes = liveNames(members, matches);
+  return nodes.length === 0 ? [] : [findingFor(problem, text(list(nodes), nodes.length === 1), nodes)];
 }
 
 export function diskFindings(members: readonly MemberFacts[]): Finding[] {
-  const found: Finding[] = [];
-  // Writes continue as long as a majority of the voters can store them.
-  const severity = spareVoters({ members }) < 0 ? 'fault' : 'warning';
-  const addRoom = (room: string, level: Severity, text: string): void => {
-    const nodes = liveNames(members, (member) => member.room === room);
-    if (nodes.length > 0)
-      found.push({ severity: level, text: `The disk on ${list(nodes)} ${text}.`, advice: 'Free up disk space.' });
-  };
-  addRoom('full', severity, 'is full: the node accepts no writes and cannot be the leader');
-  addRoom('low', 'warning', 'is nearly full: there is no space for the next log segment');
-  const stalled = liveNames(members, ({ ailment }) => ailment === 'disk');
-  if (stalled.length > 0) {
-    const advice = 'Check the disk. If the leader is affected, another voter takes over when one is available.';
-    found.push({
-      severity,
-      text: `Disk writes are stalling for several seconds on ${list(stalled)}.`,
-      advice,
-    });
-  }
-  return found;
+  const found = [
+    ...about(
+      members,
+      'DiskFull',
+      ({ room }) => room === 'full',
+      (nodes) => `The disk on ${nodes} is full: the node accepts no writes and cannot be the leader.`,
+    ),
+    ...about(
+      members,
+      'DiskLow',
+      ({ room }) => room === 'low',
+      (nodes) => `The disk on ${nodes} is nearly full: there is no space for the next log segment.`,
+    ),
+    ...about(
+      members,
+      'DiskStalled',
+      ({ ailment }) => ailment === 'disk',
+      (nodes) => `Disk writes are stalling for several seconds on ${nodes}.`,
+    ),
+  ];
+  // Once writes stop, these disks lead the list of faults. The critical alert for that is `NoQuorum`.
+  if (spareVoters({ members }) >= 0) return found;
+  return found.map((finding) => (finding.problem === 'DiskLow' ? finding : { ...finding, severity: 'fault' }));
 }
 
 export function overloadFindings(members: readonly MemberFacts[]): Finding[] {
-  const nodes = liveNames(members, ({ ailment }) => ailment === 'loop');
-  if (nodes.length === 0) return [];
-  const advice = 'Free up CPU capacity. If the leader is affected, another voter takes over when one is available.';
-  return [{ severity: 'warning', text: `An overloaded machine is slowing down ${list(nodes)}.`, advice }];
+  return about(
+    members,
+    'Late',
+    ({ ailment }) => ailment === 'loop',
+    (nodes) => `An overloaded machine is slowing down ${nodes}.`,
+  );
 }
 
 export function applicationFindings(members: readonly MemberFacts[]): Finding[] {
-  const found: Finding[] = [];
-  const absent = liveNames(members, ({ isApplicationAbsent }) => isApplicationAbsent === true);
-  const failing = liveNames(members, (member) => member.isApplicationDown === true && !member.isApplicationAbsent);
-  if (absent.length > 0)
-    found.push({
-      severity: 'warning',
-      text: `No application is attached to ${list(absent)}, so ${absent.length === 1 ? 'it takes' : 'they take'} no shards.`,
-      advice: "Start the application. If it is running, the node's log says why it was detached.",
-    });
-  if (failing.length > 0)
-    found.push({
-      severity: 'warning',
-      text: `The application check is failing on ${list(failing)}.`,
-      advice: "See the node's log for the result of the check, or for the error of its entities.",
-    });
-  const loading = liveNames(members, ({ report }) => (report?.loading ?? 0) > 0);
-  if (loading.length > 0)
-    found.push({
-      severity: 'warning',
-      text: `The application has not loaded all its shards on ${list(loading)}.`,
-      advice: "Its onAcquire hook is slow or failing. See the application's log.",
-    });
-  return found;
+  const absent = about(
+    members,
+    'ApplicationUnhealthy',
+    ({ isApplicationAbsent }) => isApplicationAbsent === true,
+    (nodes, isOne) => `No application is attached to ${nodes}, so ${isOne ? 'it takes' : 'they take'} no shards.`,
+  );
+  const failing = about(
+    members,
+    'ApplicationUnhealthy',
+    (member) => member.isApplicationDown === true && !member.isApplicationAbsent,
+    (nodes) => `The application check is failing on ${nodes}.`,
+  );
+  const loading = about(
+    members,
+    'ApplicationUnhealthy',
+    ({ report }) => (report?.loading ?? 0) > 0,
+    (nodes) => `The application has not loaded all its shards on ${nodes}.`,
+  );
+  const attachAdvice = "Start the application. If it is running, the node's log says why it was detached.";
+  const loadAdvice = "Its onAcquire hook is slow or failing. See the application's log.";
+  return [
+    ...absent.map((finding) => ({ ...finding, advice: attachAdvice })),
+    ...failing,
+    ...loading.map((finding) => ({ ...finding, advice: loadAdvice })),
+  ];
 }
 
 export function certificateFindings({ certificate, node }: Pick<ClusterFacts, 'certificate' | 'node'>): Finding[] {
@@ -303,7 +347,7 @@ export function certificateFindings({ certificate, node }: Pick<ClusterFacts, 'c
     ? 'has expired, and other nodes reject this node'
     : `expires in ${formatDuration(certificate.leftMs)}`;
   const text = `The certificate for ${node} ${when}. It has not been renewed.`;
-  return [{ severity: hasExpired ? 'fault' : 'warning', text, advice: "See this node's log for the cause." }];
+  return [findingFor(hasExpired ? 'CertificateExpired' : 'CertificateOverdue', text, [node])];
 }
 
 function drainFindings({ members }: ClusterFacts): Finding[] {

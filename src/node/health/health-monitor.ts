@@ -12,6 +12,7 @@ import { observedFindings } from '../../model/health/verdict.ts';
 import type { PeerDiscovery } from './discovered-peers.ts';
 import { HealthObserver, type HealthSample } from './health-observer.ts';
 import { PortChecks } from './port-checks.ts';
+import type { JobMonitor } from './job-monitor.ts';
 
 const SAMPLE_MS = 1_000;
 /** The interval while nothing is wrong. Sampling every second would add measurably to an idle node's CPU time. */
@@ -20,7 +21,8 @@ const HEALTHY_SAMPLE_MS = 3_000;
 const LOG_AFTER_MS = 5_000;
 
 export interface HealthMonitorOptions {
-  readonly handle: Pick<NodeHandle, 'view' | 'stats' | 'now' | 'setTags'>;
+  readonly handle: Pick<NodeHandle, 'view' | 'stats' | 'now' | 'setTags' | 'subscribe'>;
+  readonly jobs: Pick<JobMonitor, 'poll' | 'problems'>;
   readonly contactWith: HealthSample['contactWith'];
   readonly discovery: PeerDiscovery;
   readonly logger: Logger;
@@ -43,6 +45,10 @@ export class HealthMonitor implements Disposable {
     this.#options = options;
     this.#observer = new HealthObserver(this.#ports, options.discovery);
     setMaxListeners(0, this.#stop.signal);
+    const unsubscribe = options.handle.subscribe((event) => {
+      if (event.kind === 'memberFailed') this.#observer.activity.onFailure(event.member.name, options.handle.now());
+    });
+    this.#stop.signal.addEventListener('abort', unsubscribe);
     this.#sampleEvery(HEALTHY_SAMPLE_MS);
   }
 
@@ -69,9 +75,17 @@ export class HealthMonitor implements Disposable {
 
   #sample(isRequested: boolean): void {
     if (this.#stop.signal.aborted) return;
-    const { handle, contactWith, logger } = this.#options;
+    const { handle, contactWith, logger, jobs, reportFailure } = this.#options;
     const [view, now] = [handle.view(), handle.now()];
-    const report = this.#observer.observe({ view, stats: handle.stats(), now, contactWith, isRequested });
+    jobs.poll().catch((error: unknown) => reportFailure(error, 'observing queues and schedules'));
+    const report = this.#observer.observe({
+      view,
+      stats: handle.stats(),
+      now,
+      contactWith,
+      isRequested,
+      jobs: jobs.problems,
+    });
     const text = formatHealthReport(report);
     this.#sampleEvery(text === undefined && !this.#observer.hasConditions ? HEALTHY_SAMPLE_MS : SAMPLE_MS);
     if (text === this.#published) {

@@ -2,7 +2,15 @@
 import type { PortState } from '../../io/transport/tcp-probe.ts';
 import { endpointTag } from '../../model/cluster-source.ts';
 import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
-import type { HealthReport, NodePort, PeerContact, Service, UnmetRule } from '../../model/health/health-report.ts';
+import {
+  type HealthReport,
+  type JobProblems,
+  type NodePort,
+  parseHealthReport,
+  type PeerContact,
+  type Service,
+  type UnmetRule,
+} from '../../model/health/health-report.ts';
 import { type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
@@ -17,11 +25,13 @@ import {
   TAG_EP_LIVENESS,
   TAG_EP_MANAGEMENT,
   TAG_EP_RAFT,
+  TAG_HEALTH,
   TAG_ROLE,
   TAG_ZONE,
 } from '../../model/tags.ts';
 import { DiscoveredPeers, type PeerDiscovery } from './discovered-peers.ts';
 import type { PortChecks } from './port-checks.ts';
+import { RecentActivity } from './recent-activity.ts';
 
 /** A condition is reported once it has lasted this long, so that elections and restarts are not. */
 const PERSISTS_MS = 2_500;
@@ -47,9 +57,11 @@ export interface HealthSample {
   readonly contactWith: (node: NodeId) => PeerContact;
   /** Whether a caller has asked for all ports to be tested now. */
   readonly isRequested: boolean;
+  readonly jobs?: JobProblems;
 }
 
 export class HealthObserver {
+  readonly activity: RecentActivity = new RecentActivity();
   readonly #ports: PortChecks;
   readonly #discovered: DiscoveredPeers | undefined;
   /** When each current condition was first observed. */
@@ -59,6 +71,7 @@ export class HealthObserver {
   readonly #commits: { readonly at: number; readonly index: number }[] = [];
   /** The last evaluation of the placement rules, which takes time in proportion to the rules times the nodes. */
   #rules: { readonly placement: Placement; readonly unmet: readonly UnmetRule[] } | undefined;
+  #wasRedundant = false;
 
   constructor(ports: PortChecks, discovery?: PeerDiscovery) {
     this.#ports = ports;
@@ -90,7 +103,13 @@ export class HealthObserver {
       ...responsive.map(({ name, address }): NodePort => ({ node: name, service: 'ping', port: address.port })),
     ];
     const discovered = this.#discovered?.unreachable(view, now) ?? [];
+    const isLastVoter = this.#hasLostRedundancy(view) && isLeader;
+    const { bytes, chargedBytes = bytes } = stats.kv;
     return {
+      ...this.activity.observe(view, stats, now),
+      lastVoter: isLastVoter ? [view.id] : [],
+      jobs: isLeader ? (sample.jobs ?? {}) : {},
+      isMostlyHistory: chargedBytes > 2 * bytes,
       unreachable,
       discovered: discovered.filter(({ node }) => !unreachable.some((port) => port.node === node)),
       stalled: isLeader ? this.#stalledVoters(sample) : [],
@@ -106,6 +125,16 @@ export class HealthObserver {
       unmetRules: isLeader ? this.#unmetRules(view) : [],
       store: isLeader ? storeProblem(stats.kv) : undefined,
     };
+  }
+
+  /** The log records a graceful shrink and a declared size. Only the running nodes remember that voters were removed. */
+  #hasLostRedundancy({ configuration: { voters }, members, leader, shrunkFrom = 0, minVoters = 0 }: NodeView): boolean {
+    // A pair of nodes has two voters while one hands over to the other.
+    if (voters.length > 2) this.#wasRedundant = true;
+    if (voters.length !== 1 || minVoters === 1) return false;
+    const reported = members.find(({ name }) => name === leader)?.tags.get(TAG_HEALTH);
+    if (reported !== undefined && parseHealthReport(reported).lastVoter.length > 0) this.#wasRedundant = true;
+    return this.#wasRedundant || shrunkFrom > 2 || minVoters > 1;
   }
 
   #unmetRules(view: NodeView): readonly UnmetRule[] {

@@ -44,7 +44,8 @@ class CronTask {
       const isSuccessor = previous < at && record?.at === previous;
       if (state.runningToken !== 0 || !(await this.#arbiter.mayStart(record, { at, now, isSuccessor, periodMs })))
         return undefined;
-      const attempt = await this.keys.claim(state, at, previous);
+      // node-cron does not reveal its next time, so its tasks are never reported as overdue.
+      const attempt = await this.keys.claim(state, at, previous, Number.POSITIVE_INFINITY);
       if (attempt !== undefined) return attempt;
     }
   }

@@ -18,6 +18,7 @@ import {
   spanBefore,
 } from './run-record.ts';
 import { created, deleting, putting, reading, unchanged } from '../store/store.ts';
+import { NEVER } from '../../model/recipe-keys.ts';
 
 /** The maximum number of failed runs that are kept. Older ones are deleted. */
 const FAILED_RUNS_MAX = 100;
@@ -52,6 +53,8 @@ export interface ScheduleState {
   readonly runningToken: Revision;
   /** The oldest scheduled time with a pending {@link FailedRun.retry} request. */
   readonly requested: number | undefined;
+  /** The value of the `next` key. */
+  readonly next: string | undefined;
 }
 
 export interface Attempt {
@@ -77,6 +80,10 @@ export class ScheduleKeys {
   readonly #since: string;
   readonly #running: string;
   readonly #requests: string;
+  /** These three keys are only for monitoring, and never decide whether a run starts. */
+  readonly #next: string;
+  readonly #succeeded: string;
+  readonly #failing: string;
   /** The prefix for failed runs. It is outside `prefix`, because all keys under `prefix` are read before every run. */
   readonly #failed: string;
 
@@ -87,6 +94,9 @@ export class ScheduleKeys {
     this.#last = `${this.prefix}last`;
     this.#since = `${this.prefix}since`;
     this.#running = `${this.prefix}running`;
+    this.#next = `${this.prefix}next`;
+    this.#succeeded = `${this.prefix}succeeded`;
+    this.#failing = `${this.prefix}failing`;
     this.#requests = `${this.prefix}retry/`;
     this.#failed = context.keyPrefix('schedule-failed', name);
   }
@@ -100,6 +110,7 @@ export class ScheduleKeys {
       revision,
       since: Number.isNaN(since) ? undefined : since,
       record: last && parseRecord(last.text),
+      next: entries.find(({ keyText }) => keyText === this.#next)?.text,
       recordRevision: last?.modRevision ?? 0,
       runningToken: entries.find(({ keyText }) => keyText === this.#running)?.createRevision ?? 0,
       requested: entries.map(({ keyText }) => parseTimeFromKey(keyText, this.#requests)).find((at) => at !== undefined),
@@ -113,24 +124,31 @@ export class ScheduleKeys {
     await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] });
   }
 
+  /** Records the next scheduled time, because the schedule may be new or changed. After that, each claim updates it. */
+  async announce(state: ScheduleState, nextAt: number): Promise<void> {
+    if ((state.next ?? NEVER) === formatNext(nextAt)) return;
+    await this.#writeUnlessChanged(state, [putting(this.#next, utf8(formatNext(nextAt)))]);
+  }
+
   /**
    * Claims the run for a scheduled time. Like the other claim methods, it resolves with undefined if another process
    * claimed the run first. For `joinsFrom`, see `addToHistory`.
    */
-  claim(state: ScheduleState, at: number, joinsFrom: number): Promise<Attempt | undefined> {
+  claim(state: ScheduleState, at: number, joinsFrom: number, nextAt: number): Promise<Attempt | undefined> {
     const { record } = state;
     const history = record?.history ?? [];
     const before = spanBefore(history, at)?.[1] ?? Math.min((record ? undefined : state.since) ?? at, at - 1);
     const isLatest = record !== undefined && record.at < at && record.at >= before;
     const missedAfter = isLatest && record.state !== 'done' ? record.missedAfter : before;
     const isRepeated = history.some(([from, to]) => from <= at && at <= to);
-    return this.#claim(state, {
+    const unclaimed = {
       at,
       attempt: 1,
       failures: 0,
       history: addToHistory(history, at, joinsFrom),
       missedAfter: isRepeated ? at - 1 : missedAfter,
-    });
+    };
+    return this.#claim(state, unclaimed, { nextAt });
   }
 
   claimAgain(state: ScheduleState, record: RunRecord): Promise<Attempt | undefined> {
@@ -143,7 +161,7 @@ export class ScheduleKeys {
     return await this.#claim(
       state,
       { at, attempt, failures: 0, missedAfter: at - 1, history: [] },
-      this.#requestKey(at),
+      { requestKey: this.#requestKey(at) },
     );
   }
 
@@ -158,6 +176,10 @@ export class ScheduleKeys {
       const operations = state.runningToken === hold.token ? [deleting(this.#running)] : [];
       if (outcome.state === 'done') {
         operations.push(deleting(this.#failedKey(record.at)), deleting(this.#requestKey(record.at)));
+        operations.push(
+          deleting(this.#failing),
+          putting(this.#succeeded, utf8(formatTime(this.#context.clocks.wall()))),
+        );
         if (latest !== undefined) operations.push(this.#putRecord({ ...latest, state: 'done' }));
       } else if (isRequested) operations.push(this.#putFailed(record, outcome));
       else if (isOwn) operations.push(...this.#recordUnfinished(record, outcome));
@@ -187,7 +209,11 @@ export class ScheduleKeys {
     });
   }
 
-  async #claim(state: ScheduleState, unclaimed: Unclaimed, requestKey?: string): Promise<Attempt | undefined> {
+  async #claim(
+    state: ScheduleState,
+    unclaimed: Unclaimed,
+    { requestKey, nextAt }: { readonly requestKey?: string; readonly nextAt?: number } = {},
+  ): Promise<Attempt | undefined> {
     const { me, processes } = this.#context;
     const session = await this.#context.session();
     const record: RunRecord = {
@@ -204,6 +230,7 @@ export class ScheduleKeys {
       [
         isRequested ? deleting(requestKey) : this.#putRecord(record),
         putting(this.#running, utf8(me), session.lease),
+        ...(nextAt === undefined ? [] : [putting(this.#next, utf8(formatNext(nextAt)))]),
         ...(state.since === undefined ? [] : [deleting(this.#since)]),
       ],
     );
@@ -225,7 +252,11 @@ export class ScheduleKeys {
 
   #recordUnfinished(record: RunRecord, outcome: Exclude<Outcome, { state: 'done' }>): StoreOperation[] {
     const failures = record.failures + (outcome.isFailure ? 1 : 0);
-    return [this.#putRecord({ ...record, state: outcome.state, failures }), this.#putFailed(record, outcome)];
+    return [
+      this.#putRecord({ ...record, state: outcome.state, failures }),
+      this.#putFailed(record, outcome),
+      ...(outcome.isFailure ? [putting(this.#failing, EMPTY_BYTES)] : []),
+    ];
   }
 
   #putRecord(record: RunRecord): StoreOperation {
@@ -273,6 +304,10 @@ export class ScheduleKeys {
   #requestKey(at: number): string {
     return `${this.#requests}${formatTime(at)}`;
   }
+}
+
+function formatNext(at: number): string {
+  return Number.isFinite(at) ? formatTime(at) : NEVER;
 }
 
 function exists(key: string): StoreCompare {

@@ -93,6 +93,7 @@ export class Schedule implements AsyncDisposable {
   #busyUntil = Number.NEGATIVE_INFINITY;
   /** The latest run's term, and earlier ones that have left work behind which listens to their signal. */
   #terms: JobTerm[] = [];
+  #hasAnnounced = false;
 
   constructor(context: Context, { name, times, job }: ScheduleDefinition, options: ScheduleOptions = {}) {
     if ('timeZone' in options)
@@ -184,7 +185,11 @@ export class Schedule implements AsyncDisposable {
     const retryInMs = record === undefined ? Number.POSITIVE_INFINITY : this.#untilRetry(record, now);
     if (record !== undefined && retryInMs <= 0) return await this.#work(await this.#keys.claimAgain(state, record));
     if (requested !== undefined) return await this.#work(await this.#keys.claimRequested(state, requested));
-    const until = Math.min(this.#times.next(Math.max(now, this.#handledUpTo)), now + retryInMs);
+    const nextAt = this.#times.next(Math.max(now, this.#handledUpTo));
+    // Only monitoring needs this write, so it must not delay or fail a run.
+    if (!this.#hasAnnounced) this.#keys.announce(state, nextAt).catch(() => undefined);
+    this.#hasAnnounced = true;
+    const until = Math.min(nextAt, now + retryInMs);
     if (until === Number.POSITIVE_INFINITY) return 'exhausted';
     const abandonedInMs = record === undefined ? 0 : this.#arbiter.untilAbandonedMs(this.#periodAfter(record));
     await this.#wait(state.revision, abandonedInMs > 0 ? Math.min(until, now + abandonedInMs) : until);
@@ -224,7 +229,7 @@ export class Schedule implements AsyncDisposable {
     }
     const before = spanBefore(state.record?.history ?? [], at)?.[1];
     const joinsFrom = before !== undefined && this.#times.next(before) === at ? before : this.#steadySince;
-    const attempt = await this.#keys.claim(state, at, joinsFrom);
+    const attempt = await this.#keys.claim(state, at, joinsFrom, this.#times.next(at));
     if (attempt !== undefined) this.#handledUpTo = Math.max(this.#handledUpTo, at);
     await this.#work(attempt);
   }

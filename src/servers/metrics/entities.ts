@@ -41,7 +41,7 @@ export function registerEntities(families: Families): void {
     ({ stats }) => listClasses(stats).map(([service, { name, mailboxDepth }]) => [service, name, mailboxDepth]),
   );
   for (const [name, field, help] of HISTOGRAMS)
-    families.histograms(`funknode_entities_${name}_seconds`, help, CLASS_LABELS, ({ stats }) =>
+    families.histograms(`funknode_entities_${name}_seconds`, help, ({ stats }) =>
       listClasses(stats).map(([service, figures]) => [{ service, class: figures.name }, figures[field]]),
     );
 }

@@ -3,7 +3,7 @@
  * All values in a scrape come from the same snapshot. A missing value (`undefined` or NaN) produces a metric without
  * samples instead of a zero.
  */
-import { Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { type Metric, Registry } from 'prom-client';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { CertificateTime } from '../../io/tls/certificate-time.ts';
 import type { NodeView } from '../../model/node-view.ts';
@@ -17,7 +17,6 @@ import type {
   ManagementReading,
   SerfRpcReading,
 } from './server-stats.ts';
-import { present } from '../../base/assert.ts';
 import type { ListenerUsage } from '../../model/connection-budget.ts';
 
 /** The snapshot of the node that is taken for one scrape. */
@@ -35,6 +34,8 @@ export interface Reading {
   readonly jobs: JobSummaries | undefined;
   /** The certificate's validity, if the node is secured. */
   readonly certificate: CertificateTime | undefined;
+  /** The expiry time of the token that the scraper has presented, in Unix milliseconds. */
+  readonly tokenEndsAt: number | undefined;
 }
 
 /** Statistics for the node's servers. */
@@ -52,7 +53,13 @@ type Value = number | undefined;
 /** The label values in the order of the label names, followed by the sample's value. */
 type Sample = readonly [...string[], number];
 type Series = readonly [labels: Readonly<Record<string, string>>, CumulativeBuckets];
-type HistogramValues = Awaited<ReturnType<Histogram['get']>>;
+
+/** A sample in the form that prom-client's registry renders. */
+interface Line {
+  readonly metricName?: string;
+  readonly labels: Readonly<Record<string, string | number>>;
+  readonly value: number;
+}
 
 export class Families {
   readonly #registry: Registry;
@@ -64,17 +71,7 @@ export class Families {
   }
 
   gauge(name: string, help: string, value: (reading: Reading) => Value): void {
-    const read = this.#read;
-    const gauge = new Gauge({
-      name,
-      help,
-      registers: [this.#registry],
-      collect() {
-        const now = value(read());
-        if (isSample(now)) gauge.set(now);
-        else gauge.remove({});
-      },
-    });
+    this.#register(name, help, 'gauge', (reading) => single(value(reading)));
   }
 
   gauges(
@@ -83,17 +80,7 @@ export class Families {
     labelNames: readonly string[],
     samples: (reading: Reading) => Iterable<Sample>,
   ): void {
-    const read = this.#read;
-    const gauge = new Gauge({
-      name,
-      help,
-      labelNames,
-      registers: [this.#registry],
-      collect() {
-        gauge.reset();
-        for (const [labels, value] of labelled(labelNames, samples(read()))) gauge.set(labels, value);
-      },
-    });
+    this.#register(name, help, 'gauge', (reading) => labelled(labelNames, samples(reading)));
   }
 
   /**
@@ -101,17 +88,7 @@ export class Families {
    * scrape.
    */
   counter(name: string, help: string, value: (reading: Reading) => Value): void {
-    const read = this.#read;
-    const counter = new Counter({
-      name,
-      help,
-      registers: [this.#registry],
-      collect() {
-        const now = value(read());
-        counter.remove({});
-        if (isSample(now)) counter.inc(now);
-      },
-    });
+    this.#register(name, help, 'counter', (reading) => single(value(reading)));
   }
 
   counters(
@@ -120,17 +97,7 @@ export class Families {
     labelNames: readonly string[],
     samples: (reading: Reading) => Iterable<Sample>,
   ): void {
-    const read = this.#read;
-    const counter = new Counter({
-      name,
-      help,
-      labelNames,
-      registers: [this.#registry],
-      collect() {
-        counter.reset();
-        for (const [labels, value] of labelled(labelNames, samples(read()))) counter.inc(labels, value);
-      },
-    });
+    this.#register(name, help, 'counter', (reading) => labelled(labelNames, samples(reading)));
   }
 
   /**
@@ -140,12 +107,8 @@ export class Families {
    */
   countersSharingGaugeName(...[name, help, labelNames, samples]: Parameters<Families['counters']>): void {
     const contentType: string = this.#registry.contentType;
-    if (contentType !== Registry.OPENMETRICS_CONTENT_TYPE) {
-      this.counters(name, help, labelNames, samples);
-      return;
-    }
-    this.gauges(name, help, labelNames, samples);
-    Object.assign(present(this.#registry.getSingleMetric(name), 'the metric must be registered'), { type: 'unknown' });
+    const type = contentType === Registry.OPENMETRICS_CONTENT_TYPE ? 'unknown' : 'counter';
+    this.#register(name, help, type, (reading) => labelled(labelNames, samples(reading)));
   }
 
   /** Defines an info metric, whose value is always 1 and whose labels carry the information. */
@@ -159,62 +122,51 @@ export class Families {
   }
 
   histogram(name: string, help: string, value: (reading: Reading) => CumulativeBuckets | undefined): void {
-    this.histograms(name, help, [], (reading) => {
+    this.histograms(name, help, (reading) => {
       const buckets = value(reading);
       return buckets === undefined ? [] : [[{}, buckets]];
     });
   }
 
-  histograms(name: string, help: string, labelNames: readonly string[], series: (reading: Reading) => Series[]): void {
-    this.#registry.registerMetric(new ReadHistogram(name, help, labelNames, () => series(this.#read())));
+  histograms(name: string, help: string, series: (reading: Reading) => Series[]): void {
+    this.#register(name, help, 'histogram', (reading) => series(reading).flatMap((one) => histogramLines(name, one)));
+  }
+
+  /** The node does the counting, so prom-client's metric classes would only validate, hash and copy every sample. */
+  #register(name: string, help: string, type: string, lines: (reading: Reading) => Line[]): void {
+    // For OpenMetrics, the registry removes `_total` from `metric.name`.
+    const metric = { name, type, get: (): object => ({ name: metric.name, help, type, values: lines(this.#read()) }) };
+    this.#registry.registerMetric(metric as unknown as Metric);
   }
 }
 
-/** A histogram whose values are collected elsewhere, for example in the thread that writes the log. */
-class ReadHistogram extends Histogram {
-  readonly #name: string;
-  readonly #value: () => Series[];
-  /** An empty histogram that supplies every field except the samples. */
-  readonly #frame: Histogram;
-
-  constructor(name: string, help: string, labelNames: readonly string[], value: () => Series[]) {
-    super({ name, help, labelNames, registers: [] });
-    this.#name = name;
-    this.#value = value;
-    this.#frame = new Histogram({ name, help, registers: [] });
-  }
-
-  override async get(): Promise<HistogramValues> {
-    return { ...(await this.#frame.get()), values: this.#value().flatMap((series) => this.#samples(series)) };
-  }
-
-  /** The registry calls this instead of `get` for the text format. */
-  getForPromString(): Promise<HistogramValues> {
-    return this.get();
-  }
-
-  #samples([labels, read]: Series): HistogramValues['values'] {
-    const bucket = `${this.#name}_bucket`;
-    return [
-      ...read.buckets.map(({ le, count }) => ({ metricName: bucket, labels: { ...labels, le }, value: count })),
-      { metricName: bucket, labels: { ...labels, le: '+Inf' }, value: read.count },
-      { metricName: `${this.#name}_sum`, labels, value: read.sum },
-      { metricName: `${this.#name}_count`, labels, value: read.count },
-    ];
-  }
+function histogramLines(name: string, [labels, read]: Series): Line[] {
+  const bucket = `${name}_bucket`;
+  return [
+    ...read.buckets.map(({ le, count }) => ({ metricName: bucket, labels: { ...labels, le }, value: count })),
+    { metricName: bucket, labels: { ...labels, le: '+Inf' }, value: read.count },
+    { metricName: `${name}_sum`, labels, value: read.sum },
+    { metricName: `${name}_count`, labels, value: read.count },
+  ];
 }
 
-function isSample(value: Value): value is number {
-  return value !== undefined && Number.isFinite(value);
+function single(value: Value): Line[] {
+  return value !== undefined && Number.isFinite(value) ? [{ labels: {}, value }] : [];
 }
 
-function* labelled(
-  names: readonly string[],
-  samples: Iterable<Sample>,
-): Generator<readonly [Record<string, string>, number]> {
+/** A series may appear only once in a scrape, so the last sample with the same labels wins. */
+function labelled(names: readonly string[], samples: Iterable<Sample>): Line[] {
+  const lines = new Map<string, Line>();
   for (const sample of samples) {
     const value = sample.at(-1);
     if (typeof value !== 'number' || !Number.isFinite(value)) continue;
-    yield [Object.fromEntries(names.map((name, at) => [name, String(sample[at])])), value];
+    const labels: Record<string, string> = {};
+    let key = '';
+    for (const [at, name] of names.entries()) {
+      labels[name] = String(sample[at]);
+      key += `${sample[at]}\0`;
+    }
+    lines.set(key, { labels, value });
   }
+  return [...lines.values()];
 }

@@ -1,25 +1,31 @@
 /** Metrics for what works in the cluster. They use the same observations as `funkctl check`. */
 import { type HealthReport, parseHealthReport, SERVICES } from '../../model/health/health-report.ts';
-import { countUnserved, isReplicating, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
+import { isReplicating } from '../../model/health/member-facts.ts';
 import { NODE_PROBLEMS } from '../../model/health/reported-problems.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { storeProblem } from '../../model/health/store-problem.ts';
-import { TAG_HEALTH } from '../../model/tags.ts';
-import type { Families } from './families.ts';
+import { TAG_EP_HTTP, TAG_HEALTH } from '../../model/tags.ts';
+import type { Families, Reading } from './families.ts';
+import { type ClusterFacts, spareVoters } from '../../model/health/verdict.ts';
+import { clusterFactsOf, problemSamples } from './problems.ts';
+import { TAG_EP_METRICS } from './service-discovery.ts';
 
 export function registerHealth(families: Families): void {
+  const factsOf = oncePerScrape(clusterFactsOf);
+  const reportOf = oncePerScrape(({ view }) => ownReport(view));
+  registerProblems(families, factsOf);
   families.gauge(
     'funknode_health_voters_replicating',
     'Voters that respond to the leader, keep up with the log and can write to their disks. Only on a Raft leader.',
-    ({ view }) =>
-      view.role === 'Leader' && view.configuration.voters.length > 0
-        ? memberFactsOf(view).filter((member) => member.isVoter && isReplicating(member)).length
+    (reading) =>
+      reading.view.role === 'Leader' && reading.view.configuration.voters.length > 0
+        ? factsOf(reading).members.filter((member) => member.isVoter && isReplicating(member)).length
         : undefined,
   );
   families.gauge(
     'funknode_health_shards_unserved',
-    'Shards whose owner is down, has no lease or no application, or is not loading them in time. Only on the leader.',
-    ({ view }) => (view.role === 'Leader' ? countUnserved(memberFactsOf(view), shardCountsOf(view)) : undefined),
+    'Shards whose owner is down, has no lease or no healthy application, or is not loading them in time. Only on the leader.',
+    (reading) => (reading.view.role === 'Leader' ? factsOf(reading).unserved : undefined),
   );
   families.gauge(
     'funknode_health_store_used_ratio',
@@ -35,8 +41,8 @@ export function registerHealth(families: Families): void {
     'funknode_health_port_unreachable',
     'A port on a peer that this node cannot reach; always 1.',
     ['peer', 'protocol', 'port', 'purpose'],
-    ({ view }) =>
-      ownReport(view).unreachable.map(({ node, service, port }) => {
+    (reading) =>
+      reportOf(reading).unreachable.map(({ node, service, port }) => {
         const { protocol, label } = SERVICES[service];
         return [node, protocol, String(port), label, 1];
       }),
@@ -45,18 +51,57 @@ export function registerHealth(families: Families): void {
     'funknode_health_discovered_unreachable',
     'A node that responds to mDNS queries, but whose gossip address this node cannot reach; always 1.',
     ['peer', 'address'],
-    ({ view }) => ownReport(view).discovered.map(({ node, address }) => [node, address, 1]),
+    (reading) => reportOf(reading).discovered.map(({ node, address }) => [node, address, 1]),
   );
   families.gauge(
     'funknode_health_placement_rule_unmet',
     'Whether a pin or an avoid rule cannot be met: 1 or 0. Only on the leader.',
-    ({ view }) => (view.role === 'Leader' ? Number(ownReport(view).unmetRules.length > 0) : undefined),
+    (reading) => (reading.view.role === 'Leader' ? Number(reportOf(reading).unmetRules.length > 0) : undefined),
   );
   for (const { field, metric } of NODE_PROBLEMS)
     if (metric !== undefined)
-      families.gauges(metric.name, metric.help, ['peer'], ({ view }) =>
-        ownReport(view)[field].map((node) => [node, 1]),
+      families.gauges(metric.name, metric.help, ['peer'], (reading) =>
+        reportOf(reading)[field].map((node) => [node, 1]),
       );
+}
+
+function registerProblems(families: Families, factsOf: (reading: Reading) => ClusterFacts): void {
+  families.gauges(
+    'funknode_health_problem',
+    'A current problem, with at most 8 subjects; always 1. The scope is node if only this node can know it, and otherwise cluster.',
+    ['problem', 'severity', 'scope', 'subject'],
+    (reading) => problemSamples(reading, factsOf(reading)),
+  );
+  families.gauge(
+    'funknode_health_view_rank',
+    "How reliable this node's view of the cluster is: 3 on the leader, 2 if it knows the leader, 1 if not, and 0 on a non-member.",
+    ({ view }) => {
+      if (view.kind === 'non-member') return 0;
+      if (view.leader === undefined) return 1;
+      return view.role === 'Leader' ? 3 : 2;
+    },
+  );
+  families.gauge(
+    'funknode_health_spare_voters',
+    'The number of additional voter failures that the cluster can tolerate. It is negative without a quorum.',
+    (reading) => (reading.view.configuration.voters.length > 0 ? spareVoters(factsOf(reading)) : undefined),
+  );
+  families.gauge(
+    'funknode_health_targets_running',
+    'Live members that publish a metrics endpoint.',
+    ({ view }) =>
+      view.members.filter(
+        ({ status, tags }) => status === 'alive' && (tags.has(TAG_EP_HTTP) || tags.has(TAG_EP_METRICS)),
+      ).length,
+  );
+}
+
+function oncePerScrape<T>(compute: (reading: Reading) => T): (reading: Reading) => T {
+  let last: { readonly reading: Reading; readonly value: T } | undefined;
+  return (reading) => {
+    if (last?.reading !== reading) last = { reading, value: compute(reading) };
+    return last.value;
+  };
 }
 
 function ownReport({ id, members }: NodeView): HealthReport {

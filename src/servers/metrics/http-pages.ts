@@ -50,7 +50,12 @@ export function knownPath(pathname: string): HttpPath {
 }
 
 /** Renders a page. `accept` is the request's Accept header. */
-export async function renderPage(path: HttpPath, accept: string, sources: PageSources): Promise<Page> {
+export async function renderPage(
+  path: HttpPath,
+  accept: string,
+  sources: PageSources,
+  tokenEndsAt?: number,
+): Promise<Page> {
   switch (path) {
     case '/':
       return indexPage(sources.handle);
@@ -58,7 +63,7 @@ export async function renderPage(path: HttpPath, accept: string, sources: PageSo
       return statusJson(sources.handle);
     case '/metrics':
     case '/metrics/clusterfunk':
-      return metricsPage(path, accept, sources.metrics);
+      return metricsPage(path, accept, sources.metrics, tokenEndsAt);
     case '/healthz':
       return healthPage(sources);
     case '/readyz':
@@ -85,9 +90,15 @@ export function formatFor(accept: string): MetricsFormat {
   return openMetrics > 0 && openMetrics >= text ? 'openmetrics' : 'text';
 }
 
-async function metricsPage(path: HttpPath, accept: string, metrics: MetricsSource | undefined): Promise<Page> {
+async function metricsPage(
+  path: HttpPath,
+  accept: string,
+  metrics: MetricsSource | undefined,
+  tokenEndsAt: number | undefined,
+): Promise<Page> {
   if (metrics === undefined) return notFound('metrics are disabled on this node (--metrics none)');
-  const rendered = path === '/metrics' ? await metrics.render(formatFor(accept)) : await metrics.renderClusterfunk();
+  const rendered =
+    path === '/metrics' ? await metrics.render(formatFor(accept), tokenEndsAt) : await metrics.renderClusterfunk();
   return { status: 200, ...rendered };
 }
 

@@ -14,7 +14,7 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import { type AccessControl, OPEN_ACCESS } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { AUTHENTICATE, maySeeAll, checkPageAccess } from '../../api/access/page-access.ts';
+import { AUTHENTICATE, maySeeAll, tokenExpiry, checkPageAccess } from '../../api/access/page-access.ts';
 import { type BadConnectionReason, HttpCounts, type HttpPath } from './http-counts.ts';
 import { knownPath, renderPage, type Page, type PageSources, minimalReadyPage } from './http-pages.ts';
 import { LeaseWatch } from './lease-watch.ts';
@@ -240,7 +240,7 @@ class RunningServer implements HttpServer {
     if (path === '/readyz' && !maySeeAll(access, peer, headers)) return minimalReadyPage(this.#sources);
     const refused = isProbe(path) ? undefined : await checkPageAccess(access, peer, headers, path);
     if (refused !== undefined) return { ...refused, contentType: 'text/plain; charset=utf-8' };
-    return await renderPage(path, headers.accept ?? '', this.#sources);
+    return await renderPage(path, headers.accept ?? '', this.#sources, tokenExpiry(access, peer, headers));
   }
 
   #onClientError(error: NodeJS.ErrnoException, socket: Duplex): void {

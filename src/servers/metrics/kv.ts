@@ -43,6 +43,11 @@ export function registerKv(families: Families): void {
     'Request batches that this node appended to the log as leader, one entry per batch.',
     ({ stats }) => stats.kv.batches,
   );
+  families.histogram(
+    'funknode_kv_commit_duration_seconds',
+    'Time from proposing a batch of writes as leader until it is committed and applied.',
+    ({ stats }) => stats.kv.commitSeconds,
+  );
   families.counters(
     'funknode_kv_reads_total',
     'Reads served by this node, by consistency check: quorum, lease, or nothing (stale reads).',

@@ -11,6 +11,7 @@ export interface RenderedMetrics {
 }
 
 export interface MetricsSource {
-  render(format: MetricsFormat): Promise<RenderedMetrics>;
+  /** `tokenEndsAt` is the expiry time of the scraper's token, in Unix milliseconds. */
+  render(format: MetricsFormat, tokenEndsAt?: number): Promise<RenderedMetrics>;
   renderClusterfunk(): Promise<RenderedMetrics>;
 }

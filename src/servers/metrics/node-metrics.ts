@@ -36,8 +36,8 @@ export class NodeMetrics implements MetricsSource {
     this.#tally = new EventTally(options.handle);
   }
 
-  render(format: MetricsFormat): Promise<RenderedMetrics> {
-    return this.#renderPage(format);
+  render(format: MetricsFormat, tokenEndsAt?: number): Promise<RenderedMetrics> {
+    return this.#renderPage(format, tokenEndsAt);
   }
 
   renderClusterfunk(): Promise<RenderedMetrics> {
@@ -56,9 +56,9 @@ export class NodeMetrics implements MetricsSource {
     this.#tally.close();
   }
 
-  async #renderPage(page: MetricsFormat | 'clusterfunk'): Promise<RenderedMetrics> {
+  async #renderPage(page: MetricsFormat | 'clusterfunk', tokenEndsAt?: number): Promise<RenderedMetrics> {
     const pages = await this.#loaded();
-    this.#takeSnapshot(page === 'clusterfunk' ? undefined : await this.#options.readJobs?.());
+    this.#takeSnapshot(page === 'clusterfunk' ? undefined : await this.#options.readJobs?.(), tokenEndsAt);
     return await pages.write(page);
   }
 
@@ -72,7 +72,7 @@ export class NodeMetrics implements MetricsSource {
     return new MetricPages(() => present(this.#reading, "a scrape must start by reading the node's state"));
   }
 
-  #takeSnapshot(jobs: JobSummaries | undefined): void {
+  #takeSnapshot(jobs: JobSummaries | undefined, tokenEndsAt?: number): void {
     const { handle, version, wall, servers, identity } = this.#options;
     const wallMs = wall();
     this.#reading = {
@@ -83,6 +83,7 @@ export class NodeMetrics implements MetricsSource {
       tally: this.#tally,
       version,
       jobs,
+      tokenEndsAt,
       certificate: identity && certificateTime(identity.material, wallMs),
       servers: {
         management: servers?.management?.(),

@@ -93,7 +93,7 @@ export function registerNode(families: Families): void {
   );
 }
 
-function otherClusters({ members, clusterName, clusterId }: NodeView): number {
+export function otherClusters({ members, clusterName, clusterId }: NodeView): number {
   const ids = members
     .filter(({ status, tags }) => status === 'alive' && tags.get(TAG_SERVICE_NAME) === clusterName)
     .map(({ tags }) => tags.get(TAG_CLUSTER_ID));

@@ -3,12 +3,14 @@
  * old.
  */
 import type { Families } from './families.ts';
+import { IS_FAILURE } from '../../api/routing/route-failures.ts';
+import type { RoutingStats } from '../../model/node-stats.ts';
 
 export function registerRouting(families: Families): void {
   families.counters(
     'funknode_routing_requests_total',
     'Requests delivered to a node, including this one, by service, destination and method; ' +
-      'each retry is counted separately.',
+      'each retry is counted separately. The series of a departed node end within two minutes.',
     ['service', 'destination', 'method'],
     ({ stats }) =>
       stats.routing.requests.map(({ service, destination, method, count }) => [service, destination, method, count]),
@@ -17,7 +19,7 @@ export function registerRouting(families: Families): void {
     'funknode_routing_refusals_total',
     'Requests that were not delivered to any node, by service and reason.',
     ['service', 'reason'],
-    ({ stats }) => stats.routing.refusals.map(({ service, reason, count }) => [service, reason, count]),
+    ({ stats }) => refusalSamples(stats.routing),
   );
   families.counter(
     'funknode_routing_retries_total',
@@ -39,4 +41,13 @@ export function registerRouting(families: Families): void {
     'Time that requests spent waiting for an owner, observed once per wait.',
     ({ stats }) => stats.routing.waits,
   );
+}
+
+/** Starts every reason at 0, because `rate` misses the value with which a counter first appears. */
+function refusalSamples({ requests, refusals }: RoutingStats): (readonly [string, string, number])[] {
+  const services = new Set([...requests, ...refusals].map(({ service }) => service));
+  return [
+    ...[...services].flatMap((service) => Object.keys(IS_FAILURE).map((reason) => [service, reason, 0] as const)),
+    ...refusals.map(({ service, reason, count }) => [service, reason, count] as const),
+  ];
 }

@@ -13,7 +13,7 @@ export interface ScrapeTarget {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-const TAG_EP_METRICS = 'ep.metrics';
+export const TAG_EP_METRICS = 'ep.metrics';
 /**
  * The accepted label values. Tags come from other nodes, so their values are restricted to a fixed set before they are
  * used as labels.

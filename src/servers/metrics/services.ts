@@ -40,6 +40,11 @@ export function registerServices(families: Families): void {
     'Open connections to the HTTP port.',
     ({ servers }) => servers.http?.connections,
   );
+  families.gauge(
+    'funknode_http_token_end_timestamp_seconds',
+    'Expiry time of the token that this scrape presented, as a Unix timestamp. Absent without a token.',
+    ({ tokenEndsAt }) => tokenEndsAt && tokenEndsAt / 1_000,
+  );
   families.counters(
     'funknode_http_requests_total',
     'HTTP requests served, by path (known paths only) and status code.',

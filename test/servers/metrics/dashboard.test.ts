@@ -11,29 +11,7 @@ import { describe, it } from 'node:test';
 import { peerOrSkip } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { sampleMetrics } from './sample-node.ts';
-
-interface GridPos {
-  readonly x: number;
-  readonly y: number;
-  readonly w: number;
-  readonly h: number;
-}
-
-interface Panel {
-  readonly id: number;
-  readonly type: string;
-  readonly title: string;
-  readonly gridPos: GridPos;
-  readonly targets?: readonly { readonly refId: string; readonly expr: string }[];
-  readonly fieldConfig?: { readonly defaults: { readonly unit?: string } };
-}
-
-interface Dashboard {
-  readonly uid: string;
-  readonly title: string;
-  readonly panels: readonly Panel[];
-  readonly templating: { readonly list: readonly { readonly name: string; readonly definition?: string }[] };
-}
+import { type Dashboard, filledIn, type GridPos, panelsOf } from './dashboard-model.ts';
 
 const FOLDER: string = fileURLToPath(new URL('../../../../grafana/', import.meta.url));
 const dashboards: Dashboard[] = readdirSync(FOLDER)
@@ -41,19 +19,9 @@ const dashboards: Dashboard[] = readdirSync(FOLDER)
   .map((name) => JSON.parse(readFileSync(join(FOLDER, name), 'utf8')) as Dashboard);
 
 const alerts: string = readFileSync(join(FOLDER, 'alerts.yaml'), 'utf8');
-const ALERT_CASES: string = fileURLToPath(new URL('../../../../test/servers/metrics/alerts.yaml', import.meta.url));
 
 function expressionsOf(dashboard: Dashboard): string[] {
-  return dashboard.panels.flatMap(({ targets }) => (targets ?? []).map(({ expr }) => expr));
-}
-
-/** Substitutes Grafana's variables to get the query that Prometheus would receive. */
-function filledIn(expression: string): string {
-  return expression
-    .replaceAll('$__rate_interval', '1m')
-    .replaceAll('$__range', '1h')
-    .replaceAll('$cluster', '.*')
-    .replaceAll('$instance', '.*');
+  return panelsOf(dashboard).flatMap(({ targets }) => (targets ?? []).map(({ expr }) => expr));
 }
 
 function overlap(a: GridPos, b: GridPos): boolean {
@@ -64,32 +32,48 @@ describe('the Grafana dashboard', () => {
   it('has a unique UID and unique panel IDs', () => {
     assert.ok(dashboards.length >= 1);
     assert.equal(new Set(dashboards.map(({ uid }) => uid)).size, dashboards.length);
-    for (const { panels } of dashboards) assert.equal(new Set(panels.map(({ id }) => id)).size, panels.length);
+    for (const panels of dashboards.map(panelsOf))
+      assert.equal(new Set(panels.map(({ id }) => id)).size, panels.length);
   });
 
   it('has no overlapping or out-of-bounds panels, and no empty rows', () => {
-    for (const { panels } of dashboards) {
+    for (const { panels = [] } of [...dashboards, ...dashboards.flatMap(panelsOf)]) {
       for (const [at, panel] of panels.entries()) {
         const { x, w, h } = panel.gridPos;
         assert.ok(x >= 0 && w > 0 && h > 0 && x + w <= 24, panel.title);
         for (const other of panels.slice(at + 1)) {
           assert.ok(!overlap(panel.gridPos, other.gridPos), `${panel.title} lies on ${other.title}`);
         }
-        if (panel.type === 'row')
-          assert.ok(panels[at + 1] !== undefined && panels[at + 1]?.type !== 'row', panel.title);
+        if (panel.type === 'row') assert.ok(panel.collapsed && panel.panels?.length, panel.title);
       }
     }
   });
 
-  it('gives every panel a unit, a unique title and at least one query', () => {
-    for (const { panels } of dashboards) {
+  it('gives every panel a unit, a description, a unique title and at least one query', () => {
+    for (const panels of dashboards.map(panelsOf)) {
       assert.equal(new Set(panels.map(({ title }) => title)).size, panels.length);
       for (const panel of panels.filter(({ type }) => type !== 'row')) {
         assert.ok((panel.fieldConfig?.defaults.unit ?? '') !== '', `${panel.title} has no unit`);
+        assert.ok(panel.description, `${panel.title} has no description`);
         const ids = (panel.targets ?? []).map(({ refId }) => refId);
         assert.ok(ids.length > 0 && new Set(ids).size === ids.length, panel.title);
       }
     }
+  });
+
+  it('starts with the state of one cluster', () => {
+    const [dashboard = assert.fail()] = dashboards;
+    assert.equal(
+      dashboard.panels.flatMap(({ type, title }) => (type === 'row' ? [] : [title])).join(', '),
+      'Current problems, Nodes up, Leader, Spare voters, Unserved shards, Errors, Write latency, Store use',
+    );
+    const single = dashboard.templating.list.filter(({ includeAll }) => !includeAll).map(({ name }) => name);
+    assert.deepEqual(single, ['datasource', 'job', 'namespace', 'cluster']);
+    // Static targets have no cluster label.
+    for (const [selector] of expressionsOf(dashboard)
+      .join(' ')
+      .matchAll(/\b(?:(?:funknode|process|nodejs)_\w+|up)\b(?:\{.*?\})?/g))
+      assert.match(selector, /\{job="\$job",namespace="\$namespace",instance=~"\$\w+"(?!.*cluster=)/);
   });
 
   it('defines every variable that it uses', () => {
@@ -100,9 +84,9 @@ describe('the Grafana dashboard', () => {
     }
   });
 
-  it('uses only metrics and labels that exist, and covers every subsystem', async () => {
+  it('uses only metrics and labels that exist', async () => {
     const metrics = sampleMetrics();
-    const { body } = await metrics.render('text');
+    const { body } = await metrics.render('text', 1);
     const families = await metrics.describe();
     metrics.close();
     const samples = body.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
@@ -111,13 +95,11 @@ describe('the Grafana dashboard', () => {
     for (const { name, type } of families) {
       if (type === 'histogram') for (const part of ['bucket', 'sum', 'count']) series.add(`${name}_${part}`);
     }
-    const shown = new Set<string>();
     for (const dashboard of dashboards) {
       const queries = dashboard.templating.list.flatMap(({ definition }) => definition ?? []);
       for (const text of [...expressionsOf(dashboard), ...queries]) {
         for (const [name] of text.matchAll(/\b(?:funknode|process|nodejs)_[a-z0-9_]+/g)) {
           assert.ok(series.has(name), `${name} does not exist`);
-          shown.add(name);
         }
         for (const [, name = '', label = '', value = ''] of text.matchAll(/\b(\w+)\{[^}]*?\b(state|kind)="(\w+)"/g)) {
           assert.ok(
@@ -129,26 +111,6 @@ describe('the Grafana dashboard', () => {
     }
     for (const [name] of alerts.matchAll(/\bfunknode_[a-z0-9_]+/g))
       assert.ok(series.has(name), `${name} does not exist`);
-    const rooms = [
-      'node',
-      'swim',
-      'serf',
-      'raft',
-      'sharding',
-      'kv',
-      'liveness',
-      'storage',
-      'peers',
-      'loop',
-      'management',
-      'http',
-      'routing',
-    ];
-    for (const room of rooms)
-      assert.ok(
-        [...shown].some((name) => name.startsWith(`funknode_${room}_`)),
-        room,
-      );
   });
 
   it('has only expressions that promtool can parse', (test) => {
@@ -165,11 +127,11 @@ describe('the Grafana dashboard', () => {
     assert.equal(checked.status, 0, `${checked.stdout}${checked.stderr}`);
   });
 
-  it('counts a request or an event once, however many nodes report it', (test) => {
+  it('counts a request or an event once, however many nodes report it, and from its first sample', (test) => {
     const promtool = peerOrSkip(test, 'promtool');
     if (promtool === undefined) return;
     const counter = (name: string, node: string, labels: string, perSecond: number): object => ({
-      series: `funknode_${name}_total{cluster="shop",instance="${node}:7950",${labels}}`,
+      series: `funknode_${name}_total{job="funknode",instance="${node}:7950",${labels}}`,
       values: `0+${15 * perSecond}x8`,
     });
     const routed = (from: string, to: string, perSecond: number): object =>
@@ -178,25 +140,31 @@ describe('the Grafana dashboard', () => {
       // n1 receives 300 requests, a third for each node. n2 receives 20 more directly, and n3 has no router.
       ...['n1', 'n2', 'n3'].map((owner) => routed('n1', owner, 100)),
       routed('n2', 'n2', 120),
+      { series: 'up{job="funknode",instance="n1:7950"}', values: '1x8' },
+      {
+        series: 'funknode_routing_refusals_total{job="funknode",instance="n1:7950",reason="moving"}',
+        values: '_x6 53x2',
+      },
       ...['n1', 'n2'].flatMap((node) => [
-        { series: `funknode_node_info{cluster="shop",instance="${node}:7950",node="${node}"}`, values: '1x8' },
+        { series: `funknode_node_info{job="funknode",instance="${node}:7950",node="${node}"}`, values: '1x8' },
         counter('management_requests', node, 'method="Drain",code="NOT_FOUND"', 1),
         counter('node_events', node, 'kind="leaderChanged"', 1),
         counter('node_events', node, 'kind="leaseLost"', 1),
       ]),
     ];
-    const onEachNode = (labels: string): Record<string, number> => ({
-      [`instance="n1:7950",${labels}`]: 1,
-      [`instance="n2:7950",${labels}`]: 1,
+    const onEachNode = (labels: string, value = 1): Record<string, number> => ({
+      [`instance="n1:7950",${labels}`]: value,
+      [`instance="n2:7950",${labels}`]: value,
     });
     const expected: Record<string, Record<string, number>> = {
       'Requests by destination': { 'destination="n1"': 100, 'destination="n2"': 120, 'destination="n3"': 100 },
       'Requests by method': { 'service="web",method="GET"': 320 },
       'Management calls': onEachNode('method="Drain"'),
-      'Management errors': onEachNode('method="Drain",code="NOT_FOUND"'),
+      'Management errors': onEachNode('method="Drain",code="NOT_FOUND"', 60),
+      'Refused and retried': { 'reason="moving"': 53 },
       'Notable events': { 'kind="leaderChanged"': 60, 'kind="leaseLost"': 120 },
     };
-    const panels = dashboards.flatMap((dashboard) => dashboard.panels);
+    const panels = dashboards.flatMap(panelsOf);
     const queries = Object.entries(expected).map(([title, samples]) => ({
       expr: `round(${filledIn(panels.find((panel) => panel.title === title)?.targets?.[0]?.expr ?? '')})`,
       eval_time: '2m',
@@ -209,14 +177,5 @@ describe('the Grafana dashboard', () => {
     );
     const tested = spawnSync(promtool, ['test', 'rules', file], { encoding: 'utf8', timeout: 20_000 });
     assert.equal(tested.status, 0, `${tested.stdout}${tested.stderr}`);
-  });
-
-  it('comes with alerts that fire on problems and stay silent for a healthy cluster', (test) => {
-    const promtool = peerOrSkip(test, 'promtool');
-    if (promtool === undefined) return;
-    const tested = spawnSync(promtool, ['test', 'rules', ALERT_CASES], { encoding: 'utf8', timeout: 20_000 });
-    assert.equal(tested.status, 0, `${tested.stdout}${tested.stderr}`);
-    for (const [, name = ''] of alerts.matchAll(/- alert: (\w+)/g))
-      assert.ok(readFileSync(ALERT_CASES, 'utf8').includes(name), `${name} has no case in which it fires`);
   });
 });

@@ -57,6 +57,7 @@ export function countingStats(): NodeStats {
   const stats = Object.fromEntries(subsystems) as NodeStats;
   return {
     ...stats,
+    kv: { ...stats.kv, commitSeconds: ONE_SAMPLE },
     swim: { ...stats.swim, dropped: { badMessage: 3, encrypted: 1 } },
     routing: {
       ...stats.routing,
@@ -107,8 +108,20 @@ export function sampleMetrics(
   servers: ServerStats = SAMPLE_SERVERS,
 ): NodeMetrics {
   const job = { namespace: 'shop', name: 'mail', lastError: '' };
-  const queues = [{ ...job, counts: { waiting: 4, active: 3, delayed: 2, failed: 1 } }];
-  const schedules = [{ ...job, isRunning: true, lastRunAt: WALL_MS, failedRuns: 1 }];
+  const queues = [
+    { ...job, counts: { waiting: 4, active: 3, delayed: 2, failed: 1 }, claimRevision: 9, oldestDueMs: 5_000 },
+  ];
+  const schedules = [
+    {
+      ...job,
+      isRunning: true,
+      lastRunAt: WALL_MS,
+      succeededAt: WALL_MS - 60_000,
+      dueAt: WALL_MS + 60_000,
+      isFailing: true,
+      failedRuns: 1,
+    },
+  ];
   return new NodeMetrics({
     readJobs: () => Promise.resolve({ queues, schedules }),
     handle,

@@ -4,6 +4,7 @@
  * has an unknown outcome (raft.md 6.3; I-22). Writes with large results wait until earlier ones are applied, so that
  * the results of a single turn stay within the limits.
  */
+import { Histogram } from '../../../base/histogram.ts';
 import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Steps, Work } from '../../../base/steps.ts';
@@ -74,6 +75,7 @@ export class KvProposals {
   #proposing: { readonly requestId: RequestId; readonly requests: readonly OpenRequest[] } | undefined;
   /** The latest run of consecutive entries from this component. `after` is the index before its first entry. */
   readonly #run = { term: 0, after: 0, last: 0 };
+  readonly commitSeconds: Histogram = new Histogram([0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.25, 1, 2.5, 10]);
   batches = 0;
   items = 0;
 
@@ -247,9 +249,10 @@ export class KvProposals {
   }
 
   /** Responds to the entry's requests, and returns those that were executed. */
-  onApplied({ index, term }: Entry, replies: readonly KvReply[]): readonly OpenRequest[] {
+  onApplied({ index, term }: Entry, replies: readonly KvReply[], now: MonotonicMs): readonly OpenRequest[] {
     const batch = this.#proposed.get(index);
     if (batch === undefined) return [];
+    this.commitSeconds.observe((now - batch.proposedAt) / 1_000);
     this.#proposed.delete(index);
     this.#resumeDeferred();
     for (const [at, { asker, rejects }] of batch.requests.entries()) {

@@ -122,6 +122,7 @@ export class KvService {
 
   get stats(): KvServiceStats {
     const { batches, items } = this.#proposals;
+    const { buckets, sum, count } = this.#proposals.commitSeconds;
     const { quorum, lease, stale } = this.#reads.counts;
     const { kv } = this.#context.ownMember.replica.state;
     const { bytesMax = KV_BYTES_MAX, ...store } = kv.stats;
@@ -135,6 +136,7 @@ export class KvService {
       waiting: this.#pending.open,
       proposed: items,
       batches,
+      commitSeconds: { buckets, sum, count },
       quorumReads: quorum,
       leaseReads: lease,
       staleReads: stale,
@@ -296,7 +298,7 @@ export class KvService {
   }
 
   onReplies(entry: Entry, replies: readonly KvReply[], now: MonotonicMs): void {
-    for (const { request } of this.#proposals.onApplied(entry, replies))
+    for (const { request } of this.#proposals.onApplied(entry, replies, now))
       if (request.kind === 'item') this.#leases.onApplied(request.item, now);
   }
 

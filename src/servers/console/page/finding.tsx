@@ -12,7 +12,7 @@ export function Advice({
   const { heardAt } = usePageState();
   const age = useElapsedSince(heardAt);
   // Split at the first match only, because a name in the command may also contain the separator.
-  const [text, command] = advice.split(/: (funkctl .*)/s);
+  const [text, command] = advice.split(/: ((?:funkctl|etcdctl) .*)/s);
   return (
     <span class="advice">
       {forMs !== undefined && <span class="since">Started {formatShortDuration(forMs + age)} ago. </span>}

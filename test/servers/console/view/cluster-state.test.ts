@@ -45,6 +45,7 @@ describe("the console's cluster state", () => {
     assert.deepEqual(after && diagnoseCluster(toClusterFacts(after)).map(({ text }) => text), [
       '33 of 99 shards are not served.',
       'The previous leader, n2, is down: n3 is now the leader. The cluster cannot tolerate another voter failure.',
+      'Only 2 of 3 voters can store writes.',
     ]);
   });
 

@@ -1,0 +1,405 @@
+/**
+ * The catalog of problems that need an operator. A row gives a problem its severity and advice in `funkctl`, the console
+ * and `/metrics`, and `npm run docs` generates its Prometheus alert and its line in the manual.
+ */
+
+/** The lines of `funkctl check` that have no thresholds or figures, each with its text when there is no problem. */
+export const PLAIN_CHECKS = {
+  replication: 'no running voter is behind the leader',
+  network: 'no node reports an unreachable port',
+  store: 'no quota or memory problem is reported',
+  entities: 'no node reports unreachable entities',
+  zones: 'no avoidable dependence on one zone is reported',
+  placement: 'no unmet pin or avoid rule is reported',
+  requests: 'no node reports failing or slow requests',
+  jobs: 'no problem with a queue or schedule is reported',
+} as const;
+type MeasuredCheck = 'voters' | 'shards' | 'nodes' | 'disk' | 'loop' | 'certificates' | 'applications' | 'progress';
+
+/** Stands for the affected node, queue or schedule in a summary or in advice. */
+export const SUBJECT = '{subject}';
+
+/** The names are label values in metrics and alerts, so they never change. */
+export type ProblemName =
+  | 'NoLeader'
+  | 'NoQuorum'
+  | 'NextLossStopsCluster'
+  | 'NodeDown'
+  | 'MemberDown'
+  | 'NodeFlapping'
+  | 'VoterNotReplicating'
+  | 'Waiting'
+  | 'SeveralClusters'
+  | 'ClusterStopped'
+  | 'ShardsNotReassigned'
+  | 'ShardsUnserved'
+  | 'ApplicationsDown'
+  | 'ApplicationUnhealthy'
+  | 'OwnerWithoutEntities'
+  | 'DatabaseDown'
+  | 'EntitiesUnreachable'
+  | 'PortUnreachable'
+  | 'DiscoveredUnreachable'
+  | 'RoutedRequestsFailing'
+  | 'StoreRequestsFailing'
+  | 'WritesSlow'
+  | 'DiskFull'
+  | 'DiskLow'
+  | 'DiskStalled'
+  | 'DiskSlow'
+  | 'Late'
+  | 'StoreFull'
+  | 'HistoryFull'
+  | 'StoreAlarm'
+  | 'StoreNearlyFull'
+  | 'HistoryNearlyFull'
+  | 'NodeTooSmall'
+  | 'ZoneLossStopsCluster'
+  | 'PlacementRuleUnmet'
+  | 'CertificateOverdue'
+  | 'CertificateExpired'
+  | 'QueueStalled'
+  | 'DeadLetters'
+  | 'ScheduleOverdue'
+  | 'ScheduleFailing';
+
+export interface Problem {
+  readonly severity: 'fault' | 'warning';
+  readonly check: keyof typeof PLAIN_CHECKS | MeasuredCheck;
+  readonly summary: string;
+  /** A command that fixes the problem comes last, after a colon. */
+  readonly advice: string;
+  /** The name of the alert, if it differs from the problem's. */
+  readonly alert?: string;
+  /** Gives each subject its own alert, with this label. Otherwise, one alert lists them all. */
+  readonly alertPer?: 'node' | 'peer' | 'queue' | 'schedule';
+  /** The problems that cause this one. It does not alert while the cluster has one of them. */
+  readonly causes?: readonly ProblemName[];
+  /** Like `causes`, for problems with the same subject. */
+  readonly localCauses?: readonly ProblemName[];
+}
+
+const NETWORK_ADVICE = 'Check the firewalls and routes between these nodes, and the addresses that they advertise.';
+const KEYS_ADVICE =
+  "Delete keys, or raise --quota-backend-bytes and the voters' memory limits. With --auto-compaction-retention, " +
+  'deleted keys take space until the history is compacted.';
+const HISTORY_ADVICE =
+  'Deleting keys frees nothing. Shorten --auto-compaction-retention, or raise --quota-backend-bytes. To discard the ' +
+  `history now: etcdctl compact $(etcdctl get any -w fields | awk '/^"Revision"/ {print $3}')`;
+const RETIRE_ADVICE = `If the schedule is no longer in use: funkctl kv del ${SUBJECT}/next`;
+
+const STOPPED: readonly ProblemName[] = ['NoLeader', 'NoQuorum', 'ClusterStopped'];
+const NO_WRITES: readonly ProblemName[] = [...STOPPED, 'StoreFull', 'HistoryFull', 'StoreAlarm'];
+const DOWN: readonly ProblemName[] = ['NodeDown', 'MemberDown', 'NodeFlapping'];
+
+export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
+  NoLeader: {
+    severity: 'fault',
+    check: 'voters',
+    summary: 'There is no leader',
+    advice:
+      'Start a majority of the voters, or the standalone etcd. On any node, funkctl status shows what is missing.',
+    causes: ['ClusterStopped'],
+  },
+  NoQuorum: {
+    severity: 'fault',
+    check: 'voters',
+    summary: 'Too few voters can store writes',
+    advice: 'Repair the voters that are down, cut off or unable to write to their disks.',
+  },
+  NextLossStopsCluster: {
+    severity: 'warning',
+    check: 'voters',
+    summary: 'The loss of one more voter would stop the cluster',
+    advice: 'Repair or add nodes until at least three voters work. To keep a single voter, give it --min-voters 1.',
+    causes: STOPPED,
+  },
+  NodeDown: {
+    severity: 'warning',
+    check: 'voters',
+    summary: `The voter ${SUBJECT} is down or cut off`,
+    advice: `Restart it. If it will not return: funkctl node rm ${SUBJECT}`,
+    alertPer: 'node',
+    causes: STOPPED,
+  },
+  MemberDown: {
+    severity: 'warning',
+    check: 'nodes',
+    summary: `The member ${SUBJECT} is not responding`,
+    advice: `Restart or replace it. To remove a member that will not return: funkctl force-leave ${SUBJECT}`,
+    alert: 'NodeDown',
+    alertPer: 'node',
+    causes: STOPPED,
+  },
+  NodeFlapping: {
+    severity: 'warning',
+    check: 'nodes',
+    summary: `${SUBJECT} has failed repeatedly`,
+    advice: "Look for crashes in the node's log, and check its memory limit and its network.",
+    alertPer: 'node',
+  },
+  VoterNotReplicating: {
+    severity: 'warning',
+    check: 'replication',
+    summary: `The voter ${SUBJECT} is not replicating the log`,
+    advice: "Unless it is still catching up, check the voter's disk and its Raft connection to the leader.",
+    alertPer: 'node',
+    causes: STOPPED,
+    localCauses: ['PortUnreachable', 'DiskFull', 'DiskStalled', 'DiskSlow'],
+  },
+  Waiting: {
+    severity: 'warning',
+    check: 'progress',
+    summary: `${SUBJECT} cannot make progress on its own`,
+    advice: 'On that node, funkctl status shows the reason and the remedy.',
+    alertPer: 'node',
+    causes: [...STOPPED, 'SeveralClusters', 'ApplicationsDown'],
+    localCauses: [
+      ...DOWN,
+      'PortUnreachable',
+      'VoterNotReplicating',
+      'DiskFull',
+      'ApplicationUnhealthy',
+      'NodeTooSmall',
+    ],
+  },
+  SeveralClusters: {
+    severity: 'fault',
+    check: 'progress',
+    summary: 'Another cluster has the same name',
+    advice: 'All but one of the clusters must stop. funkctl status shows which, and how to move their nodes.',
+  },
+  ClusterStopped: {
+    severity: 'fault',
+    check: 'progress',
+    summary: 'A cluster has yielded to another with the same name',
+    advice: 'It serves no shards and accepts no writes. funkctl status shows how to move its nodes.',
+  },
+  ShardsNotReassigned: {
+    severity: 'fault',
+    check: 'shards',
+    summary: 'Shards are not served, because their owners are down',
+    advice: "Reassigning them takes a second or two. If this persists, see the leader's log.",
+    causes: STOPPED,
+  },
+  ShardsUnserved: {
+    severity: 'fault',
+    check: 'shards',
+    summary: `Shards are not served, because there is no lease on ${SUBJECT}`,
+    advice: "Check the owners' CPU time and their connection to the leader.",
+    causes: STOPPED,
+  },
+  ApplicationsDown: {
+    severity: 'fault',
+    check: 'shards',
+    summary: 'No healthy application serves some of the shards',
+    advice: 'Check the applications on their owners.',
+    causes: [...STOPPED, 'DatabaseDown', 'OwnerWithoutEntities'],
+  },
+  ApplicationUnhealthy: {
+    severity: 'warning',
+    check: 'applications',
+    summary: `The application on ${SUBJECT} is absent or unhealthy`,
+    advice: "See the node's log for the result of the check, or for the error of its entities.",
+    alertPer: 'node',
+    causes: [...STOPPED, 'ApplicationsDown', 'DatabaseDown'],
+  },
+  OwnerWithoutEntities: {
+    severity: 'fault',
+    check: 'entities',
+    summary: `${SUBJECT} owns shards but runs no entities`,
+    advice:
+      'Call entities() on every shard owner, and start other nodes with --no-shards. If it is already called, check ' +
+      'the database and the errors that it reports.',
+    alertPer: 'peer',
+  },
+  DatabaseDown: {
+    severity: 'fault',
+    check: 'entities',
+    summary: `The entities on ${SUBJECT} cannot use their database`,
+    advice:
+      'Check that the database is reachable and writable, and that its synchronous standbys are running. ' +
+      "The node's /readyz page has the error.",
+    alert: 'OwnerWithoutEntities',
+    causes: NO_WRITES,
+  },
+  EntitiesUnreachable: {
+    severity: 'fault',
+    check: 'entities',
+    summary: `Entity calls to or from ${SUBJECT} are blocked`,
+    advice: NETWORK_ADVICE,
+  },
+  PortUnreachable: {
+    severity: 'warning',
+    check: 'network',
+    summary: `Traffic to or from ${SUBJECT} is blocked`,
+    advice: NETWORK_ADVICE,
+    localCauses: DOWN,
+  },
+  DiscoveredUnreachable: {
+    severity: 'warning',
+    check: 'network',
+    summary: `Nodes have discovered ${SUBJECT} through mDNS, but cannot connect`,
+    advice:
+      'Nodes that cannot reach each other form separate clusters. Allow the gossip port for TCP and UDP in the ' +
+      'firewalls, and check that the nodes share a network. If they are meant to be separate, give them different ' +
+      'cluster names.',
+    localCauses: [...DOWN, 'PortUnreachable'],
+  },
+  RoutedRequestsFailing: {
+    severity: 'fault',
+    check: 'requests',
+    summary: `Routed requests are failing on ${SUBJECT}`,
+    advice: "The console's Routing view and funknode_routing_refusals_total show the reason.",
+    causes: [...STOPPED, 'ApplicationsDown', 'ShardsUnserved', 'ShardsNotReassigned'],
+  },
+  StoreRequestsFailing: {
+    severity: 'fault',
+    check: 'requests',
+    summary: `Key-value requests are failing on ${SUBJECT}`,
+    advice: "The clients' errors give the reason. Check the load on the store, and the voters' disks and CPU time.",
+    causes: NO_WRITES,
+  },
+  WritesSlow: {
+    severity: 'warning',
+    check: 'requests',
+    summary: 'Writes are slow',
+    advice: 'Check the load on the store, and the network between the voters.',
+    causes: [...STOPPED, 'DiskSlow', 'DiskStalled', 'Late'],
+  },
+  DiskFull: {
+    severity: 'warning',
+    check: 'disk',
+    summary: `The disk on ${SUBJECT} is full`,
+    advice: 'Free up disk space.',
+    alertPer: 'node',
+  },
+  DiskLow: {
+    severity: 'warning',
+    check: 'disk',
+    summary: `The disk on ${SUBJECT} has no space for another log segment`,
+    advice: 'Free up disk space.',
+    alertPer: 'node',
+  },
+  DiskStalled: {
+    severity: 'warning',
+    check: 'disk',
+    summary: `Disk writes are stalling on ${SUBJECT}`,
+    advice: 'Check the disk. If the leader is affected, another voter takes over when one is available.',
+    localCauses: ['DiskSlow'],
+  },
+  DiskSlow: {
+    severity: 'warning',
+    check: 'disk',
+    summary: `Disk syncs are slow on ${SUBJECT}`,
+    advice: 'Move --data-dir to a faster disk, or reduce the load on that disk.',
+  },
+  Late: {
+    severity: 'warning',
+    check: 'loop',
+    summary: `The event loop is lagging on ${SUBJECT}`,
+    advice: 'Free up CPU capacity. If the leader is affected, another voter takes over when one is available.',
+    alertPer: 'node',
+  },
+  StoreFull: { severity: 'fault', check: 'store', summary: 'The store is full', advice: KEYS_ADVICE },
+  HistoryFull: {
+    severity: 'fault',
+    check: 'store',
+    summary: 'The store is full, mostly with history',
+    advice: HISTORY_ADVICE,
+    alert: 'StoreFull',
+  },
+  StoreAlarm: {
+    severity: 'fault',
+    check: 'store',
+    summary: 'An etcd client has raised an alarm, so the store rejects writes',
+    advice: 'To clear it: etcdctl alarm disarm',
+    alert: 'StoreFull',
+  },
+  StoreNearlyFull: {
+    severity: 'warning',
+    check: 'store',
+    summary: 'The store uses more than 80% of its quota',
+    advice: KEYS_ADVICE,
+  },
+  HistoryNearlyFull: {
+    severity: 'warning',
+    check: 'store',
+    summary: 'The store uses more than 80% of its quota, mostly for history',
+    advice: HISTORY_ADVICE,
+    alert: 'StoreNearlyFull',
+  },
+  NodeTooSmall: {
+    severity: 'warning',
+    check: 'store',
+    summary: `There is too little memory for the stored data on ${SUBJECT}`,
+    advice:
+      'Such a node is not promoted, and limits the quota if it is already a voter. Raise its memory limit, or set ' +
+      '--quota-backend-bytes on it.',
+  },
+  ZoneLossStopsCluster: {
+    severity: 'warning',
+    check: 'zones',
+    summary: 'The loss of one zone would stop the cluster',
+    advice:
+      'Unless moves are paused or --auto-join is off, the leader moves votes to spare nodes in other zones. If there ' +
+      'are none, start more nodes there.',
+  },
+  PlacementRuleUnmet: {
+    severity: 'warning',
+    check: 'placement',
+    summary: 'A pin or an avoid rule cannot be met',
+    advice: 'funkctl status shows the rule and the remedy.',
+  },
+  CertificateOverdue: {
+    severity: 'warning',
+    check: 'certificates',
+    summary: `The certificate for ${SUBJECT} has not been renewed`,
+    advice: "See this node's log for the cause.",
+    alertPer: 'node',
+  },
+  CertificateExpired: {
+    severity: 'fault',
+    check: 'certificates',
+    summary: `The certificate for ${SUBJECT} has expired`,
+    advice: "See this node's log for the cause.",
+    alert: 'CertificateOverdue',
+    alertPer: 'node',
+  },
+  QueueStalled: {
+    severity: 'warning',
+    check: 'jobs',
+    summary: `Jobs are waiting without progress in queue ${SUBJECT}`,
+    advice: 'Start the workers. If they are running, look for jobs that hang.',
+    causes: [...NO_WRITES, 'ApplicationsDown'],
+  },
+  DeadLetters: {
+    severity: 'warning',
+    check: 'jobs',
+    summary: `There are new dead letters in queue ${SUBJECT}`,
+    advice: `The console's Locks view shows the error. Fix it, and retry them: funkctl queues retry --all ${SUBJECT}`,
+    alertPer: 'queue',
+  },
+  ScheduleOverdue: {
+    severity: 'warning',
+    check: 'jobs',
+    summary: `A run is overdue for ${SUBJECT}`,
+    advice: `Start a process that runs the schedule, or end the previous run if it hangs. ${RETIRE_ADVICE}`,
+    causes: [...NO_WRITES, 'ApplicationsDown'],
+  },
+  ScheduleFailing: {
+    severity: 'warning',
+    check: 'jobs',
+    summary: `The latest run has failed for ${SUBJECT}`,
+    advice: `The console's Locks view shows the error, and a successful run ends this. ${RETIRE_ADVICE}`,
+    alertPer: 'schedule',
+    causes: NO_WRITES,
+  },
+};
+
+/** The severities as `funkctl check` and the alerts name them. */
+export const GRADE_OF = { fault: 'critical', warning: 'warning' } as const;
+
+export function withSubject(template: string, subject: string): string {
+  return template.split(SUBJECT).join(subject);
+}

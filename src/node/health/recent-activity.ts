@@ -1,0 +1,110 @@
+/** Detects the problems that show only over time: slow syncs and commits, failing requests, and repeated crashes. */
+import { IS_FAILURE } from '../../api/routing/route-failures.ts';
+import type { HealthReport } from '../../model/health/health-report.ts';
+import type { NodeStats } from '../../model/node-stats.ts';
+import type { NodeView } from '../../model/node-view.ts';
+
+const SLOW_MS = 500;
+/** The number of consecutive slow or fast samples that change the verdict. Samples without operations do not count. */
+const SLOW_SAMPLES = 3;
+/** How long the verdict is kept without another slow operation. */
+const SLOW_MEMORY_MS = 300_000;
+const ERRORS_WINDOW_MS = 60_000;
+/** Failures must be spread over this time, and the last one must be this recent. A failover is shorter. */
+const ERRORS_SPAN_MS = 20_000;
+const ERRORS_SHARE = 0.05;
+const FLAPS = 4;
+const FLAPS_WINDOW_MS = 600_000;
+const FAILURES_MAX = 1_024;
+
+type ActivityReport = Pick<HealthReport, 'flapping' | 'slowDisk' | 'slowWrites' | 'routingErrors' | 'storeErrors'>;
+
+export class RecentActivity {
+  readonly #syncs: Latency = new Latency();
+  readonly #commits: Latency = new Latency();
+  readonly #routed: ErrorRate = new ErrorRate();
+  readonly #stored: ErrorRate = new ErrorRate();
+  #failures: { readonly node: string; readonly at: number }[] = [];
+
+  onFailure(node: string, at: number): void {
+    this.#failures.push({ node, at });
+    if (this.#failures.length > FAILURES_MAX) this.#failures.shift();
+  }
+
+  observe({ id, role, leader }: NodeView, { storage, kv, routing }: NodeStats, now: number): ActivityReport {
+    const isLeader = role === 'Leader';
+    const isDiskSlow = this.#syncs.observe(storage?.syncMsSum ?? 0, storage?.syncCount ?? 0, now);
+    const { sum = 0, count = 0 } = kv.commitSeconds ?? {};
+    const areWritesSlow = this.#commits.observe(sum * 1_000, count, now);
+    const undelivered = total(routing.refusals.filter(({ reason }) => IS_FAILURE[reason]));
+    const isRoutingFailing = this.#routed.observe(undelivered, total(routing.requests), now);
+    // Stale reads are left out, because monitoring makes many of them.
+    const handled = kv.proposed + kv.forwarded + kv.quorumReads + kv.leaseReads;
+    const isStoreFailing = this.#stored.observe(kv.refused + kv.unknown, handled, now);
+    // A node without a leader is not ready for requests, and is reported for that.
+    const hasLeader = leader !== undefined;
+    return {
+      flapping: isLeader ? this.#flapping(now) : [],
+      slowDisk: isDiskSlow ? [id] : [],
+      slowWrites: areWritesSlow && isLeader ? [id] : [],
+      routingErrors: isRoutingFailing && hasLeader ? [id] : [],
+      storeErrors: isStoreFailing && hasLeader ? [id] : [],
+    };
+  }
+
+  #flapping(now: number): string[] {
+    this.#failures = this.#failures.filter(({ at }) => now - at < FLAPS_WINDOW_MS);
+    const counts = new Map<string, number>();
+    for (const { node } of this.#failures) counts.set(node, (counts.get(node) ?? 0) + 1);
+    return [...counts].flatMap(([node, count]) => (count >= FLAPS ? [node] : []));
+  }
+}
+
+class Latency {
+  #sumMs = 0;
+  #count = 0;
+  #isSlow = false;
+  /** The number of consecutive samples that contradict the verdict. */
+  #contrary = 0;
+  #slowAt = 0;
+
+  /** Takes the totals so far, and returns whether recent operations were slow. */
+  observe(sumMs: number, count: number, now: number): boolean {
+    if (count > this.#count) {
+      const isSlow = (sumMs - this.#sumMs) / (count - this.#count) >= SLOW_MS;
+      if (isSlow) this.#slowAt = now;
+      this.#contrary = isSlow === this.#isSlow ? 0 : this.#contrary + 1;
+    }
+    if (this.#contrary >= SLOW_SAMPLES) {
+      this.#isSlow = !this.#isSlow;
+      this.#contrary = 0;
+    }
+    this.#sumMs = sumMs;
+    this.#count = count;
+    return this.#isSlow && now - this.#slowAt < SLOW_MEMORY_MS;
+  }
+}
+
+class ErrorRate {
+  #failed = 0;
+  #handled = 0;
+  #steps: { readonly at: number; readonly failed: number; readonly handled: number }[] = [];
+
+  /** Takes the totals so far, which drop when a row is deleted, and returns whether requests keep failing. */
+  observe(failed: number, handled: number, now: number): boolean {
+    const step = { at: now, failed: Math.max(0, failed - this.#failed), handled: Math.max(0, handled - this.#handled) };
+    this.#failed = failed;
+    this.#handled = handled;
+    this.#steps = this.#steps.filter(({ at }) => now - at < ERRORS_WINDOW_MS);
+    if (step.failed + step.handled > 0) this.#steps.push(step);
+    const failing = this.#steps.filter((one) => one.failed > 0);
+    const firstAt = failing[0]?.at ?? now;
+    const lastAt = failing.at(-1)?.at ?? now;
+    if (lastAt - firstAt < ERRORS_SPAN_MS || now - lastAt > ERRORS_SPAN_MS) return false;
+    return this.#steps.reduce((excess, one) => excess + one.failed - ERRORS_SHARE * one.handled, 0) >= 0;
+  }
+}
+
+function total(rows: readonly { readonly count: number }[]): number {
+  return rows.reduce((sum, { count }) => sum + count, 0);
+}

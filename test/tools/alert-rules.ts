@@ -1,0 +1,351 @@
+/** Generates `grafana/alerts.yaml` and `docs/reference/alerts.md` from the catalog of problems (`npm run docs`). */
+import { join } from 'node:path';
+import { GRADE_OF, type Problem, PROBLEMS, SUBJECT, withSubject } from '../../src/model/health/problems.ts';
+import { ROOT } from './source-tree.ts';
+
+interface Alert {
+  readonly name: string;
+  readonly comment?: string;
+  readonly expr: readonly string[];
+  readonly for: string;
+  readonly severity: string;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly summary: string;
+  readonly advice: string;
+}
+
+const CLUSTER = 'job, namespace, cluster';
+const TARGET = 'job, namespace, instance';
+const IDENTITY = `${TARGET}, cluster, node, node_kind`;
+/** With scrapes every 60 s, a critical alert needs two bad samples and a warning three. */
+const DELAY = { fault: '90s', warning: '2m' } as const;
+const RESPONDING = 'funknode:up{node_kind!="non-member"} == 1';
+const NODE = '{{ $labels.node }}';
+
+/** Adds the cluster and the node to a metric, which lacks them if the targets are static. */
+function identified(metric: string): string {
+  return `max by (${TARGET}) (${metric}) * on (${TARGET}) group_right group by (${IDENTITY}) (funknode:target)`;
+}
+
+function problems(names: readonly string[]): string {
+  return `funknode:problem{problem${names.length === 1 ? '=' : '=~'}"${names.join('|')}"}`;
+}
+
+const RECORDS: readonly (readonly [name: string, comment: string, expr: readonly string[]])[] = [
+  [
+    'funknode:target',
+    'The node behind each target, which is remembered while the target is down. The value orders old and new identities.',
+    [
+      `topk by (${TARGET}) (1,`,
+      `time() * group by (${IDENTITY}) (label_replace(funknode_node_info, "node_kind", "$1", "kind", "(.*)"))`,
+      `or max_over_time(funknode:target[1h]) and on (${TARGET}) up`,
+      `or 0 * group by (${IDENTITY}) (up{node_kind=~"voter|non-voter|non-member"}))`,
+    ],
+  ],
+  ['funknode:up', 'Whether each node responds to scrapes.', [identified('up')]],
+  ['funknode:view_rank', "How reliable each node's view is.", [identified('funknode_health_view_rank')]],
+  [
+    'funknode:witness',
+    'The nodes that speak for each cluster: the leader, or else those that know it, or else all that follow the log.',
+    [`funknode:view_rank > 0 == on (${CLUSTER}) group_left max by (${CLUSTER}) (funknode:view_rank)`],
+  ],
+  [
+    'funknode:problem',
+    'The current problems of each cluster, including those that do not alert because another one explains them.',
+    [
+      `group by (${CLUSTER}, problem, severity, subject) (`,
+      `group by (${TARGET}, problem, severity, subject) (`,
+      `funknode_health_problem{scope="node"} or funknode_health_problem and on (${TARGET}) funknode:witness)`,
+      `* on (${TARGET}) group_left (cluster) funknode:target)`,
+    ],
+  ],
+  [
+    'funknode:token_end_timestamp_seconds',
+    "The expiry time of Prometheus's token, which is remembered while no node responds.",
+    [
+      `min by (${CLUSTER}) (${identified('funknode_http_token_end_timestamp_seconds')})`,
+      `or last_over_time(funknode:token_end_timestamp_seconds[1h]) and on (${CLUSTER}) funknode:up`,
+      `unless on (${CLUSTER}) ${RESPONDING}`,
+    ],
+  ],
+];
+
+const TOKEN_ADVICE = 'Give Prometheus a new one: funkctl token create prometheus --permission read --for 8760h';
+const EXPIRED = 'funknode:token_end_timestamp_seconds <= time()';
+const UNSTABLE = problems(['NodeFlapping', 'DiskSlow', 'DiskStalled', 'Late', 'NoLeader', 'PortUnreachable']);
+
+/** The alerts for what no node can know: absence, trends, and the state of the monitoring itself. */
+const COMPUTED: readonly Alert[] = [
+  {
+    name: 'ClusterDown',
+    comment: 'The range covers targets that disappear with their nodes, or when Prometheus restarts during the outage.',
+    expr: [
+      `group by (${CLUSTER}) (last_over_time(funknode:up{node_kind!="non-member"}[1h]))`,
+      `unless on (${CLUSTER}) ${RESPONDING}`,
+      `unless on (${CLUSTER}) ${EXPIRED}`,
+    ],
+    for: DELAY.fault,
+    severity: 'critical',
+    summary: 'No node responds to Prometheus',
+    advice: "Prometheus's Targets page shows the error. If the nodes are down, start the voters with their data.",
+  },
+  {
+    name: 'NoTargets',
+    expr: ['absent(funknode:target)'],
+    for: '2m',
+    severity: 'critical',
+    summary: 'Prometheus has not found any funknode',
+    advice: 'All nodes are down, or the addresses or the token in the scrape configuration are wrong.',
+  },
+  {
+    name: 'ScrapeFailing',
+    comment: 'A target that is down is not enough, because a list of targets can outlive a node that was removed.',
+    expr: [
+      `min by (${CLUSTER}) (${identified('funknode_health_targets_running')}`,
+      `and on (${TARGET}) funknode:witness) > sum by (${CLUSTER}) (funknode:up)`,
+      `and on (${CLUSTER}) max_over_time(funknode:up[90s]) == 0`,
+      `unless on (${CLUSTER}) ${problems(['PortUnreachable', 'NodeFlapping'])}`,
+    ],
+    for: '2m',
+    severity: 'warning',
+    summary: 'Prometheus cannot scrape a node that is running',
+    advice: "Prometheus's Targets page shows the node and the error.",
+  },
+  {
+    name: 'ScrapeTokenExpiring',
+    expr: ['funknode:token_end_timestamp_seconds - time() > 0 < 14 * 86400'],
+    for: '2m',
+    severity: 'warning',
+    summary: "Prometheus's token expires within 14 days",
+    advice: TOKEN_ADVICE,
+  },
+  {
+    name: 'ScrapeTokenExpired',
+    expr: [EXPIRED],
+    for: DELAY.fault,
+    severity: 'critical',
+    summary: "Prometheus's token has expired, so the cluster is not monitored",
+    advice: TOKEN_ADVICE,
+  },
+  {
+    name: 'HealthUnknown',
+    expr: [`group by (${CLUSTER}) (${RESPONDING}) unless on (${CLUSTER}) funknode:witness`],
+    for: '2m',
+    severity: 'warning',
+    summary: 'No node exports its health, so most alerts cannot fire',
+    advice: 'Upgrade the nodes, or load the rules that came with their version.',
+  },
+  {
+    name: 'Restarting',
+    comment: 'No leader remembers the failures of a single node, or of nodes that crash together.',
+    expr: [
+      `group by (${CLUSTER}) (${identified(`changes(process_start_time_seconds[10m]) and on (${TARGET}) funknode:target`)} > 3)`,
+      `unless on (${CLUSTER}) ${problems(['NodeFlapping'])}`,
+    ],
+    for: '2m',
+    severity: 'warning',
+    summary: 'A node has restarted more than three times in ten minutes',
+    advice: "The dashboard's Uptime panel shows which. Look for crashes in its log, and check its memory limit.",
+  },
+  {
+    name: 'LeaseLost',
+    comment: 'Each voter that restarts can hand over leadership once, here and in the next rule.',
+    expr: [
+      `max by (${CLUSTER}) (${identified('increase(funknode_sharding_lease_losses_total[10m])')})`,
+      ...exceedsRestarts(),
+    ],
+    for: '2m',
+    severity: 'warning',
+    summary: 'A node is repeatedly losing its lease',
+    advice: "The dashboard's Lost leases panel shows which. Check its CPU time and its network, or lengthen the lease.",
+  },
+  {
+    name: 'Elections',
+    expr: [
+      `sum by (${CLUSTER}) (${identified('increase(funknode_raft_elections_won_total[10m])')})`,
+      ...exceedsRestarts(),
+    ],
+    for: '2m',
+    severity: 'warning',
+    summary: 'The leader changes frequently',
+    advice:
+      'The usual cause is voters with too little CPU time or slow disks. --raft-profile steady suits busy machines and distant sites.',
+  },
+  {
+    name: 'StoreGrowing',
+    expr: [
+      `group by (${CLUSTER}) (funknode:witness and on (${TARGET}) (`,
+      'predict_linear(funknode_kv_bytes[1h], 4 * 3600) > funknode_kv_quota_bytes',
+      'and funknode_kv_bytes > funknode_kv_quota_bytes / 4',
+      'and predict_linear(funknode_kv_bytes[10m], 4 * 3600) > funknode_kv_quota_bytes))',
+      `unless on (${CLUSTER}) funknode:problem{problem=~"(Store|History)(Nearly)?Full"}`,
+    ],
+    for: '15m',
+    severity: 'warning',
+    summary: 'At its current growth, the store will be full within four hours',
+    advice: "Find the client that adds the keys, or raise --quota-backend-bytes and the voters' memory limits.",
+  },
+  {
+    name: 'GossipUnreadable',
+    expr: [
+      `${identified('rate(funknode_swim_dropped_total{reason=~"notEncrypted|noKeyFits|labelled|unlabelled|badLabel"}[3m])')} > 0`,
+    ],
+    for: '5m',
+    severity: 'warning',
+    summary: `${NODE} is receiving gossip that it cannot read`,
+    advice:
+      'A sender uses a different gossip key or label. docs/guides/gossip-encryption.md explains how to tell the causes apart.',
+  },
+];
+
+const NEWER_PROBLEM: Alert = {
+  name: 'Problem',
+  comment: 'A problem that newer nodes report, and that has no rule above.',
+  expr: [`group by (${CLUSTER}, problem, severity) (funknode:problem{problem!~"${Object.keys(PROBLEMS).join('|')}"})`],
+  for: DELAY.warning,
+  severity: '{{ $labels.severity }}',
+  summary: 'The nodes report {{ $labels.problem }}',
+  advice: 'funkctl top shows the details and the remedy.',
+};
+
+function exceedsRestarts(): string[] {
+  const started = 'min_over_time(funknode_node_uptime_seconds[10m]) < bool 120';
+  return [
+    `> 3 + sum by (${CLUSTER}) (${identified(started)}`,
+    `unless on (${TARGET}) last_over_time(funknode_node_role{role=~"NonVoter|NonMember"}[10m]) == 1)`,
+    `unless on (${CLUSTER}) ${UNSTABLE}`,
+  ];
+}
+
+/** Returns a template pipeline that runs a query in which `HERE` selects the alert's cluster. */
+function queryHere(query: string): string {
+  const format = query.replace('HERE', 'job=%q,namespace=%q,cluster=%q');
+  return `printf \`${format}\` $labels.job $labels.namespace $labels.cluster | query`;
+}
+
+function alertFor([name, problem]: readonly [string, Problem]): Alert {
+  const { severity, alertPer, causes, localCauses } = problem;
+  const subjects = `${queryHere(`funknode:problem{HERE,problem="${name}"}`)} | sortByLabel "subject"`;
+  const own = '{{ $labels.subject }}';
+  const all = `{{ range $i, $s := ${subjects} }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}`;
+  const first = `{{ with ${subjects} }}{{ . | first | label "subject" }}{{ end }}`;
+  const selected = problems([name]);
+  const alert: Alert = {
+    name: problem.alert ?? name,
+    expr: [
+      `group by (${CLUSTER}${alertPer ? ', subject' : ''}) (${selected}${localCauses ? '' : ')'}`,
+      ...(localCauses ? [`unless on (${CLUSTER}, subject) ${problems(localCauses)})`] : []),
+      ...(causes ? [`unless on (${CLUSTER}) ${problems(causes)}`] : []),
+    ],
+    for: DELAY[severity],
+    severity: GRADE_OF[severity],
+    labels: { problem: name, ...(alertPer && { [alertPer]: own }) },
+    summary: withSubject(problem.summary, alertPer ? own : all) + portsOf(name),
+    advice: withSubject(problem.advice, alertPer ? own : first),
+  };
+  if (name !== 'NextLossStopsCluster') return alert;
+  return {
+    ...alert,
+    comment: 'It starts once the same voter stays out, and continues whichever is out, even across one good sample.',
+    expr: [
+      `group by (${CLUSTER}) (${selected}`,
+      `and ${selected} offset 45s and ${selected} offset 90s`,
+      `or last_over_time(${selected}[75s])`,
+      `and on (${CLUSTER}) last_over_time(ALERTS{alertname="Funknode${name}", alertstate="firing"}[2m]))`,
+      ...alert.expr.slice(1),
+    ],
+    for: '30s',
+  };
+}
+
+function portsOf(name: string): string {
+  if (name !== 'PortUnreachable' && name !== 'EntitiesUnreachable') return '';
+  const ports = `funknode_health_port_unreachable{purpose${name === 'PortUnreachable' ? '!=' : '='}"entities"}`;
+  const found = queryHere(`topk(8, group by (protocol, port) (${ports} and on (${TARGET}) funknode:target{HERE}))`);
+  return `{{ range $i, $s := ${found} }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}`;
+}
+
+function quote(text: string): string {
+  return /^\w+$/.test(text) ? text : `'${text.replaceAll("'", "''")}'`;
+}
+
+function formatRule(
+  head: string,
+  comment: string | undefined,
+  expr: readonly string[],
+  rest: readonly string[] = [],
+): string {
+  const lines = [
+    ...(comment ? [`# ${comment}`] : []),
+    `- ${head}`,
+    '  expr: >-',
+    ...expr.map((line) => `    ${line}`),
+    ...rest,
+  ];
+  return lines.map((line) => `      ${line}\n`).join('');
+}
+
+function formatAlert(alert: Alert): string {
+  const labels = Object.entries({ severity: alert.severity, ...alert.labels });
+  const where = '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): ';
+  return formatRule(`alert: Funknode${alert.name}`, alert.comment, alert.expr, [
+    `  for: ${alert.for}`,
+    `  labels: { ${labels.map(([name, value]) => `${name}: ${quote(value)}`).join(', ')} }`,
+    '  annotations:',
+    `    summary: ${quote((alert.name === 'NoTargets' ? '' : where) + alert.summary)}`,
+    `    description: ${quote(alert.advice)}`,
+  ]);
+}
+
+function rulesFile(): string {
+  const records = RECORDS.map(([name, comment, expr]) => formatRule(`record: ${name}`, comment, expr));
+  const alerts = [...Object.entries(PROBLEMS).map(alertFor), NEWER_PROBLEM, ...COMPUTED].map(formatAlert);
+  return `# Prometheus rules, to load with \`rule_files\` (docs/reference/alerts.md). Generated by \`npm run docs\`.
+# \`critical\`: requests are failing. \`warning\`: the cluster works, but has lost redundancy or will soon need attention.
+# A cluster is identified by the labels job, namespace and cluster. Keep the rules in one group, and in this order.
+groups:
+  - name: funknode
+    interval: 15s
+    rules:
+${[...records, ...alerts].join('\n')}`;
+}
+
+function alertsPage(): string {
+  const row = (...cells: string[]): string => {
+    const texts = cells.map((cell) => cell.replace(/: ((?:funkctl|etcdctl) .*)/, ': `$1`').replaceAll('|', '\\|'));
+    return `| ${texts.join(' | ')} |`.replaceAll(SUBJECT, 'NAME').replaceAll(NODE, 'NAME');
+  };
+  const reported = Object.entries(PROBLEMS).map(([name, { alert, severity, check, summary, advice }]) =>
+    row(alert ? `\`${alert}\` (\`${name}\`)` : `\`${name}\``, GRADE_OF[severity], check, summary, advice),
+  );
+  const computed = COMPUTED.map((one) => row(`\`${one.name}\``, one.severity, one.for, one.summary, one.advice));
+  return `# Alerts
+
+<!-- Generated by \`npm run docs\` from src/model/health/problems.ts and test/tools/alert-rules.ts. -->
+
+These are the alerts in \`grafana/alerts.yaml\`. Their names start with \`Funknode\`. [Monitoring](../guides/monitoring.md) shows how to load them, and [Health](health.md) gives the conditions that nodes observe.
+
+## Problems that nodes report
+
+A critical alert fires once its problem has lasted ${DELAY.fault}, and a warning after ${DELAY.warning}. The \`problem\` label is in parentheses where it differs from the alert's name. \`FunknodeProblem\` covers any problem that is newer than the loaded rules.
+
+| Alert | Severity | Line in \`funkctl check\` | Meaning | What to do |
+|---|---|---|---|---|
+${reported.join('\n')}
+
+## Absence and trends
+
+Prometheus computes these alerts, so the console does not show them.
+
+| Alert | Severity | Fires after | Meaning | What to do |
+|---|---|---|---|---|
+${computed.join('\n')}
+`;
+}
+
+export function alertFiles(): (readonly [path: string, text: string])[] {
+  return [
+    [join(ROOT, 'grafana/alerts.yaml'), rulesFile()],
+    [join(ROOT, 'docs/reference/alerts.md'), alertsPage()],
+  ];
+}
