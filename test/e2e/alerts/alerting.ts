@@ -4,8 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PeerProcess } from '../../peers/peer.ts';
 import { addressOf } from '../network-namespaces.ts';
-import { query } from '../prometheus.ts';
+import { query, type Sample } from '../prometheus.ts';
 import { type MonitoredCluster, readShipped, VOTERS } from './monitored-cluster.ts';
+import { filledIn, panelsOf } from '../../servers/metrics/dashboard-model.ts';
 
 const ADDRESS = '127.0.0.1:9090';
 /** These alerts are ignored, because they correctly report a machine that other tests keep busy. */
@@ -15,29 +16,26 @@ const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_60
 interface Alert {
   readonly state: 'pending' | 'firing';
   readonly labels: { readonly alertname: string; readonly severity: string };
-  readonly annotations: { readonly summary: string };
+  readonly annotations: { readonly summary: string; readonly description: string };
 }
 
 export class Alerting implements AsyncDisposable {
   readonly #process: PeerProcess;
 
-  /**
-   * The rules are loaded twice. In one copy, all durations are divided by `speedup`, as is the scrape interval. The
-   * other keeps its durations, because elections and restarts do not get faster. Its alerts have the prefix `Real`.
-   */
-  constructor({ folder, credentials, readToken }: MonitoredCluster, speedup: number) {
+  /** All durations in the rules are divided by `speedup`, as is the scrape interval. */
+  constructor({ folder, credentials }: MonitoredCluster, speedup: number) {
     const scale = (amount: string, unit: string): string => `${(Number(amount) * (UNIT_MS[unit] ?? 0)) / speedup}ms`;
-    const rules = readShipped('grafana/alerts.yaml')
-      .replace(/(?<=for: |\[)(\d+)([smh])\b/g, (_, amount: string, unit: string) => scale(amount, unit))
-      .replace(/(?<=_seconds > )\d\d+/g, (seconds) => String(Number(seconds) / speedup));
-    writeFileSync(join(folder, 'alerts.yaml'), rules);
-    writeFileSync(
-      join(folder, 'real.yaml'),
-      readShipped('grafana/alerts.yaml').replaceAll('alert: Funknode', 'alert: Real'),
+    const rules = readShipped('grafana/alerts.yaml').replace(
+      /(?<=for: |interval: |offset |\[)(\d+)([smh])\b/g,
+      (_, amount: string, unit: string) => scale(amount, unit),
     );
+    writeFileSync(join(folder, 'alerts.yaml'), rules);
     writeFileSync(join(folder, 'ca.crt'), credentials?.authorities.join('\n') ?? '');
     const scheme = credentials === undefined ? 'http' : 'https';
-    const access = credentials && { tls_config: { ca_file: 'ca.crt' }, authorization: { credentials: readToken } };
+    const access = credentials && {
+      tls_config: { ca_file: 'ca.crt' },
+      authorization: { credentials_file: 'read-token' },
+    };
     const interval = scale('15', 's');
     const sources = VOTERS.map((at) => ({
       url: `${scheme}://${addressOf(at)}:7950/sd`,
@@ -46,7 +44,7 @@ export class Alerting implements AsyncDisposable {
     }));
     const config = {
       global: { scrape_interval: interval, evaluation_interval: interval },
-      rule_files: ['alerts.yaml', 'real.yaml'],
+      rule_files: ['alerts.yaml'],
       scrape_configs: [{ job_name: 'funknode', honor_labels: true, scheme, http_sd_configs: sources, ...access }],
     };
     writeFileSync(join(folder, 'prometheus.yml'), JSON.stringify(config));
@@ -61,22 +59,27 @@ export class Alerting implements AsyncDisposable {
   async alerts(): Promise<readonly Alert[]> {
     const response = await fetch(`http://${ADDRESS}/api/v1/alerts`);
     const { data } = (await response.json()) as { readonly data: { readonly alerts: readonly Alert[] } };
-    return data.alerts.filter(({ labels }) => /^Funknode/.test(labels.alertname) && !OVERLOAD.test(labels.alertname));
+    return data.alerts.filter(({ labels }) => !OVERLOAD.test(labels.alertname));
   }
 
-  /** Returns the names of the real alerts with this severity that have fired at any time since `sinceMs`. */
-  async firedSince(sinceMs: number, severity: string): Promise<string[]> {
-    const series = `ALERTS{alertstate="firing",severity=~"${severity}",alertname=~"Real.*"}`;
-    const found = await query(`http://${ADDRESS}`, `last_over_time(${series}[${Date.now() - sinceMs}ms]) or vector(0)`);
-    assert.notEqual(found.length, 0, 'Prometheus did not respond');
-    return found.flatMap(({ metric }) => metric['alertname'] ?? []).filter((name) => !OVERLOAD.test(name));
+  /** Runs every query of the dashboard, and returns the values of each panel. It fails if a rule has an error. */
+  async dashboard(): Promise<Map<string, number[]>> {
+    const rules = await (await fetch(`http://${ADDRESS}/api/v1/rules`)).text();
+    assert.doesNotMatch(rules.match(/"lastError":"[^"]+|error expanding[^"]+/)?.[0] ?? '', /./);
+    const values = new Map<string, number[]>();
+    for (const { title, targets = [] } of panelsOf(JSON.parse(readShipped('grafana/funknode.json'))))
+      for (const { expr } of targets) {
+        const body = new URLSearchParams({ query: filledIn(expr) });
+        const response = await fetch(`http://${ADDRESS}/api/v1/query`, { method: 'POST', body });
+        const { data, error } = (await response.json()) as { data: { result: Sample[] }; error?: string };
+        assert.equal(error, undefined, `${title}: ${error}`);
+        values.set(title, [...(values.get(title) ?? []), ...data.result.map(({ value }) => Number(value[1]))]);
+      }
+    return values;
   }
 
-  /** Evaluates the dashboard's total of shards. */
-  async dashboardShards(): Promise<number> {
-    const quoted = /"sum\(funknode_sharding_shards_owned.*?\)"/.exec(readShipped('grafana/funknode.json'))?.[0];
-    const expression = (JSON.parse(quoted ?? '') as string).replace(/\$\w+/g, '.*');
-    return Number((await query(`http://${ADDRESS}`, expression))[0]?.value[1]);
+  async countScraped(): Promise<number> {
+    return (await query(`http://${ADDRESS}`, 'funknode_node_info')).length;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

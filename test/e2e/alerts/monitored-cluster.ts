@@ -1,6 +1,9 @@
-/** Three voters in network namespaces, each with a small disk, and the means to break and inspect them. */
+/** Nodes in network namespaces, each with a small disk, and the means to break and inspect them. */
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { get, type IncomingMessage } from 'node:http';
+import { get as getSecurely } from 'node:https';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import {
@@ -21,13 +24,27 @@ export const PACKAGE: string =
   process.env['FUNK_TEST_PACKAGE'] ?? fileURLToPath(new URL('../../../..', import.meta.url));
 export const APPLICATION: string = fileURLToPath(new URL('../programs/monitored-application.js', import.meta.url));
 export const VOTERS: readonly number[] = [1, 2, 3];
+/** The namespaces in which a node can run. */
+export const PLACES: readonly number[] = [1, 2, 3, 4, 5];
+const TOKEN = /fnk1-[\w-]{20,}/;
 const DISK_MIB = 256;
 const QUOTA_BYTES = 24 * 1024 * 1024;
 
-interface Variation {
+export interface Variation {
   readonly options?: Readonly<Record<string, unknown>>;
   readonly hasEntities?: boolean;
   readonly memoryBytes?: number;
+  readonly env?: NodeJS.ProcessEnv;
+}
+
+/** A kind of cluster. By default, it has three `funknode` programs. */
+export interface Setup {
+  readonly size?: number;
+  readonly isEmbedded?: true;
+  /** The options of a node, at every start. */
+  readonly options?: (at: number) => Readonly<Record<string, unknown>>;
+  /** Starts what the nodes depend on. */
+  readonly prepare?: (cluster: MonitoredCluster) => unknown;
 }
 
 export class MonitoredCluster implements AsyncDisposable {
@@ -42,25 +59,71 @@ export class MonitoredCluster implements AsyncDisposable {
   readonly #prefix: string;
   readonly #env: NodeJS.ProcessEnv = { ...process.env, XDG_CONFIG_HOME: this.folder, FUNKNODE_TESTS: undefined };
 
-  constructor(prefix: string, isEmbedded: boolean) {
+  readonly #setup: Setup;
+  /** The nodes that the cluster starts with. */
+  readonly founders: readonly number[];
+  /** These run before the nodes are stopped. */
+  readonly cleanups: (() => unknown)[] = [];
+
+  constructor(prefix: string, setup: Setup) {
     this.#prefix = prefix;
-    this.isEmbedded = isEmbedded;
+    this.#setup = setup;
+    this.isEmbedded = setup.isEmbedded === true;
+    this.founders = PLACES.slice(0, setup.size ?? VOTERS.length);
   }
 
   async form(): Promise<void> {
+    await this.#setup.prepare?.(this);
     for (const at of VOTERS) this.disks.set(at, await SmallDisk.mount(join(this.folder, `n${at}`), DISK_MIB));
     this.start(1, {
-      options: { bootstrap: true, join: undefined, token: undefined, secure: this.isEmbedded || undefined },
+      options: {
+        bootstrap: true,
+        join: undefined,
+        token: undefined,
+        secure: this.isEmbedded || undefined,
+        ...this.#setup.options?.(1),
+      },
     });
     if (this.isEmbedded) {
       writeFileSync(join(this.folder, 'token'), await this.#createToken(), { mode: 0o600 });
-      this.readToken = await this.#createToken('prometheus', '--permission', 'read');
+      await this.renewReadToken('8760h');
       this.credentials = readCredential(join(this.folder, 'funkctl', 'shop.json'));
     }
-    for (const at of [2, 3]) this.start(at);
+    for (const at of this.founders.slice(1)) this.start(at);
   }
 
-  start(at: number, { options, hasEntities = true, memoryBytes }: Variation = {}): void {
+  async renewReadToken(validity: string): Promise<void> {
+    this.#useReadToken(await this.#createToken('prometheus', '--permission', 'read', '--for', validity));
+  }
+
+  /** Runs a command from an alert in a shell. If it prints a token, Prometheus gets it. */
+  async follow(command: string): Promise<void> {
+    const host = addressOf(Math.min(...this.nodes.keys()));
+    const env = { ...this.#env, FUNKCTL_ENDPOINT: `${host}:7948`, ETCDCTL_ENDPOINTS: `http://${host}:2379` };
+    const funkctl = `funkctl() { "${process.execPath}" "${join(PACKAGE, 'dist/cmd/funkctl/start.js')}" "$@"; }`;
+    const run = new PeerProcess('sh', ['-c', `${funkctl}; ${command}`], { name: 'advice', env });
+    assert.equal((await run.ended).code, 0, `${command}: ${run.output}`);
+    const token = TOKEN.exec(run.output)?.[0];
+    if (token !== undefined) this.#useReadToken(token);
+  }
+
+  /** Requests a page with the credentials that Prometheus has. */
+  get(at: number, path: string): Promise<IncomingMessage> {
+    const { credentials } = this;
+    const target = { host: addressOf(at), port: 7950, path, signal: AbortSignal.timeout(10_000) };
+    const headers = { authorization: `Bearer ${this.readToken}` };
+    return new Promise((resolve, reject) => {
+      const request = credentials ? getSecurely({ ...target, headers, ca: [...credentials.authorities] }) : get(target);
+      request.on('response', resolve).on('error', reject);
+    });
+  }
+
+  #useReadToken(token: string): void {
+    this.readToken = token;
+    writeFileSync(join(this.folder, 'read-token'), token);
+  }
+
+  start(at: number, { options, hasEntities = true, memoryBytes, env }: Variation = {}): void {
     const all = {
       nodeId: `n${at}`,
       clusterName: 'shop',
@@ -71,6 +134,7 @@ export class MonitoredCluster implements AsyncDisposable {
       // Otherwise, a node would get no shards for minutes after a few states.
       flapHold: '0ms',
       token: this.isEmbedded ? join(this.folder, 'token') : undefined,
+      ...this.#setup.options?.(at),
       ...options,
     };
     const flags = Object.entries(all)
@@ -90,7 +154,10 @@ export class MonitoredCluster implements AsyncDisposable {
     const inside = ['netns', 'exec', namespaceOf(this.#prefix, at), ...(this.disks.get(at)?.wrap ?? [])];
     this.nodes.set(
       at,
-      new PeerProcess('ip', [...inside, process.execPath, ...program], { name: `n${at}`, env: this.#env }),
+      new PeerProcess('ip', [...inside, process.execPath, ...program], {
+        name: `n${at}`,
+        env: { ...this.#env, ...env },
+      }),
     );
   }
 
@@ -108,10 +175,10 @@ export class MonitoredCluster implements AsyncDisposable {
 
   /** Undoes all faults, apart from the contents of the store. */
   async repair(): Promise<void> {
-    for (const at of [...VOTERS, 4]) this.#nft(at, 'table ip cut {}\ndelete table ip cut');
-    await this.stop(4, 'SIGTERM');
+    for (const at of PLACES) this.#nft(at, 'table ip cut {}\ndelete table ip cut');
+    if (!this.founders.includes(4)) await this.stop(4, 'SIGTERM');
     for (const disk of this.disks.values()) disk.free();
-    for (const at of VOTERS) if (!this.nodes.has(at)) this.start(at);
+    for (const at of this.founders) if (!this.nodes.has(at)) this.start(at);
   }
 
   async funkctl(
@@ -143,6 +210,7 @@ export class MonitoredCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    for (const cleanup of this.cleanups) await cleanup();
     await Promise.all([...this.nodes.keys()].map((at) => this.stop(at, 'SIGKILL')));
     for (const disk of this.disks.values()) await disk[Symbol.asyncDispose]();
   }
@@ -151,7 +219,7 @@ export class MonitoredCluster implements AsyncDisposable {
     let token = '';
     const create = async (): Promise<true | string> => {
       const { text } = await this.funkctl([1], 'token', 'create', ...words);
-      token = /fnk1-[\w-]{20,}/.exec(text)?.[0] ?? '';
+      token = TOKEN.exec(text)?.[0] ?? '';
       return token !== '' || `${text}\n${this.nodes.get(1)?.output}`;
     };
     await until('a token', create, 60_000);

@@ -3,13 +3,10 @@ import assert from 'node:assert/strict';
 import { budget } from '../../budget.ts';
 import { until } from '../../support/until.ts';
 import { addressOf } from '../network-namespaces.ts';
-import { type MonitoredCluster, VOTERS } from './monitored-cluster.ts';
+import { type MonitoredCluster, type Setup, VOTERS } from './monitored-cluster.ts';
+import type { Expectation } from '../../servers/metrics/replay.ts';
 
-export interface State {
-  readonly name: string;
-  readonly grade: 'ok' | 'warning' | 'critical';
-  /** The alerts that must fire, without their common prefix. */
-  readonly alerts: readonly string[];
+export interface Step extends Expectation {
   /** What `check`, `top` and the console must say. */
   readonly says?: RegExp;
   /** Whether `status` must say it too. */
@@ -18,13 +15,26 @@ export interface State {
   readonly summary?: RegExp;
   /** A process warning that an embedded node must emit, and that none may repeat. */
   readonly warning?: RegExp;
-  /** The nodes to ask. Default: all voters. */
+  /** The nodes to ask. Default: the running ones among the first three. */
   readonly through?: readonly number[];
+  /** Whether the cluster is healthy, and only its monitoring has a problem. */
+  readonly isOnlyInPrometheus?: true;
+  /** The values that panels of the dashboard must show. */
+  readonly panels?: Readonly<Record<string, number>>;
+  /** What happens, or the name of the alert whose command is run. */
+  readonly cause: ((cluster: MonitoredCluster) => unknown) | string;
+}
+
+export interface State extends Step {
+  readonly name: string;
   readonly only?: 'program' | 'embedded';
-  /** Whether Prometheus cannot scrape all shard owners. */
-  readonly hidesOwner?: boolean;
-  readonly cause: (cluster: MonitoredCluster) => unknown;
   readonly undo?: (cluster: MonitoredCluster) => unknown;
+  readonly later?: readonly Step[];
+}
+
+/** A state that gets its own cluster. */
+export interface Scenario extends State {
+  readonly setup?: Setup;
 }
 
 const PORTS = [
@@ -37,11 +47,11 @@ const PORTS = [
   ['tcp', 2379],
   ['tcp', 7951],
 ] as const;
-const VALUE = 'x'.repeat(500_000);
+export const VALUE: string = 'x'.repeat(500_000);
 
 function blocked(protocol: string, port: number, hook: 'input' | 'output', at = 3): State {
   const [from, to] = hook === 'input' ? ['n\\d', `n${at}`] : [`n${at}`, 'n\\d'];
-  const where = `cannot reach (the entities of )?${to} on [^.]*${protocol.toUpperCase()} port ${port}`;
+  const where = `cannot reach ${to} on [^.]*${protocol.toUpperCase()} port ${port}`;
   const says = new RegExp(`${from} ${where}`);
   const isHidden = hook === 'input' && (port === 7948 || port === 7950);
   return {
@@ -57,18 +67,17 @@ function blocked(protocol: string, port: number, hook: 'input' | 'output', at = 
     says,
     warning: says,
     isInStatus: true,
-    summary: new RegExp(`${from} of shop ${where}`),
+    summary: new RegExp(`to or from [^.]*n${at}[^.]* blocked on[^.]* ${protocol.toUpperCase()} port ${port}`),
     through: isHidden ? [2] : [2, at],
-    hidesOwner: isHidden,
     cause: (cluster) => cluster.block(at, hook, `${protocol} dport ${port}`),
   };
 }
 
-function kill(cluster: MonitoredCluster, nodes: readonly number[]): Promise<unknown> {
+export function kill(cluster: MonitoredCluster, nodes: readonly number[]): Promise<unknown> {
   return Promise.all(nodes.map((at) => cluster.stop(at, 'SIGKILL')));
 }
 
-async function restartAll(cluster: MonitoredCluster): Promise<void> {
+export async function restartAll(cluster: MonitoredCluster): Promise<void> {
   for (const at of VOTERS) {
     await cluster.stop(at, 'SIGTERM');
     cluster.start(at);
@@ -95,7 +104,7 @@ async function fillDisks(cluster: MonitoredCluster, nodes: readonly number[]): P
   });
 }
 
-function fillStore(cluster: MonitoredCluster, values: number): Promise<void> {
+export function fillStore(cluster: MonitoredCluster, values: number): Promise<void> {
   return cluster.withKv(1, async (kv) => {
     for (let at = 0; at < values; at++) await kv.put(`big/${at}`, VALUE);
   });
@@ -133,7 +142,7 @@ export const STATES: readonly State[] = [
     grade: 'warning',
     alerts: ['NodeDown', 'NextLossStopsCluster'],
     says: /A voter is down: n1/,
-    through: [2],
+    panels: { 'Nodes up': 2, 'Spare voters': 0, 'Unserved shards': 0 },
     cause: (cluster) => kill(cluster, [1]),
   },
   {
@@ -142,14 +151,14 @@ export const STATES: readonly State[] = [
     alerts: ['NoLeader'],
     says: /No quorum/,
     warning: /one more voter is needed/,
-    through: [1],
+    panels: { 'Nodes up': 1, 'Unserved shards': 10_000 },
     cause: (cluster) => kill(cluster, [2, 3]),
   },
   {
     name: 'all nodes dead',
     grade: 'critical',
     alerts: ['ClusterDown'],
-    through: [],
+    panels: { 'Nodes up': 0 },
     cause: (cluster) => kill(cluster, VOTERS),
   },
   {
@@ -164,6 +173,7 @@ export const STATES: readonly State[] = [
     name: 'two full disks',
     grade: 'critical',
     alerts: ['DiskFull', 'NoQuorum'],
+    alertsMax: 3,
     says: /The disk on n2, n3 is full/,
     cause: (cluster) => fillDisks(cluster, [2, 3]),
   },

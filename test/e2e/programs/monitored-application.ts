@@ -1,6 +1,7 @@
 /**
  * An application that embeds a node without a logger. Its arguments are the package's directory, the node's options as
- * JSON, and `entities` if it hosts entities.
+ * JSON, and `entities` if it hosts entities. After SIGUSR2, it sends requests through a router for a service that no
+ * node publishes.
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -16,5 +17,14 @@ class Cart extends Entity {
 
 const node = new FunkNode(JSON.parse(options));
 if (hosts === 'entities') entities(node, { Cart }, { name: 'shop', port: 7951, onError: console.error });
+process.once('SIGUSR2', () => {
+  const { HttpRouting, ShardRouter } = load('funknode/routing') as typeof import('../../../src/routing.ts');
+  const router = new ShardRouter(node, { service: 'users', onError: () => undefined });
+  const handle = new HttpRouting(router).fetch(
+    ({ url }) => router.shardOf(url),
+    () => Promise.reject(new Error('the database is down')),
+  );
+  setInterval(() => void handle(new Request(`http://any/${Date.now()}`)).catch(() => undefined), 250);
+});
 process.once('SIGTERM', () => void node.stop().then(() => process.exit()));
 await node.start();
