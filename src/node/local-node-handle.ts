@@ -43,6 +43,9 @@ import { contained, type ReportFailure } from '../model/contained-failures.ts';
  */
 type RequestMessage = { [Name in RequestName]: { readonly kind: Name } & RequestInput<Name> }[RequestName];
 
+/** The servers read the view for every call. Between turns it is reused for this long, or until the lease expires. */
+const VIEW_VALID_MS = 5;
+
 /** The storage and connection statistics, which the core does not track. */
 export interface IoStats {
   peers(): Readonly<PeerStats>;
@@ -67,6 +70,8 @@ export class LocalNodeHandle extends NodeHandle {
   #routing: RoutingTally = new RoutingTally();
   #reportFailure: ReportFailure | undefined;
   #membership: MembershipChanges | undefined;
+  #reusesViews = false;
+  #lastView: { readonly view: NodeView; readonly turn: number; readonly validUntil: number } | undefined;
 
   constructor(loop: NodeLoop, clock: SystemClock, io: IoStats, ownerships: Ownerships = new Ownerships()) {
     super();
@@ -90,6 +95,7 @@ export class LocalNodeHandle extends NodeHandle {
     handle.#routing = this.#routing;
     handle.#reportFailure = reportFailure;
     handle.#membership = this.#membership;
+    handle.#reusesViews = true;
     return handle;
   }
 
@@ -104,7 +110,15 @@ export class LocalNodeHandle extends NodeHandle {
   }
 
   view(): NodeView {
-    return this.#loop.cluster.view(this.#clock.monotonic());
+    const { cluster, stats } = this.#loop;
+    const now = this.#clock.monotonic();
+    if (!this.#reusesViews) return cluster.view(now);
+    if (this.#lastView?.turn !== stats.turns || now >= this.#lastView.validUntil) {
+      const { mayServeUntil } = cluster;
+      const validUntil = Math.min(now + VIEW_VALID_MS, mayServeUntil > now ? mayServeUntil : Number.POSITIVE_INFINITY);
+      this.#lastView = { view: cluster.view(now), turn: stats.turns, validUntil };
+    }
+    return this.#lastView.view;
   }
 
   stats(): NodeStats {

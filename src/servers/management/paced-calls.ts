@@ -28,6 +28,7 @@ interface Connection {
   readonly session: Http2Session | undefined;
   /** grpc-js would parse the client's certificate again for every call, although it cannot change. */
   readonly authContext: ReturnType<Call['getAuthContext']>;
+  readonly peer: string;
   isProbing: boolean;
 }
 
@@ -56,6 +57,7 @@ export class PacedCalls {
     connection.isProbing = isProbe;
     noteInput();
     call.getAuthContext = () => connection.authContext;
+    call.getPeer = () => connection.peer;
     if (path === OWN_PATH) exemptOnceAttached(call, connection);
     else this.#pace(call, connection, { path, requestStream });
     // The cast only satisfies the return type.
@@ -66,7 +68,7 @@ export class PacedCalls {
     const session = (call as { readonly stream?: ServerHttp2Stream }).stream?.session;
     let connection = this.#connections.get(session ?? call);
     if (connection === undefined) {
-      connection = { session, authContext: call.getAuthContext(), isProbing: false };
+      connection = { session, authContext: call.getAuthContext(), peer: call.getPeer(), isProbing: false };
       this.#connections.set(session ?? call, connection);
       session?.on('ping', noteInput).on('goaway', noteInput);
     }

@@ -4,6 +4,7 @@
  */
 import { present } from '../../base/assert.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { JobSummaries } from '../../model/recipe-keys.ts';
@@ -28,6 +29,8 @@ export interface NodeMetricsOptions {
 export class NodeMetrics implements MetricsSource {
   readonly #options: NodeMetricsOptions;
   readonly #tally: EventTally;
+  readonly #renders: JobQueues = new JobQueues();
+  #jobs: Promise<JobSummaries | undefined> | undefined;
   #pages: Promise<MetricPages> | undefined;
   #reading: Reading | undefined;
 
@@ -58,8 +61,18 @@ export class NodeMetrics implements MetricsSource {
 
   async #renderPage(page: MetricsFormat | 'clusterfunk', tokenEndsAt?: number): Promise<RenderedMetrics> {
     const pages = await this.#loaded();
-    this.#takeSnapshot(page === 'clusterfunk' ? undefined : await this.#options.readJobs?.(), tokenEndsAt);
+    const jobs = page === 'clusterfunk' ? undefined : await this.#readJobs();
+    await this.#renders.turn(this);
+    this.#takeSnapshot(jobs, tokenEndsAt);
     return await pages.write(page);
+  }
+
+  /** Concurrent scrapes share one read of the store. */
+  #readJobs(): Promise<JobSummaries | undefined> | undefined {
+    this.#jobs ??= this.#options.readJobs?.().finally(() => {
+      this.#jobs = undefined;
+    });
+    return this.#jobs;
   }
 
   #loaded(): Promise<MetricPages> {
