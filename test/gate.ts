@@ -8,6 +8,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'sim/fixed-seeds',
   'core/sharding/outcome',
   'node/contract',
+  'servers/management/many-clients',
   'entities/failover',
   'io/etcd-client/etcd-link',
   'core/serf/cluster',

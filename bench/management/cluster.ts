@@ -18,6 +18,8 @@ import { PROBE, reportsOf } from '../lib/stall-cluster.ts';
 export const PORTS = { gossip: 7946, peer: 7947, management: 7948, http: 7950, etcd: 2479, serfRpc: 7373 } as const;
 export const HOSTS: readonly string[] = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
 const EMBEDDED = fileURLToPath(new URL('./embedded-node.js', import.meta.url));
+/** Real clients run on other machines, so the nodes get the CPU before the load client does. That requires root. */
+const PRIORITY: readonly string[] = ['nice', '-n', '-10'];
 const SETTLE_MS = 90_000;
 /** The time after a load in which a lease that it has endangered would expire. */
 const AFTERMATH_MS = 1_000;
@@ -137,7 +139,7 @@ export class Cluster {
     args.push('--join', HOSTS.map((other) => `${other}:${PORTS.gossip}`).join());
     args.push('--client-endpoint', `${host}:${PORTS.etcd}`, '--http-endpoint', `${host}:${PORTS.http}`);
     if (this.tls === undefined) args.push('--serf-rpc-addr', `${host}:${PORTS.serfRpc}`);
-    const node = { id: `n${at}`, cluster: this.#name, credentials: this.credentials };
+    const node = { id: `n${at}`, cluster: this.#name, credentials: this.credentials, launcher: PRIORITY };
     if (!isEmbedded) return new Funknode({ ...node, args, main, nodeArgs: hasProbe ? ['--import', PROBE] : [] });
     return new Funknode({ ...node, args: [...args, '--program', main ?? ''], main: EMBEDDED });
   }

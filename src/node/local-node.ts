@@ -469,6 +469,7 @@ export class LocalNode implements NodeRunner {
         logger: this.#logger('management'),
         reportFailure: this.#failures.reporter('management'),
         admit: this.#connections.gate('management'),
+        connectionsMax: this.#connections.usage().find(({ listener }) => listener === 'management')?.limit,
         store: present(this.#store, 'a running node must have a store'),
         access: present(this.#access, 'a running node must have an access controller'),
         history: this.#history,

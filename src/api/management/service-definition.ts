@@ -5,11 +5,14 @@
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import protobuf from 'protobufjs/light.js';
 import { DEFINITIONS } from '../../gen/definitions.ts';
+import { encodeColumnsDirectly } from './number-columns.ts';
 
 /** The generated types assume these options. See `scripts/generate-types.mjs`. */
 const CONVERSION_OPTIONS: protobuf.IConversionOptions = { longs: Number, enums: String, defaults: true, oneofs: true };
 
 const root: protobuf.Root = protobuf.Root.fromJSON(DEFINITIONS as protobuf.INamespace);
+encodeColumnsDirectly(root.lookupType('funk.v1.ShardMap'), ['ownerOf', 'epochs']);
+encodeColumnsDirectly(root.lookupType('funk.v1.ShardStandbys'), ['ownerOf']);
 
 /** Returns the definition of a service. `name` includes the package, as in `funk.v1.Node`. */
 export function serviceDefinition<Definition extends ServiceDefinition>(name: string): Definition {

@@ -32,6 +32,7 @@ export interface CallHost {
   readonly peer: Peer;
   readonly sender: Sender;
   readonly windows: ReceiveWindows;
+  readonly inputWaitedMs: number;
   readonly reportFailure: ReportFailure;
   /** Removes a call when both directions are finished, or when the client must stop sending. */
   closeCall(call: Call): void;
@@ -79,8 +80,8 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     this.#host = host;
     this.#head = head;
     this.#method = method;
-    this.openedAt = host.sender.now;
-    this.#receivedAt = this.openedAt;
+    this.openedAt = host.sender.now - host.inputWaitedMs;
+    this.#receivedAt = host.sender.now;
     this.deadline = this.openedAt + head.timeoutMs;
     if (method.tally !== undefined) method.tally.started += 1;
   }

@@ -64,6 +64,9 @@ const PING_BYTES = 8;
  * not treated as a flood: clients time out, and Go's `KeepAliveOnce` cancels its stream after the first response.
  */
 const RAPID_RESET_MS = 500;
+/** Calls that have waited for longer than this are refused with a status that clients may retry. */
+const WAITED_MS_MAX = 5_000;
+const EXPIRED: GrpcStatus = { code: STATUS.deadlineExceeded, message: 'context deadline exceeded' };
 const OVERLOADED: GrpcStatus = { code: STATUS.resourceExhausted, message: 'etcdserver: too many requests' };
 
 export class Connection implements CallHost, FrameSink {
@@ -76,8 +79,8 @@ export class Connection implements CallHost, FrameSink {
    * Whether the connection has stopped reading and processing. The socket is closed once the output has been written.
    */
   isClosed = false;
-  /** While this is set, new calls are refused with a status that clients may retry. */
-  isOverloaded = false;
+  /** How long the bytes that are being received have waited for the time budget. */
+  inputWaitedMs = 0;
   /** The deadline for the next call to {@link tick}. */
   nextTick: number;
 
@@ -312,7 +315,7 @@ export class Connection implements CallHost, FrameSink {
     if (isLeaving || this.#calls.size >= this.#callsMax) return this.#refuse(id, ERROR.refusedStream);
     if (head === OVERSIZED_HEAD) this.#countReset();
     const method = this.#methods.get(head.path);
-    const refusal = this.isOverloaded ? OVERLOADED : head.refusal;
+    const refusal = head.refusal ?? this.#refusalAfterWait(head, method?.isLongLived === true);
     if (head.httpStatus !== 200 || refusal !== undefined || method === undefined) {
       if (head.httpStatus !== 200) this.sender.headers.writeHttpStatus(id, head.httpStatus);
       else this.sender.headers.writeTrailersOnly(id, refusal ?? this.#unknownMethod(head.path));
@@ -324,6 +327,12 @@ export class Connection implements CallHost, FrameSink {
     if (method.isLongLived === true) this.#addLongLived(id);
     if (call.deadline < this.nextTick) this.nextTick = call.deadline;
     call.start(isEnd);
+  }
+
+  #refusalAfterWait({ timeoutMs }: RequestHead, isLongLived: boolean): GrpcStatus | undefined {
+    if (this.inputWaitedMs > timeoutMs) return EXPIRED;
+    // etcd's Go client does not open a watch again after this status.
+    return this.inputWaitedMs > WAITED_MS_MAX && !isLongLived ? OVERLOADED : undefined;
   }
 
   /** Raises the limit in steps, so that at least half of `limits.calls` remains for short calls. */

@@ -5,12 +5,10 @@ import { hasTime, type Lane, noteInput, type Task } from '../pacing/time-budget.
 const STEP_BYTES = 4_096;
 /** The socket is not read while this much is waiting. */
 const WAITING_BYTES_MAX = 131_072;
-/** Calls that have waited for longer than this are refused. */
-const WAITING_MS_MAX = 5_000;
 
 export interface InputSink {
   /** It must not throw. */
-  process(bytes: Buffer, isOverdue: boolean): void;
+  process(bytes: Buffer, waitedMs: number): void;
   /** Called when `isFull` may have changed. */
   updateReading(): void;
 }
@@ -33,8 +31,8 @@ export class PacedInput implements Task {
   add(bytes: Buffer): void {
     let rest = bytes;
     while (this.#waitingBytes === 0 && this.#lane.isEmpty && hasTime()) {
-      if (rest.length <= STEP_BYTES) return this.#sink.process(rest, false);
-      this.#sink.process(rest.subarray(0, STEP_BYTES), false);
+      if (rest.length <= STEP_BYTES) return this.#sink.process(rest, 0);
+      this.#sink.process(rest.subarray(0, STEP_BYTES), 0);
       rest = rest.subarray(STEP_BYTES);
     }
     noteInput();
@@ -45,13 +43,16 @@ export class PacedInput implements Task {
   }
 
   step(): void {
-    const [first] = this.#waiting;
-    if (first === undefined) return;
-    const piece = first.bytes.subarray(0, STEP_BYTES);
-    first.bytes = first.bytes.subarray(STEP_BYTES);
-    if (first.bytes.length === 0) this.#waiting.shift();
-    this.#sink.process(piece, performance.now() - first.since > WAITING_MS_MAX);
-    this.#waitingBytes -= piece.length;
+    for (let left = STEP_BYTES; left > 0; ) {
+      const [first] = this.#waiting;
+      if (first === undefined) break;
+      const piece = first.bytes.subarray(0, left);
+      first.bytes = first.bytes.subarray(left);
+      if (first.bytes.length === 0) this.#waiting.shift();
+      this.#sink.process(piece, performance.now() - first.since);
+      this.#waitingBytes -= piece.length;
+      left -= piece.length;
+    }
     if (this.#waiting.length > 0) this.#lane.add(this);
     this.#sink.updateReading();
   }

@@ -72,13 +72,13 @@ export class Transport implements InputSink {
 
   receive(bytes: Buffer): void {
     this.#host.traffic.received += bytes.length;
-    if (this.#input === undefined) this.process(bytes, false);
+    if (this.#input === undefined) this.process(bytes, 0);
     else this.#input.add(bytes);
   }
 
-  process(bytes: Buffer, isOverdue: boolean): void {
+  process(bytes: Buffer, waitedMs: number): void {
     this.#guard(() => {
-      this.connection.isOverloaded = isOverdue;
+      this.connection.inputWaitedMs = waitedMs;
       this.connection.receive(bytes, performance.now());
       if (this.connection.isClosed) this.#end();
       else this.#host.wakeAt(this.connection.nextTick);

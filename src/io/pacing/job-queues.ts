@@ -50,3 +50,13 @@ export class JobQueues {
     this.#lane.add(task);
   }
 }
+
+const CONTINUATIONS: JobQueues = new JobQueues();
+
+/**
+ * Resolves when there is time for more work. Await it before costly work that follows a wait which many requests share,
+ * such as the wait for a leader, because they would otherwise all continue in the same iteration.
+ */
+export function whenBudgetAllows(): Promise<void> {
+  return CONTINUATIONS.turn(CONTINUATIONS);
+}

@@ -11,7 +11,8 @@ import { runtimeName } from '../runtime.ts';
 
 /** A port with at most this many connections is never held, and at least this many resume in each iteration. */
 const BATCH_MIN = 8;
-const BATCH_MAX = 256;
+/** The number of iterations within which every held connection of a port resumes. */
+const ROTATION = 16;
 /** The number of connections that are not held because they were the last ones to carry a health probe. */
 const PROBES_MAX = 8;
 const UNSENT_RETRY_MS = 20;
@@ -67,7 +68,6 @@ export class ReadThrottle {
   readonly #reading: Set<Handle> = new Set();
   /** The stopped connections, in the order in which they resume. */
   readonly #held: Set<Handle> = new Set();
-  #batch = BATCH_MAX;
   #wasHeld = false;
   #isScheduled = false;
 
@@ -88,14 +88,16 @@ export class ReadThrottle {
   }
 
   exempt(handle: Handle): void {
-    if (this.#held.has(handle)) this.#start(handle);
+    const isOurs = this.#held.has(handle) || this.#reading.has(handle);
+    if (isOurs && handle.reading !== false) handle.readStart();
     this.#delete(handle);
   }
 
   hold(): boolean {
     if (this.#wasHeld || this.#reading.size + this.#held.size <= BATCH_MIN) return false;
     this.#wasHeld = true;
-    for (const handle of this.#reading) {
+    // The order is reversed, because the connections that resumed last are the ones that have not been read.
+    for (const handle of [...this.#reading].reverse()) {
       if (probes.has(handle)) continue;
       this.#reading.delete(handle);
       this.#held.add(handle);
@@ -120,12 +122,11 @@ export class ReadThrottle {
   }
 
   #resumeBatch(): void {
-    this.#batch = this.#wasHeld ? Math.max(BATCH_MIN, this.#batch / 4) : Math.min(BATCH_MAX, this.#batch * 1.25);
     this.#wasHeld = false;
     this.#isScheduled = false;
-    let left = this.#batch;
+    let left = Math.max(BATCH_MIN, Math.ceil((this.#reading.size + this.#held.size) / ROTATION));
     for (const handle of this.#held) {
-      if (left < 1) return this.#schedule();
+      if (left === 0) return this.#schedule();
       left -= 1;
       this.#held.delete(handle);
       this.#reading.add(handle);

@@ -182,9 +182,13 @@ export class SecureAccept implements Disposable {
   #queueHandshake(socket: Socket): void {
     const queuedAt = performance.now();
     socket.pause();
+    // A socket with unread data would not notice that its client has given up.
+    const hello = socket.read() as Buffer;
     this.#handshakes.run(socket, () => {
-      if (performance.now() - queuedAt > QUEUED_MS_MAX) socket.destroy();
-      if (!socket.destroyed) this.#server?.emit('connection', socket);
+      if (socket.readableEnded || performance.now() - queuedAt > QUEUED_MS_MAX) socket.destroy();
+      if (socket.destroyed) return;
+      socket.unshift(hello);
+      this.#server?.emit('connection', socket);
     });
   }
 

@@ -18,6 +18,12 @@ const STREAM_GRACE_MS: number = 6 * 24 * 3_600_000;
 /** The number of leading characters of a public key that identify it in a token. */
 const KEY_NAME_LENGTH = 8;
 const PASSWORD_MARK_LENGTH = 12;
+/** One token for every connection that a node accepts. */
+const VERIFIED_MAX = 20_000;
+
+/** Every change to the users checks all open streams again, which must not repeat the cryptography for each. */
+const verified: Map<string, { readonly publicKey: string; readonly claims: LoginClaims }> = new Map();
+const marks: WeakMap<AuthUser, string> = new WeakMap();
 
 /** The claims in a token. */
 export interface LoginClaims {
@@ -64,18 +70,28 @@ export class TokenSigner {
 export function readLoginToken(token: string, keys: readonly LoginKey[]): LoginClaims | undefined {
   const [name = '', text = '', signature = '', ...rest] = token.split('.');
   if (name.length !== KEY_NAME_LENGTH || rest.length > 0) return undefined;
-  const isSigned = keys
+  const known = verified.get(token);
+  if (keys.some(({ publicKey }) => publicKey === known?.publicKey)) return known?.claims;
+  const signer = keys
     .filter(({ publicKey }) => publicKey.startsWith(name))
-    .some(({ publicKey }) =>
+    .find(({ publicKey }) =>
       verify(null, Buffer.from(text), publicKeyOf(publicKey), Buffer.from(signature, 'base64url')),
     );
+  if (signer === undefined) return undefined;
   // The token was signed by a node in this cluster, so its payload has the format that `sign` produces.
-  return isSigned ? (JSON.parse(Buffer.from(text, 'base64url').toString()) as LoginClaims) : undefined;
+  const claims = JSON.parse(Buffer.from(text, 'base64url').toString()) as LoginClaims;
+  verified.set(token, { publicKey: signer.publicKey, claims });
+  if (verified.size > VERIFIED_MAX) verified.delete(verified.keys().next().value as string);
+  return claims;
 }
 
 /** Returns a fingerprint that changes when the password changes, without revealing anything about the password. */
-export function passwordMark({ passwordHash }: AuthUser): string {
-  return createHash('sha256').update(passwordHash).digest('base64url').slice(0, PASSWORD_MARK_LENGTH);
+export function passwordMark(user: AuthUser): string {
+  const mark =
+    marks.get(user) ??
+    createHash('sha256').update(user.passwordHash).digest('base64url').slice(0, PASSWORD_MARK_LENGTH);
+  marks.set(user, mark);
+  return mark;
 }
 
 function publicKeyOf(x: string): KeyObject {

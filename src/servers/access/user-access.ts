@@ -1,4 +1,5 @@
 /** Access control based on the users, roles and tokens in the store. All of a node's servers share one instance. */
+import { whenBudgetAllows } from '../../io/pacing/job-queues.ts';
 import type { AccessControl, AuditRecord, Logins } from '../../api/access/access-control.ts';
 import { ANONYMOUS } from '../../api/access/access-control.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
@@ -221,13 +222,16 @@ export class UserAccess implements AccessControl, Logins {
   async logIn(name: string, password: string): Promise<string | undefined> {
     if (this.#options.signsLogins === false) throw new NotLeaderError(undefined);
     await this.#refresh();
+    await whenBudgetAllows();
     const user = this.#view.users.find((one) => one.name === name);
     const isCorrect = await this.#passwords.verify(password, user?.passwordHash ?? '');
     if (!isCorrect || user === undefined) return undefined;
     this.#findingSigner ??= this.#currentSigner().finally(() => {
       this.#findingSigner = undefined;
     });
-    return (await this.#findingSigner).sign(user, this.#options.wall());
+    const signer = await this.#findingSigner;
+    await whenBudgetAllows();
+    return signer.sign(user, this.#options.wall());
   }
 
   #isEnabled(): boolean {

@@ -39,6 +39,7 @@ const WAITING_MAX = 1_000;
 /** How often to check whether the watches have caught up while a progress request is pending. */
 const PROGRESS_CHECK_MS = 20;
 const DIRECT_STREAMS_MAX = 128;
+const SHARED_MESSAGE_BYTES = 4_096;
 const directStreams: Set<WatchStream> = new Set();
 const DELIVERIES: JobQueues = new JobQueues();
 const ZERO: Uint8Array = Uint8Array.of(0);
@@ -291,7 +292,8 @@ export class WatchStream {
     if (this.#outbox.isEmpty) this.#onSent(this.#call.send(message, front), message.length);
     else {
       this.#outbox.add(() => this.#onSent(this.#call.send(message, front), message.length));
-      this.#queuedBytes += message.length;
+      // While the stream only waits for its turn, it shares each message with the other watchers of that key.
+      this.#queuedBytes += DELIVERIES.isWaiting(this) ? Math.min(message.length, SHARED_MESSAGE_BYTES) : message.length;
       if (this.#queuedBytes > UNREAD_BYTES_MAX) this.#pause();
     }
   };

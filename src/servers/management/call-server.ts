@@ -30,6 +30,11 @@ const FLEET_STREAMS_MAX = 8_192;
 /** The limit for queries and backups, and for applications that try to attach. */
 const OTHER_STREAMS_MAX = 256;
 
+/** With few file descriptors, watchers still leave an eighth of the connections to others. */
+function watchesMax(connectionsMax: number = Number.POSITIVE_INFINITY): number {
+  return Math.min(FLEET_STREAMS_MAX, Math.max(OTHER_STREAMS_MAX, Math.floor((connectionsMax * 7) / 8)));
+}
+
 export class CallServer implements Disposable {
   readonly #server: Server;
   readonly #injector: ConnectionInjector;
@@ -71,7 +76,7 @@ export class CallServer implements Disposable {
     const host = containingHost(server, reportFailure);
     const registries = {
       streams: new StreamRegistry(OTHER_STREAMS_MAX),
-      watches: new StreamRegistry(options.watch?.streamsMax ?? FLEET_STREAMS_MAX),
+      watches: new StreamRegistry(watchesMax(options.connectionsMax)),
       exchanges: new StreamRegistry(FLEET_STREAMS_MAX),
       attachments: new StreamRegistry(OTHER_STREAMS_MAX),
     };

@@ -11,6 +11,7 @@ import { TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../model/tags.ts';
 import { NotLeaderError, OutcomeUnknownError, StoppedError, UnknownNodeError } from '../../api/handle-errors.ts';
 import { forwardingMetadata } from '../../api/access/forwarded-caller.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { whenBudgetAllows } from '../../io/pacing/job-queues.ts';
 import { grpcClient } from '../../io/tls/grpc-client.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
@@ -80,12 +81,15 @@ export class LeaderForwarder implements Disposable {
     request: Request,
   ): Promise<Response> {
     if (call.hops > 0) throw new NotLeaderError(leader);
+    call.signal.throwIfAborted();
     const { client, address } = this.#channelTo(leader);
     const known = leader as NodeId;
     const deadline = earlierDeadline(call.deadline, deadlineIn(FORWARD_TIMEOUT_MS));
     await connected(client, earlierDeadline(deadline, deadlineIn(CONNECT_TIMEOUT_MS))).catch((error: unknown) => {
       throw new LeaderUnreachableError(known, `its management endpoint ${address} is not responding`, { cause: error });
     });
+    await whenBudgetAllows();
+    if (this.#channel?.client !== client) return await this.forward(call, this.#handle.view().leader, method, request);
     if (call.signal.aborted) throw call.signal.reason as Error;
     return await callUnary(client, method, request, this.#callOptions(call, deadline));
   }

@@ -80,14 +80,16 @@ export function createAuthInterceptor(
   callerOf: (call: ServerInterceptingCallInterface, metadata: Metadata) => Caller,
   reportFailure: ReportFailure,
 ): ServerInterceptor {
-  return ({ path }, call) => {
+  return ({ path, requestStream }, call) => {
     const need = access.isEnforced ? permissionForMethod(path) : undefined;
     // Return the call unwrapped if no check is needed. The cast only satisfies the return type.
     if (need === undefined) return call as ServerInterceptingCall;
+    let caller: Caller | undefined;
     const listener = new ServerListenerBuilder()
       .withOnReceiveMetadata((metadata, next) => {
         const check = async (): Promise<void> => {
-          const refusal = await authorizeMethod(access, callerOf(call, metadata), path);
+          caller = callerOf(call, metadata);
+          const refusal = await authorizeMethod(access, caller, path);
           if (refusal === undefined) next(metadata);
           else call.sendStatus(statusResponse(toAccessError(refusal)));
         };
@@ -95,6 +97,12 @@ export function createAuthInterceptor(
           reportFailure(error, `authorizing ${path.slice(1)}`);
           call.sendStatus(INTERNAL_ERROR);
         });
+      })
+      // The handler of a single request starts now, and the caller may have lost its permission while it was waiting.
+      .withOnReceiveHalfClose((next) => {
+        const refusal = !requestStream && caller !== undefined ? access.refusal(caller, need) : undefined;
+        if (refusal === undefined || refusal.kind === 'unready') next();
+        else call.sendStatus(statusResponse(toAccessError(refusal)));
       })
       .build();
     return new ServerInterceptingCall(call, { start: (next) => next(listener) });

@@ -148,15 +148,22 @@ export function shardMapMessage(map: ShardMap, { parts }: ShardMapParts): ShardM
       shardCount: counts[at] ?? 0,
     })),
     nextShardCount: map.nextShardCount ?? 0,
-    ownerOf: parts === 'all' ? Array.from(map.ownerOf) : [],
-    epochs: parts === 'all' ? Array.from(map.epochs) : [],
+    ownerOf: parts === 'all' ? toArray(map.ownerOf) : [],
+    epochs: parts === 'all' ? toArray(map.epochs) : [],
     standbys: parts === 'all' ? (map.standbys ?? []).map(standbysMessage) : [],
     packed: parts === 'packed' ? Buffer.from(encodeMap(map)) : Buffer.alloc(0),
   };
 }
 
 function standbysMessage(column: Uint16Array): { ownerOf: number[] } {
-  return { ownerOf: Array.from(column, (place) => (place === NO_STANDBY ? 0 : place + 1)) };
+  return { ownerOf: toArray(column).map((place) => (place === NO_STANDBY ? 0 : place + 1)) };
+}
+
+/** `Array.from` iterates, which is several times slower. */
+function toArray(column: ArrayLike<number>): number[] {
+  const values = new Array<number>(column.length);
+  for (let at = 0; at < column.length; at++) values[at] = column[at] as number;
+  return values;
 }
 
 function permitMessage({ holder, node, leaseMs, index }: RestartPermit): RestartPermitMessage {

@@ -5,6 +5,7 @@
 import type { Http2Session, ServerHttp2Stream } from 'node:http2';
 import type { ServerInterceptingCall, ServerInterceptingCallInterface, ServerInterceptor } from '@grpc/grpc-js';
 import { BusyError } from '../../api/kv/kv-errors.ts';
+import { CLUSTER_ID_KEY } from '../../api/management/grpc-options.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { exemptFromThrottle, markProbing } from '../../io/pacing/read-throttle.ts';
@@ -22,6 +23,7 @@ const BUSY: BusyError = new BusyError(
 );
 
 type Call = ServerInterceptingCallInterface;
+type Method = Parameters<ServerInterceptor>[0];
 
 interface Connection {
   /** It is undefined with a version of grpc-js whose calls have no `stream` field. */
@@ -43,6 +45,8 @@ export class PacedCalls {
   readonly #connections: WeakMap<object, Connection> = new WeakMap();
   readonly #calls: Queues = { requests: new JobQueues(), responses: new JobQueues() };
   readonly #probes: Queues = { requests: new JobQueues(), responses: new JobQueues() };
+  /** A stream has only one waiting response at a time, and those do not count toward the backlog. */
+  readonly #streamed: JobQueues = new JobQueues();
 
   constructor(counts: CallCounts, reportFailure: ReportFailure) {
     this.#counts = counts;
@@ -50,16 +54,13 @@ export class PacedCalls {
   }
 
   /** It must receive the call that owns the HTTP/2 stream, which it modifies because a wrapper costs more. */
-  readonly interceptor: ServerInterceptor = ({ path, requestStream }, call) => {
+  readonly interceptor: ServerInterceptor = (method, call) => {
     const connection = this.#connectionOf(call);
-    const isProbe = path === PROBE_PATH;
-    if (isProbe || connection.isProbing) markProbing(connection.session?.socket, isProbe);
-    connection.isProbing = isProbe;
     noteInput();
     call.getAuthContext = () => connection.authContext;
     call.getPeer = () => connection.peer;
-    if (path === OWN_PATH) exemptOnceAttached(call, connection);
-    else this.#pace(call, connection, { path, requestStream });
+    if (method.path === OWN_PATH) exemptOnceAttached(call, connection);
+    else this.#pace(call, connection, method);
     // The cast only satisfies the return type.
     return call as ServerInterceptingCall;
   };
@@ -75,16 +76,10 @@ export class PacedCalls {
     return connection;
   }
 
-  #pace(call: Call, connection: Connection, { path, requestStream }: { path: string; requestStream: boolean }): void {
-    const { requests, responses } = connection.isProbing ? this.#probes : this.#calls;
-    const isFull = requests.size + responses.size >= BACKLOG_MAX;
-    if (isFull && (requests.isWaiting(connection) || responses.isWaiting(connection))) {
-      this.#counts.add(path.slice(1), 'RESOURCE_EXHAUSTED');
-      call.start = () => call.sendStatus(statusResponse(BUSY));
-      return;
-    }
-    const run = (queues: JobQueues, job: () => void): void =>
-      queues.run(connection, () => {
+  #pace(call: Call, connection: Connection, { path, requestStream, responseStream }: Method): void {
+    let queues = this.#calls;
+    const run = (queue: JobQueues, job: () => void): void =>
+      queue.run(connection, () => {
         try {
           job();
         } catch (error) {
@@ -95,16 +90,28 @@ export class PacedCalls {
     let isOver = false;
     const receive = (deliver: () => void): void => {
       noteInput();
-      run(requests, () => {
+      if (!requestStream && isFull(queues, connection)) {
+        this.#counts.add(path.slice(1), 'RESOURCE_EXHAUSTED');
+        return call.sendStatus(statusResponse(BUSY));
+      }
+      run(queues.requests, () => {
         if (!isOver) deliver();
         else if (!requestStream) this.#counts.add(path.slice(1), 'CANCELLED');
       });
     };
     const { start, sendMessage } = call;
-    call.sendMessage = (message: unknown, onSent) => run(responses, () => sendMessage.call(call, message, onSent));
+    call.sendMessage = (message: unknown, onSent) =>
+      run(responseStream ? this.#streamed : queues.responses, () => sendMessage.call(call, message, onSent));
     call.start = (listener) =>
       start.call(call, {
-        onReceiveMetadata: (metadata) => listener.onReceiveMetadata(metadata),
+        onReceiveMetadata: (metadata) => {
+          // With this header, the check is a new client's request for the cluster's ID.
+          const isProbe = path === PROBE_PATH && metadata.get(CLUSTER_ID_KEY).length === 0;
+          if (isProbe || connection.isProbing) markProbing(connection.session?.socket, isProbe);
+          connection.isProbing = isProbe;
+          if (isProbe) queues = this.#probes;
+          listener.onReceiveMetadata(metadata);
+        },
         // If a method has a single request, grpc-js calls its handler when the client has finished sending.
         onReceiveMessage: (message: unknown) =>
           requestStream ? receive(() => listener.onReceiveMessage(message)) : listener.onReceiveMessage(message),
@@ -116,6 +123,11 @@ export class PacedCalls {
         },
       });
   }
+}
+
+function isFull({ requests, responses }: Queues, connection: Connection): boolean {
+  if (requests.size + responses.size < BACKLOG_MAX) return false;
+  return requests.isWaiting(connection) || responses.isWaiting(connection);
 }
 
 /** The node responds only to an application that it has authorized and attached. */

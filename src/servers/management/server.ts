@@ -34,6 +34,8 @@ export interface ManagementServerOptions {
   readonly endpoint: Endpoint;
   /** Limits connections. Without it, all connections are accepted. */
   readonly admit?: AdmitConnection | undefined;
+  /** The number of connections that `admit` allows. */
+  readonly connectionsMax?: number | undefined;
   readonly logger?: Logger;
   readonly reportFailure: ReportFailure;
   /** The grace period for in-flight calls when the server stops. The default is 5 s. */

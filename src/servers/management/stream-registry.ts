@@ -7,6 +7,7 @@ export interface EndableStream {
 export class StreamRegistry {
   readonly #open = new Set<EndableStream>();
   readonly #max: number;
+  #hasEnded = false;
 
   constructor(max: number) {
     this.#max = max;
@@ -20,10 +21,13 @@ export class StreamRegistry {
   enter(stream: EndableStream): (() => void) | undefined {
     if (this.#open.size >= this.#max) return undefined;
     this.#open.add(stream);
+    // The call was still waiting for its turn when the server began to stop.
+    if (this.#hasEnded) setImmediate(() => this.endAll());
     return () => this.#open.delete(stream);
   }
 
   endAll(): void {
+    this.#hasEnded = true;
     for (const stream of [...this.#open]) stream.end();
     this.#open.clear();
   }

@@ -3,6 +3,7 @@
  * encoder is handwritten, because a map holds ten thousand small messages and nothing else in `wire/` uses protobuf.
  */
 import { ByteWriter } from '../../base/bytes.ts';
+import { numberSize } from '../etcd/message-parts.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import type { ShardCost } from '../../model/shard-settings.ts';
 
@@ -34,11 +35,13 @@ export function encodeShardDistribution(
   const weights = new Uint32Array(shardCount).fill(1);
   for (const { from, to, cost } of costs) weights.fill(cost, from, to + 1);
   for (let shard = 0; shard < shardCount; shard++) {
-    const one = new ByteWriter(16);
-    writeNumber(one, SHARD.id, shard);
-    writeNumber(one, SHARD.weight, weights[shard] as number);
-    writeNumber(one, SHARD.nodeId, ownerOf[shard] as number);
-    writeMessage(out, SHARDS, one.finish());
+    const weight = weights[shard] as number;
+    const owner = ownerOf[shard] as number;
+    writeKey(out, SHARDS, LENGTH_DELIMITED);
+    out.varint(numberSize(SHARD.id, shard) + numberSize(SHARD.weight, weight) + numberSize(SHARD.nodeId, owner));
+    writeNumber(out, SHARD.id, shard);
+    writeNumber(out, SHARD.weight, weight);
+    writeNumber(out, SHARD.nodeId, owner);
   }
   return out.finish();
 }

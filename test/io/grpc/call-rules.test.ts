@@ -1,6 +1,7 @@
 /** Tests gRPC's rules for a single call: the number, size and format of requests, deadlines, and cancellation. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { GrpcMethod } from '../../../src/io/grpc/grpc-call.ts';
 import { ERROR, FLAG } from '../../../src/io/grpc/http2/protocol.ts';
 import { encodeStatusMessage } from '../../../src/io/grpc/status.ts';
 import { call, CHAT, frame, FrameClient, headers, HOLD, message, numbers, SAY } from './frame-client.ts';
@@ -88,6 +89,19 @@ describe('a call', () => {
     assert.deepEqual(
       [metadata?.get('token'), metadata?.all('hasleader'), metadata?.get('none')],
       ['a.1', ['true'], undefined],
+    );
+  });
+
+  it('is not started if it has waited past its deadline or for over 5 s, unless it is long-lived', () => {
+    const lock = { kind: 'unary', isLongLived: true, handle: (one) => one.reply(Buffer.alloc(0)) } satisfies GrpcMethod;
+    const client = FrameClient.open({}, [['/test.Test/Lock', lock]]);
+    client.connection.inputWaitedMs = 1_500;
+    client.send(headers(1, SAY, { 'grpc-timeout': '1S' }), frame('data', END, 1, message('')), call(3, SAY, ''));
+    client.connection.inputWaitedMs = 5_500;
+    client.send(call(5, SAY, ''), call(7, '/test.Test/Lock', ''));
+    assert.deepEqual(
+      [...client.replies().values()].map(({ end }) => end),
+      ['4', '0', '8', '0'],
     );
   });
 

@@ -9,6 +9,8 @@ import { decodeMessage, encodeMessage, type MessageInit } from '../../../src/wir
 import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
 import { watchService } from '../../../src/servers/etcd-api/watch-service.ts';
+import { SlowWork } from '../../io/pacing/slow-work.ts';
+import { until } from '../../support/until.ts';
 import { FAKE_LOGINS } from './fake-logins.ts';
 import { FakeCall } from './fake-call.ts';
 import { MemoryStore } from './memory-store.ts';
@@ -74,6 +76,27 @@ function summarizeReply(reply: WatchResponse): string {
 }
 
 describe('a watch stream', () => {
+  it('keeps events and progress in order when it has to wait behind other streams', async () => {
+    const store = new MemoryStore();
+    const clients = Array.from({ length: 160 }, () => new Client(store).watch('a'));
+    await Promise.all(clients.map((client) => client.heard()));
+    const work = new SlowWork();
+    for (const client of clients.slice(128))
+      client.send = (...message) => {
+        work.perform();
+        return FakeCall.prototype.send.apply(client, message);
+      };
+    store.put('a');
+    await store.settle();
+    for (const client of clients) client.ask({ progressRequest: {} });
+    store.put('a');
+    await store.settle();
+    await until(() => clients.every(({ sent }) => sent.length === 3));
+    for (const heard of await Promise.all(clients.map((client) => client.heard())))
+      assert.deepEqual(heard, ['0@2 +a2', '-1@2', '0@3 +a3']);
+    assert(work.longestRun < 32, `${work.longestRun} messages were sent together`);
+  });
+
   it('responds in request order, even when one request has to wait', async () => {
     const client = new Client();
     client.store.hasLeader = false;

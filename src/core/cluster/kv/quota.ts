@@ -97,12 +97,22 @@ function worstCase(operation: StoreOperation, changing: ChangingKeys): StoreOper
   return { kind: 'txn', compares, success: isUndecided ? [...success, ...failure] : success, failure };
 }
 
+function countsBothBranches(operation: StoreOperation, changing: ChangingKeys): boolean {
+  if (operation.kind !== 'txn') return false;
+  const { compares, success, failure } = operation;
+  if (failure.some(({ kind }) => kind !== 'range') && compares.some((compare) => changing.mayAffect(compare)))
+    return true;
+  return [...success, ...failure].some((part) => countsBothBranches(part, changing));
+}
+
 function measure(kv: Kv, operation: StoreOperation, changing: ChangingKeys, chargesHistory: boolean): Cost {
   const changes = kv.changesBy(worstCase(operation, changing));
   if (changes === undefined) return { growth: putBytes(operation), share: 0 };
   if (chargesHistory) return { growth: putBytes(operation), share: reserveShare(changes) };
   const share = reserveShare({ ...changes, puts: changes.puts.filter(({ growth }) => growth > 0) });
-  let growth = changes.puts.reduce((sum, put) => sum + put.growth, 0);
+  // A put that shrinks a value may be in the branch that is not taken.
+  const floor = countsBothBranches(operation, changing) ? 0 : Number.NEGATIVE_INFINITY;
+  let growth = changes.puts.reduce((sum, put) => sum + Math.max(floor, put.growth), 0);
   // Other writes get no credit for deletions, or a producer would take over the reserve that an acknowledgement in the
   // same batch frees.
   if (share > 0) for (const size of changes.deletions.values()) growth -= size;

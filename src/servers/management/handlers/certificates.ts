@@ -1,4 +1,5 @@
 /** Implements the methods of funk.v1.Security that issue certificates, rotate the CA and secure a cluster. */
+import { whenBudgetAllows } from '../../../io/pacing/job-queues.ts';
 import { changeAuth, readAuth } from '../../../api/access/auth-store.ts';
 import { RefusedError } from '../../../api/handle-errors.ts';
 import { BadTokenError, InvalidRequestError } from '../../../api/management/errors.ts';
@@ -71,6 +72,7 @@ async function issue(
       ? await verifyCertificateOwner(store, issuer, call.caller, domain)
       : identityFor(context, verified, domain, request);
   rejectOtherCluster(request, clusterName, handle.view().clusterId);
+  await whenBudgetAllows();
   // Sign before consuming the token, so that the token is not wasted if signing fails because of an invalid key or
   // host.
   const certificate = sign(authority, {

@@ -88,11 +88,16 @@ class Exchange {
     this.#flushSafely = contained(context.reportFailure, METHOD, () => this.#flush(), fail);
   }
 
+  /** A stopping server ends the call. Another write would then discard the responses that have not been sent yet. */
+  get #isClosed(): boolean {
+    return this.#isOver || this.#call.writableEnded;
+  }
+
   begin(): void {
     const call = this.#call;
     this.#forget = whileAllowed(this.#context.access, this.#caller, METHOD, (error) => this.#abort(error));
     call.on('data', (message: KvExchangeRequest__Output) => {
-      if (this.#isOver || this.#abortError !== undefined) return;
+      if (this.#isClosed || this.#abortError !== undefined) return;
       if (message.asks.length > REQUESTS_PER_MESSAGE_MAX)
         this.#abort(new InvalidRequestError(`a message may contain at most ${REQUESTS_PER_MESSAGE_MAX} requests`));
       else for (const [position, ask] of message.asks.entries()) this.#ask(ask, position);
@@ -139,14 +144,14 @@ class Exchange {
 
   #answer(answer: KvTold): void {
     this.#open -= 1;
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#answers.push(answer);
     if (this.#answers.length === 1) queueMicrotask(this.#flushSafely);
   }
 
   #answerLarge(response: LargeReply): void {
     this.#open -= 1;
-    if (this.#isOver) return response.release();
+    if (this.#isClosed) return response.release();
     this.#large.add(response);
     if (!this.#call.write(response as KvExchangeResponse, () => this.#large.delete(response))) this.#call.pause();
     this.#endWhenAnswered();
@@ -159,7 +164,7 @@ class Exchange {
   }
 
   #flush(): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     const answers = this.#answers;
     this.#answers = [];
     for (const message of splitBySize(answers))

@@ -25,8 +25,6 @@ const UPDATES: Lane = new Lane();
 type WatchCall = ServerWritableStream<WatchRequest__Output, WatchResponse>;
 
 export interface WatchLimits {
-  /** The maximum number of watches, if it is not the default. */
-  readonly streamsMax?: number;
   /** The timeout for a stalled client. The default is {@link STALLED_MS_MAX}. */
   readonly stalledMsMax?: number;
 }

@@ -167,3 +167,11 @@ describe('the reserve of a full store', () => {
     );
   });
 });
+
+test('a quota gives no credit for a put in a branch that may not be taken', () => {
+  const kv = new Kv();
+  kv.apply(1 as LogIndex, 1 as Term, { timeMs: 1, items: [ofEtcd(put('big', 90_000))] });
+  const compares = [{ key: utf8('flag'), target: 'version', relation: 'greater', operand: 0 }] as const;
+  const either: StoreOperation = { kind: 'txn', compares, success: [put('new', 80_000)], failure: [put('big', 0)] };
+  assert.deepEqual(refusals(kv, [ofEtcd(put('flag', 1)), ofEtcd(either)]), [1]);
+});
