@@ -95,8 +95,13 @@ export class OwnerChannels {
     const held = this.#open.get(address);
     if (held !== undefined) return held;
     const args = [`dns:///${address}`, this.#credentials, this.#options] as const;
+    // This throws if the options are invalid, which this package's channel would report as a failed connection.
+    let channel: ChannelInterface = new this.#grpc.Channel(...args);
     // This package's channels depend on the internals of its own version.
-    const channel = isPackageGrpc(this.#grpc) ? openChannel(...args) : new this.#grpc.Channel(...args);
+    if (isPackageGrpc(this.#grpc)) {
+      channel.close();
+      channel = openChannel(...args);
+    }
     const created: OwnerChannel = { channel, waiting: new Set(), isWatched: false, calls: 0 };
     this.#open.set(address, created);
     return created;

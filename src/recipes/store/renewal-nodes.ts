@@ -1,6 +1,7 @@
 /** Finds the nodes that can renew the recipes' credential. The etcd port, which the recipes use, cannot. */
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import type { ClusterCredentials } from '../../client/client-options.ts';
+import { deadlineIn } from '../../io/deadlines.ts';
 import { authorityOf, EtcdConnection } from '../../io/etcd-client/etcd-connection.ts';
 import { callEtcd } from '../../io/etcd-client/etcd-rpc.ts';
 import { gossipAddressAt } from '../../io/transport/gossip-address.ts';
@@ -34,7 +35,7 @@ function toEndpoints(urls: readonly string[]): Endpoint[] {
 
 function listPeerUrls(url: string, credentials: ChannelCredentials): Promise<readonly string[]> {
   const client = new EtcdConnection({ url }, credentials);
-  const options = { deadline: Date.now() + CALL_TIMEOUT_MS };
+  const options = { deadline: deadlineIn(CALL_TIMEOUT_MS).getTime() };
   return new Promise((resolve) => {
     callEtcd(client, '/etcdserverpb.Cluster/MemberList', {}, options, (result) => {
       client.close();
