@@ -11,7 +11,7 @@ import { handshakeOf } from '../io/channels/channel.ts';
 import { HomeCluster, type Identify } from '../io/channels/home-cluster.ts';
 import { namedEndpoint } from '../io/host-names.ts';
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
-import { parseEndpoint } from '../model/endpoint.ts';
+import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { TAG_AUTHORITY } from '../model/tags.ts';
 import { isNodeFull, retryWhileBusy } from './busy-nodes.ts';
 import type { ClusterMember } from './client-messages.ts';
@@ -111,7 +111,7 @@ export class ClusterWatch implements ClusterSource {
   #failedRounds = 0;
   /** Whether a node has been full in the current round. */
   #hasMetFullNode = false;
-  /** When to warn that no node is being watched, or Infinity after the warning. */
+  /** When to warn that there are no updates, or Infinity after the warning. */
   #warnAt: number = performance.now() + STALE_AFTER_MS;
   /** The connection for which the last watch was ended. */
   #betterNode: Connected | undefined;
@@ -214,9 +214,12 @@ export class ClusterWatch implements ClusterSource {
     this.#failedRounds += 1;
     this.#forgetLeader();
     if (this.refusal !== undefined) this.#listeners.call();
+    if (this.#lastError !== undefined) this.#warnIfStale(this.#lastError.message);
+  }
+
+  #warnIfStale(cause: string): void {
     if (performance.now() < this.#warnAt) return;
     this.#warnAt = Number.POSITIVE_INFINITY;
-    const cause = this.#lastError?.message ?? 'no node is known';
     process.emitWarning(`a cluster reader gets no updates, and keeps its last known state while it retries: ${cause}`, {
       type: 'FunknodeWarning',
       code: 'FUNK_READER_STALE',
@@ -239,15 +242,19 @@ export class ClusterWatch implements ClusterSource {
   }
 
   /**
-   * Returns the addresses to try: the known nodes, then the contacts, and finally the node that just failed. Both lists
-   * are shuffled, so that readers spread out across the cluster. The known nodes may all
+   * Returns the addresses to try: the contacts that are known to be alive, the other known nodes, the other contacts,
+   * and finally the node that just failed. Each group is shuffled, so that readers spread out. The known nodes may all
    * have moved, so contacts with a host name are also tried after each connection timeout.
    */
   *#candidates(last: string | undefined): Generator<string> {
     const contacts = this.#shuffled(this.#options.contacts());
     const names = contacts.filter((contact) => namedEndpoint(contact) !== undefined);
-    const all = [...new Set([...this.#shuffled(this.#known), ...contacts])];
-    const order = all.length < 2 || last === undefined ? all : [...all.filter((one) => one !== last), last];
+    const alive = contacts.filter((contact) => this.#countKnownAt(contact) > 0);
+    const all = [...new Set([...alive, ...this.#shuffled(this.#known), ...contacts])];
+    const order =
+      all.length < 2 || last === undefined || this.#countKnownAt(last) > 1
+        ? all
+        : [...all.filter((one) => one !== last), last];
     let turn = 0;
     for (const address of order) {
       const startedAt = performance.now();
@@ -255,6 +262,19 @@ export class ClusterWatch implements ClusterSource {
       const hasTimedOut = performance.now() - startedAt >= NEXT_NODE_AFTER_MS / 2;
       if (hasTimedOut && names.length > 0 && !names.includes(address)) yield names[turn++ % names.length] as string;
     }
+  }
+
+  /** Returns how many of the known nodes an address or a host name leads to. */
+  #countKnownAt(contact: string): number {
+    const at = parseEndpoint(contact);
+    if (at === undefined) return 0;
+    const hosts = [at.host, ...(this.#home.addresses.get(at.host) ?? [])];
+    return hosts.filter((host) => this.#known.includes(formatEndpoint({ ...at, host }))).length;
+  }
+
+  /** Returns true if only chance has made a new reader try this address before the one that is listed first. */
+  #isRandomStart(address: string): boolean {
+    return this.#state === undefined && this.#failedRounds === 0 && address !== this.#options.contacts()[0];
   }
 
   async #connect(
@@ -293,11 +313,13 @@ export class ClusterWatch implements ClusterSource {
         cluster.take(change);
         this.#checkCluster(cluster);
         if (!cluster.isSynced) continue;
+        if (isUseless(cluster) && this.#isRandomStart(address)) return;
         clearTimeout(syncTimer);
         if (change.kind === 'synced') this.#onSynced(address);
         this.#publish(cluster);
         this.#credentials.onUse();
-        if (isUseless(cluster)) search ??= this.#searchBetterNode(address, cluster, aborter);
+        const isBestAvailable = this.#hasMetFullNode && cluster.status?.leaderId !== '';
+        if (isUseless(cluster) && !isBestAvailable) search ??= this.#searchBetterNode(address, cluster, aborter);
         else {
           search?.cancel();
           search = undefined;
@@ -308,7 +330,7 @@ export class ClusterWatch implements ClusterSource {
       await retryWhileBusy(watch, SYNC_TIMEOUT_MS, signal);
     } catch (error) {
       if (!this.#isClosed) this.#onError(error as Error);
-      if (isNodeFull(error) && this.#state === undefined) await this.#listOtherNodes(client, signal);
+      if (isNodeFull(error) && !cluster.isSynced) await this.#listOtherNodes(client, signal);
     } finally {
       clearTimeout(syncTimer);
       search?.cancel();
@@ -317,7 +339,7 @@ export class ClusterWatch implements ClusterSource {
       client.close();
       this.#watched = undefined;
     }
-    return cluster.isSynced;
+    return cluster.isSynced && this.#state !== undefined;
   }
 
   /** A full node may be the only one whose address the reader has. */
@@ -330,16 +352,21 @@ export class ClusterWatch implements ClusterSource {
   #searchBetterNode(watched: string, cluster: WatchedCluster, watch: AbortController): NodeSearch {
     const candidates = (): string[] => {
       const failed = cluster.members.filter((member) => member.serfState === 'failed' && keepsMap(member));
-      const lists = [this.#options.contacts(), failed.map((member) => member.managementAddress), this.#known];
+      const lists = [this.#options.contacts(), this.#known, failed.map((member) => member.managementAddress)];
       // A non-member that has a leader is left only for a node that is known to keep the map.
       const useful = cluster.status?.leaderId === '' ? lists : [this.#known];
-      const all = new Set(useful.flatMap((list) => this.#shuffled(list)));
+      const all = new Set(interleave(useful.map((list) => this.#shuffled(list))));
       // A host name may lead to another node next time.
       return [...all].filter((one) => one !== '' && (one !== watched || namedEndpoint(one) !== undefined));
     };
+    this.#warnAt = performance.now() + STALE_AFTER_MS;
     return new NodeSearch({
       random: this.#options.random,
       candidates,
+      onRoundFailed: () => {
+        if (cluster.status?.leaderId === '' && this.#state?.shardMap !== undefined)
+          this.#warnIfStale('no node that it can reach has a leader');
+      },
       open: async (address, signal, onConnecting) => {
         const connection = await this.#connect(address, signal, onConnecting);
         if (cluster.status?.kind === 'non-member' && this.#known.includes(address)) return connection;
@@ -406,6 +433,11 @@ export class ClusterWatch implements ClusterSource {
  */
 function isUseless({ status }: WatchedCluster): boolean {
   return status === undefined || status.kind === 'non-member' || status.leaderId === '';
+}
+
+function interleave(lists: readonly (readonly string[])[]): string[] {
+  const length = Math.max(...lists.map((list) => list.length));
+  return Array.from({ length }, (_, index) => lists.flatMap((list) => list[index] ?? [])).flat();
 }
 
 function keepsMap({ kind }: ClusterMember): boolean {

@@ -19,6 +19,7 @@ export interface NodeSearchOptions {
   readonly candidates: () => string[];
   /** Rejects if the node is no better than the watched one. */
   readonly open: Open;
+  readonly onRoundFailed: () => void;
   /** Takes over the connection. */
   readonly onFound: (connected: Connected) => void;
 }
@@ -37,7 +38,7 @@ export class NodeSearch {
     this.#attempts.cancel();
   }
 
-  async #run({ random, candidates, onFound }: NodeSearchOptions): Promise<void> {
+  async #run({ random, candidates, onFound, onRoundFailed }: NodeSearchOptions): Promise<void> {
     let untried: string[] = [];
     for (let round = 0; !this.#isCanceled; round++) {
       await this.#attempts.wait(backoffMs(round, BACKOFF_MS_MIN, BACKOFF_MS_MAX) * (1 + random.next() / 2));
@@ -52,6 +53,7 @@ export class NodeSearch {
         this.cancel();
         return onFound(connected);
       }
+      onRoundFailed();
     }
   }
 }

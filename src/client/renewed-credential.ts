@@ -15,7 +15,7 @@ const WARN_BEFORE_EXPIRY_MS = 30 * DAY_MS;
 
 export interface RenewingClient {
   /** Returns management or gossip endpoints of the cluster, starting with the most promising. */
-  readonly nodes: () => Iterable<Endpoint> | AsyncIterable<Endpoint>;
+  readonly nodes: (isCanceled: () => boolean) => Iterable<Endpoint> | AsyncIterable<Endpoint>;
   /** Returns false if the client knows that the CA is not being rotated, which saves a connection. */
   readonly mayBeRotating?: () => boolean;
 }
@@ -57,8 +57,9 @@ export class RenewedCredential {
     this.#timer = undefined;
   }
 
+  /** A short-lived client gains nothing from a renewal that it cannot save. */
   onUse(): void {
-    if (performance.now() >= this.#checkAt) void this.#check();
+    if (this.#path !== undefined && performance.now() >= this.#checkAt) void this.#check();
   }
 
   #reload(path: string): void {
@@ -88,7 +89,7 @@ export class RenewedCredential {
     this.#isChecking = true;
     this.#checkAt = performance.now() + RENEWAL_CHECK_INTERVAL_MS;
     await this.#renewIfDue().catch((error: unknown) => this.#warn(`cannot be renewed: ${errorMessage(error)}`));
-    if (this.#path !== undefined && this.#isUnsaved) this.#save(this.#path);
+    if (this.#isUnsaved) this.#save(this.#path);
     this.#isChecking = false;
   }
 
@@ -100,10 +101,8 @@ export class RenewedCredential {
     const { isRotatingAtAnyNode, renewAtAnyNode } = await import('./renewal-calls.ts');
     const held = this.value;
     const { endsAt, isHalfOver } = credentialExpiry(held);
-    const search = {
-      nodes: () => nodesOf(clients, held),
-      isCanceled: () => this.#clients.size === 0 && performance.now() - startedAt >= CLOSING_CHECK_MS,
-    };
+    const isCanceled = (): boolean => this.#clients.size === 0 && performance.now() - startedAt >= CLOSING_CHECK_MS;
+    const search = { nodes: () => nodesOf(clients, held, isCanceled), isCanceled };
     if (!isHalfOver) {
       if (clients.some((client) => client.mayBeRotating?.() === false)) return;
       const isRotating = await isRotatingAtAnyNode(held, search);
@@ -123,7 +122,11 @@ export class RenewedCredential {
     }
   }
 
-  #save(path: string): void {
+  #save(path: string | undefined): void {
+    if (path === undefined) {
+      this.#savedCertificate = this.#current.certificate;
+      return this.#warn('was renewed only in memory, so any stored copy will expire: load it with readCredential()');
+    }
     const found = readIfValid(path);
     // Another user has logged in since, and now owns the file.
     if (found !== undefined && !this.#isSameUser(found)) return;
@@ -149,8 +152,12 @@ export class RenewedCredential {
   }
 }
 
-async function* nodesOf(clients: readonly RenewingClient[], { endpoints }: Credential): AsyncGenerator<Endpoint> {
-  for (const client of clients) yield* client.nodes();
+async function* nodesOf(
+  clients: readonly RenewingClient[],
+  { endpoints }: Credential,
+  isCanceled: () => boolean,
+): AsyncGenerator<Endpoint> {
+  for (const client of clients) yield* client.nodes(isCanceled);
   yield* endpoints.flatMap((endpoint) => parseEndpoint(endpoint) ?? []);
 }
 

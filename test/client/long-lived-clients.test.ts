@@ -106,7 +106,7 @@ const cluster = new FakeCluster(['n1', 'n2']);
 const tls = (): NonNullable<FunkNode['tls']> => voter.tls ?? assert.fail();
 
 function routedNode(id: string): RoutedNode {
-  const routed = { handle: cluster.handle(id) };
+  const routed = { handle: cluster.handle(id), tls: tls() };
   provideIdentity(routed, () => identityOf(voter));
   return routed;
 }
@@ -142,7 +142,7 @@ const ROWS: Readonly<Record<string, () => Promise<Check>>> = {
     return () =>
       eventually(() => assert.ok(Array.from({ length: 13 }, (_, shard) => shards.owns(shard)).some(Boolean)));
   },
-  'the recipes': async () => {
+  coordination: async () => {
     const endpoints = [`https://${addressOf(voter, 'client')}`];
     const shared = closedLater(coordination({ endpoints, credentials: login() }, { namespace: 'test' }));
     const copy = await shared.sync('stock/');

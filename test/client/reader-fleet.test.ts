@@ -75,6 +75,7 @@ it('readers choose the cluster of most addresses, or of the first one in a tie',
   const foreign = await node(t, 'n3', { clusterId: 'BBBBBBBBBBBBBBBBBBBBBA' });
   for (const nodes of [
     [first, foreign],
+    [{ address: '127.0.0.1:1' }, first, foreign],
     [foreign, first, second],
   ])
     for (let round = 0; round < 6; round++) {
@@ -84,6 +85,24 @@ it('readers choose the cluster of most addresses, or of the first one in a tie',
       ).ready();
       assert.equal(clusterId, first.handle.view().clusterId);
     }
+});
+
+it('a new reader passes over a fallback that has no shard map', OPTIONS, async (t) => {
+  const voter = await node(t, 'n1');
+  const seed = await node(t, 'seed', { kind: 'non-member', leader: undefined, shardMap: undefined });
+  for (let round = 0; round < 6; round++)
+    assert.equal((await reader(t, [voter.address, seed.address]).ready()).leader, 'n1');
+});
+
+it('readers fail over to the addresses that they were given', OPTIONS, async (t) => {
+  const nodes = await Promise.all([node(t, 'n1'), node(t, 'n2'), node(t, 'n3')]);
+  const members = nodes.map(({ handle, server }) => ({ name: handle.view().id, management: server.endpoint }));
+  for (const { handle } of nodes) handle.change({ members: fakeView({ id: 'n1', members }).members });
+  const [, stopping, remaining] = nodes;
+  const readers = Array.from({ length: 12 }, () => reader(t, [stopping.address, remaining.address]));
+  await Promise.all(readers.map((one) => one.ready()));
+  await stopping.server.close();
+  await until(() => readers.every(({ watched }) => watched === remaining.address));
 });
 
 it('a reader finds the other nodes through a node that is out of streams', OPTIONS, async (t) => {

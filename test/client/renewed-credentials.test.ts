@@ -76,11 +76,17 @@ describe('the credentials of a long-running client', { timeout: 120_000 }, () =>
     const refusing = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })), { store, identity });
     t.after(() => refusing.server.close());
     const { material } = ours.user('root', { now: Date.now() - 65 * 86_400_000 });
-    const credentials = { ...material, clusterName: 'shop', user: 'root', endpoints: [] };
+    const credentials = {
+      ...material,
+      clusterName: 'shop',
+      user: 'root',
+      endpoints: [],
+      path: join(folder, 'old.json'),
+    };
     const warning = new Promise((resolve) => t.mock.method(process, 'emitWarning', resolve));
     await using reader = openClusterReader(refusing.address, { credentials });
     await reader.ready();
-    assert.match(String(await warning), /credential for root is valid only until .* cannot be renewed/);
+    assert.match(String(await warning), /credential for root in .* is valid only until .* cannot be renewed/);
   });
 
   it('are renewed when the CA is rotated', async () => {

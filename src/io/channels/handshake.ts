@@ -8,6 +8,8 @@ import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 
 /** A longer handshake is put down to a stalled server. */
 const ROUND_TRIP_MS_MAX = 5_000;
+/** How long a slow handshake extends the timeout for pings, because its cause may be a rush of clients. */
+const RUSH_MS = 30_000;
 const PING_TIMEOUT = 'grpc.keepalive_timeout_ms';
 
 export class Handshake {
@@ -56,8 +58,13 @@ export class Handshake {
   extendPings(options: ChannelOptions): ChannelOptions {
     const timeoutMs = options[PING_TIMEOUT];
     if (timeoutMs === undefined) return options;
-    const extended = { valueOf: () => Math.min(TIMER_MS_MAX, timeoutMs + Math.round(2 * this.roundTripMs)) };
+    const extended = { valueOf: () => Math.min(TIMER_MS_MAX, timeoutMs + Math.round(2 * this.#pingDelayMs)) };
     return { ...options, [PING_TIMEOUT]: extended as number };
+  }
+
+  get #pingDelayMs(): number {
+    if (performance.now() - this.steppedAt >= RUSH_MS) return this.roundTripMs;
+    return Math.min(ROUND_TRIP_MS_MAX, this.steppedAt - this.#acceptedAt);
   }
 
   onEstablished(): void {

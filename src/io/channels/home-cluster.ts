@@ -96,7 +96,7 @@ export class HomeCluster {
   #choosing: Promise<void> | undefined;
   #reviewing: Promise<void> | undefined;
   #firstSurvey: Survey | undefined;
-  /** With `spreadsLoad`, this takes the place of the first survey, unless it leaves a doubt. */
+  /** With `spreadsLoad`, this takes the place of the first survey. */
   #spotCheck: Survey | undefined;
   #latestSurvey: Survey | undefined;
   /** Which clusters have responded at which addresses, as `ID LABEL`. */
@@ -122,7 +122,7 @@ export class HomeCluster {
     this.#how = how;
     if (this.id !== undefined || !this.#hasChoice) return;
     if (!this.spreadsLoad) this.#firstSurvey ??= this.#survey(this.#options.endpoints(), FIRST_SURVEY);
-    else if (!this.#winsTie(label)) this.#spotCheck ??= this.#startSpotCheck(label);
+    else if (!this.#wins(label, 1)) this.#spotCheck ??= this.#startSpotCheck([label]);
   }
 
   /** Rejects with the reason if a new connection must not be used. `label` names its address in messages. */
@@ -238,8 +238,9 @@ export class HomeCluster {
   #choose(first: string, label: string): Promise<void> {
     const { refusesTie = false } = this.#options;
     const choose = async (): Promise<void> => {
-      const isSettled = !this.#hasChoice || (this.spreadsLoad && (await this.#isConfirmed(first, label)));
-      const surveyed = isSettled ? [] : await this.#finishFirstSurvey(first);
+      const compare = (): Promise<readonly Sighting[]> =>
+        this.spreadsLoad ? this.#finishSpotCheck(first, label) : this.#finishFirstSurvey(first);
+      const surveyed = this.#hasChoice ? await compare() : [];
       const seen = surveyed.map((one) => (labelOf(one) === label ? { ...one, id: one.id ?? first } : one));
       const listed = seen.flatMap(({ id }) => id ?? []);
       const ids = [...new Set(this.spreadsLoad ? [...listed, first] : [first, ...listed])];
@@ -257,34 +258,38 @@ export class HomeCluster {
     return this.#choosing;
   }
 
-  #startSpotCheck(label: string): Survey {
-    const total = Math.min(this.#addressCount, FIRST_SURVEY.addressesMax);
+  /** Probes the first addresses that are not skipped, as many as the client's own needs for a majority. */
+  #startSpotCheck(skipped: readonly string[]): Survey {
     return new Survey(this.#isClosed ? [] : this.#options.endpoints(), {
       ...FIRST_SURVEY,
-      addressesMax: Math.floor(total / 2),
-      skips: (one) => labelOf(one) === label,
+      addressesMax: Math.floor(Math.min(this.#addressCount, FIRST_SURVEY.addressesMax) / 2),
+      skips: (one) => skipped.includes(labelOf(one)),
       probe: (one, signal) => this.#probe(one, signal),
     });
   }
 
-  /** Resolves with true if the addresses that the spot check has left out are too few to overrule `first`. */
-  async #isConfirmed(first: string, label: string): Promise<boolean> {
-    const total = Math.min(this.#addressCount, FIRST_SURVEY.addressesMax);
-    if (this.#winsTie(label)) return true;
-    // The servers may have started since they were probed, or the client may have ended up at the probed one.
-    const hasWitness = this.#spotCheck?.seen.some((one) => one.id !== undefined && labelOf(one) !== label);
-    if (this.#spotCheck === undefined || (this.#spotCheck.isOver && !hasWitness))
-      this.#spotCheck = this.#startSpotCheck(label);
+  /** Goes on to the remaining addresses only if they could overrule `first`. */
+  async #finishSpotCheck(first: string, label: string): Promise<readonly Sighting[]> {
+    if (this.#wins(label, 1)) return [];
+    // The servers may have started since they were probed.
+    if (this.#spotCheck === undefined || (this.#spotCheck.isOver && !this.#spotCheck.seen.some(({ id }) => id)))
+      this.#spotCheck = this.#startSpotCheck([label]);
     this.#spotCheck.endIn(CHOICE_MS);
-    const others = (await this.#spotCheck.result()).filter((one) => labelOf(one) !== label);
-    const leftOut = Math.ceil(total / 2) - 1;
-    return others.every(({ id = first }) => id === first) && 1 + count(others, first) >= leftOut;
+    const seen = await this.#spotCheck.result();
+    const others = seen.filter((one) => labelOf(one) !== label);
+    if (this.#wins(label, 1 + count(others, first))) return seen;
+    this.#spotCheck = this.#startSpotCheck([label, ...this.#spotCheck.probed.map(labelOf)]);
+    this.#spotCheck.endIn(CHOICE_MS);
+    const rest = await this.#spotCheck.result();
+    return seen.map((one) => rest.find((other) => other.id && labelOf(other) === labelOf(one)) ?? one);
   }
 
-  /** Returns true if there are only two addresses, and this one belongs to the first endpoint. */
-  #winsTie(label: string): boolean {
+  /** Returns true if this many addresses, including the one at `label`, decide the choice. */
+  #wins(label: string, votes: number): boolean {
+    const total = Math.min(this.#addressCount, FIRST_SURVEY.addressesMax);
     const [at] = this.#options.endpoints();
-    return this.#addressCount === 2 && at !== undefined && label.split(' ')[0] === formatEndpoint(at);
+    const isListedFirst = at !== undefined && label.split(' ')[0] === formatEndpoint(at);
+    return isListedFirst ? 2 * votes >= total : 2 * votes > total;
   }
 
   #finishFirstSurvey(first: string): Promise<readonly Sighting[]> {

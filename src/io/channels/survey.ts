@@ -89,6 +89,10 @@ export class Survey {
     });
   }
 
+  get probed(): readonly Sighting[] {
+    return this.seen.filter((one) => this.#staleAt.has(one));
+  }
+
   /** Replaces the timeout. */
   endIn(timeoutMs: number): void {
     clearTimeout(this.#timer);
@@ -104,8 +108,8 @@ export class Survey {
 
   async #probe(one: Sighting): Promise<void> {
     const staleAt = this.#staleAt.get(one);
-    const probed = this.seen.filter((other) => this.#staleAt.has(other));
-    const isDue = staleAt === undefined ? probed.length < this.#options.addressesMax : performance.now() >= staleAt;
+    const isDue =
+      staleAt === undefined ? this.probed.length < this.#options.addressesMax : performance.now() >= staleAt;
     if (this.isOver || one.id !== undefined || !isDue || this.#options.skips?.(one)) return;
     this.#staleAt.set(one, performance.now() + STALE_PROBE_MS);
     const connection = new AbortController();

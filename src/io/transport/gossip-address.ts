@@ -13,7 +13,11 @@ const REQUEST_TIMEOUT_MS = 3_000;
 /** The size of the gRPC message prefix, which holds the compression flag and the length. */
 const PREFIX_BYTES = 5;
 const ANSWER_BYTES_MAX = 512;
-const CAUSES: Readonly<Record<string, string>> = { ECONNREFUSED: 'connection refused', ETIMEDOUT: 'no response' };
+const CAUSES: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connection refused',
+  ETIMEDOUT: 'no response',
+  aborted: 'no response',
+};
 
 /**
  * Resolves with the node's gossip address. Rejects with an error that describes what was found at the endpoint instead.
@@ -40,7 +44,9 @@ interface Answer {
 
 async function ask(at: Endpoint, scheme: 'http' | 'https'): Promise<Answer> {
   const http2 = await import('node:http2');
-  const session = http2.connect(`${scheme}://${formatEndpoint(at)}`, { rejectUnauthorized: false });
+  // Only a signal ends a connection attempt, because a session waits for its socket to connect before it closes.
+  const options = { rejectUnauthorized: false, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) };
+  const session = http2.connect(`${scheme}://${formatEndpoint(at)}`, options);
   try {
     return await requestGossipAddress(session);
   } finally {

@@ -17,12 +17,14 @@ export async function* renewalNodes(
   { endpoints = [] }: ClusterCredentials & { readonly endpoints?: readonly string[] },
   urls: readonly string[],
   credentials: ChannelCredentials,
+  isCanceled: () => boolean,
 ): AsyncGenerator<Endpoint> {
   const listed = toEndpoints(endpoints);
   yield* listed;
   for (const { host } of toEndpoints(urls)) yield* listed.map(({ port }) => ({ host, port }));
   for (const url of urls) {
     const peers = toEndpoints(await listPeerUrls(url, credentials));
+    if (isCanceled()) return;
     const found = await Promise.allSettled(peers.map(gossipAddressAt));
     yield* found.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
     if (peers.length > 0) return;

@@ -63,7 +63,7 @@ function createRenewingTls(given: ClusterCredentials, urls: readonly string[]): 
   // This throws if the credential is unusable, so it comes before the renewal's timer is started.
   const { credentials } = createPolledTls(() => clusterTls(followed.value ?? given));
   const renewing = new CurrentCredentials(given, {
-    nodes: () => renewalNodes(followed.value ?? given, urls, credentials()),
+    nodes: (isCanceled) => renewalNodes(followed.value ?? given, urls, credentials(), isCanceled),
   });
   renewing.onUse();
   return { credentials, close: () => renewing.close() };

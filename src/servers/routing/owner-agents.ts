@@ -146,7 +146,7 @@ export class OwnerAgents implements Disposable {
     }
   }
 
-  #onGone(address: string, hasFailed: boolean): void {
+  #onGone(address: string, hasFailed: () => boolean): void {
     const agent = this.#agents.get(address);
     if (agent === undefined) return;
     this.#agents.delete(address);
@@ -168,11 +168,11 @@ export class OwnerAgents implements Disposable {
     }
   }
 
-  #closeWhenStalled(socket: Socket, address: string, hasFailed: boolean): void {
+  #closeWhenStalled(socket: Socket, address: string, hasFailed: () => boolean): void {
     const response = (): IncomingMessage | undefined => this.#uses.get(socket)?.response;
     closeWhenStalled({
       isOpen: () => !socket.destroyed,
-      willFinish: () => !hasFailed && !isEventStream(response()),
+      willFinish: () => !hasFailed() && !isEventStream(response()),
       progress: () => (isEventStream(response()) ? 0 : socket.bytesRead),
       isPaused: () => !isEventStream(response()) && (response()?.readableLength ?? 0) > 0,
       close: () => {

@@ -138,7 +138,7 @@ export class OwnerSessions implements Disposable {
     if (link.calls > 0 && link.socket !== undefined) this.#lost.watch(link.socket);
   }
 
-  #onGone(address: string, hasFailed: boolean): void {
+  #onGone(address: string, hasFailed: () => boolean): void {
     this.#failures.delete(address);
     for (const [link, at] of this.#all) {
       if (at !== address) continue;
@@ -147,9 +147,9 @@ export class OwnerSessions implements Disposable {
       for (const [stream, activity] of link.streams)
         closeWhenStalled({
           isOpen: () => !stream.destroyed,
-          willFinish: () => !hasFailed && !activity.isResponseStream,
+          willFinish: () => !hasFailed() && !activity.isResponseStream,
           // Data can be sent to a frozen process too.
-          progress: () => activity.bytesReceived + (hasFailed ? 0 : activity.bytesSent),
+          progress: () => activity.bytesReceived + (hasFailed() ? 0 : activity.bytesSent),
           isPaused: () => stream.isPaused(),
           close: () => {
             this.#router.failures.afterWithdrawal(address);

@@ -11,11 +11,13 @@ import { yieldedText } from '../../model/text/no-map-text.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Release } from './overdue-requests.ts';
 
+const FAILED_CACHE_MS = 1_000;
+
 export interface RouteTableEvents {
   /** Called when a waiting request may have become routable. */
   changed(): void;
-  /** Called when the service is no longer published at this `host:port`, possibly because its node has failed. */
-  gone(address: string, hasFailed: boolean): void;
+  /** Called when the service is no longer published at this `host:port`. Its node may have failed, or fail later. */
+  gone(address: string, hasFailed: () => boolean): void;
   /** Called when the node starts to release shards. */
   releasing?(release: Release): void;
   /** Called when the node starts stopping. It will not own shards again, and may not receive a newer shard map. */
@@ -31,6 +33,7 @@ export class RouteTable implements Disposable {
   readonly #unsubscribe: () => void;
   #endpoints: Map<string, Endpoint> = new Map();
   #map: ShardMap | undefined;
+  #failed: { readonly nodes: ReadonlySet<string>; readonly readAt: number } | undefined;
   noMapReason: string | undefined;
 
   /** `tag` has the form `ep.<service>`. */
@@ -110,9 +113,16 @@ export class RouteTable implements Disposable {
     const before = new Map([...this.#endpoints].map(([node, endpoint]) => [formatEndpoint(endpoint), node]));
     this.#endpoints = next;
     for (const endpoint of next.values()) before.delete(formatEndpoint(endpoint));
-    for (const [address, node] of before) {
-      const member = this.#handle.view().members.find(({ name }) => name === node);
-      this.#events.gone(address, member?.status === 'failed');
+    for (const [address, node] of before) this.#events.gone(address, () => this.#hasFailed(node));
+  }
+
+  /** All open requests to the node ask at about the same time, and reading the view can involve another thread. */
+  #hasFailed(node: string): boolean {
+    const now = this.#handle.now();
+    if (this.#failed === undefined || now - this.#failed.readAt >= FAILED_CACHE_MS) {
+      const members = this.#handle.view().members.filter(({ status }) => status === 'failed');
+      this.#failed = { nodes: new Set(members.map(({ name }) => name)), readAt: now };
     }
+    return this.#failed.nodes.has(node);
   }
 }

@@ -5,7 +5,7 @@
 import type { SecureContextOptions } from 'node:tls';
 import { identityOf } from '../../api/entity-services.ts';
 import { clusterTls } from '../../io/tls/secure-options.ts';
-import { checkCall } from '../../base/arguments.ts';
+import { checkCall, InvalidArgumentError } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
@@ -128,7 +128,7 @@ export class ShardRouter implements Disposable {
   readonly #load: LoadCounter;
   readonly #served: ServedRequests = new ServedRequests();
   readonly #overdue: OverdueRequests;
-  readonly #goneListeners: Map<unknown, (address: string, hasFailed: boolean) => void> = new Map();
+  readonly #goneListeners: Map<unknown, (address: string, hasFailed: () => boolean) => void> = new Map();
   readonly #waitMsMax: number;
   /**
    * Whether the node is stopping. Requests that would have to wait are then rejected, but requests for other owners are
@@ -248,6 +248,10 @@ export class ShardRouter implements Disposable {
    * An update resets the options of the server's TLS context, so repeat your own, such as `ca` or `ciphers`, in `options`.
    */
   keepCertificateCurrent(server: TlsServer, options: SecureContextOptions = {}): void {
+    if (!('tls' in this.#node))
+      throw new InvalidArgumentError(
+        'the router has no certificate: create it with the FunkNode itself, not only its handle',
+      );
     const identity = identityOf(this.#node);
     if (identity === undefined || this.#isOver) return;
     let applied: unknown;
@@ -349,7 +353,7 @@ export class ShardRouter implements Disposable {
    * Works like `onEndpointGone`, and also reports whether gossip has declared the owner failed.
    * @internal
    */
-  onOwnerGone(listener: (address: string, hasFailed: boolean) => void): () => void {
+  onOwnerGone(listener: (address: string, hasFailed: () => boolean) => void): () => void {
     this.#goneListeners.set(listener, guardListener('onEndpointGone', listener));
     return () => this.#goneListeners.delete(listener);
   }
