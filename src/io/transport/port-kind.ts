@@ -51,7 +51,9 @@ export async function portKindAt(at: Endpoint): Promise<PortKind | undefined> {
 
 async function grpcKind(at: Endpoint, scheme: 'http' | 'https'): Promise<PortKind | undefined> {
   const http2 = await import('node:http2');
-  const session = http2.connect(`${scheme}://${formatEndpoint(at)}`, UNCHECKED);
+  // The timeouts of the three calls have no effect while the socket is connecting.
+  const options = { ...UNCHECKED, signal: AbortSignal.timeout(3 * PROBE_TIMEOUT_MS) };
+  const session = http2.connect(`${scheme}://${formatEndpoint(at)}`, options);
   // If the port speaks another protocol, the session fails, and so do its calls.
   session.on('error', () => undefined);
   try {

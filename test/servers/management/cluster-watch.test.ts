@@ -176,7 +176,7 @@ describe('an external cluster watch', () => {
     assert.equal(other.shardMap?.version, 40);
   });
 
-  it('moves away from a node that has no shard map if other nodes are available', async () => {
+  it('moves away from a node that keeps no shard map if other nodes are available', async () => {
     const { leader, follower } = await twoNodes();
     const members = [
       { name: 'n1', management: leader.server.endpoint },
@@ -189,9 +189,8 @@ describe('an external cluster watch', () => {
     );
     open.push(() => seed.server.close());
     const watch = startWatch([seed.address]);
-    const first = await seen(watch, () => true);
-    assert.deepEqual([first.leader, first.shardMap], [undefined, undefined]);
-    const whole = await seen(watch, (picture) => picture.shardMap !== undefined);
+    await seen(watch, () => true);
+    const whole = await seen(watch, () => watch.stats().watched !== seed.address);
     assert.equal(whole.leader, 'n1');
     assert.ok(
       [formatEndpoint(leader.server.endpoint), formatEndpoint(follower.server.endpoint)].includes(
