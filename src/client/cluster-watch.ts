@@ -68,8 +68,9 @@ const RECONNECT_JITTER_MS = 200;
 /** The time allowed between connecting and receiving `synced`, in addition to the round trips. */
 const SYNC_TIMEOUT_MS = 15_000;
 const SYNC_ROUND_TRIPS = 10;
-/** The keepalive settings. An unreachable host is detected after `timeMs` plus `timeoutMs`. */
-const KEEPALIVE = { timeMs: 2_000, timeoutMs: 1_000 };
+/** Pings keep a live node from being silent for `SILENCE_MS`, so their own timeout is only a fallback. */
+const KEEPALIVE = { timeMs: 2_000, timeoutMs: 20_000 };
+const SILENCE_MS = 3_000;
 /** The back-off after a round of attempts in which no node responded. It doubles each round, with jitter. */
 const ROUND_BACKOFF_MS_MIN = 100;
 const ROUND_BACKOFF_MS_MAX = 2_000;
@@ -305,17 +306,23 @@ export class ClusterWatch implements ClusterSource {
     this.#home.rejection = undefined;
     const client = new ManagementClient(connection);
     const cluster: WatchedCluster = new WatchedCluster(() => this.#publish(cluster));
-    const syncMs = SYNC_TIMEOUT_MS + SYNC_ROUND_TRIPS * (handshakeOf(connection.client)?.roundTripMs ?? 0);
+    const handshake = handshakeOf(connection.client);
+    const syncMs = SYNC_TIMEOUT_MS + SYNC_ROUND_TRIPS * (handshake?.roundTripMs ?? 0);
     const syncTimer = setTimeout(() => aborter.abort(new Error(`${address} did not send its state in time`)), syncMs);
     let search: NodeSearch | undefined;
     const watch = async (): Promise<void> => {
+      // A renewal replaces the connection's client, but the watch stays on this one.
+      const carrier = connection.client;
       for await (const change of client.watch({ signal })) {
         cluster.take(change);
         this.#checkCluster(cluster);
         if (!cluster.isSynced) continue;
         if (isUseless(cluster) && this.#isRandomStart(address)) return;
         clearTimeout(syncTimer);
-        if (change.kind === 'synced') this.#onSynced(address);
+        if (change.kind === 'synced') {
+          (handshakeOf(carrier) ?? handshake)?.closeWhenSilent(SILENCE_MS);
+          this.#onSynced(address);
+        }
         this.#publish(cluster);
         this.#credentials.onUse();
         const isBestAvailable = this.#hasMetFullNode && cluster.status?.leaderId !== '';

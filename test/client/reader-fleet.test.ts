@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import http2 from 'node:http2';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { it, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterReader, connectManagement, openClusterReader } from '../../src/client.ts';
 import { FUNK_CODE_KEY } from '../../src/api/management/status.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
@@ -166,4 +167,20 @@ it('a reader leaves a node without a leader, but only for one that has a leader'
   watching.subscribe(() => watched.add(watching.watched));
   for await (const id of watching.leaders()) if (id === 'n1') break;
   assert.deepEqual([...watched], [cutOff.address, leader.address]);
+});
+
+it('a reader drops a connection that falls silent, but not because its own process has stalled', OPTIONS, async (t) => {
+  const { address } = await node(t, 'n1');
+  const intervals = t.mock.method(globalThis, 'setInterval');
+  const watching = reader(t, [address]);
+  await watching.ready();
+  const check = intervals.mock.calls.at(-1)?.arguments[0] ?? assert.fail();
+  const connections = t.mock.method(http2, 'connect');
+  const now = performance.now.bind(performance);
+  t.mock.method(performance, 'now', () => now() + 60_000);
+  check();
+  await sleep(20);
+  assert.equal(watching.watched, address);
+  for (let checks = 0; checks < 60; checks++) check();
+  await until(() => connections.mock.callCount() === 1 && watching.watched === address);
 });

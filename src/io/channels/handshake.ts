@@ -10,6 +10,7 @@ import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 const ROUND_TRIP_MS_MAX = 5_000;
 /** How long a slow handshake extends the timeout for pings, because its cause may be a rush of clients. */
 const RUSH_MS = 30_000;
+const SILENCE_CHECK_MS = 250;
 const PING_TIMEOUT = 'grpc.keepalive_timeout_ms';
 
 export class Handshake {
@@ -60,6 +61,23 @@ export class Handshake {
     if (timeoutMs === undefined) return options;
     const extended = { valueOf: () => Math.min(TIMER_MS_MAX, timeoutMs + Math.round(2 * this.#pingDelayMs)) };
     return { ...options, [PING_TIMEOUT]: extended as number };
+  }
+
+  /**
+   * Closes the socket once nothing has arrived for `timeoutMs` and two round trips. Unlike the ping timeout of grpc-js, it
+   * counts checks instead of time, so a stall of this process is not blamed on the server.
+   */
+  closeWhenSilent(timeoutMs: number): void {
+    const socket = this.#socket;
+    if (socket === undefined) return;
+    let { bytesRead } = socket;
+    let silentMs = 0;
+    const timer = setInterval(() => {
+      silentMs = socket.bytesRead === bytesRead ? silentMs + SILENCE_CHECK_MS : 0;
+      bytesRead = socket.bytesRead;
+      if (silentMs + SILENCE_CHECK_MS > timeoutMs + 2 * this.#pingDelayMs) socket.destroy();
+      if (socket.destroyed) clearInterval(timer);
+    }, SILENCE_CHECK_MS).unref();
   }
 
   get #pingDelayMs(): number {
