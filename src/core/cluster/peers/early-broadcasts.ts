@@ -78,11 +78,13 @@ export class EarlyBroadcasts {
   }
 
   #areClocksKnown(now: MonotonicMs): boolean {
-    const { serf, peers, hasFoundCluster } = this.#context;
+    const { config, serf, peers, hasFoundCluster } = this.#context;
     // The first peer may have just started too, so its clocks count only once there is nobody else to ask.
     if (serf.hasMergedState) return hasFoundCluster || !this.#isSearching(now);
-    const isAlone = peers.alive().length <= 1 && !this.#isSearching(now);
-    return isAlone && (hasFoundCluster || !peers.hasUnreached);
+    if (peers.alive().length > 1 || this.#isSearching(now)) return false;
+    if (hasFoundCluster) return true;
+    const maySoonFindPeers = now < config.startedAt + HOLD_TIMEOUT_MS;
+    return !maySoonFindPeers && !peers.hasUnreached;
   }
 
   #isSearching(now: MonotonicMs): boolean {

@@ -96,9 +96,8 @@ export class NonMemberForwarding implements Disposable {
   #unary(definition: Definition, route: Route, local: Unary): Unary {
     const method = definition.path.slice(1);
     return (context, call) => {
-      // A forwarded renewal would renew this node's certificate for the caller's key.
-      const isRenewal = method === 'funk.v1.Security/IssueCertificate' && (call.request as Fields)['token'] === '';
-      if (call.hops > 0 || isRenewal || !this.#needsUpstream(route, call.caller)) return local(context, call);
+      const isLocal = call.hops > 0 || isAboutCertificate(context, method, call);
+      if (isLocal || !this.#needsUpstream(route, call.caller)) return local(context, call);
       this.forwarded += 1;
       if (route === 'merge') return this.#merge(definition, local, call);
       const forward = (): Promise<unknown> => this.#forward(definition, call);
@@ -181,4 +180,10 @@ export class NonMemberForwarding implements Disposable {
       };
     };
   }
+}
+
+/** These calls must never be forwarded, because the other node would describe or renew this node's certificate. */
+function isAboutCertificate({ identity }: HandlerContext, method: string, { request }: UnaryCall<unknown>): boolean {
+  if (method === 'funk.v1.Security/WhoAmI') return identity !== undefined;
+  return method === 'funk.v1.Security/IssueCertificate' && (request as Fields)['token'] === '';
 }

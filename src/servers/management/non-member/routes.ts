@@ -4,7 +4,7 @@ import type { Services } from '../../../api/management/methods.ts';
 /**
  * - `local`: the method is about this node or gossip, or its handler forwards it to a named node.
  * - `forward`: another node serves the call.
- * - `store`: the handler reaches the store over a peer link. The call is forwarded only if that link is not usable.
+ * - `store`: the handler reads keys or users over a peer link. The call is forwarded only if that link is not usable.
  * - `merge`: the response describes this node, and is completed with the cluster's state if that is available.
  */
 export type Route = 'local' | 'forward' | 'store' | 'merge';
@@ -69,7 +69,7 @@ export const ROUTES: { readonly [Service in keyof Services]: Readonly<Record<key
     ListUsers: 'store',
     ChangeUser: 'store',
     ChangeRole: 'store',
-    WhoAmI: 'local',
+    WhoAmI: 'forward',
     ReadAudit: 'local',
     FinishSecuring: 'local',
   },
@@ -78,10 +78,10 @@ export const ROUTES: { readonly [Service in keyof Services]: Readonly<Record<key
     Pause: 'forward',
     Resume: 'forward',
     ReadEvents: 'local',
-    ListEntities: 'local',
-    GetEntity: 'local',
-    ListFailingAlarms: 'local',
-    DeleteEntity: 'local',
+    ListEntities: 'store',
+    GetEntity: 'store',
+    ListFailingAlarms: 'store',
+    DeleteEntity: 'store',
     Reload: 'local',
   },
   'funk.v1.Ownership': {
