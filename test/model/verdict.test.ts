@@ -52,7 +52,9 @@ describe('the cluster health verdict', () => {
       ['fault', 'warning', 'warning'],
     );
     assert.match(found[0].text, /^No quorum: 2 of 3 voters are missing: n2, n4\./);
-    assert.deepEqual([found[0].advice, found[0].forMs], ['Start one of them.', 3_000]);
+    assert.match(found[0].text, /or n1 is cut off and its view is stale/);
+    assert.match(found[0].advice, /^Run funkctl status on n2, .* Otherwise, start one of them\.$/);
+    assert.equal(found[0].forMs, 3_000);
   });
 
   it('names the host on which to restart a voter', () => {

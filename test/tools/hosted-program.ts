@@ -24,11 +24,13 @@ export interface Ended {
 export class HostedProgram {
   readonly #program: string;
   readonly #environment: NodeJS.ProcessEnv;
+  readonly #wrap: readonly string[];
   #host: SpawnedProcess | undefined;
   #last: Promise<unknown> = Promise.resolve();
 
-  /** The host process starts on the first run, and does not keep the test process alive. */
-  constructor(program: string, environment: NodeJS.ProcessEnv = process.env) {
+  /** The host process starts on the first run, and does not keep the test process alive. `wrap` is a command prefix. */
+  constructor(program: string, environment: NodeJS.ProcessEnv = process.env, wrap: readonly string[] = []) {
+    this.#wrap = wrap;
     this.#program = program;
     this.#environment = environment;
   }
@@ -41,7 +43,8 @@ export class HostedProgram {
   }
 
   async #runNow(run: Run): Promise<Ended> {
-    this.#host ??= new SpawnedProcess(process.execPath, [HOST, this.#program], {
+    const [executable = '', ...args] = [...this.#wrap, process.execPath, HOST, this.#program];
+    this.#host ??= new SpawnedProcess(executable, args, {
       env: this.#environment,
       ipc: true,
       showsErrors: true,

@@ -87,6 +87,23 @@ describe('handler events', () => {
     mock.timers.reset();
   });
 
+  it('keep joins and departures that later events in the same burst would hide', (t) => {
+    t.mock.timers.enable({ apis: ['setTimeout'] });
+    const delivered: string[] = [];
+    const events = new AgentEvents(AS_AGENTS, failTest);
+    events.subscribe((one) => 'members' in one && delivered.push(`${one.event} ${one.members[0]?.tags.get('v')}`));
+    type Kind = Extract<NodeEvent, { member: Member }>['kind'];
+    const burst = (...changes: (readonly [Kind, string])[]): string => {
+      for (const [kind, version] of changes) events.note({ kind, member: member('a', [['v', version]]) });
+      t.mock.timers.tick(1_000);
+      return delivered.splice(0).join(', ');
+    };
+    assert.equal(burst(['memberJoined', '1'], ['memberUpdated', '2']), 'member-join 2, member-update 2');
+    assert.equal(burst(['memberFailed', '2'], ['memberJoined', '2']), '');
+    assert.equal(burst(['memberLeft', '2'], ['memberJoined', '3']), 'member-leave 2, member-join 3');
+    assert.equal(burst(['memberLeft', '3'], ['memberReaped', '3']), 'member-leave 3, member-reap 3');
+  });
+
   it('19.2: keep only the latest coalescable user event of each name, and deliver other user events immediately', () => {
     mock.timers.enable({ apis: ['setTimeout'] });
     const told: AgentEvent[] = [];

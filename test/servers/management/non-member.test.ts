@@ -1,0 +1,91 @@
+/** Tests a non-member's forwarding, and readers of a node that has just started, with fake nodes on loopback. */
+import assert from 'node:assert/strict';
+import { describe, it, type TestContext } from 'node:test';
+import { connectManagement, openClusterReader } from '../../../src/client.ts';
+import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
+import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
+import { until } from '../../support/until.ts';
+import { type ClusterOfTwo, clusterOfTwo, type ServedNode, serve } from './cluster-of-two.ts';
+
+async function serveNonMember(t: TestContext, { leader }: ClusterOfTwo): Promise<ServedNode> {
+  const self = fakeMember({ name: 'web', raft: '', tags: { 'fn.role': 'non-member' } });
+  const node = await serve(
+    new FakeNodeHandle({
+      ...fakeView({ id: 'web', leader: 'n1' }),
+      kind: 'non-member',
+      role: 'NonMember',
+      leader: undefined,
+      shardMap: undefined,
+      configuration: EMPTY_CONFIGURATION,
+      members: [...leader.handle.view().members.map((member) => ({ ...member, raft: '' as const })), self],
+    }),
+  );
+  t.after(() => node.server.close());
+  return node;
+}
+
+describe('a non-member', () => {
+  it('uses the voters only while it is asked, with one watch for all watchers', async (t) => {
+    await using cluster = await clusterOfTwo();
+    const { address } = await serveNonMember(t, cluster);
+    const total = (field: 'connectionsAccepted' | 'streams'): number =>
+      cluster.leader.server.stats()[field] + cluster.follower.server.stats()[field];
+    using client = await connectManagement(address);
+    await client.endpoints();
+    assert.equal(total('connectionsAccepted'), 0);
+    const watches = Array.from({ length: 10 }, () => client.watch());
+    for (const { value } of await Promise.all(watches.map((watch) => watch.next())))
+      assert.equal(value?.kind === 'status' && value.status.leaderId, 'n1');
+    assert.equal(total('streams'), 1);
+    await Promise.all(watches.map((watch) => watch.return()));
+    await until(() => total('streams') === 0);
+  });
+
+  it('prefers a voter with a leader, and then returns what is left', async (t) => {
+    await using cluster = await clusterOfTwo();
+    cluster.follower.handle.change({ leader: undefined });
+    using client = await connectManagement((await serveNonMember(t, cluster)).address);
+    const maps = await Promise.all(Array.from({ length: 100 }, () => client.shardMap({ ownersOnly: true })));
+    assert.ok(maps.every(({ map, mayBeStale }) => map !== null && !mayBeStale));
+    assert.equal((await client.members()).members[0]?.role, 'Leader');
+    const watch = client.watch();
+    await watch.next();
+
+    await cluster.leader.server.close();
+    assert.equal((await client.shardMap({ ownersOnly: true })).mayBeStale, true);
+    for await (const change of watch) if (change.kind === 'status' && change.status.leaderId === '') break;
+
+    await cluster.follower.server.close();
+    await assert.rejects(client.shardMap(), /this non-member cannot reach a voter/);
+    assert.match((await client.status()).status.problems[0] ?? '', /cannot reach a voter/);
+    assert.equal((await client.members()).members[0]?.role, 'Unknown');
+  });
+});
+
+describe('a reader', () => {
+  it('keeps the members that a new node has not found yet, for a limited time', async () => {
+    await using cluster = await clusterOfTwo([{ name: 'web', raft: '', tags: { 'ep.shop': '127.0.0.1:80' } }]);
+    const { leader, follower } = cluster;
+    await using reader = openClusterReader(leader.address);
+    await reader.waitForEndpoint('shop');
+    const members = follower.handle.view().members.filter(({ name }) => name !== 'web');
+    follower.handle.change({
+      members: members.map((member) => ({ ...member, knownSince: follower.handle.now() - 29_900 })),
+    });
+    const sizes: number[] = [];
+    reader.subscribe(() => reader.watched === follower.address && sizes.push(reader.endpoints('shop').size));
+    await leader.server.close();
+    await until(() => sizes.includes(0));
+    assert.equal(sizes[0], 1);
+  });
+
+  it('keeps the same member list while only other things change', async () => {
+    await using cluster = await clusterOfTwo();
+    await using reader = openClusterReader(cluster.leader.address);
+    const { members } = await reader.ready();
+    cluster.leader.handle.change({ leader: undefined });
+    cluster.leader.handle.emit({ kind: 'warning', text: 'the view has changed' });
+    await until(() => reader.leader === undefined);
+    assert.equal(reader.members, members);
+  });
+});
