@@ -1,13 +1,22 @@
 /** Makes commands give the same result through every kind of node, or say why they cannot. */
-import { CallRefusedError, type ManagementClient, type NodeStatus } from '../../src/client.ts';
-import { connectToFirst, runAndClose, withNode } from './connection.ts';
+import {
+  type ClusterMember,
+  connectManagement,
+  type ManagementClient,
+  type MemberList,
+  type NodeStatus,
+} from '../../src/client.ts';
+import { runAndClose, withNode } from './connection.ts';
 import { EXIT_REFUSED, ExitError } from './exit-codes.ts';
 import type { GlobalOptions } from './options.ts';
 import { printable, printNotice } from './output.ts';
 
-const VOTERS_TRIED_MAX = 5;
+const VOTERS_TRIED_MAX = 3;
+const CONNECT_TIMEOUT_MS = 2_000;
 
 type Work<T> = (client: ManagementClient) => Promise<T>;
+/** Returns the nodes to try instead of the connected one, whose status is given. */
+type ChooseNodes = (client: ManagementClient, status: NodeStatus) => Promise<readonly ClusterMember[]>;
 
 /**
  * Like `withNode`, but connects to a voter if the user has a certificate, because only voters are trusted to forward
@@ -22,27 +31,57 @@ export function withReplica<T>(options: GlobalOptions, work: Work<T>): Promise<T
   return withNodeOfKind(['voter', 'non-voter'], options, work);
 }
 
-function withNodeOfKind<T>(kinds: readonly string[], options: GlobalOptions, work: Work<T>): Promise<T> {
-  return withNode(options, async (client) => {
-    const hasCertificate = client.credentials?.certificate !== undefined;
-    const voter = hasCertificate ? await connectToFirst(await findVoters(client, kinds), options) : undefined;
-    return await (voter === undefined ? work(client) : runAndClose(voter, work));
+/**
+ * Connects for a command that acts on the node `name`, or on the called node if it is undefined. A non-member is called
+ * directly, because a service node cannot check a forwarded certificate.
+ */
+export function withTarget<T>(name: string | undefined, options: GlobalOptions, work: Work<T>): Promise<T> {
+  if (name === undefined) return withNode(options, work);
+  return withChosenNode(options, work, async (client, { kind, nodeId }) => {
+    if (nodeId === name) return [];
+    const list = await client.members({ status: 'alive' });
+    const target = list.members.filter((member) => member.name === name && member.kind === 'non-member');
+    return target.length > 0 || kind === 'voter' ? target : votersIn(list);
   });
 }
 
-/** Returns the addresses to use instead of the connected node. There are none if it is of one of the given kinds. */
-async function findVoters(client: ManagementClient, kinds: readonly string[]): Promise<string[]> {
-  try {
-    if (kinds.includes((await client.status()).status.kind)) return [];
-    const { members, leaderId } = await client.members({ status: 'alive' });
-    const voters = members.filter(({ kind, managementAddress }) => kind === 'voter' && managementAddress !== '');
-    const leader = voters.filter(({ name }) => name === leaderId);
-    return (leader.length > 0 ? leader : voters).slice(0, VOTERS_TRIED_MAX).map((voter) => voter.managementAddress);
-  } catch (error) {
-    // The user may have access to keys, but not to the member list.
-    if (error instanceof CallRefusedError) return [];
-    throw error;
+function withNodeOfKind<T>(kinds: readonly string[], options: GlobalOptions, work: Work<T>): Promise<T> {
+  return withChosenNode(options, work, async (client, { kind }) =>
+    kinds.includes(kind) ? [] : votersIn(await client.members({ status: 'alive' })),
+  );
+}
+
+function votersIn({ members, leaderId }: MemberList): readonly ClusterMember[] {
+  const voters = members.filter(({ kind }) => kind === 'voter');
+  const leader = voters.filter(({ name }) => name === leaderId);
+  return leader.length > 0 ? leader : voters.slice(0, VOTERS_TRIED_MAX);
+}
+
+function withChosenNode<T>(options: GlobalOptions, work: Work<T>, choose: ChooseNodes): Promise<T> {
+  return withNode(options, async (client) => {
+    // The user may lack access to the member list, or a route to the other node. The first node then decides.
+    const other = await connectToChosen(client, options, choose).catch(() => undefined);
+    return await (other === undefined ? work(client) : runAndClose(other, work));
+  });
+}
+
+async function connectToChosen(
+  client: ManagementClient,
+  { timeoutMs }: GlobalOptions,
+  choose: ChooseNodes,
+): Promise<ManagementClient | undefined> {
+  const { credentials } = client;
+  if (credentials?.certificate === undefined) return undefined;
+  const { status } = await client.status();
+  for (const { name, managementAddress } of await choose(client, status)) {
+    const connectOptions = { credentials, timeoutMs, connectTimeoutMs: CONNECT_TIMEOUT_MS };
+    const other = await connectManagement(managementAddress, connectOptions).catch(() => undefined);
+    // From this machine, the published address may lead to a different node, or even a different cluster.
+    const theirs = (await other?.status().catch(() => undefined))?.status;
+    if (theirs?.nodeId === name && theirs.clusterId === status.clusterId) return other;
+    other?.close();
   }
+  return undefined;
 }
 
 export function warnIfStale({ nodeId, leaderId }: Pick<NodeStatus, 'nodeId' | 'leaderId'>): void {

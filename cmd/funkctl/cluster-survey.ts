@@ -1,5 +1,5 @@
 /** Queries all nodes of a cluster for `funkctl check`. */
-import { type ClusterMember, connectManagement, type ManagementClient } from '../../src/client.ts';
+import { CallRefusedError, type ClusterMember, connectManagement, type ManagementClient } from '../../src/client.ts';
 import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
 import { type ClusterReading, memberFacts, type NodeReading } from './checks.ts';
 
@@ -84,11 +84,17 @@ function clusterIdOf({ members, nodeId }: Pick<Overview, 'members' | 'nodeId'>):
 
 /** Omits the members of other clusters, whose leader and leases say nothing about this one. */
 async function readOverview(node: ManagementClient): Promise<Overview> {
-  const [list, { map }] = await Promise.all([node.members(), node.shardMap({ ownersOnly: true })]);
+  const [list, { map }] = await Promise.all([node.members(), node.shardMap({ ownersOnly: true }).catch(withoutMap)]);
   const clusterId = clusterIdOf(list);
   const isOurs = ({ tags }: ClusterMember): boolean =>
     clusterId === undefined || (tags[TAG_CLUSTER_ID] ?? clusterId) === clusterId;
   return { ...list, members: list.members.filter(isOurs), owners: map?.owners ?? [] };
+}
+
+/** A non-member that cannot reach a voter still knows the members to query. */
+function withoutMap(error: unknown): { readonly map: null } {
+  if (error instanceof CallRefusedError && error.reason === 'FUNK_NODE_UNREACHABLE') return { map: null };
+  throw error;
 }
 
 /** Only the nodes that test ports are asked for their tags, because gossip may not have spread the results yet. */

@@ -262,7 +262,7 @@ function storedEndpoints(clusterName: string | undefined): readonly string[] {
   return credentials.filter((one) => one.clusterName === name).flatMap(({ endpoints }) => endpoints);
 }
 
-export async function connectToFirst(
+async function connectToFirst(
   candidates: readonly (string | Endpoint)[],
   options: GlobalOptions,
 ): Promise<ManagementClient | undefined> {

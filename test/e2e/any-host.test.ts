@@ -57,13 +57,22 @@ for (const secure of [false, true])
         return hosted?.run(args) ?? cluster.funkctl(args, on(host));
       };
     };
-    await cluster.create(secure, [...COMMON, '--shards', '101'], on(1));
+    const { management } = await cluster.create(secure, [...COMMON, '--shards', '101'], on(1));
     await Promise.all(ROLES.map((role, at) => cluster.start(`n${at + 2}`, [...COMMON, ...role], on(at + 2))));
     const first = funkctlOn(1);
     await until('three voters', async () => /Voters: +3/.test((await first('status')).out));
     for (const command of ['kv put key value', 'shards set --move-cap 77'])
       assert.equal((await first(command)).code, 0);
     await until('the last shard map', async () => /^0 of 101/m.test((await first('shards plan')).out));
+    if (secure) {
+      // Unlike root, other users are unknown to a service node.
+      const token = /fnk1-\S+/.exec((await first('token create ada --permission admin')).out)?.[0] ?? '';
+      const login = await cluster.funkctl(
+        ['-e', management, 'login'],
+        [...on(1), 'sh', '-c', 'echo "$0" | "$@"', token],
+      );
+      assert.match((await first('whoami')).out, /ada/, login.err);
+    }
 
     const reads = Object.entries({ ...READS, ...(secure && SECURED_READS) });
     const failures: string[] = [];

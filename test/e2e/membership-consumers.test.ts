@@ -224,12 +224,14 @@ for (const secure of [false, true])
       await sleep(2_500);
       await stop(first);
       const alone = await cluster.funkctl(['-e', service.management, 'shards', 'settings']);
+      const check = await cluster.funkctl(['-e', service.management, 'check']);
       await cluster.start('n1', [...STEADY, ...ports]);
       using client = await clients.connectManagement(first.management, access(cluster));
       assert.equal((await client.endpoints({ filter: 'shop' })).endpoints.length, 1);
       await until(() => reader.leader === 'n1');
       assert.deepEqual(changes, ['added']);
       assert.match(alone.err, /this non-member cannot reach a voter/);
+      assert.equal(check.code, 2, check.out);
     });
 
     it('a node without a leader says that its information may be stale', async () => {

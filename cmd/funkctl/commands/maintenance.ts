@@ -8,7 +8,7 @@ import {
 } from '../../../src/model/node-certificate.ts';
 import { namedKey, poolKeyAdvice, sharedCertificateText } from '../../../src/model/removal.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
-import { withVoter } from '../any-node.ts';
+import { withTarget, withVoter } from '../any-node.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_TIMED_OUT, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -112,8 +112,7 @@ const POLL_INTERVAL_MS = 250;
  * Drains a node (by default, the one that funkctl is connected to) and prints the number of remaining shards to stderr.
  */
 export async function drainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
-  const connect = node === undefined ? withNode : withVoter;
-  const drained = await connect(options, async (client) => {
+  const drained = await withTarget(node, options, async (client) => {
     const name = node ?? (await client.status()).status.nodeId;
     const finished = new AbortController();
     const progress = options.json ? Promise.resolve() : printProgress(client, name, finished.signal);
@@ -129,8 +128,7 @@ export async function drainNode(node: string | undefined, options: GlobalOptions
 }
 
 export async function undrainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
-  const connect = node === undefined ? withNode : withVoter;
-  const undrained = await connect(options, (client) =>
+  const undrained = await withTarget(node, options, (client) =>
     client.undrain({ ...(node !== undefined && { node }), timeoutMs: options.timeoutMs }),
   );
   if (options.json) return printJson({ nodeId: undrained, drained: false });
@@ -211,6 +209,7 @@ const RETRYABLE: ReadonlySet<string> = new Set([
   'FUNK_REFUSED',
   'FUNK_NOT_LEADER',
   'FUNK_LEADER_UNREACHABLE',
+  'FUNK_NODE_UNREACHABLE',
   'FUNK_OUTCOME_UNKNOWN',
 ]);
 

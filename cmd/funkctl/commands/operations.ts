@@ -5,7 +5,7 @@ import { reloadLines } from '../../../src/model/reload-report.ts';
 import { formatDuration, formatLongDuration } from '../../../src/model/text/durations.ts';
 import { formatDurations, TIMING_CAUSE_TEXTS } from '../../../src/model/text/timing-text.ts';
 import { type Durations, electionWarning, TIMING_PROFILES, type TimingCause } from '../../../src/model/timing.ts';
-import { readClusterStatus, withVoter } from '../any-node.ts';
+import { readClusterStatus, withTarget, withVoter } from '../any-node.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -129,8 +129,7 @@ export function timingText(timing: ClusterTiming): string {
  * rejected.
  */
 export async function reloadNode(node: string | undefined, options: GlobalOptions): Promise<void> {
-  const connect = node === undefined ? withNode : withVoter;
-  const report = await connect(options, (client) => client.operations.reload(node));
+  const report = await withTarget(node, options, (client) => client.operations.reload(node));
   if (options.json) printJson(report);
   else for (const line of reloadLines(report)) printLine(printable(`${report.nodeId}: ${line}`));
   if (report.refused.length > 0) throw new ExitError(EXIT_REFUSED, 'some settings were rejected');

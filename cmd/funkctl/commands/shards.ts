@@ -9,7 +9,7 @@ import type {
 import { formatLoad } from '../../../src/model/shard-load.ts';
 import { formatDuration, parseDuration, SECOND_MS } from '../../../src/model/text/durations.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
-import { warnIfStale, warningIfStale, withVoter } from '../any-node.ts';
+import { readClusterStatus, warnIfStale, warningIfStale, withVoter } from '../any-node.ts';
 import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -208,12 +208,11 @@ const REASONS: Readonly<Record<string, (from: string) => string>> = {
 // `funkctl shards set`, `unset`, `resize` and `settings`: change and show the shard distribution settings.
 
 export async function showSettings(options: GlobalOptions): Promise<void> {
-  const { settings, map } = await withNode(
-    options,
-    warningIfStale((client) => client.shardMap({ ownersOnly: true })),
+  const [{ settings, map }] = await withNode(options, (client) =>
+    // Before version 0.7.0, a node without the settings reports the defaults, so its status must be checked.
+    Promise.all([client.shardMap({ ownersOnly: true }), readClusterStatus(client)]),
   );
-  // Before version 0.7.0, a node without the settings reports the defaults.
-  if (settings === null || (map === null && settings.version === 0))
+  if (settings === null)
     throw new ExitError(
       EXIT_REFUSED,
       "this node does not have the cluster's settings; run `funkctl status` to see why",

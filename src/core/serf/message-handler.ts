@@ -16,13 +16,18 @@ import type { SendDirect } from './query-handler.ts';
 
 const TOO_OLD_REPORT_INTERVAL_MS = 60_000;
 
+/**
+ * What to do with the user events in a peer's state. A newcomer skips them. An established member also joins the nodes
+ * that it discovers, and skips their events only if it has not been gossiping with them.
+ */
+export type OldEvents = 'deliver' | 'skip' | 'skipIfStranger';
+
 export interface MessageHandlerHost extends ExchangeDependencies {
   readonly selfName: string;
   readonly pendingQueries: PendingQueries;
   readonly broadcasts: Broadcasts;
   /** Returns true if this node is not leaving, in which case a leave intent for it is wrong. */
   isStaying(): boolean;
-  hasFoundCluster(): boolean;
   deliverEvent(event: UserEvent): void;
   reportTooOld(buffer: 'event' | 'query'): void;
 }
@@ -84,15 +89,14 @@ export class MessageHandler {
   }
 
   /** Merges the peer's state from a push/pull. Returns false if it cannot be decoded. */
-  onRemoteState(bytes: Uint8Array, isJoining: boolean, now: MonotonicMs): boolean {
+  onRemoteState(bytes: Uint8Array, oldEvents: OldEvents, now: MonotonicMs): boolean {
     const state = decodePushPull(bytes);
     if (state.kind !== 'pushPull') return false;
     const { selfName, deliverEvent } = this.#host;
     const isStaying = this.#host.isStaying();
     const refute = (): void => this.announceJoin(now);
-    // An established member also joins the newcomers that it discovers. Their latest events are not old.
-    const isEstablished = this.hasMergedState && this.#host.hasFoundCluster() && state.statusTimes.has(selfName);
-    const skipOldEvents = isJoining && !isEstablished;
+    const isStranger = !this.hasMergedState || !state.statusTimes.has(selfName);
+    const skipOldEvents = oldEvents === 'skip' || (oldEvents === 'skipIfStranger' && isStranger);
     this.hasMergedState = true;
     mergeState(this.#host, state, { selfName, isStaying, skipOldEvents, refute, deliverEvent }, now);
     return true;

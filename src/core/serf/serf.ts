@@ -41,7 +41,7 @@ import { GossipRequests } from './gossip-requests.ts';
 import { NameConflicts } from './name-conflicts.ts';
 import { QueueWatch } from './queue-watch.ts';
 import { QueryHandler, type SendDirect } from './query-handler.ts';
-import { MessageHandler } from './message-handler.ts';
+import { MessageHandler, type OldEvents } from './message-handler.ts';
 import { type ClusterRelations, StrangerFilter } from './stranger-filter.ts';
 import { TagStore } from './tag-store.ts';
 import { isFunknode, tagSources } from './tag-sources.ts';
@@ -64,7 +64,7 @@ export interface SerfOptions {
 
 /** The purpose of a pending request to SWIM. */
 type SwimCall =
-  | { readonly kind: 'join'; readonly requestId: RequestId; readonly replay: boolean }
+  | { readonly kind: 'join'; readonly requestId: RequestId; readonly oldEvents: OldEvents }
   | { readonly kind: 'reconnect' }
   | { readonly kind: 'leave' };
 
@@ -72,6 +72,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
   readonly awaitsAnswerOf: Swim['awaitsAnswerOf'] = (peer) => this.#swim.awaitsAnswerOf(peer);
   readonly #config: SerfConfig;
   readonly #random: Random;
+  readonly #hasFoundCluster: () => boolean;
   readonly #swim: Swim;
   readonly #memberRecords: MemberRecords;
   readonly #mergePolicy: MergePolicy;
@@ -107,6 +108,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     assert(problems.length === 0, `the configuration must be valid: ${problems.join('; ')}`);
     this.#config = config;
     this.#random = random;
+    this.#hasFoundCluster = hasFoundCluster;
     this.#coordinates = config.hasCoordinates ? new Coordinates(config.swim.name, random) : undefined;
     this.#tags = this.#makeTagStore();
     this.#memberRecords = new MemberRecords(config, this.#tags, (event) => {
@@ -180,7 +182,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       leaveStage: () => this.#leaveStages.stage,
       dial: (address, now) => this.#join({ kind: 'reconnect' }, [address], now),
     });
-    this.#messageHandler = this.#makeMessageHandler(hasFoundCluster);
+    this.#messageHandler = this.#makeMessageHandler();
     this.#swim = new Swim({ config: config.swim, random, delegate: this.#delegate() });
     const held = (name: string): SwimMember | undefined => this.#swim.member(name);
     this.#strangers = relations && new StrangerFilter({ relations, records: memberRecords, held });
@@ -336,7 +338,8 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
         if (this.isLeaving) this.#reply(input.requestId, { kind: 'refused', reason: 'this node is leaving' });
         else {
           const { requestId, replay = false } = input;
-          this.#join({ kind: 'join', requestId, replay }, input.addresses, now);
+          const skip = this.#hasFoundCluster() ? 'skipIfStranger' : 'skip';
+          this.#join({ kind: 'join', requestId, oldEvents: replay ? 'deliver' : skip }, input.addresses, now);
         }
         break;
       case 'leave':
@@ -392,9 +395,8 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     });
   }
 
-  #makeMessageHandler(hasFoundCluster: () => boolean): MessageHandler {
+  #makeMessageHandler(): MessageHandler {
     return new MessageHandler({
-      hasFoundCluster,
       selfName: this.name,
       memberRecords: this.#memberRecords,
       queries: this.#receivedQueries,
@@ -419,8 +421,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
         this.#tags.answer(bytes, now) ?? this.#conflicts.exchange.answer(bytes, now),
       localState: () => this.#messageHandler.localState(),
       mergeRemoteState: (bytes, isJoin, now) => {
-        const isJoining = [...this.#calls.values()].some((call) => call.kind === 'join' && !call.replay);
-        const isUsed = this.#messageHandler.onRemoteState(bytes, isJoin && isJoining, now);
+        const isUsed = this.#messageHandler.onRemoteState(bytes, isJoin ? this.#oldEventsOfJoins() : 'deliver', now);
         if (!isUsed) this.#notify({ kind: 'dropped', reason: 'serf push/pull state', from: undefined });
       },
       hasBroadcasts: () => this.#broadcasts.size > 0,
@@ -440,6 +441,12 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       mayReplaceSilent: (held, claim) => mayTakeOverName(held.meta, claim.meta),
       isFunknode: (name) => isFunknode(this.#memberRecords.get(name)),
     };
+  }
+
+  /** SWIM does not report which join a state belongs to, so the strictest rule among the pending joins applies. */
+  #oldEventsOfJoins(): OldEvents {
+    const rules = [...this.#calls.values()].flatMap((call) => (call.kind === 'join' ? [call.oldEvents] : []));
+    return (['skip', 'skipIfStranger'] as const).find((rule) => rules.includes(rule)) ?? 'deliver';
   }
 
   /** Forwards SWIM's effects and handles its replies, which may produce further effects. */

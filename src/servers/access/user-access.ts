@@ -144,7 +144,7 @@ export class UserAccess implements AccessControl, Logins {
     if (isServedWithoutLeader(need) || isIrrevocable(caller, credential)) return undefined;
     // The node may have missed a revocation while it was down, or may not have replayed it yet.
     void this.#refresh();
-    return UNVERIFIED;
+    return this.#options.isServiceNode === true ? { ...UNVERIFIED, reason: SERVICE_HAS_NO_USERS } : UNVERIFIED;
   }
 
   #missingPermission(credential: Credential, need: AccessRequirement): Refusal | undefined {
@@ -307,7 +307,7 @@ const NO_USERS_LOADED =
   'this node has had no leader since it started, so it has not loaded any users: use a certificate for the root user';
 
 const SERVICE_HAS_NO_USERS =
-  "a service node does not know the cluster's users: use another node, or a certificate for the root user";
+  "a service node does not know the cluster's users: use another node, or connect directly with root's certificate";
 
 const UNREADY: Refusal = {
   kind: 'unready',

@@ -29,7 +29,13 @@ export class MemberBatch {
   add(event: MemberEventName, member: Member): void {
     const changes: Changes = this.#pending.get(member.name) ?? new Map();
     this.#pending.set(member.name, changes);
-    if (event === 'member-leave' || event === 'member-failed') changes.clear();
+    if (event === 'member-leave' || event === 'member-failed') {
+      // If the member has returned in between, scripts know only its earlier address.
+      const earlier = changes.get('member-leave') ?? changes.get('member-failed') ?? member;
+      changes.clear();
+      changes.set(event, { ...earlier, status: member.status });
+      return;
+    }
     if (event === 'member-update' && changes.has('member-join')) changes.set('member-join', member);
     changes.set(event, member);
   }

@@ -123,7 +123,7 @@ function registerManagement(families: Families): void {
   );
   families.counter(
     'funknode_management_forwarded_total',
-    'Management calls forwarded to the leader.',
+    'Management calls forwarded to another node.',
     ({ servers }) => servers.management?.forwarded,
   );
   families.gauge(

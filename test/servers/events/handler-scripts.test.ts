@@ -102,6 +102,8 @@ describe('handler events', () => {
     assert.equal(burst(['memberFailed', '2'], ['memberJoined', '2']), '');
     assert.equal(burst(['memberLeft', '2'], ['memberJoined', '3']), 'member-leave 2, member-join 3');
     assert.equal(burst(['memberLeft', '3'], ['memberReaped', '3']), 'member-leave 3, member-reap 3');
+    assert.equal(burst(['memberJoined', '4']), 'member-join 4');
+    assert.equal(burst(['memberLeft', '4'], ['memberJoined', '5'], ['memberLeft', '5']), 'member-leave 4');
   });
 
   it('19.2: keep only the latest coalescable user event of each name, and deliver other user events immediately', () => {

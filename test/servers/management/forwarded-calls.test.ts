@@ -9,14 +9,14 @@ import { callerMetadata } from '../../../src/servers/management/non-member/forwa
 const VOTER = { kind: 'node', domain: '0'.repeat(16), role: 'voter', nodeId: 'web' as NodeId } as const;
 
 test("a non-member with a voter's certificate does not lend it to its callers", () => {
-  const seenAs = (identity: Identity | undefined, token?: string): string => {
-    const metadata = callerMetadata({ address: '', identity, token }, 'funk.v1.Node/RemoveNode');
+  const seenAs = (identity: Identity | undefined, token?: string, isServiceNode = false): string => {
+    const metadata = callerMetadata({ address: '', identity, token }, 'funk.v1.Node/RemoveNode', isServiceNode);
     const caller = callerOf({ address: '', identity: VOTER }, (name) => metadata.get(name)[0]?.toString());
     return caller.token ?? (caller.identity?.kind === 'user' ? `user "${caller.identity.user}"` : 'a voter');
   };
   assert.equal(seenAs(undefined), 'user ""');
-  assert.equal(seenAs({ ...VOTER, role: 'non-voter' }), 'user ""');
   assert.equal(seenAs({ kind: 'user', domain: VOTER.domain, user: 'ada' }), 'user "ada"');
   assert.equal(seenAs(undefined, 'secret'), 'secret');
-  assert.equal(seenAs(VOTER), 'a voter');
+  assert.throws(() => seenAs(VOTER), /cannot forward/);
+  assert.throws(() => seenAs({ kind: 'user', domain: VOTER.domain, user: 'ada' }, undefined, true), /cannot forward/);
 });

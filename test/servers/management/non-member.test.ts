@@ -41,6 +41,17 @@ describe('a non-member', () => {
     await until(() => total('streams') === 0);
   });
 
+  it('does not connect its plaintext callers to voters that require TLS', async (t) => {
+    await using cluster = await clusterOfTwo();
+    const { address, handle } = await serveNonMember(t, cluster);
+    const members = handle
+      .view()
+      .members.map((one) => ({ ...one, tags: new Map(one.tags).set('fn.plain', 'refused') }));
+    handle.change({ members });
+    using client = await connectManagement(address);
+    await assert.rejects(client.shardMap(), /it requires TLS/);
+  });
+
   it('prefers a voter with a leader, and then returns what is left', async (t) => {
     await using cluster = await clusterOfTwo();
     cluster.follower.handle.change({ leader: undefined });

@@ -80,7 +80,8 @@ export class EarlyBroadcasts {
   #areClocksKnown(now: MonotonicMs): boolean {
     const { config, serf, peers, hasFoundCluster } = this.#context;
     // The first peer may have just started too, so its clocks count only once there is nobody else to ask.
-    if (serf.hasMergedState) return hasFoundCluster || !this.#isSearching(now);
+    if (serf.hasMergedState)
+      return hasFoundCluster ? !peers.isAwaiting(now - CONNECT_TIMEOUT_MS) : !this.#isSearching(now);
     if (peers.alive().length > 1 || this.#isSearching(now)) return false;
     if (hasFoundCluster) return true;
     const maySoonFindPeers = now < config.startedAt + HOLD_TIMEOUT_MS;

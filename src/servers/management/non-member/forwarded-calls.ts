@@ -1,5 +1,6 @@
 /** Sends a non-member's unary calls and streams to another node, on behalf of their callers. */
 import { Metadata, type ServerDuplexStream, type ServiceDefinition, type ServiceError, status } from '@grpc/grpc-js';
+import { ForbiddenError } from '../../../api/access/access-errors.ts';
 import { forwardingMetadata } from '../../../api/access/forwarded-caller.ts';
 import { OutcomeUnknownError } from '../../../api/handle-errors.ts';
 import { ForwardedRefusal, NodeUnreachableError } from '../../../api/management/errors.ts';
@@ -16,20 +17,29 @@ import { abortable } from '../../../api/abortable.ts';
 export type Definition = ServiceDefinition[string];
 
 /**
- * Returns the metadata that makes the other node authorize the caller again. This node may hold a voter's certificate
- * without knowing the users, so a caller without a credential of its own is forwarded as a user that cannot exist.
+ * Returns the metadata that makes the other node authorize the caller again. This node may hold a voter's certificate,
+ * which must not stand in for a credential that it cannot check, or for a missing one.
+ * @throws {ForbiddenError} if the caller's certificate cannot be forwarded.
  */
-export function callerMetadata(caller: Caller, method: string): Metadata {
-  const { identity } = caller;
-  const isAllowedNode =
-    identity?.kind === 'node' && (identity.role === 'voter' || findPolicy(method)?.permission === 'read');
-  const named: Caller =
-    identity?.kind === 'user' || isAllowedNode
-      ? caller
-      : { ...caller, identity: { kind: 'user', domain: '', user: '' } };
+export function callerMetadata(caller: Caller, method: string, isServiceNode: boolean): Metadata {
+  const { identity, token, isOwn } = caller;
+  const permission = findPolicy(method)?.permission;
+  const isOpenToNodes = permission === 'read' || permission === 'anybody';
+  // A service node does not learn of revocations, and the metadata cannot name a node.
+  const isUnverifiable = identity?.kind === 'node' || (identity !== undefined && isServiceNode);
+  if (isUnverifiable && token === undefined && isOwn !== true && !isOpenToNodes)
+    throw new ForbiddenError('this node is not a voter, so it cannot forward this certificate: connect to a voter');
+  // No user has an empty name.
+  const named: Caller = { ...caller, identity: identity ?? { kind: 'user', domain: '', user: '' } };
   const metadata = new Metadata();
   for (const [name, value] of Object.entries(forwardingMetadata(named))) metadata.set(name, value);
   return metadata;
+}
+
+/** A response stays encoded, because decoding and encoding a large shard map would stall this node. */
+export interface ForwardedResponse {
+  readonly bytes: Buffer;
+  readonly from: UpstreamNode;
 }
 
 /** Forwards a call. If the other node fails, a read is sent to a second one, but a change is never repeated. */
@@ -37,19 +47,21 @@ export async function forwardUnary(
   upstream: Upstream,
   definition: Definition,
   call: UnaryCall<unknown>,
-): Promise<unknown> {
+): Promise<ForwardedResponse> {
   const method = definition.path.slice(1);
   const policy = findPolicy(method);
   const isRead = policy?.mutates === false && policy.isRoutine !== true;
   const deadline = earlierDeadline(call.deadline, deadlineIn(methodTimeoutMs(method)));
-  const send = async (): Promise<unknown> => {
+  const encoded = { ...definition, responseDeserialize: (bytes: Buffer) => bytes };
+  const send = async (): Promise<ForwardedResponse> => {
     const node = await upstream.find();
-    return await callUnary(node.client, definition, call.request, {
+    const bytes = await callUnary(node.client, encoded, call.request, {
       deadline,
       signal: call.signal,
-      metadata: callerMetadata(call.caller, method),
+      metadata: callerMetadata(call.caller, method, upstream.isServiceNode),
       errorOf: (error) => toError(upstream, node, error, isRead),
     });
+    return { bytes, from: node };
   };
   try {
     return await send();
@@ -76,10 +88,12 @@ export async function forwardStream(
 ): Promise<void> {
   const { path, requestStream, requestSerialize } = definition;
   const node = await upstream.find();
+  // A connection carries only 128 calls at a time, which long streams would use up.
+  const client = node.connect();
   await abortable<void>(signal, (resolve, reject) => {
-    const metadata = callerMetadata(caller, path.slice(1));
+    const metadata = callerMetadata(caller, path.slice(1), upstream.isServiceNode);
     // Responses stay encoded, because they can be large.
-    const stream = node.client.makeBidiStreamRequest(path, requestSerialize, (bytes) => bytes, metadata);
+    const stream = client.makeBidiStreamRequest(path, requestSerialize, (bytes) => bytes, metadata);
     // A client of a broken stream already treats its open requests as having an unknown outcome.
     stream.on('error', (error: ServiceError) => reject(toError(upstream, node, error, true)));
     stream.on('end', resolve);
@@ -90,7 +104,7 @@ export async function forwardStream(
       stream.unpipe(call);
       stream.cancel();
     };
-  });
+  }).finally(() => client.close());
 }
 
 function toError(upstream: Upstream, node: UpstreamNode, error: ServiceError, mayRepeat: boolean): Error {

@@ -7,7 +7,6 @@ import { present } from '../../../base/assert.ts';
 import { remainingMsUntil } from '../../../io/deadlines.ts';
 import { settledWithin } from '../../../io/with-timeout.ts';
 import type { Caller } from '../../../model/access.ts';
-import { TAG_EP_RAFT } from '../../../model/tags.ts';
 import { orRefusal } from '../handlers/clusterfunk.ts';
 import {
   callerOf,
@@ -28,6 +27,9 @@ import { Upstream } from './upstream.ts';
 
 /** A node's own status and members are most needed when the voters do not respond. */
 const MERGE_TIMEOUT_MS = 1_500;
+/** After a timeout, calls wait only briefly, until a voter responds or no call has timed out for `SILENCE_MS`. */
+const SILENT_TIMEOUT_MS = 100;
+const SILENCE_MS = 10_000;
 /** The request fields that stand for the called node if they are empty. */
 const OWN_ID_FIELDS: Readonly<Record<string, string>> = {
   'funk.v1.Node/TakeRestartPermit': 'nodeId',
@@ -52,6 +54,7 @@ export class NonMemberForwarding implements Disposable {
   readonly #context: HandlerContext;
   readonly #registries: Registries;
   readonly #upstream: Upstream;
+  #silentUntil = 0;
   /** The number of forwarded calls. */
   forwarded = 0;
 
@@ -87,10 +90,10 @@ export class NonMemberForwarding implements Disposable {
 
   #needsUpstream(route: Route, caller: Caller): boolean {
     if (route !== 'store') return true;
-    const { handle, identity } = this.#context;
+    const { identity } = this.#context;
     // A non-member's certificate from the built-in CA grants no access to the store, but the caller's token may.
     if (identity?.material.domain !== undefined && caller.token !== undefined) return true;
-    return !handle.view().endpoints.has(TAG_EP_RAFT);
+    return this.#upstream.isServiceNode;
   }
 
   #unary(definition: Definition, route: Route, local: Unary): Unary {
@@ -111,20 +114,31 @@ export class NonMemberForwarding implements Disposable {
     const field = OWN_ID_FIELDS[method];
     const given = call.request as Fields;
     const request = field !== undefined && given[field] === '' ? { ...given, [field]: id } : given;
-    const response = await forwardUnary(this.#upstream, definition, { ...call, request });
-    return NAMES_CALLED_NODE.has(method) ? { ...(response as Fields), nodeId: id } : response;
+    const { bytes, from } = await forwardUnary(this.#upstream, definition, { ...call, request });
+    // The last occurrence of a field wins. Before version 0.7.0, a node does not mark its own map as stale.
+    const own = { ...(NAMES_CALLED_NODE.has(method) && { nodeId: id }), ...(!from.hasLeader && { mayBeStale: true }) };
+    const response = Buffer.concat([bytes, definition.responseSerialize(own)]);
+    // clusterfunk's responses contain the error code that is counted.
+    return method.startsWith('managepb.') ? definition.responseDeserialize(response) : response;
   }
 
   async #merge(definition: Definition, local: Unary, call: UnaryCall<unknown>): Promise<unknown> {
     const merge = present(MERGES.get(definition.path.slice(1)), 'a merged method must have a merge function');
     // Only the called node is asked to test its peers' ports.
     const request = { ...(call.request as Fields), probe: false };
-    const forwarded = forwardUnary(this.#upstream, definition, { ...call, request }).catch((error: unknown) => error);
-    const timeoutMs = Math.min(MERGE_TIMEOUT_MS, remainingMsUntil(call.deadline) / 2);
+    const forwarded = forwardUnary(this.#upstream, definition, { ...call, request })
+      .then(({ bytes }): unknown => {
+        this.#silentUntil = 0;
+        return definition.responseDeserialize(bytes);
+      })
+      .catch((error: unknown) => error);
+    const limitMs = performance.now() < this.#silentUntil ? SILENT_TIMEOUT_MS : MERGE_TIMEOUT_MS;
+    const timeoutMs = Math.min(limitMs, remainingMsUntil(call.deadline) / 2);
     const isInTime = await settledWithin(
       forwarded.then(() => undefined),
       timeoutMs,
     );
+    if (!isInTime && timeoutMs === limitMs) this.#silentUntil = performance.now() + SILENCE_MS;
     const theirs = isInTime
       ? await forwarded
       : new NodeUnreachableError(

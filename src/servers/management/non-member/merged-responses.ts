@@ -52,8 +52,7 @@ const mergeMembers: Merge<ListMembersResponse__Output> = (own, theirs) => {
 };
 
 const mergeManagepbStatus: Merge<ManagepbStatus> = (own, theirs) => {
-  if (own.error !== null) return own;
-  if (theirs instanceof Error) return { ...own, error: { errorCode: 'NO_LEADER', message: theirs.message } };
+  if (own.error !== null || theirs instanceof Error) return own;
   const { created, leaderNodeId, raftNodeCount, shardCount, shardWeight } = theirs;
   return { ...own, created, leaderNodeId, raftNodeCount, shardCount, shardWeight };
 };

@@ -16,9 +16,9 @@ import { grpcClient } from '../../../io/tls/grpc-client.ts';
 import { SecureConnect } from '../../../io/tls/secure-connect.ts';
 import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
 import { settledWithin } from '../../../io/with-timeout.ts';
-import { formatEndpoint, grpcTarget } from '../../../model/endpoint.ts';
+import { type Endpoint, formatEndpoint, grpcTarget } from '../../../model/endpoint.ts';
 import type { MemberView } from '../../../model/node-view.ts';
-import { TAG_CLUSTER_ID, TAG_ROLE } from '../../../model/tags.ts';
+import { TAG_CLUSTER_ID, TAG_EP_RAFT, TAG_PLAIN, TAG_ROLE } from '../../../model/tags.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { explainUnreachable, managementEndpoint } from '../leader-forwarder.ts';
 
@@ -35,10 +35,13 @@ export interface UpstreamNode {
   readonly name: string;
   readonly client: Client;
   readonly hasLeader: boolean;
+  /** Opens a separate channel, which the caller must close. */
+  connect(): Client;
 }
 
 export class Upstream implements Disposable {
   readonly #handle: NodeHandle;
+  readonly #identity: TlsIdentity | undefined;
   readonly #connect: SecureConnect;
   /** The open channels, by address. Each has the version of the credentials that it was opened with. */
   readonly #channels: Map<string, { readonly client: Client; readonly version: unknown }> = new Map();
@@ -50,7 +53,13 @@ export class Upstream implements Disposable {
 
   constructor(handle: NodeHandle, identity: TlsIdentity | undefined) {
     this.#handle = handle;
+    this.#identity = identity;
     this.#connect = new SecureConnect(identity);
+  }
+
+  /** Whether this node has no peer links, and therefore no access to the store or its users. */
+  get isServiceNode(): boolean {
+    return !this.#handle.view().endpoints.has(TAG_EP_RAFT);
   }
 
   /**
@@ -129,7 +138,8 @@ export class Upstream implements Disposable {
 
   async #probe(member: MemberView): Promise<UpstreamNode> {
     const { name } = member;
-    const client = this.#channelTo(member);
+    const endpoint = this.#endpointOf(member);
+    const client = this.#channelTo(endpoint);
     const { status } = await callUnary(
       client,
       loadProtos().node.GetStatus,
@@ -142,20 +152,36 @@ export class Upstream implements Disposable {
     );
     if (status?.nodeId !== name || status.kind === 'non-member' || status.clusterId !== this.#handle.view().clusterId)
       throw new Error('the node at its address is not a member of this cluster');
-    return { name, client, hasLeader: status.leaderId !== '' && status.state !== 'Stopping' && !status.isRemoved };
+    return {
+      name,
+      client,
+      connect: () => this.#open(endpoint),
+      hasLeader: status.leaderId !== '' && status.state !== 'Stopping' && !status.isRemoved,
+    };
   }
 
-  #channelTo({ tags }: MemberView): Client {
+  #endpointOf({ tags }: MemberView): Endpoint {
+    // Otherwise, callers without a credential would get past a node that requires one.
+    if (tags.get(TAG_PLAIN) === 'refused' && this.#identity?.plain !== 'refused')
+      throw new Error('it requires TLS, whereas this node still accepts plaintext connections');
     const endpoint = managementEndpoint(tags);
     if (endpoint === undefined) throw new Error('it does not publish a management endpoint');
     const problem = explainUnreachable(this.#handle.view(), tags);
     if (problem !== undefined) throw new Error(problem);
+    return endpoint;
+  }
+
+  #open(endpoint: Endpoint): Client {
+    return grpcClient(this.#connect, grpcTarget(endpoint), CHANNEL_OPTIONS);
+  }
+
+  #channelTo(endpoint: Endpoint): Client {
     const address = formatEndpoint(endpoint);
     const { version } = this.#connect;
     const open = this.#channels.get(address);
     if (open !== undefined && open.version === version) return open.client;
     open?.client.close();
-    const client = grpcClient(this.#connect, grpcTarget(endpoint), CHANNEL_OPTIONS);
+    const client = this.#open(endpoint);
     this.#channels.set(address, { client, version });
     return client;
   }
