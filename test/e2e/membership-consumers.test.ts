@@ -55,7 +55,7 @@ async function startApplication(t: TestContext, name: string, isHealthy: () => b
 
 function callWho(client: grpc.Client): Promise<string> {
   return new Promise((resolve, reject) => {
-    client.makeUnaryRequest(METHOD, toBytes, String, '', (error, name) =>
+    client.makeUnaryRequest(METHOD, toBytes, String, 'who', (error, name) =>
       error ? reject(error) : resolve(name ?? ''),
     );
   });
@@ -96,7 +96,10 @@ for (const secure of [false, true])
           await until(`${expected} in ${directory}`, () => listed() === expected || listed(), E2E_TIMEOUT_MS / 2);
         }
       };
-      const start = (id: string) => cluster.start(id, ['--join', first.gossip]);
+      // A Serf agent does not accept a failed member at a new address right away.
+      const ports = { n2: await freePort(), n3: await freePort() };
+      const start = (id: 'n2' | 'n3') =>
+        cluster.start(id, ['--join', first.gossip, '--serf-endpoint', `127.0.0.1:${ports[id]}`]);
       const [second, third] = await Promise.all([start('n2'), start('n3')]);
       await expectBackends('n1,n2,n3');
       await stop(second);
