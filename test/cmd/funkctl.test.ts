@@ -122,10 +122,10 @@ describe('funkctl: read-only commands', () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', members })));
     const { out, err } = await runHosted(['-e', node.address, 'members']);
     assert.equal(rows(out)[2]?.[1], 'NonVoter');
-    assert.match(err, /^Waiting to become voters: n2\. .* odd, .*another node must join.*\n$/);
+    assert.match(err, /may be stale\.\nWaiting to become voters: n2\. .* odd, .*another node must join.*\n$/);
     const nobodyVotes = members.map((member) => ({ ...member, raft: 'Staging' as const }));
     node.handle.change({ ...fakeView({ id: 'n1', members: nobodyVotes }), role: 'NonVoter' });
-    assert.equal((await runHosted(['-e', node.address, 'members'])).err, '');
+    assert.doesNotMatch((await runHosted(['-e', node.address, 'members'])).err, /Waiting/);
     await node.server.close();
   });
 
@@ -161,15 +161,19 @@ describe('funkctl: read-only commands', () => {
       /\n {2}\|- ep\.raft -> 10\.0\.0\.1:7947\n {2}\\- ep\.serf -> 127\.0\.0\.1:7946\n/,
     );
     assert.deepEqual(rows((await askHosted('endpoints', 'serf', '--format=plain')).out), [
-      ['Node', 'Service', 'Name', 'Endpoint'],
-      ['n1', 'demo', 'ep.serf', '127.0.0.1:7946'],
-      ['n2', 'demo', 'ep.serf', '127.0.0.1:7946'],
+      ['Node', 'Service', 'Name', 'Endpoint', 'Health'],
+      ['n1', 'demo', 'ep.serf', '127.0.0.1:7946', 'healthy'],
+      ['n2', 'demo', 'ep.serf', '127.0.0.1:7946', 'healthy'],
     ]);
     assert.equal(
       (await askHosted('endpoints', 'serf', '--format', 'namevalue', '--show-inactive')).out,
       'n1.demo.ep.serf=127.0.0.1:7946\nn2.demo.ep.serf=127.0.0.1:7946\nn3.demo.ep.serf=10.0.0.3:7946\n',
     );
-    const json = { nodeId: 'n1', service: 'demo', endpoints: [{ name: 'ep.raft', listenAddress: '10.0.0.1:7947' }] };
+    const json = {
+      nodeId: 'n1',
+      service: 'demo',
+      endpoints: [{ name: 'ep.raft', listenAddress: '10.0.0.1:7947', health: 'healthy' }],
+    };
     assert.deepEqual(JSON.parse((await askHosted('endpoints', 'raft', '--format=json')).out).n1, json);
     assert.equal((await askHosted('endpoints', '--service', 'other')).out, '');
   });

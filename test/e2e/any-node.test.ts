@@ -257,6 +257,7 @@ for (const secure of [false, true])
         (await admin.createToken({ user, roles: [role] })).token;
       callers.set("an administrator's token", {
         authorities: root.credentials.authorities,
+        domain: root.credentials.domain as string,
         token: await tokenOf('ada', 'root'),
       });
       callers.set("a reader's certificate", await logIn(addressOf(first), await tokenOf('eve', 'funknode-read')));
@@ -299,6 +300,8 @@ for (const secure of [false, true])
           nodes.map((node) => [node, new ClientConnection(endpointOf(node), { credentials, timeoutMs: 20_000 })]),
         );
         for (const connection of connections.values()) t.after(() => connection.close());
+        using client = await connectManagement(addressOf(await leaderOf()), credentials && { credentials });
+        assert.equal((await client.status()).status.role, 'Leader', 'the leader accepts the credential');
         const services: readonly ServiceDefinition[] = Object.values(loadProtos());
         const problems: string[] = [];
         for (const [name, method] of services.flatMap((service) => Object.entries(service))) {

@@ -176,7 +176,7 @@ describe('an external cluster watch', () => {
     assert.equal(other.shardMap?.version, 40);
   });
 
-  it('moves away from a node that keeps no shard map if other nodes are available', async () => {
+  it('moves away from a non-member if other nodes are available', async () => {
     const { leader, follower } = await twoNodes();
     const members = [
       { name: 'n1', management: leader.server.endpoint },
@@ -189,7 +189,8 @@ describe('an external cluster watch', () => {
     );
     open.push(() => seed.server.close());
     const watch = startWatch([seed.address]);
-    await seen(watch, () => true);
+    const first = await seen(watch, () => true);
+    assert.deepEqual([first.leader, first.shardMap?.shardCount], ['n1', 100]);
     const whole = await seen(watch, () => watch.stats().watched !== seed.address);
     assert.equal(whole.leader, 'n1');
     assert.ok(

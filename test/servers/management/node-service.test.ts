@@ -205,7 +205,16 @@ describe('funk.v1.Node: LocateKey', () => {
     const locate = (request: object) => callRaw(node, 'LocateKey', request);
     const expected = (shard: number, keyType = 'text') => {
       const owner = map.owners[map.ownerOf[shard] as number]?.node;
-      return { shard, shardCount, owner, epoch: map.epochs[shard], mapVersion, shardHash: 'crc64', keyType };
+      return {
+        shard,
+        shardCount,
+        owner,
+        epoch: map.epochs[shard],
+        mapVersion,
+        shardHash: 'crc64',
+        keyType,
+        mayBeStale: false,
+      };
     };
     for (const text of ['cart-17', 'blåbær', '']) {
       assert.deepEqual(await locate({ text }), expected(shardOfString(text, shardCount)));
@@ -226,6 +235,7 @@ describe('funk.v1.Node: LocateKey', () => {
       mapVersion,
       shardHash: 'crc64',
       keyType: 'integer',
+      mayBeStale: false,
     };
     assert.deepEqual(await locate({ integer: '5', shardCount: 3 }), next);
     node.handle.change({ shardMap: { ...map, shardHash: 'murmur3' } });

@@ -1,5 +1,6 @@
 /** Implements the methods of funk.v1.Security for users, their permissions and the audit log. */
 import { Buffer } from 'node:buffer';
+import { toAccessError } from '../../../api/access/access-errors.ts';
 import { changeAuth, readAuth } from '../../../api/access/auth-store.ts';
 import { RefusedError } from '../../../api/handle-errors.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
@@ -20,6 +21,7 @@ import type { KeyRange } from '../../../model/kv.ts';
 import { prefixRange } from '../../../model/prefix-range.ts';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 import { AUTH_ERRORS } from '../../../wire/kv/auth-errors.ts';
+import { TAG_EP_RAFT } from '../../../model/tags.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
 
 /**
@@ -27,11 +29,15 @@ import type { HandlerContext, UnaryCall } from '../rpc.ts';
  * authenticated, and its permissions.
  */
 export async function whoAmI(
-  { access, identity }: HandlerContext,
+  { access, identity, handle }: HandlerContext,
   { caller }: UnaryCall<WhoAmIRequest__Output>,
 ): Promise<WhoAmIResponse> {
   await access.settle(caller);
   const { user = '', node = '', shown, endsAt, rights, roles, permissions } = access.principalOf(caller);
+  // A service node must not report a valid user as unknown. With the operator's CA, the caller may be a joining node.
+  const lacksUsers = identity?.material.domain !== undefined && !handle.view().endpoints.has(TAG_EP_RAFT);
+  const refusal = lacksUsers ? access.refusal(caller, { kind: 'known' }) : undefined;
+  if (refusal?.isUnverifiable === true) throw toAccessError(refusal);
   return {
     isEnforced: access.isEnforced,
     user,

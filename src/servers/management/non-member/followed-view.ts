@@ -94,13 +94,9 @@ export class FollowedView {
     const node = await this.#upstream.find();
     signal.throwIfAborted();
     const { path, requestSerialize, responseDeserialize } = loadProtos().node.Watch;
-    const stream = node.client.makeServerStreamRequest(
-      path,
-      requestSerialize,
-      responseDeserialize,
-      { packed: true },
-      new Metadata(),
-    );
+    const stream = node
+      .channel()
+      .makeServerStreamRequest(path, requestSerialize, responseDeserialize, { packed: true }, new Metadata());
     // Canceling emits an error, possibly after the loop below has ended.
     stream.on('error', () => undefined);
     const cancel = (): void => stream.cancel();

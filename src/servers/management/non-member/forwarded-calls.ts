@@ -7,6 +7,7 @@ import { ForwardedRefusal, NodeUnreachableError } from '../../../api/management/
 import { findPolicy, methodTimeoutMs } from '../../../api/management/methods.ts';
 import { callUnary } from '../../../api/management/unary-call.ts';
 import { deadlineIn, earlierDeadline } from '../../../io/deadlines.ts';
+import { whenBudgetAllows } from '../../../io/pacing/job-queues.ts';
 import type { Caller } from '../../../model/access.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { toForwardingError } from '../leader-forwarder.ts';
@@ -55,7 +56,8 @@ export async function forwardUnary(
   const encoded = { ...definition, responseDeserialize: (bytes: Buffer) => bytes };
   const send = async (): Promise<ForwardedResponse> => {
     const node = await upstream.find();
-    const bytes = await callUnary(node.client, encoded, call.request, {
+    await whenBudgetAllows();
+    const bytes = await callUnary(node.channel(), encoded, call.request, {
       deadline,
       signal: call.signal,
       metadata: callerMetadata(call.caller, method, upstream.isServiceNode),
@@ -88,6 +90,7 @@ export async function forwardStream(
 ): Promise<void> {
   const { path, requestStream, requestSerialize } = definition;
   const node = await upstream.find();
+  await whenBudgetAllows();
   // A connection carries only 128 calls at a time, which long streams would use up.
   const client = node.connect();
   await abortable<void>(signal, (resolve, reject) => {

@@ -5,6 +5,7 @@ import { indexByMethod } from '../../../api/management/methods.ts';
 import { isExpectedError } from '../../../api/management/status.ts';
 import { present } from '../../../base/assert.ts';
 import { remainingMsUntil } from '../../../io/deadlines.ts';
+import { whenBudgetAllows } from '../../../io/pacing/job-queues.ts';
 import { settledWithin } from '../../../io/with-timeout.ts';
 import type { Caller } from '../../../model/access.ts';
 import { orRefusal } from '../handlers/clusterfunk.ts';
@@ -185,6 +186,7 @@ export class NonMemberForwarding implements Disposable {
         call.once('cancelled', () => followed.release());
         followed
           .acquire()
+          .then(whenBudgetAllows)
           .then(() => {
             leave();
             if (isStopping) throw new StoppedError('the node is stopping');

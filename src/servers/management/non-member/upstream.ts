@@ -33,8 +33,10 @@ const CHANNEL_OPTIONS = { ...KV_CHANNEL_OPTIONS, ...keepaliveOptions({ timeMs: 5
 
 export interface UpstreamNode {
   readonly name: string;
-  readonly client: Client;
+  readonly address: string;
   readonly hasLeader: boolean;
+  /** Returns the shared channel. Use it at once, because a later search may close it. */
+  channel(): Client;
   /** Opens a separate channel, which the caller must close. */
   connect(): Client;
 }
@@ -72,7 +74,7 @@ export class Upstream implements Disposable {
     this.#validUntil = Number.POSITIVE_INFINITY;
     this.#result = this.#search().finally(() => {
       this.#validUntil = performance.now() + RESULT_VALID_MS;
-      this.#closeChannels(this.#current?.client);
+      this.#closeChannels(this.#current?.address);
       this.#idleTimer = setTimeout(() => this.#closeChannels(), IDLE_MS).unref();
     });
     return this.#result;
@@ -154,7 +156,8 @@ export class Upstream implements Disposable {
       throw new Error('the node at its address is not a member of this cluster');
     return {
       name,
-      client,
+      address: formatEndpoint(endpoint),
+      channel: () => this.#channelTo(endpoint),
       connect: () => this.#open(endpoint),
       hasLeader: status.leaderId !== '' && status.state !== 'Stopping' && !status.isRemoved,
     };
@@ -172,6 +175,7 @@ export class Upstream implements Disposable {
   }
 
   #open(endpoint: Endpoint): Client {
+    if (this.#isClosed) throw new StoppedError('the management server is stopping');
     return grpcClient(this.#connect, grpcTarget(endpoint), CHANNEL_OPTIONS);
   }
 
@@ -187,9 +191,9 @@ export class Upstream implements Disposable {
   }
 
   /** Calls in progress keep their connection open until they complete. */
-  #closeChannels(except?: Client): void {
+  #closeChannels(exceptAddress?: string): void {
     for (const [address, { client }] of this.#channels) {
-      if (client === except) continue;
+      if (address === exceptAddress) continue;
       client.close();
       this.#channels.delete(address);
     }

@@ -9,11 +9,6 @@ import { Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
 
-const EVENT = {
-  kind: 'gossip',
-  request: { kind: 'userEvent', name: 'hello', payload: new Uint8Array(), coalesce: false },
-} as const;
-
 test('an event from a node that has just started reaches every member, or is rejected', (t) => {
   const simulation = new Simulation(quietOptions(1, { voters: 1 }), new Trace());
   const events = t.mock.method(simulation, 'onEvent');
@@ -25,11 +20,14 @@ test('an event from a node that has just started reaches every member, or is rej
     const machine = simulation.addMachine('non-member');
     simulation.start(machine);
     simulation.runUntil(() => machine.process !== undefined, 1_000, 1);
-    simulation.request(machine, EVENT, (result) => {
+    const request = { kind: 'userEvent', name: machine.nodeId, payload: new Uint8Array(), coalesce: false } as const;
+    simulation.request(machine, { kind: 'gossip', request }, (result) => {
       outcome = result;
     });
     simulation.run(6_000);
-    return events.mock.calls.filter((call) => call.arguments[1].kind === 'userEvent').length;
+    return events.mock.calls.filter(
+      ({ arguments: [, event] }) => event.kind === 'userEvent' && event.name === request.name,
+    ).length;
   };
   assert.deepEqual([startAndSend(), startAndSend(), startAndSend()], [2, 3, 4]);
   for (const machine of simulation.running()) simulation.crash(machine, 'killed');
