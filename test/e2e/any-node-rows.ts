@@ -27,7 +27,6 @@ export const REQUESTS: Readonly<Record<string, object>> = {
   ChangeUser: { user: 'nobody', change: 'delete' },
   ChangeRole: { role: 'nobody', change: 'delete' },
   IssueCertificate: { token: 'invalid' },
-  ExchangeAuthority: { exchange: 'another' },
   SetTiming: { leaseMs: 1 },
   Pause: { holder: 'ada', reason: 'test', forMs: 3_600_000 },
   Resume: { holder: 'nobody' },

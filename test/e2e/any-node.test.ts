@@ -20,6 +20,7 @@ import {
 import { ClientConnection } from '../../src/client/client-connection.ts';
 import { authorizationMetadata } from '../../src/client/client-options.ts';
 import { type Endpoint, FunkNode, formatEndpoint, type Logger, type NodeOptions } from '../../src/index.ts';
+import { fingerprintOf } from '../../src/io/tls/token-text.ts';
 import { runHosted } from '../cmd/funkctl-program.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
@@ -91,7 +92,10 @@ async function callRpc(
   const stream = connection.client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata, {
     deadline: Date.now() + 20_000,
   });
-  stream.on('error', () => undefined).end(REQUESTS[name] ?? {});
+  // The ID of the current CA stands for a rotation that has ended.
+  const [authority] = connection.credentials?.authorities ?? [];
+  const rotation = { exchange: authority && fingerprintOf(authority) };
+  stream.on('error', () => undefined).end(name === 'ExchangeAuthority' ? rotation : (REQUESTS[name] ?? {}));
   const messages: { synced?: object; error?: { message: string } }[] = [];
   try {
     for await (const message of stream) {

@@ -234,7 +234,7 @@ for (const secure of [false, true])
       await until(() => reader.leader === 'n1');
       assert.deepEqual(changes, ['added']);
       assert.match(alone.err, /this non-member cannot reach a voter/);
-      assert.equal(check.code, 2, check.out);
+      assert.match(check.out, /nodes: 1 node responds/);
     });
 
     it('a node without a leader says that its information may be stale', async () => {

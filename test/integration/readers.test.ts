@@ -6,10 +6,29 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { openClusterReader } from '../../src/client.ts';
 import { FunkNode, formatEndpoint, type NodeOptions } from '../../src/index.ts';
+import { until } from '../support/until.ts';
 
 const timeoutSignal = (): AbortSignal => AbortSignal.timeout(60_000);
 
 describe('readers of one cluster', { timeout: 240_000 }, () => {
+  it('list all services on a node that has just joined, even if they outnumber the other nodes', async (t) => {
+    const start = async (options: NodeOptions): Promise<FunkNode> => {
+      const common = { clusterName: `services-${process.pid}`, interface: '127.0.0.1', inMemory: true };
+      const node = new FunkNode({ ...common, thread: 'caller', ...options });
+      t.after(() => node.stop());
+      await node.start();
+      await node.ready({ timeoutMs: 15_000 });
+      return node;
+    };
+    const first = await start({ bootstrap: true });
+    const join = [...first.endpoints('serf').values()].map(formatEndpoint);
+    for (let count = 1; count <= 3; count++) {
+      await until(() => first.members.every(({ tags }) => tags.has('fn.cid')));
+      const service = await start({ serviceName: 'shop', join, tag: { 'ep.shop': '127.0.0.1:80' } });
+      assert.equal(service.endpoints('shop').size, count);
+    }
+  });
+
   it('see the same state through any node, and recognize a service node as such', async () => {
     const common: NodeOptions = {
       clusterName: `readers-${process.pid}`,

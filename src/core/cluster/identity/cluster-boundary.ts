@@ -15,7 +15,7 @@ import {
   mergeStatusOf,
 } from '../../../model/merge-status.ts';
 import type { NameClaim } from '../../../model/name-claim.ts';
-import { TAG_CLUSTER_ID, TAG_MERGE, TAG_SERVICE_NAME } from '../../../model/tags.ts';
+import { TAG_CLUSTER_ID, TAG_EP_RAFT, TAG_MERGE, TAG_SERVICE_NAME } from '../../../model/tags.ts';
 import { isKvCommand } from '../../../wire/command/command.ts';
 import type { ClusterRelations, Relation } from '../../serf/serf.ts';
 import type { BaseContext } from '../base-context.ts';
@@ -126,7 +126,9 @@ export class ClusterBoundary implements ClusterRelations {
     const ours = ownMember.replica.clusterId;
     if (theirs === undefined) return 'none';
     if (theirs === ours) return 'own';
-    if (tags.get(TAG_SERVICE_NAME) !== config.clusterName) return 'stranger';
+    // A service node does not publish its cluster's name, so it can be judged only once this node has a cluster ID.
+    if (tags.get(TAG_SERVICE_NAME) !== config.clusterName)
+      return ours === undefined && !tags.has(TAG_EP_RAFT) ? 'none' : 'stranger';
     const status = mergeStatusOf(tags);
     if (status.mode === 'closed' && !areRelated(this.#status, status) && this.#isUninvited(theirs)) return 'stranger';
     return ours !== undefined && areStrangers(this.#status, status) ? 'stranger' : 'rival';
