@@ -18,8 +18,9 @@ import { trustAnchors } from './trust-anchors.ts';
  * starts with this byte.
  */
 const HANDSHAKE = 0x16;
-/** The timeout for the first byte and, separately, for the handshake. */
-const HANDSHAKE_MS = 5_000;
+const FIRST_BYTE_MS = 5_000;
+/** It includes the time for which a busy node does not read the client's last message. */
+const HANDSHAKE_MS = 10_000;
 /** A connection whose handshake could not start for this long is closed, because its client has probably given up. */
 const QUEUED_MS_MAX = 15_000;
 /** The text in the response to a plaintext HTTP request. */
@@ -150,7 +151,7 @@ export class SecureAccept implements Disposable {
     }
     const socketKey = connectionKey(socket);
     const onError = (): void => void socket.destroy();
-    const timer = setTimeout(onError, HANDSHAKE_MS);
+    const timer = setTimeout(onError, FIRST_BYTE_MS);
     const onClose = (): void => {
       clearTimeout(timer);
       if (this.#waiting.get(socketKey) === socket) this.#waiting.delete(socketKey);
