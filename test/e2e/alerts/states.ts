@@ -15,7 +15,7 @@ export interface Step extends Expectation {
   readonly summary?: RegExp;
   /** A process warning that an embedded node must emit, and that none may repeat. */
   readonly warning?: RegExp;
-  /** The nodes to ask. Default: the running ones among the first three. */
+  /** The nodes to ask. Default: the running ones among the first three, or in a scenario the last of them. */
   readonly through?: readonly number[];
   /** Whether the cluster is healthy, and only its monitoring has a problem. */
   readonly isOnlyInPrometheus?: true;

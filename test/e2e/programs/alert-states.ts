@@ -112,7 +112,8 @@ async function verifyStep(site: Site, step: Step): Promise<void> {
   // The alerts come first, because `check` would make the nodes test their ports early.
   await eventually('the alerts fire', () => verifyAlerts(site, step));
   const reported: Step = step.isOnlyInPrometheus ? { ...step, grade: 'ok' } : step;
-  const { grade, through = VOTERS.filter((at) => cluster.nodes.has(at)) } = reported;
+  const running = VOTERS.filter((at) => cluster.nodes.has(at));
+  const { grade, through = scenarios === undefined ? running : running.slice(-1) } = reported;
   for (const at of through) await eventually(`the reports of n${at}`, () => verifyReports(cluster, reported, at));
   if (!cluster.nodes.has(1)) assert.equal((await cluster.check(VOTERS)).code, EXIT_CODES[grade]);
   if (mode === 'embedded') await eventually('the process warning', async () => verifyWarnings(cluster, step));

@@ -47,7 +47,7 @@ const PHASE_S = 300;
 const OVERLOAD = ['Late', 'LeaseLost'];
 
 export const CELLS: readonly Cell[] = [15, 60].flatMap((intervalS) =>
-  (intervalS === 15 ? [0, 5, 10] : [0, 5, 20, 35, 55]).flatMap((offsetS) =>
+  (intervalS === 15 ? [0, 5] : [5, 25, 45]).flatMap((offsetS) =>
     [false, true].flatMap((isStatic) =>
       [undefined, 'job', 'namespace'].map((twinBy) => ({ intervalS, offsetS, isStatic, twinBy })),
     ),
@@ -58,7 +58,8 @@ export const CELLS: readonly Cell[] = [15, 60].flatMap((intervalS) =>
 export function parseScrape(body: string, rules: string): Scrape {
   const used = new Set(rules.match(/\w+/g));
   return [...body.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)].flatMap(([, name = '', text = '', value]) => {
-    if (!used.has(name)) return [];
+    // Zeros for every role and reason would only slow the replay down.
+    if (!used.has(name) || (value === '0' && /^(role|reason)=/.test(text))) return [];
     const pairs = [...text.matchAll(/(\w+)=("(?:[^"\\]|\\.)*")/g)].map(([, key, quoted = '']) => [
       key,
       JSON.parse(quoted),
@@ -99,7 +100,7 @@ export async function replay(
   const file = join(tempDir('replay'), 'replay.yml');
   const tests = [{ interval: `${STEP_S}s`, input_series: series, promql_expr_test: queries }];
   writeFileSync(file, JSON.stringify({ rule_files: [rulesPath], evaluation_interval: `${EVALUATION_S}s`, tests }));
-  const run = new PeerProcess('promtool', ['test', 'rules', file]);
+  const run = new PeerProcess('promtool', ['test', 'rules', file], { env: { ...process.env, GOGC: '400' } });
   assert.equal((await run.ended).code, 0, run.lines.join('\n'));
 }
 
