@@ -10,18 +10,18 @@ groups:
         expr: >-
           topk by (job, namespace, instance) (1,
           time() * group by (job, namespace, instance, cluster, node, node_kind) (label_replace(funknode_node_info, "node_kind", "$1", "kind", "(.*)"))
-          or max_over_time(funknode:target[1h]) and on (job, namespace, instance) up
+          or max_over_time(funknode:target[1h]) and on (job, namespace, instance) up == 0
           or 0 * group by (job, namespace, instance, cluster, node, node_kind) (up{node_kind=~"voter|non-voter|non-member"}))
 
       # Whether each node responds to scrapes.
       - record: funknode:up
         expr: >-
-          max by (job, namespace, instance) (up) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target)
+          max by (job, namespace, instance) (up) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target))
 
       # How reliable each node's view is.
       - record: funknode:view_rank
         expr: >-
-          max by (job, namespace, instance) (funknode_health_view_rank) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target)
+          max by (job, namespace, instance) (funknode_health_view_rank) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target))
 
       # The nodes that speak for each cluster: the leader, or else those that know it, or else all that follow the log.
       - record: funknode:witness
@@ -34,19 +34,57 @@ groups:
           group by (job, namespace, cluster, problem, severity, subject) (
           group by (job, namespace, instance, problem, severity, subject) (
           funknode_health_problem{scope="node"} or funknode_health_problem and on (job, namespace, instance) funknode:witness)
-          * on (job, namespace, instance) group_left (cluster) funknode:target)
+          * on (job, namespace, instance) group_left (cluster) topk by (job, namespace, instance) (1, funknode:target))
+
+      # The problems that no other problem explains.
+      - record: funknode:problem:unexplained
+        expr: >-
+          funknode:problem
+          unless (funknode:problem{problem="NoLeader"} and on (job, namespace, cluster) funknode:problem{problem="ClusterStopped"})
+          unless (funknode:problem{problem="NextLossStopsCluster"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
+          unless (funknode:problem{problem="NodeDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
+          unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
+          unless (funknode:problem{problem="VoterNotReplicating"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
+          unless (funknode:problem{problem="VoterNotReplicating"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"PortUnreachable|DiskFull|DiskStalled|DiskSlow"})
+          unless (funknode:problem{problem="Waiting"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|SeveralClusters|ApplicationsDown"})
+          unless (funknode:problem{problem="Waiting"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping|PortUnreachable|VoterNotReplicating|DiskFull|ApplicationUnhealthy|NodeTooSmall"})
+          unless (funknode:problem{problem="ShardsNotReassigned"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
+          unless (funknode:problem{problem="ShardsUnserved"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
+          unless (funknode:problem{problem="ApplicationsDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DatabaseDown|OwnerWithoutEntities"})
+          unless (funknode:problem{problem="ApplicationUnhealthy"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|DatabaseDown"})
+          unless (funknode:problem{problem="DatabaseDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
+          unless (funknode:problem{problem="PortUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping"})
+          unless (funknode:problem{problem="DiscoveredUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping|PortUnreachable"})
+          unless (funknode:problem{problem="RoutedRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|ShardsUnserved|ShardsNotReassigned"})
+          unless (funknode:problem{problem="StoreRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
+          unless (funknode:problem{problem="WritesSlow"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DiskSlow|DiskStalled|Late"})
+          unless (funknode:problem{problem="DiskStalled"} and on (job, namespace, cluster, subject) funknode:problem{problem="DiskSlow"})
+          unless (funknode:problem{problem="QueueStalled"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm|ApplicationsDown"})
+          unless (funknode:problem{problem="ScheduleOverdue"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm|ApplicationsDown"})
+          unless (funknode:problem{problem="ScheduleFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
+
+      # A problem that was present for about half of the last five minutes continues across short gaps.
+      - record: funknode:problem:alerting
+        expr: >-
+          funknode:problem:unexplained or last_over_time(funknode:problem:unexplained[75s])
+          and count_over_time(funknode:problem:unexplained[5m]) >= 9
+
+      # All labels of each node's target, for the alerts that concern one node.
+      - record: funknode:target:labels
+        expr: >-
+          topk by (job, namespace, cluster, node) (1, group without (cluster, node, node_needed) (up)
+          * on (job, namespace, instance) group_left (cluster, node) topk by (job, namespace, instance) (1, funknode:target))
 
       # The expiry time of Prometheus's token, which is remembered while no node responds.
       - record: funknode:token_end_timestamp_seconds
         expr: >-
-          min by (job, namespace, cluster) (max by (job, namespace, instance) (funknode_http_token_end_timestamp_seconds) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target))
+          min by (job, namespace, cluster) (max by (job, namespace, instance) (funknode_http_token_end_timestamp_seconds) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target)))
           or last_over_time(funknode:token_end_timestamp_seconds[1h]) and on (job, namespace, cluster) funknode:up
           unless on (job, namespace, cluster) funknode:up{node_kind!="non-member"} == 1
 
       - alert: FunknodeNoLeader
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="NoLeader"})
-          unless on (job, namespace, cluster) funknode:problem{problem="ClusterStopped"}
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="NoLeader"})
         for: 90s
         labels: { severity: critical, problem: NoLeader }
         annotations:
@@ -55,21 +93,20 @@ groups:
 
       - alert: FunknodeNoQuorum
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="NoQuorum"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="NoQuorum"})
         for: 90s
         labels: { severity: critical, problem: NoQuorum }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Too few voters can store writes'
           description: 'Repair the voters that are down, cut off or unable to write to their disks.'
 
-      # It starts once the same voter stays out, and continues whichever is out, even across one good sample.
+      # It starts once the same voter stays out, unlike in a rolling restart, and continues whichever is out.
       - alert: FunknodeNextLossStopsCluster
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="NextLossStopsCluster"}
-          and funknode:problem{problem="NextLossStopsCluster"} offset 45s and funknode:problem{problem="NextLossStopsCluster"} offset 90s
-          or last_over_time(funknode:problem{problem="NextLossStopsCluster"}[75s])
-          and on (job, namespace, cluster) last_over_time(ALERTS{alertname="FunknodeNextLossStopsCluster", alertstate="firing"}[2m]))
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"}
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="NextLossStopsCluster"}
+          and funknode:problem:alerting{problem="NextLossStopsCluster"} offset 45s
+          and funknode:problem:alerting{problem="NextLossStopsCluster"} offset 90s
+          or funknode:problem:alerting{problem="NextLossStopsCluster"} and on (job, namespace, cluster) last_over_time(ALERTS{problem="NextLossStopsCluster", alertstate="firing"}[2m]))
         for: 30s
         labels: { severity: warning, problem: NextLossStopsCluster }
         annotations:
@@ -78,8 +115,9 @@ groups:
 
       - alert: FunknodeNodeDown
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="NodeDown"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"}
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="NodeDown"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="NodeDown"}
         for: 2m
         labels: { severity: warning, problem: NodeDown, node: '{{ $labels.subject }}' }
         annotations:
@@ -88,8 +126,9 @@ groups:
 
       - alert: FunknodeNodeDown
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="MemberDown"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"}
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="MemberDown"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="MemberDown"}
         for: 2m
         labels: { severity: warning, problem: MemberDown, node: '{{ $labels.subject }}' }
         annotations:
@@ -98,7 +137,9 @@ groups:
 
       - alert: FunknodeNodeFlapping
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="NodeFlapping"})
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="NodeFlapping"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="NodeFlapping"}
         for: 2m
         labels: { severity: warning, problem: NodeFlapping, node: '{{ $labels.subject }}' }
         annotations:
@@ -107,9 +148,9 @@ groups:
 
       - alert: FunknodeVoterNotReplicating
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="VoterNotReplicating"}
-          unless on (job, namespace, cluster, subject) funknode:problem{problem=~"PortUnreachable|DiskFull|DiskStalled|DiskSlow"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"}
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="VoterNotReplicating"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="VoterNotReplicating"}
         for: 2m
         labels: { severity: warning, problem: VoterNotReplicating, node: '{{ $labels.subject }}' }
         annotations:
@@ -118,9 +159,9 @@ groups:
 
       - alert: FunknodeWaiting
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="Waiting"}
-          unless on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping|PortUnreachable|VoterNotReplicating|DiskFull|ApplicationUnhealthy|NodeTooSmall"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|SeveralClusters|ApplicationsDown"}
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="Waiting"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="Waiting"}
         for: 2m
         labels: { severity: warning, problem: Waiting, node: '{{ $labels.subject }}' }
         annotations:
@@ -129,7 +170,7 @@ groups:
 
       - alert: FunknodeSeveralClusters
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="SeveralClusters"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="SeveralClusters"})
         for: 90s
         labels: { severity: critical, problem: SeveralClusters }
         annotations:
@@ -138,7 +179,7 @@ groups:
 
       - alert: FunknodeClusterStopped
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="ClusterStopped"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="ClusterStopped"})
         for: 90s
         labels: { severity: critical, problem: ClusterStopped }
         annotations:
@@ -147,8 +188,7 @@ groups:
 
       - alert: FunknodeShardsNotReassigned
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="ShardsNotReassigned"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"}
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="ShardsNotReassigned"})
         for: 90s
         labels: { severity: critical, problem: ShardsNotReassigned }
         annotations:
@@ -157,18 +197,16 @@ groups:
 
       - alert: FunknodeShardsUnserved
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="ShardsUnserved"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"}
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="ShardsUnserved"})
         for: 90s
         labels: { severity: critical, problem: ShardsUnserved }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Shards are not served, because there is no lease on {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="ShardsUnserved"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Shards are not served, because there is no lease on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ShardsUnserved"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
           description: 'Check the owners'' CPU time and their connection to the leader.'
 
       - alert: FunknodeApplicationsDown
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="ApplicationsDown"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DatabaseDown|OwnerWithoutEntities"}
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="ApplicationsDown"})
         for: 90s
         labels: { severity: critical, problem: ApplicationsDown }
         annotations:
@@ -177,8 +215,9 @@ groups:
 
       - alert: FunknodeApplicationUnhealthy
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="ApplicationUnhealthy"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|DatabaseDown"}
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ApplicationUnhealthy"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ApplicationUnhealthy"}
         for: 2m
         labels: { severity: warning, problem: ApplicationUnhealthy, node: '{{ $labels.subject }}' }
         annotations:
@@ -187,7 +226,7 @@ groups:
 
       - alert: FunknodeOwnerWithoutEntities
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="OwnerWithoutEntities"})
+          funknode:problem:alerting{problem="OwnerWithoutEntities"}
         for: 90s
         labels: { severity: critical, problem: OwnerWithoutEntities, peer: '{{ $labels.subject }}' }
         annotations:
@@ -196,67 +235,61 @@ groups:
 
       - alert: FunknodeOwnerWithoutEntities
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="DatabaseDown"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"}
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="DatabaseDown"})
         for: 90s
         labels: { severity: critical, problem: DatabaseDown }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The entities on {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="DatabaseDown"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} cannot use their database'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The entities on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DatabaseDown"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} cannot use their database'
           description: 'Check that the database is reachable and writable, and that its synchronous standbys are running. The node''s /readyz page has the error.'
 
       - alert: FunknodeEntitiesUnreachable
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="EntitiesUnreachable"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="EntitiesUnreachable"})
         for: 90s
         labels: { severity: critical, problem: EntitiesUnreachable }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Entity calls to or from {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="EntitiesUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} are blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Entity calls to or from {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="EntitiesUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} are blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
           description: 'Check the firewalls and routes between these nodes, and the addresses that they advertise.'
 
       - alert: FunknodePortUnreachable
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="PortUnreachable"}
-          unless on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="PortUnreachable"})
         for: 2m
         labels: { severity: warning, problem: PortUnreachable }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Traffic to or from {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="PortUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} is blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose!="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Traffic to or from {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="PortUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} is blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose!="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
           description: 'Check the firewalls and routes between these nodes, and the addresses that they advertise.'
 
       - alert: FunknodeDiscoveredUnreachable
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="DiscoveredUnreachable"}
-          unless on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping|PortUnreachable"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="DiscoveredUnreachable"})
         for: 2m
         labels: { severity: warning, problem: DiscoveredUnreachable }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Nodes have discovered {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="DiscoveredUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} through mDNS, but cannot connect'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Nodes have discovered {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DiscoveredUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} through mDNS, but cannot connect'
           description: 'Nodes that cannot reach each other form separate clusters. Allow the gossip port for TCP and UDP in the firewalls, and check that the nodes share a network. If they are meant to be separate, give them different cluster names.'
 
       - alert: FunknodeRoutedRequestsFailing
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="RoutedRequestsFailing"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|ShardsUnserved|ShardsNotReassigned"}
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="RoutedRequestsFailing"})
         for: 90s
         labels: { severity: critical, problem: RoutedRequestsFailing }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Routed requests are failing on {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="RoutedRequestsFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Routed requests are failing on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="RoutedRequestsFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
           description: 'The console''s Routing view and funknode_routing_refusals_total show the reason.'
 
       - alert: FunknodeStoreRequestsFailing
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="StoreRequestsFailing"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"}
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="StoreRequestsFailing"})
         for: 90s
         labels: { severity: critical, problem: StoreRequestsFailing }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Key-value requests are failing on {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="StoreRequestsFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Key-value requests are failing on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="StoreRequestsFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
           description: 'The clients'' errors give the reason. Check the load on the store, and the voters'' disks and CPU time.'
 
       - alert: FunknodeWritesSlow
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="WritesSlow"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DiskSlow|DiskStalled|Late"}
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="WritesSlow"})
         for: 2m
         labels: { severity: warning, problem: WritesSlow }
         annotations:
@@ -265,7 +298,9 @@ groups:
 
       - alert: FunknodeDiskFull
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="DiskFull"})
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DiskFull"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DiskFull"}
         for: 2m
         labels: { severity: warning, problem: DiskFull, node: '{{ $labels.subject }}' }
         annotations:
@@ -274,7 +309,9 @@ groups:
 
       - alert: FunknodeDiskLow
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="DiskLow"})
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DiskLow"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DiskLow"}
         for: 2m
         labels: { severity: warning, problem: DiskLow, node: '{{ $labels.subject }}' }
         annotations:
@@ -283,26 +320,27 @@ groups:
 
       - alert: FunknodeDiskStalled
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="DiskStalled"}
-          unless on (job, namespace, cluster, subject) funknode:problem{problem="DiskSlow"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="DiskStalled"})
         for: 2m
         labels: { severity: warning, problem: DiskStalled }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Disk writes are stalling on {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="DiskStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Disk writes are stalling on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DiskStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
           description: 'Check the disk. If the leader is affected, another voter takes over when one is available.'
 
       - alert: FunknodeDiskSlow
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="DiskSlow"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="DiskSlow"})
         for: 2m
         labels: { severity: warning, problem: DiskSlow }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Disk syncs are slow on {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="DiskSlow"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Disk syncs are slow on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DiskSlow"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
           description: 'Move --data-dir to a faster disk, or reduce the load on that disk.'
 
       - alert: FunknodeLate
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="Late"})
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="Late"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="Late"}
         for: 2m
         labels: { severity: warning, problem: Late, node: '{{ $labels.subject }}' }
         annotations:
@@ -311,7 +349,7 @@ groups:
 
       - alert: FunknodeStoreFull
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="StoreFull"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="StoreFull"})
         for: 90s
         labels: { severity: critical, problem: StoreFull }
         annotations:
@@ -320,7 +358,7 @@ groups:
 
       - alert: FunknodeStoreFull
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="HistoryFull"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="HistoryFull"})
         for: 90s
         labels: { severity: critical, problem: HistoryFull }
         annotations:
@@ -329,7 +367,7 @@ groups:
 
       - alert: FunknodeStoreFull
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="StoreAlarm"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="StoreAlarm"})
         for: 90s
         labels: { severity: critical, problem: StoreAlarm }
         annotations:
@@ -338,7 +376,7 @@ groups:
 
       - alert: FunknodeStoreNearlyFull
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="StoreNearlyFull"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="StoreNearlyFull"})
         for: 2m
         labels: { severity: warning, problem: StoreNearlyFull }
         annotations:
@@ -347,7 +385,7 @@ groups:
 
       - alert: FunknodeStoreNearlyFull
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="HistoryNearlyFull"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="HistoryNearlyFull"})
         for: 2m
         labels: { severity: warning, problem: HistoryNearlyFull }
         annotations:
@@ -356,16 +394,16 @@ groups:
 
       - alert: FunknodeNodeTooSmall
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="NodeTooSmall"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="NodeTooSmall"})
         for: 2m
         labels: { severity: warning, problem: NodeTooSmall }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There is too little memory for the stored data on {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="NodeTooSmall"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There is too little memory for the stored data on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="NodeTooSmall"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
           description: 'Such a node is not promoted, and limits the quota if it is already a voter. Raise its memory limit, or set --quota-backend-bytes on it.'
 
       - alert: FunknodeZoneLossStopsCluster
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="ZoneLossStopsCluster"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="ZoneLossStopsCluster"})
         for: 2m
         labels: { severity: warning, problem: ZoneLossStopsCluster }
         annotations:
@@ -374,7 +412,7 @@ groups:
 
       - alert: FunknodePlacementRuleUnmet
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="PlacementRuleUnmet"})
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="PlacementRuleUnmet"})
         for: 2m
         labels: { severity: warning, problem: PlacementRuleUnmet }
         annotations:
@@ -383,7 +421,9 @@ groups:
 
       - alert: FunknodeCertificateOverdue
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="CertificateOverdue"})
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="CertificateOverdue"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="CertificateOverdue"}
         for: 2m
         labels: { severity: warning, problem: CertificateOverdue, node: '{{ $labels.subject }}' }
         annotations:
@@ -392,7 +432,9 @@ groups:
 
       - alert: FunknodeCertificateOverdue
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="CertificateExpired"})
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="CertificateExpired"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="CertificateExpired"}
         for: 90s
         labels: { severity: critical, problem: CertificateExpired, node: '{{ $labels.subject }}' }
         annotations:
@@ -401,47 +443,88 @@ groups:
 
       - alert: FunknodeQueueStalled
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="QueueStalled"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm|ApplicationsDown"}
+          funknode:problem:alerting{problem="QueueStalled"} unless on (job, namespace, cluster) count by (job, namespace, cluster) (funknode:problem:alerting{problem="QueueStalled"}) > 2
+          or funknode:problem:alerting{problem="QueueStalled"} and on (job, namespace, cluster, subject) ALERTS{problem="QueueStalled", alertstate="firing"}
+        for: 2m
+        labels: { severity: warning, problem: QueueStalled, queue: '{{ $labels.subject }}' }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Jobs are waiting without progress in queue {{ $labels.subject }}'
+          description: 'Start the workers. If they are running, look for jobs that hang.'
+
+      # Three or more probably have one cause, so they share an alert.
+      - alert: FunknodeQueueStalled
+        expr: >-
+          count by (job, namespace, cluster) (funknode:problem:alerting{problem="QueueStalled"}) > 2
         for: 2m
         labels: { severity: warning, problem: QueueStalled }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Jobs are waiting without progress in queue {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="QueueStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Jobs are waiting without progress in queue {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="QueueStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
           description: 'Start the workers. If they are running, look for jobs that hang.'
 
       - alert: FunknodeDeadLetters
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="DeadLetters"})
+          funknode:problem:alerting{problem="DeadLetters"} unless on (job, namespace, cluster) count by (job, namespace, cluster) (funknode:problem:alerting{problem="DeadLetters"}) > 2
+          or funknode:problem:alerting{problem="DeadLetters"} and on (job, namespace, cluster, subject) ALERTS{problem="DeadLetters", alertstate="firing"}
         for: 2m
         labels: { severity: warning, problem: DeadLetters, queue: '{{ $labels.subject }}' }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There are new dead letters in queue {{ $labels.subject }}'
           description: 'The console''s Locks view shows the error. Fix it, and retry them: funkctl queues retry --all {{ $labels.subject }}'
 
+      # Three or more probably have one cause, so they share an alert.
+      - alert: FunknodeDeadLetters
+        expr: >-
+          count by (job, namespace, cluster) (funknode:problem:alerting{problem="DeadLetters"}) > 2
+        for: 2m
+        labels: { severity: warning, problem: DeadLetters }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There are new dead letters in queue {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DeadLetters"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          description: 'The console''s Locks view shows the error. Fix it, and retry them: funkctl queues retry --all {{ with printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DeadLetters"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ . | first | label "subject" }}{{ end }}'
+
       - alert: FunknodeScheduleOverdue
         expr: >-
-          group by (job, namespace, cluster) (funknode:problem{problem="ScheduleOverdue"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm|ApplicationsDown"}
+          funknode:problem:alerting{problem="ScheduleOverdue"} unless on (job, namespace, cluster) count by (job, namespace, cluster) (funknode:problem:alerting{problem="ScheduleOverdue"}) > 2
+          or funknode:problem:alerting{problem="ScheduleOverdue"} and on (job, namespace, cluster, subject) ALERTS{problem="ScheduleOverdue", alertstate="firing"}
+        for: 2m
+        labels: { severity: warning, problem: ScheduleOverdue, schedule: '{{ $labels.subject }}' }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): A run is overdue for {{ $labels.subject }}'
+          description: 'Start a process that runs the schedule, or end the previous run if it hangs. A missed run is reported until the next one. If the schedule is no longer in use: funkctl kv del {{ $labels.subject }}/next'
+
+      # Three or more probably have one cause, so they share an alert.
+      - alert: FunknodeScheduleOverdue
+        expr: >-
+          count by (job, namespace, cluster) (funknode:problem:alerting{problem="ScheduleOverdue"}) > 2
         for: 2m
         labels: { severity: warning, problem: ScheduleOverdue }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): A run is overdue for {{ range $i, $s := printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="ScheduleOverdue"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
-          description: 'Start a process that runs the schedule, or end the previous run if it hangs. If the schedule is no longer in use: funkctl kv del {{ with printf `funknode:problem{job=%q,namespace=%q,cluster=%q,problem="ScheduleOverdue"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ . | first | label "subject" }}{{ end }}/next'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): A run is overdue for {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ScheduleOverdue"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          description: 'Start a process that runs the schedule, or end the previous run if it hangs. A missed run is reported until the next one. If the schedule is no longer in use: funkctl kv del {{ with printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ScheduleOverdue"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ . | first | label "subject" }}{{ end }}/next'
 
       - alert: FunknodeScheduleFailing
         expr: >-
-          group by (job, namespace, cluster, subject) (funknode:problem{problem="ScheduleFailing"})
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"}
+          funknode:problem:alerting{problem="ScheduleFailing"} unless on (job, namespace, cluster) count by (job, namespace, cluster) (funknode:problem:alerting{problem="ScheduleFailing"}) > 2
+          or funknode:problem:alerting{problem="ScheduleFailing"} and on (job, namespace, cluster, subject) ALERTS{problem="ScheduleFailing", alertstate="firing"}
         for: 2m
         labels: { severity: warning, problem: ScheduleFailing, schedule: '{{ $labels.subject }}' }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The latest run has failed for {{ $labels.subject }}'
           description: 'The console''s Locks view shows the error, and a successful run ends this. If the schedule is no longer in use: funkctl kv del {{ $labels.subject }}/next'
 
+      # Three or more probably have one cause, so they share an alert.
+      - alert: FunknodeScheduleFailing
+        expr: >-
+          count by (job, namespace, cluster) (funknode:problem:alerting{problem="ScheduleFailing"}) > 2
+        for: 2m
+        labels: { severity: warning, problem: ScheduleFailing }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The latest run has failed for {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ScheduleFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          description: 'The console''s Locks view shows the error, and a successful run ends this. If the schedule is no longer in use: funkctl kv del {{ with printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ScheduleFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ . | first | label "subject" }}{{ end }}/next'
+
       # A problem that newer nodes report, and that has no rule above.
       - alert: FunknodeProblem
         expr: >-
-          group by (job, namespace, cluster, problem, severity) (funknode:problem{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
+          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
         for: 2m
         labels: { severity: '{{ $labels.severity }}' }
         annotations:
@@ -472,9 +555,9 @@ groups:
       # A target that is down is not enough, because a list of targets can outlive a node that was removed.
       - alert: FunknodeScrapeFailing
         expr: >-
-          min by (job, namespace, cluster) (max by (job, namespace, instance) (funknode_health_targets_running) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target)
+          min by (job, namespace, cluster) (max by (job, namespace, instance) (funknode_health_targets_running) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target))
           and on (job, namespace, instance) funknode:witness) > sum by (job, namespace, cluster) (funknode:up)
-          and on (job, namespace, cluster) max_over_time(funknode:up[90s]) == 0
+          and on (job, namespace) max_over_time(up[90s]) == 0
           unless on (job, namespace, cluster) funknode:problem{problem=~"PortUnreachable|NodeFlapping"}
         for: 2m
         labels: { severity: warning }
@@ -500,19 +583,21 @@ groups:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Prometheus''s token has expired, so the cluster is not monitored'
           description: 'Give Prometheus a new one: funkctl token create prometheus --permission read --for 8760h'
 
+      # A rolling upgrade may take an hour.
       - alert: FunknodeHealthUnknown
         expr: >-
-          group by (job, namespace, cluster) (funknode:up{node_kind!="non-member"} == 1) unless on (job, namespace, cluster) funknode:witness
+          group by (job, namespace, cluster) (funknode:up{node_kind!="non-member"} == 1 unless on (job, namespace, instance) funknode:view_rank)
+          unless on (job, namespace, cluster) (funknode:witness unless on (job, namespace, cluster) funknode:witness offset 1h)
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): No node exports its health, so most alerts cannot fire'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Nodes are too old to export their problems, so alerts are missing'
           description: 'Upgrade the nodes, or load the rules that came with their version.'
 
       # No leader remembers the failures of a single node, or of nodes that crash together.
       - alert: FunknodeRestarting
         expr: >-
-          group by (job, namespace, cluster) (max by (job, namespace, instance) (changes(process_start_time_seconds[10m]) and on (job, namespace, instance) funknode:target) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target) > 3)
+          group by (job, namespace, cluster) (max by (job, namespace, instance) (changes(process_start_time_seconds[10m]) and on (job, namespace, instance) funknode:target) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target)) > 3)
           unless on (job, namespace, cluster) funknode:problem{problem="NodeFlapping"}
         for: 2m
         labels: { severity: warning }
@@ -523,11 +608,11 @@ groups:
       # Each voter that restarts can hand over leadership once, here and in the next rule.
       - alert: FunknodeLeaseLost
         expr: >-
-          max by (job, namespace, cluster) (max by (job, namespace, instance) (increase(funknode_sharding_lease_losses_total[10m])) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target))
-          > 3 + sum by (job, namespace, cluster) (max by (job, namespace, instance) (min_over_time(funknode_node_uptime_seconds[10m]) < bool 120) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target)
+          max by (job, namespace, cluster) (max by (job, namespace, instance) (increase(funknode_sharding_lease_losses_total[10m])) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target)))
+          > 3 + sum by (job, namespace, cluster) (max by (job, namespace, instance) (min_over_time(funknode_node_uptime_seconds[10m]) < bool 120) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target))
           unless on (job, namespace, instance) last_over_time(funknode_node_role{role=~"NonVoter|NonMember"}[10m]) == 1)
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NodeFlapping|DiskSlow|DiskStalled|Late|NoLeader|PortUnreachable"}
-        for: 2m
+          unless on (job, namespace, cluster) count_over_time(funknode:problem{problem=~"NodeFlapping|DiskSlow|DiskStalled|Late|NoLeader|PortUnreachable"}[10m]) >= 9
+        for: 3m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): A node is repeatedly losing its lease'
@@ -535,11 +620,11 @@ groups:
 
       - alert: FunknodeElections
         expr: >-
-          sum by (job, namespace, cluster) (max by (job, namespace, instance) (increase(funknode_raft_elections_won_total[10m])) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target))
-          > 3 + sum by (job, namespace, cluster) (max by (job, namespace, instance) (min_over_time(funknode_node_uptime_seconds[10m]) < bool 120) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target)
+          sum by (job, namespace, cluster) (max by (job, namespace, instance) (increase(funknode_raft_elections_won_total[10m])) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target)))
+          > 3 + sum by (job, namespace, cluster) (max by (job, namespace, instance) (min_over_time(funknode_node_uptime_seconds[10m]) < bool 120) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target))
           unless on (job, namespace, instance) last_over_time(funknode_node_role{role=~"NonVoter|NonMember"}[10m]) == 1)
-          unless on (job, namespace, cluster) funknode:problem{problem=~"NodeFlapping|DiskSlow|DiskStalled|Late|NoLeader|PortUnreachable"}
-        for: 2m
+          unless on (job, namespace, cluster) count_over_time(funknode:problem{problem=~"NodeFlapping|DiskSlow|DiskStalled|Late|NoLeader|PortUnreachable"}[10m]) >= 9
+        for: 3m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The leader changes frequently'
@@ -560,7 +645,7 @@ groups:
 
       - alert: FunknodeGossipUnreadable
         expr: >-
-          max by (job, namespace, instance) (rate(funknode_swim_dropped_total{reason=~"notEncrypted|noKeyFits|labelled|unlabelled|badLabel"}[3m])) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (funknode:target) > 0
+          max by (job, namespace, instance) (rate(funknode_swim_dropped_total{reason=~"notEncrypted|noKeyFits|labelled|unlabelled|badLabel"}[3m])) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target)) > 0
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -33,6 +33,8 @@ export interface Thresholds {
   readonly clock: Limits;
   readonly loopDelay: Limits;
   readonly certificate: Limits;
+  /** Whether to leave out the line about queues and schedules. */
+  readonly ignoreJobs?: boolean;
 }
 
 export interface NodeReading {
@@ -80,7 +82,9 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
     checkWaiting(nodes),
   ];
   const found = rules.nodeFindings(members);
-  return lines.map((line) => withFindings(line, found));
+  return lines
+    .filter(({ name }) => name !== 'jobs' || thresholds.ignoreJobs !== true)
+    .map((line) => withFindings(line, found));
 }
 
 /** Adds the findings that belong on a line, unless it already states them. */

@@ -128,6 +128,7 @@ interface CheckFlags {
   readonly clock: Limits;
   readonly loopDelay: Limits;
   readonly certificate: Limits;
+  readonly ignoreJobs?: boolean;
 }
 
 /** Creates an option that takes a warning threshold and a critical threshold. */
@@ -200,6 +201,7 @@ function addCheckVerb(funkctl: Command): void {
         parseValidity,
       ),
     )
+    .option('--ignore-jobs', 'do not check queues and schedules, for example when waiting between restarts')
     .action(async ({ format, ...thresholds }: CheckFlags, command) => {
       const options = globals(command);
       const { checkCluster } = await import('./commands/monitoring.ts');

@@ -199,7 +199,7 @@ export async function summarizeJobs(
       // Processes before version 0.7.0 update only `last`.
       succeededAt:
         Math.max(parseTime(values.get('succeeded')) ?? 0, state === 'done' ? (lastRunAt ?? 0) : 0) || undefined,
-      dueAt: (nextAt ?? 0) > (lastRunAt ?? 0) ? nextAt : undefined,
+      dueAt: nextAt !== undefined && nextAt <= (lastRunAt ?? 0) ? Number.POSITIVE_INFINITY : nextAt,
       isFailing: failedRuns > 0 && (state === 'failed' || (state !== 'done' && values.has('failing'))),
       failedRuns,
       lastError: await lastErrorIn(failedPrefix),

@@ -129,6 +129,8 @@ export interface KvServiceStats extends KvStats {
   readonly forwarded: number;
   /** The number of requests that were rejected before anything was changed. */
   readonly refused: number;
+  /** The number of those that were rejected because of overload or a missing leader. */
+  readonly unavailable?: number;
   readonly unknown: number;
   /** A histogram of the seconds from proposing a batch of writes to applying it. */
   readonly commitSeconds?: RoundTrips;

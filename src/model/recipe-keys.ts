@@ -105,7 +105,7 @@ export interface ScheduleSummary extends JobName {
   readonly lastRunAt: number | undefined;
   /** The time at which a run last succeeded. */
   readonly succeededAt: number | undefined;
-  /** The scheduled time of the next run that has not started, or Infinity if there is none. */
+  /** The scheduled time of the next run that has not started, or Infinity if none is known. */
   readonly dueAt: number | undefined;
   /** Whether an attempt has failed since the last success. */
   readonly isFailing: boolean;

@@ -58,6 +58,7 @@ function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[], more: re
   return {
     view,
     check: runChecks(reading, DEFAULTS),
+    checkWithoutJobs: runChecks(reading, { ...DEFAULTS, ignoreJobs: true }),
     top: diagnoseCluster(top.facts(0) ?? assert.fail()),
     page: diagnoseCluster(toClusterFacts(pictureOf(view))),
   };
@@ -159,4 +160,13 @@ describe('check, top, the console and the targets for alerts', () => {
       ['old'],
     );
   });
+});
+
+it('check can ignore queues and schedules', () => {
+  assert.equal(worstGrade(judge({ tags: { 'fn.health': 'deadLetters=a/b' } }, ['n1']).checkWithoutJobs), 'ok');
+});
+
+it('an application without shards is not blamed for unserved ones', () => {
+  const { top } = judge({ status: 'failed' }, ['n3'], [{ name: 'n4', raft: '', tags: { 'fn.app': 'down' } }]);
+  assert.equal(top[0].problem, 'ShardsNotReassigned');
 });

@@ -20,15 +20,19 @@ const IDENTITY = `${TARGET}, cluster, node, node_kind`;
 /** With scrapes every 60 s, a critical alert needs two bad samples and a warning three. */
 const DELAY = { fault: '90s', warning: '2m' } as const;
 const RESPONDING = 'funknode:up{node_kind!="non-member"} == 1';
+/** After Prometheus has restarted, an address can have two identities for a few minutes. */
+const ONE_TARGET = `topk by (${TARGET}) (1, funknode:target)`;
+/** Out of the 20 evaluations in five minutes. Two bad scrapes at an interval of 60 s make 8. */
+const FREQUENT = 9;
 const NODE = '{{ $labels.node }}';
 
 /** Adds the cluster and the node to a metric, which lacks them if the targets are static. */
 function identified(metric: string): string {
-  return `max by (${TARGET}) (${metric}) * on (${TARGET}) group_right group by (${IDENTITY}) (funknode:target)`;
+  return `max by (${TARGET}) (${metric}) * on (${TARGET}) group_right group by (${IDENTITY}) (${ONE_TARGET})`;
 }
 
-function problems(names: readonly string[]): string {
-  return `funknode:problem{problem${names.length === 1 ? '=' : '=~'}"${names.join('|')}"}`;
+function problems(names: readonly string[], stage = ''): string {
+  return `funknode:problem${stage}{problem${names.length === 1 ? '=' : '=~'}"${names.join('|')}"}`;
 }
 
 const RECORDS: readonly (readonly [name: string, comment: string, expr: readonly string[]])[] = [
@@ -38,7 +42,7 @@ const RECORDS: readonly (readonly [name: string, comment: string, expr: readonly
     [
       `topk by (${TARGET}) (1,`,
       `time() * group by (${IDENTITY}) (label_replace(funknode_node_info, "node_kind", "$1", "kind", "(.*)"))`,
-      `or max_over_time(funknode:target[1h]) and on (${TARGET}) up`,
+      `or max_over_time(funknode:target[1h]) and on (${TARGET}) up == 0`,
       `or 0 * group by (${IDENTITY}) (up{node_kind=~"voter|non-voter|non-member"}))`,
     ],
   ],
@@ -56,7 +60,34 @@ const RECORDS: readonly (readonly [name: string, comment: string, expr: readonly
       `group by (${CLUSTER}, problem, severity, subject) (`,
       `group by (${TARGET}, problem, severity, subject) (`,
       `funknode_health_problem{scope="node"} or funknode_health_problem and on (${TARGET}) funknode:witness)`,
-      `* on (${TARGET}) group_left (cluster) funknode:target)`,
+      `* on (${TARGET}) group_left (cluster) ${ONE_TARGET})`,
+    ],
+  ],
+  [
+    'funknode:problem:unexplained',
+    'The problems that no other problem explains.',
+    [
+      'funknode:problem',
+      ...Object.entries(PROBLEMS).flatMap(([name, { causes, localCauses }]) => [
+        ...(causes ? [`unless (${problems([name])} and on (${CLUSTER}) ${problems(causes)})`] : []),
+        ...(localCauses ? [`unless (${problems([name])} and on (${CLUSTER}, subject) ${problems(localCauses)})`] : []),
+      ]),
+    ],
+  ],
+  [
+    'funknode:problem:alerting',
+    'A problem that was present for about half of the last five minutes continues across short gaps.',
+    [
+      'funknode:problem:unexplained or last_over_time(funknode:problem:unexplained[75s])',
+      `and count_over_time(funknode:problem:unexplained[5m]) >= ${FREQUENT}`,
+    ],
+  ],
+  [
+    'funknode:target:labels',
+    "All labels of each node's target, for the alerts that concern one node.",
+    [
+      `topk by (${CLUSTER}, node) (1, group without (cluster, node, node_needed) (up)`,
+      `* on (${TARGET}) group_left (cluster, node) ${ONE_TARGET})`,
     ],
   ],
   [
@@ -103,7 +134,7 @@ const COMPUTED: readonly Alert[] = [
     expr: [
       `min by (${CLUSTER}) (${identified('funknode_health_targets_running')}`,
       `and on (${TARGET}) funknode:witness) > sum by (${CLUSTER}) (funknode:up)`,
-      `and on (${CLUSTER}) max_over_time(funknode:up[90s]) == 0`,
+      'and on (job, namespace) max_over_time(up[90s]) == 0',
       `unless on (${CLUSTER}) ${problems(['PortUnreachable', 'NodeFlapping'])}`,
     ],
     for: '2m',
@@ -129,10 +160,14 @@ const COMPUTED: readonly Alert[] = [
   },
   {
     name: 'HealthUnknown',
-    expr: [`group by (${CLUSTER}) (${RESPONDING}) unless on (${CLUSTER}) funknode:witness`],
+    comment: 'A rolling upgrade may take an hour.',
+    expr: [
+      `group by (${CLUSTER}) (${RESPONDING} unless on (${TARGET}) funknode:view_rank)`,
+      `unless on (${CLUSTER}) (funknode:witness unless on (${CLUSTER}) funknode:witness offset 1h)`,
+    ],
     for: '2m',
     severity: 'warning',
-    summary: 'No node exports its health, so most alerts cannot fire',
+    summary: 'Nodes are too old to export their problems, so alerts are missing',
     advice: 'Upgrade the nodes, or load the rules that came with their version.',
   },
   {
@@ -154,7 +189,7 @@ const COMPUTED: readonly Alert[] = [
       `max by (${CLUSTER}) (${identified('increase(funknode_sharding_lease_losses_total[10m])')})`,
       ...exceedsRestarts(),
     ],
-    for: '2m',
+    for: '3m',
     severity: 'warning',
     summary: 'A node is repeatedly losing its lease',
     advice: "The dashboard's Lost leases panel shows which. Check its CPU time and its network, or lengthen the lease.",
@@ -165,7 +200,7 @@ const COMPUTED: readonly Alert[] = [
       `sum by (${CLUSTER}) (${identified('increase(funknode_raft_elections_won_total[10m])')})`,
       ...exceedsRestarts(),
     ],
-    for: '2m',
+    for: '3m',
     severity: 'warning',
     summary: 'The leader changes frequently',
     advice:
@@ -201,7 +236,9 @@ const COMPUTED: readonly Alert[] = [
 const NEWER_PROBLEM: Alert = {
   name: 'Problem',
   comment: 'A problem that newer nodes report, and that has no rule above.',
-  expr: [`group by (${CLUSTER}, problem, severity) (funknode:problem{problem!~"${Object.keys(PROBLEMS).join('|')}"})`],
+  expr: [
+    `group by (${CLUSTER}, problem, severity) (funknode:problem:alerting{problem!~"${Object.keys(PROBLEMS).join('|')}"})`,
+  ],
   for: DELAY.warning,
   severity: '{{ $labels.severity }}',
   summary: 'The nodes report {{ $labels.problem }}',
@@ -213,7 +250,7 @@ function exceedsRestarts(): string[] {
   return [
     `> 3 + sum by (${CLUSTER}) (${identified(started)}`,
     `unless on (${TARGET}) last_over_time(funknode_node_role{role=~"NonVoter|NonMember"}[10m]) == 1)`,
-    `unless on (${CLUSTER}) ${UNSTABLE}`,
+    `unless on (${CLUSTER}) count_over_time(${UNSTABLE}[10m]) >= ${FREQUENT}`,
   ];
 }
 
@@ -223,39 +260,59 @@ function queryHere(query: string): string {
   return `printf \`${format}\` $labels.job $labels.namespace $labels.cluster | query`;
 }
 
-function alertFor([name, problem]: readonly [string, Problem]): Alert {
-  const { severity, alertPer, causes, localCauses } = problem;
-  const subjects = `${queryHere(`funknode:problem{HERE,problem="${name}"}`)} | sortByLabel "subject"`;
-  const own = '{{ $labels.subject }}';
+function alertsFor([name, problem]: readonly [string, Problem]): Alert[] {
+  const { severity, alertPer } = problem;
+  const subjects = `${queryHere(`funknode:problem:alerting{HERE,problem="${name}"}`)} | sortByLabel "subject"`;
   const all = `{{ range $i, $s := ${subjects} }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}`;
-  const first = `{{ with ${subjects} }}{{ . | first | label "subject" }}{{ end }}`;
-  const selected = problems([name]);
-  const alert: Alert = {
+  const selected = problems([name], ':alerting');
+  const firing = `ALERTS{problem="${name}", alertstate="firing"}`;
+  const joint: Alert = {
     name: problem.alert ?? name,
-    expr: [
-      `group by (${CLUSTER}${alertPer ? ', subject' : ''}) (${selected}${localCauses ? '' : ')'}`,
-      ...(localCauses ? [`unless on (${CLUSTER}, subject) ${problems(localCauses)})`] : []),
-      ...(causes ? [`unless on (${CLUSTER}) ${problems(causes)}`] : []),
-    ],
+    expr: [`group by (${CLUSTER}) (${selected})`],
     for: DELAY[severity],
     severity: GRADE_OF[severity],
-    labels: { problem: name, ...(alertPer && { [alertPer]: own }) },
-    summary: withSubject(problem.summary, alertPer ? own : all) + portsOf(name),
-    advice: withSubject(problem.advice, alertPer ? own : first),
+    labels: { problem: name },
+    summary: withSubject(problem.summary, all) + portsOf(name),
+    advice: withSubject(problem.advice, `{{ with ${subjects} }}{{ . | first | label "subject" }}{{ end }}`),
   };
-  if (name !== 'NextLossStopsCluster') return alert;
-  return {
-    ...alert,
-    comment: 'It starts once the same voter stays out, and continues whichever is out, even across one good sample.',
-    expr: [
+  if (name === 'NextLossStopsCluster') {
+    const comment =
+      'It starts once the same voter stays out, unlike in a rolling restart, and continues whichever is out.';
+    const expr = [
       `group by (${CLUSTER}) (${selected}`,
-      `and ${selected} offset 45s and ${selected} offset 90s`,
-      `or last_over_time(${selected}[75s])`,
-      `and on (${CLUSTER}) last_over_time(ALERTS{alertname="Funknode${name}", alertstate="firing"}[2m]))`,
-      ...alert.expr.slice(1),
-    ],
-    for: '30s',
+      `and ${selected} offset 45s`,
+      `and ${selected} offset 90s`,
+      `or ${selected} and on (${CLUSTER}) last_over_time(${firing}[2m]))`,
+    ];
+    return [{ ...joint, comment, expr, for: '30s' }];
+  }
+  if (alertPer === undefined) return [joint];
+  const own = '{{ $labels.subject }}';
+  const single: Alert = {
+    ...joint,
+    expr: [selected],
+    labels: { problem: name, [alertPer]: own },
+    summary: withSubject(problem.summary, own),
+    advice: withSubject(problem.advice, own),
   };
+  if (alertPer === 'peer') return [single];
+  if (alertPer === 'node') {
+    const targets = 'label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")';
+    return [
+      {
+        ...single,
+        expr: [targets, `and on (${CLUSTER}, subject) ${selected}`, `or on (${CLUSTER}, subject) ${selected}`],
+      },
+    ];
+  }
+  const many = `count by (${CLUSTER}) (${selected}) > 2`;
+  return [
+    {
+      ...single,
+      expr: [`${selected} unless on (${CLUSTER}) ${many}`, `or ${selected} and on (${CLUSTER}, subject) ${firing}`],
+    },
+    { ...joint, comment: 'Three or more probably have one cause, so they share an alert.', expr: [many] },
+  ];
 }
 
 function portsOf(name: string): string {
@@ -299,7 +356,7 @@ function formatAlert(alert: Alert): string {
 
 function rulesFile(): string {
   const records = RECORDS.map(([name, comment, expr]) => formatRule(`record: ${name}`, comment, expr));
-  const alerts = [...Object.entries(PROBLEMS).map(alertFor), NEWER_PROBLEM, ...COMPUTED].map(formatAlert);
+  const alerts = [...Object.entries(PROBLEMS).flatMap(alertsFor), NEWER_PROBLEM, ...COMPUTED].map(formatAlert);
   return `# Prometheus rules, to load with \`rule_files\` (docs/reference/alerts.md). Generated by \`npm run docs\`.
 # \`critical\`: requests are failing. \`warning\`: the cluster works, but has lost redundancy or will soon need attention.
 # A cluster is identified by the labels job, namespace and cluster. Keep the rules in one group, and in this order.

@@ -2,6 +2,7 @@
  * The problems that one node has observed. A node publishes them in its `fn.health` tag, such as
  * `stalled=n3 raft=n3:7947`, so that every node can assess the whole cluster. A healthy node has no such tag.
  */
+import { utf8 } from '../../base/bytes.ts';
 import { isNodeId, type NodeId } from '../ids.ts';
 import { isRuleTarget } from '../node-selector.ts';
 import type { ShardRule } from '../shard-settings.ts';
@@ -104,15 +105,15 @@ export interface HealthReport extends Readonly<Record<NodeList, readonly string[
 /** The maximum length of each list in a tag. */
 const ITEMS_MAX = 8;
 /** The maximum length of a tag's value. The lists are shortened until they fit. */
-const TAG_LENGTH_MAX = 1_024;
+const TAG_BYTES_MAX = 1_024;
 /** The maximum encoded length of a job's namespace, and of its name. */
-const NAME_LENGTH_MAX = 80;
+const NAME_BYTES_MAX = 80;
 
 /** Returns the value of the tag, or undefined if there is nothing to report. */
 export function formatHealthReport(report: HealthReport): string | undefined {
   for (let itemsMax = ITEMS_MAX; ; itemsMax--) {
     const text = formatFields(report, itemsMax);
-    if (itemsMax === 1 || (text?.length ?? 0) <= TAG_LENGTH_MAX) return text;
+    if (itemsMax === 1 || utf8(text ?? '').length <= TAG_BYTES_MAX) return text;
   }
 }
 
@@ -176,8 +177,8 @@ function formatJob({ namespace, name }: JobName): string {
 function encodeName(name: string): string {
   let encoded = '';
   for (const character of name) {
-    const longer = encoded + encodeURIComponent(character);
-    if (longer.length > NAME_LENGTH_MAX) return `${encoded}...`;
+    const longer = encoded + (/\p{L}/u.test(character) ? character : encodeURIComponent(character));
+    if (utf8(longer).length > NAME_BYTES_MAX) return `${encoded}...`;
     encoded = longer;
   }
   return encoded;

@@ -30,6 +30,8 @@ export interface MemberFacts {
   readonly votersMin?: number;
   /** Whether the member has failed, and the cluster does not need it to return. See {@link markDispensable}. */
   readonly isDispensable?: boolean;
+  /** Whether the member owns shards. {@link markDispensable} sets it. */
+  readonly isOwner?: boolean;
   /** The host at which the member was last seen. */
   readonly host?: string;
   readonly zone?: string;
@@ -149,9 +151,11 @@ export function markDispensable(
   const areVotersKnown = leader !== '' || members.some(({ isVoter }) => isVoter);
   const isNeeded = ({ name, isVoter, mayVote, votersMin = 0 }: MemberFacts): boolean =>
     isVoter || owners.has(name) || (mayVote === true && (!areVotersKnown || eligible < votersMin));
-  return members.map((member) =>
-    member.status === 'failed' && !isNeeded(member) ? { ...member, isDispensable: true } : member,
-  );
+  return members.map((member) => ({
+    ...member,
+    isOwner: owners.has(member.name),
+    ...(member.status === 'failed' && !isNeeded(member) && { isDispensable: true }),
+  }));
 }
 
 /** Returns the number of shards that each owner has in the active map. */

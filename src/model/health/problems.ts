@@ -371,6 +371,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'jobs',
     summary: `Jobs are waiting without progress in queue ${SUBJECT}`,
     advice: 'Start the workers. If they are running, look for jobs that hang.',
+    alertPer: 'queue',
     causes: [...NO_WRITES, 'ApplicationsDown'],
   },
   DeadLetters: {
@@ -384,7 +385,8 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'warning',
     check: 'jobs',
     summary: `A run is overdue for ${SUBJECT}`,
-    advice: `Start a process that runs the schedule, or end the previous run if it hangs. ${RETIRE_ADVICE}`,
+    advice: `Start a process that runs the schedule, or end the previous run if it hangs. A missed run is reported until the next one. ${RETIRE_ADVICE}`,
+    alertPer: 'schedule',
     causes: [...NO_WRITES, 'ApplicationsDown'],
   },
   ScheduleFailing: {

@@ -198,7 +198,8 @@ function shardFindings({ unserved, shardCount, leader, isMoving, members }: Clus
   if (unserved > 0 && leader !== '') {
     const text = unservedText(unserved, shardCount);
     const leaseless = liveNames(members, ({ name, report }) => report?.noLease.includes(name) === true);
-    const unready = liveNames(members, (member) => lacksApplication(member) || (member.report?.loading ?? 0) > 0);
+    const owners = members.filter(({ isOwner }) => isOwner !== false);
+    const unready = liveNames(owners, (member) => lacksApplication(member) || (member.report?.loading ?? 0) > 0);
     if (unready.length > 0) return [findingFor('ApplicationsDown', text)];
     return [findingFor(leaseless.length > 0 ? 'ShardsUnserved' : 'ShardsNotReassigned', text, leaseless)];
   }

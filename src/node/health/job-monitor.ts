@@ -17,6 +17,7 @@ import type { JobList, JobProblems } from '../../model/health/health-report.ts';
 import type { Revision, StoreQuery } from '../../model/kv.ts';
 import { type JobName, type JobSummaries, type QueueSummary, recipePrefix } from '../../model/recipe-keys.ts';
 import { RevisionTimes } from './revision-times.ts';
+import { utf8 } from '../../base/bytes.ts';
 
 const POLL_MS = 10_000;
 /** After a long poll, the leader rests this many times as long, up to the maximum. */
@@ -29,6 +30,9 @@ const ASSESSED_MAX = 2_000;
 const BATCH_JOBS = 25;
 const SWEEP_PAGE_KEYS = 500;
 const SWEEP_PAGES_PER_POLL = 40;
+const SWEEP_REST_MS = 60_000;
+/** An idle queue has no keys, so some namespaces are remembered although they are empty. */
+const EMPTY_NAMESPACES_MAX = 100;
 const OVERDUE_MS = 60_000;
 /** A queue is stalled if items have waited this long and none is claimed. */
 const UNCLAIMED_MS = 60_000;
@@ -41,6 +45,7 @@ interface QueueState {
   readonly summary: QueueSummary;
   /** The revision that created the oldest waiting item, or 0 if there is none. */
   readonly oldest: Revision;
+  readonly oldestId?: string | undefined;
   /** When the longest wait started. Like `progressAt`, it is on the monotonic clock. */
   readonly dueSince: number | undefined;
   readonly progressAt: number;
@@ -60,6 +65,7 @@ export class JobMonitor {
   /** The revision at which `#jobs` was known to be complete. A store that was never written to is at revision 1. */
   #searchedAt: Revision = 1;
   #sweep: { key: Uint8Array; readonly revision: Revision } | undefined;
+  #sweepAt = 0;
   /** By key prefix. */
   #queues: ReadonlyMap<string, QueueState> = new Map();
   #troubled: readonly FoundJob[] = [];
@@ -149,7 +155,9 @@ export class JobMonitor {
       namespaces: this.#namespaces,
     });
     this.#jobs = jobs;
-    this.#namespaces = new Set(jobs.map(({ namespace }) => namespace));
+    const active = new Set(jobs.map(({ namespace }) => namespace));
+    const empty = [...this.#namespaces].filter((namespace) => !active.has(namespace));
+    this.#namespaces = new Set([...empty.slice(-EMPTY_NAMESPACES_MAX), ...active]);
     if (isComplete || sweptAt === revision) {
       this.#searchedAt = revision;
       this.#sweep = undefined;
@@ -162,7 +170,7 @@ export class JobMonitor {
    */
   async #continueSweep(): Promise<Revision | undefined> {
     const sweep = this.#sweep;
-    if (sweep === undefined) return undefined;
+    if (sweep === undefined || this.#handle.now() < this.#sweepAt) return undefined;
     for (let page = 0; page < SWEEP_PAGES_PER_POLL; page++) {
       const { kvs } = await this.#range({ ...under(''), key: sweep.key, limit: SWEEP_PAGE_KEYS, keysOnly: true });
       const jobs = kvs.map(parseJob);
@@ -171,6 +179,7 @@ export class JobMonitor {
       const last = kvs[SWEEP_PAGE_KEYS - 1];
       if (last === undefined) {
         this.#sweep = undefined;
+        this.#sweepAt = this.#handle.now() + SWEEP_REST_MS;
         return sweep.revision;
       }
       const job = jobs.at(-1);
@@ -196,7 +205,7 @@ export class JobMonitor {
       const wall = this.#wall();
       const { queues, schedules } = await summarizeJobs(this.#range, { jobs: [job] }, wall, false);
       for (const { dueAt, isFailing } of schedules) {
-        // An operator has retired the schedule, or an older version runs it.
+        // An operator has retired the schedule, or only older versions have run it.
         if (dueAt === undefined) continue;
         if (wall - dueAt >= OVERDUE_MS) report('overdueSchedules');
         if (isFailing) report('failingSchedules');
@@ -228,19 +237,30 @@ export class JobMonitor {
       return kvs.map(({ key, createRevision }) => [toText(key).slice(prefix.length + folder.length), createRevision]);
     };
     const taken = new Map(await list('taken/', {}));
-    const items = await list('items/', { target: 'createRevision', order: 'ascend', limit: taken.size + 1 });
-    const oldest = items.find(([id]) => !taken.has(id))?.[1] ?? 0;
+    const before = this.#queues.get(prefix);
+    // Sorting examines every item, which is unnecessary while the oldest one is still waiting.
+    const previous = await list('items/', { key: utf8(`${prefix}items/${before?.oldestId ?? ''}`), limit: 1 });
+    const items = previous.some(([id, created]) => created === before?.oldest && !taken.has(id))
+      ? previous
+      : await list('items/', { target: 'createRevision', order: 'ascend', limit: taken.size + 1 });
+    const [oldestId, oldest = 0] = items.find(([id]) => !taken.has(id)) ?? [];
     const [timer] = await list('timers/', { limit: 1 });
     const timerAgeMs = this.#wall() - Number.parseInt(timer?.[0] ?? '', 10) || 0;
     const dueSince = now - Math.max(oldest === 0 ? 0 : this.#times.ageMs(oldest, now), timerAgeMs);
-    const before = this.#queues.get(prefix);
     const isUnchanged =
       before?.dueSince !== undefined &&
       before.oldest === oldest &&
+      before.oldestId === oldestId &&
       before.summary.claimRevision >= summary.claimRevision &&
       before.summary.counts.active === summary.counts.active &&
       before.summary.counts.waiting <= summary.counts.waiting;
-    return { summary, oldest, dueSince, progressAt: isUnchanged ? Math.max(before.progressAt, dueSince) : now };
+    return {
+      summary,
+      oldest,
+      oldestId,
+      dueSince,
+      progressAt: isUnchanged ? Math.max(before.progressAt, dueSince) : now,
+    };
   }
 
   async #hasNewDeadLetter(prefix: string): Promise<boolean> {

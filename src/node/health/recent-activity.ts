@@ -13,6 +13,7 @@ const ERRORS_WINDOW_MS = 60_000;
 /** Failures must be spread over this time, and the last one must be this recent. A failover is shorter. */
 const ERRORS_SPAN_MS = 20_000;
 const ERRORS_SHARE = 0.05;
+const ERRORS_MIN = 5;
 const FLAPS = 4;
 const FLAPS_WINDOW_MS = 600_000;
 const FAILURES_MAX = 1_024;
@@ -40,7 +41,7 @@ export class RecentActivity {
     const isRoutingFailing = this.#routed.observe(undelivered, total(routing.requests), now);
     // Stale reads are left out, because monitoring makes many of them.
     const handled = kv.proposed + kv.forwarded + kv.quorumReads + kv.leaseReads;
-    const isStoreFailing = this.#stored.observe(kv.refused + kv.unknown, handled, now);
+    const isStoreFailing = this.#stored.observe((kv.unavailable ?? 0) + kv.unknown, handled, now);
     // A node without a leader is not ready for requests, and is reported for that.
     const hasLeader = leader !== undefined;
     return {
@@ -98,6 +99,7 @@ class ErrorRate {
     this.#steps = this.#steps.filter(({ at }) => now - at < ERRORS_WINDOW_MS);
     if (step.failed + step.handled > 0) this.#steps.push(step);
     const failing = this.#steps.filter((one) => one.failed > 0);
+    if (failing.reduce((sum, one) => sum + one.failed, 0) < ERRORS_MIN) return false;
     const firstAt = failing[0]?.at ?? now;
     const lastAt = failing.at(-1)?.at ?? now;
     if (lastAt - firstAt < ERRORS_SPAN_MS || now - lastAt > ERRORS_SPAN_MS) return false;

@@ -53,8 +53,8 @@ export interface ScheduleState {
   readonly runningToken: Revision;
   /** The oldest scheduled time with a pending {@link FailedRun.retry} request. */
   readonly requested: number | undefined;
-  /** The value of the `next` key. */
-  readonly next: string | undefined;
+  /** The recorded time of the next run, or Infinity if there is none. */
+  readonly nextAt: number;
 }
 
 export interface Attempt {
@@ -110,7 +110,7 @@ export class ScheduleKeys {
       revision,
       since: Number.isNaN(since) ? undefined : since,
       record: last && parseRecord(last.text),
-      next: entries.find(({ keyText }) => keyText === this.#next)?.text,
+      nextAt: Date.parse(entries.find(({ keyText }) => keyText === this.#next)?.text ?? '') || Number.POSITIVE_INFINITY,
       recordRevision: last?.modRevision ?? 0,
       runningToken: entries.find(({ keyText }) => keyText === this.#running)?.createRevision ?? 0,
       requested: entries.map(({ keyText }) => parseTimeFromKey(keyText, this.#requests)).find((at) => at !== undefined),
@@ -124,9 +124,8 @@ export class ScheduleKeys {
     await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] });
   }
 
-  /** Records the next scheduled time, because the schedule may be new or changed. After that, each claim updates it. */
+  /** Records the next scheduled time, which each claim also does. */
   async announce(state: ScheduleState, nextAt: number): Promise<void> {
-    if ((state.next ?? NEVER) === formatNext(nextAt)) return;
     await this.#writeUnlessChanged(state, [putting(this.#next, utf8(formatNext(nextAt)))]);
   }
 

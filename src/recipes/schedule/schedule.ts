@@ -93,7 +93,9 @@ export class Schedule implements AsyncDisposable {
   #busyUntil = Number.NEGATIVE_INFINITY;
   /** The latest run's term, and earlier ones that have left work behind which listens to their signal. */
   #terms: JobTerm[] = [];
-  #hasAnnounced = false;
+  /** The revision of the run record for which this process has last corrected the next time. */
+  #announcedFor: Revision | undefined;
+  #isNew = true;
 
   constructor(context: Context, { name, times, job }: ScheduleDefinition, options: ScheduleOptions = {}) {
     if ('timeZone' in options)
@@ -186,13 +188,31 @@ export class Schedule implements AsyncDisposable {
     if (record !== undefined && retryInMs <= 0) return await this.#work(await this.#keys.claimAgain(state, record));
     if (requested !== undefined) return await this.#work(await this.#keys.claimRequested(state, requested));
     const nextAt = this.#times.next(Math.max(now, this.#handledUpTo));
-    // Only monitoring needs this write, so it must not delay or fail a run.
-    if (!this.#hasAnnounced) this.#keys.announce(state, nextAt).catch(() => undefined);
-    this.#hasAnnounced = true;
+    this.#announce(state, nextAt);
     const until = Math.min(nextAt, now + retryInMs);
     if (until === Number.POSITIVE_INFINITY) return 'exhausted';
     const abandonedInMs = record === undefined ? 0 : this.#arbiter.untilAbandonedMs(this.#periodAfter(record));
     await this.#wait(state.revision, abandonedInMs > 0 ? Math.min(until, now + abandonedInMs) : until);
+  }
+
+  /**
+   * Corrects the recorded next time if the schedule is new, or if a process with other times or an older version has
+   * left it behind. The time of a missed run stays, so that it is reported.
+   */
+  #announce(state: ScheduleState, nextAt: number): void {
+    const { nextAt: recorded, record, recordRevision } = state;
+    const isNew = this.#isNew;
+    this.#isNew = false;
+    if (recorded === nextAt || this.#announcedFor === recordRevision) return;
+    const isWrong =
+      recorded > nextAt ? isNew : recorded <= (record?.at ?? 0) || this.#times.next(recorded - 1) !== recorded;
+    if (!isWrong) return;
+    this.#announcedFor = recordRevision;
+    // Only monitoring needs this write, so it must not delay or fail a run.
+    this.#keys.announce(state, nextAt).catch(() => {
+      this.#announcedFor = undefined;
+      this.#isNew = isNew;
+    });
   }
 
   /** Returns the scheduled time that this process should run now, if there is one. */

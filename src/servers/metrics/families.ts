@@ -97,7 +97,7 @@ export class Families {
     labelNames: readonly string[],
     samples: (reading: Reading) => Iterable<Sample>,
   ): void {
-    this.#register(name, help, 'counter', (reading) => labelled(labelNames, samples(reading)));
+    this.#register(name, help, 'counter', (reading) => labelled(labelNames, samples(reading), true));
   }
 
   /**
@@ -154,8 +154,8 @@ function single(value: Value): Line[] {
   return value !== undefined && Number.isFinite(value) ? [{ labels: {}, value }] : [];
 }
 
-/** A series may appear only once in a scrape, so the last sample with the same labels wins. */
-function labelled(names: readonly string[], samples: Iterable<Sample>): Line[] {
+/** A series may appear only once in a scrape, so equal labels add up in a counter, and otherwise the last wins. */
+function labelled(names: readonly string[], samples: Iterable<Sample>, isCounter = false): Line[] {
   const lines = new Map<string, Line>();
   for (const sample of samples) {
     const value = sample.at(-1);
@@ -166,7 +166,7 @@ function labelled(names: readonly string[], samples: Iterable<Sample>): Line[] {
       labels[name] = String(sample[at]);
       key += `${sample[at]}\0`;
     }
-    lines.set(key, { labels, value });
+    lines.set(key, { labels, value: isCounter ? value + (lines.get(key)?.value ?? 0) : value });
   }
   return [...lines.values()];
 }

@@ -352,7 +352,12 @@ const WORKLOADS: readonly Scenario[] = [
       await sleep(6_000);
     },
     later: [
-      { grade: 'warning', alerts: ['ScheduleOverdue'], summary: /for \S+stopped/, cause: 'ScheduleOverdue' },
+      {
+        grade: 'warning',
+        alerts: ['ScheduleOverdue'],
+        summary: /^(?!.*hung.*stopped|.*stopped.*hung)/,
+        cause: 'ScheduleOverdue',
+      },
       { ...OK, cause: 'ScheduleOverdue' },
     ],
   },

@@ -120,6 +120,20 @@ describe('the job monitor', () => {
     assert.deepEqual(await after(120), ['overdueSchedules stopped']);
   });
 
+  it('keeps reporting a missed run after a restart, and accepts new times after a rolling deployment', async () => {
+    await using world = new FakeWorld();
+    const { shared, after } = watch(world);
+    const missed = shared.schedule('missed', '1 0 * * *', () => undefined);
+    const old = shared.schedule('changed', '* * * * *', () => undefined);
+    await after(10);
+    await missed.stop();
+    world.start().shared.schedule('changed', '0 3 * * *', () => undefined);
+    await after(60);
+    await old.stop();
+    shared.schedule('missed', '1 0 * * *', () => undefined);
+    assert.deepEqual(await after(180), ['overdueSchedules missed']);
+  });
+
   it('finds a namespace in a part of the store that a survey skips', async () => {
     const keys = [...Array.from({ length: 25_000 }, (_, at) => `tenants/${at}`), 'tenants/9/.queue/mail/items/1'];
     const { poll, monitor } = monitorOf(readerOf(keys));
@@ -135,7 +149,7 @@ describe('the job monitor', () => {
         ...parseHealthReport(''),
         jobs: Object.fromEntries(JOB_LISTS.map((list) => [list, names])),
       }) ?? '';
-    assert.ok(text.length <= 1_024);
+    assert.ok(Buffer.byteLength(text) <= 1_024);
     for (const list of JOB_LISTS) assert.equal(parseHealthReport(text).jobs[list]?.length, 1);
   });
 

@@ -29,8 +29,10 @@ describe('recent activity', () => {
     ['a tenth of routed requests failing', (at) => routed(at * 90, 'unreachable', at * 10), 'routingErrors'],
     ['a hundredth of them failing', (at) => routed(at * 99, 'unreachable', at)],
     ['a burst of failures', (at) => routed(at, 'broken', Math.min(at, 3) * 500)],
+    ['oversized requests', (at) => ({ kv: { ...ZERO.kv, refused: at } })],
+    ['a few failures on a quiet node', (at) => routed(0, 'broken', Math.floor(at / 10))],
     ['redirects', (at) => routed(0, 'moved', at)],
-    ['failing store requests', (at) => ({ kv: { ...ZERO.kv, proposed: at, refused: at } }), 'storeErrors'],
+    ['failing store requests', (at) => ({ kv: { ...ZERO.kv, proposed: at, unavailable: at } }), 'storeErrors'],
   ];
   for (const [name, totalsAt, reported] of cases)
     it(`${reported ? 'reports' : 'ignores'} ${name}`, () => {

@@ -14,7 +14,7 @@ import { sampleMetrics } from './sample-node.ts';
 
 const RULES_PATH = join(ROOT, 'grafana/alerts.yaml');
 const RULES = readFileSync(RULES_PATH, 'utf8');
-const SOME_CELLS = CELLS.filter(({ offsetS, twinBy }) => offsetS === 5 && twinBy !== undefined);
+const SOME_CELLS = CELLS.filter(({ isStatic, twinBy }) => twinBy === (isStatic ? 'job' : 'namespace'));
 const RELEASED = `ClusterDown NoTargets NoLeader NoQuorum NextLossStopsCluster VoterNotReplicating PortUnreachable
   DiscoveredUnreachable EntitiesUnreachable OwnerWithoutEntities NodeDown SeveralClusters ClusterStopped Waiting
   ShardsUnserved ShardsNotReassigned LeaseLost Elections DiskFull DiskLow StoreFull NodeTooSmall ZoneLossStopsCluster
@@ -45,6 +45,7 @@ async function frame(
 async function expectAlerts(
   minutes: number,
   cases: readonly (readonly [alert: string, severity: string, series: Record<string, string>])[],
+  matchers = '',
 ): Promise<void> {
   const usual = {
     up: '1x30',
@@ -63,7 +64,7 @@ async function expectAlerts(
   );
   if (cases.length === 0) expected.push('{alertname="FunknodeNoTargets",severity="critical"}');
   const query = {
-    expr: `count by (job, alertname, severity) (last_over_time(ALERTS{alertstate="firing"}[${minutes}m]))`,
+    expr: `count by (job, alertname, severity) (last_over_time(ALERTS{alertstate="firing"${matchers}}[${minutes}m]))`,
     eval_time: `${minutes}m`,
     exp_samples: expected.map((labels) => ({ labels, value: 1 })),
   };
@@ -133,6 +134,38 @@ describe('the alerts', { skip: skipWithout('promtool') }, () => {
     const bad = await frame({ n1: {}, n2: {}, n3: { status: 'failed' } }, ['n3']);
     await expectPhases({ ...OK, frames: [bad, { ...healthy, at: 55 }] });
   });
+
+  it('report an outage that keeps returning', async () => {
+    const bad = await frame({ n1: { tags: { 'fn.app': 'down' } }, n2: {}, n3: {} });
+    const frames = [0, 90, 180, 270].flatMap((at) => [
+      { ...bad, at },
+      { ...healthy, at: at + 60 },
+    ]);
+    const fast = SOME_CELLS.filter(({ intervalS }) => intervalS === 15);
+    await replay(RULES_PATH, healthy, [{ grade: 'critical', alerts: ['ApplicationsDown'], frames }], fast);
+  });
+
+  it('report many stalled queues once, beside one that was already stalled', async () => {
+    const stalled = async (queues: string): Promise<Phase> => ({
+      grade: 'warning',
+      alerts: ['QueueStalled'],
+      frames: [await frame({ n1: { tags: { 'fn.health': `stalledQueues=${queues}` } }, n2: {}, n3: {} })],
+    });
+    await expectPhases(await stalled('a/1'), await stalled('a/1,a/2,a/3,a/4,a/5'));
+  });
+
+  it("keep the target's labels if they concern one node", () =>
+    expectAlerts(
+      4,
+      [
+        [
+          'DiskFull',
+          'warning',
+          { up: '_', 'up{env="prod"}': '1x9', 'funknode_health_problem{problem="DiskFull",subject="a"}': '1x9' },
+        ],
+      ],
+      ',env="prod",instance="a",node="a"',
+    ));
 
   it('ignore a replaced node that an outdated list still has', async () => {
     const replaced = await frame({ n1: {}, n3: {}, n4: {} });

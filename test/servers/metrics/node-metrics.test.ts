@@ -370,3 +370,12 @@ describe('metrics: names and formats', () => {
     metrics.close();
   });
 });
+
+it("adds up the services in clusterfunk's request counter, and starts every refusal reason at 0", async () => {
+  const handle = sampleNode();
+  const requests = ['a', 'b'].map((service) => ({ service, destination: 'n2', method: 'GET', count: 2 }));
+  handle.setStats({ routing: { ...handle.stats().routing, requests } });
+  const metrics = sampleMetrics(handle);
+  assert.match((await metrics.renderClusterfunk()).body, /^cf_cluster_requests\{.*\} 4$/m);
+  assert.match((await metrics.render('text')).body, /refusals_total\{service="a",reason="unreachable"\} 0$/m);
+});

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { ScrapeTarget } from '../../../src/servers/metrics/service-discovery.ts';
 import { PeerProcess } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
+import { budget } from '../../budget.ts';
 
 type Labels = Readonly<Record<string, string>>;
 export type Scrape = readonly (readonly [name: string, labels: Labels, value: number])[];
@@ -46,13 +47,19 @@ const PHASE_S = 300;
 /** These alerts correctly report a machine that other tests keep busy. */
 const OVERLOAD = ['Late', 'LeaseLost'];
 
-export const CELLS: readonly Cell[] = [15, 60].flatMap((intervalS) =>
-  (intervalS === 15 ? [0, 5] : [5, 25, 45]).flatMap((offsetS) =>
+/** Every setup has its own offset, and the largest budget tries three more in each. */
+export const CELLS: readonly Cell[] = [15, 60]
+  .flatMap((intervalS) =>
     [false, true].flatMap((isStatic) =>
-      [undefined, 'job', 'namespace'].map((twinBy) => ({ intervalS, offsetS, isStatic, twinBy })),
+      [undefined, 'job', 'namespace'].map((twinBy) => ({ intervalS, isStatic, twinBy })),
     ),
-  ),
-);
+  )
+  .flatMap((setup, index) =>
+    budget({ full: [0], long: [0, 5, 25, 40] }).map((shiftS) => ({
+      ...setup,
+      offsetS: (10 * index + shiftS) % setup.intervalS,
+    })),
+  );
 
 /** Parses the metrics that the rules mention. */
 export function parseScrape(body: string, rules: string): Scrape {

@@ -94,7 +94,7 @@ export class PendingRequests {
   readonly kept: KeptAnswers;
   /** The number of accepted requests that await a response. */
   open = 0;
-  readonly counts = { refused: 0, unknown: 0 };
+  readonly counts = { refused: 0, unknown: 0, unavailable: 0 };
 
   constructor(context: PendingRequestsContext) {
     this.#context = context;
@@ -145,6 +145,8 @@ export class PendingRequests {
     if (asker.kind === 'nobody' && asker.onAnswer !== undefined) return asker.onAnswer(answer);
     if (answer.kind === 'refused') this.counts.refused += 1;
     else if (answer.kind === 'unknown') this.counts.unknown += 1;
+    if (answer.kind === 'refused' && (answer.code === 'BUSY' || answer.code === 'NO_LEADER'))
+      this.counts.unavailable += 1;
     if (asker.kind === 'store') {
       this.#store.push({ requestId: asker.requestId, answer: toStoreAnswer(answer, asker.done) });
     } else if (asker.kind === 'local') {

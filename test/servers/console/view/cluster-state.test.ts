@@ -52,7 +52,14 @@ describe("the console's cluster state", () => {
   it('counts a voter that is unknown to gossip as lost', () => {
     const view = fakeView({ id: 'n1', leader: 'n1' });
     const facts = toClusterFacts(pictureOf({ ...view, members: view.members.filter(({ name }) => name !== 'n3') }));
-    assert.deepEqual(facts.members.at(-1), { name: 'n3', status: '', isVoter: true, room: '', ailment: '' });
+    assert.deepEqual(facts.members.at(-1), {
+      name: 'n3',
+      status: '',
+      isVoter: true,
+      room: '',
+      ailment: '',
+      isOwner: true,
+    });
   });
 });
 
