@@ -43,7 +43,7 @@ groups:
           unless (funknode:problem{problem="NoLeader"} and on (job, namespace, cluster) funknode:problem{problem="ClusterStopped"})
           unless (funknode:problem{problem="NextLossStopsCluster"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
           unless (funknode:problem{problem="NodeDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
-          unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
+          unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|NextLossStopsCluster"})
           unless (funknode:problem{problem="VoterNotReplicating"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
           unless (funknode:problem{problem="VoterNotReplicating"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"PortUnreachable|DiskFull|DiskStalled|DiskSlow"})
           unless (funknode:problem{problem="Waiting"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|SeveralClusters|ApplicationsDown"})

@@ -129,7 +129,8 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     advice: `Restart or replace it. To remove a member that will not return: funkctl force-leave ${SUBJECT}`,
     alert: 'NodeDown',
     alertPer: 'node',
-    causes: STOPPED,
+    // A removed voter stays a failed member, and the same replacement fixes both problems.
+    causes: [...STOPPED, 'NextLossStopsCluster'],
   },
   NodeFlapping: {
     severity: 'warning',

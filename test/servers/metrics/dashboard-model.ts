@@ -23,7 +23,7 @@ export interface Dashboard {
   readonly uid: string;
   readonly panels: readonly Panel[];
   readonly templating: {
-    readonly list: readonly { readonly name: string; readonly definition?: string; readonly includeAll: boolean }[];
+    readonly list: readonly { readonly name: string; readonly query: unknown; readonly includeAll: boolean }[];
   };
 }
 

@@ -96,7 +96,7 @@ describe('the Grafana dashboard', () => {
       if (type === 'histogram') for (const part of ['bucket', 'sum', 'count']) series.add(`${name}_${part}`);
     }
     for (const dashboard of dashboards) {
-      const queries = dashboard.templating.list.flatMap(({ definition }) => definition ?? []);
+      const queries = dashboard.templating.list.map(({ query }) => JSON.stringify(query));
       for (const text of [...expressionsOf(dashboard), ...queries]) {
         for (const [name] of text.matchAll(/\b(?:funknode|process|nodejs)_[a-z0-9_]+/g)) {
           assert.ok(series.has(name), `${name} does not exist`);
