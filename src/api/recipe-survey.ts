@@ -137,9 +137,11 @@ function skipSimilar(first: Uint8Array, last: Uint8Array): Uint8Array | undefine
   );
   const directory = common.subarray(0, common.lastIndexOf(SLASH) + 1);
   if (directory.length === 0) {
-    // Keys such as `user:123` have a stem instead of a directory.
+    // Keys such as `user:12ab` and `user123` have a stem instead of a directory.
     const stem = /^[a-z]+[:_-](?=[\da-f-]*$)/i.exec(toText(common))?.[0];
-    return stem === undefined ? undefined : under(stem).rangeEnd;
+    if (stem !== undefined) return under(stem).rangeEnd;
+    const word = /^[a-z]*(?=\d+$)/i.exec(toText(common))?.[0];
+    return word === undefined ? undefined : under(`${word}9`).rangeEnd;
   }
   if (last[directory.length] === DOT) return undefined;
   const recipes = concatBytes([directory, Uint8Array.of(DOT)]);

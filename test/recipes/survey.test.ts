@@ -60,7 +60,7 @@ it('finds queues and schedules behind large directories', async () => {
   );
 });
 
-for (const other of ['entities/state/Cart/', 'shop/-', 'shop/.once/', 'cart:'])
+for (const other of ['entities/state/Cart/', 'shop/-', 'shop/.once/', 'cart:', 'key'])
   it(`finds a lock and a schedule among 120 queues and 30,000 keys that start with ${other}`, async () => {
     const lock = 'shop/.lock/stock/7';
     const keys = [

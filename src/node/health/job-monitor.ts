@@ -22,7 +22,7 @@ import { utf8 } from '../../base/bytes.ts';
 const POLL_MS = 10_000;
 /** After a long poll, the leader rests this many times as long, up to the maximum. */
 const REST_FACTOR = 100;
-const POLL_MS_MAX = 30_000;
+const POLL_MS_MAX = 20_000;
 const SCRAPE_LIMIT_MS = 2_000;
 /** The maximum number of queues that are assessed, and of schedules and remembered namespaces. */
 const ASSESSED_MAX = 2_000;
