@@ -83,7 +83,7 @@ for (const secure of [false, true])
           const { code, out, err } = await funkctl(command);
           // `check` also grades the load of the machine that runs this test.
           const hasSucceeded =
-            code === 0 || (command === 'check' && !/^(?:WARNING|CRITICAL|UNKNOWN) +(?!loop|clock)/m.test(out));
+            code === 0 || (command === 'check' && !/^(?:WARNING|CRITICAL|UNKNOWN) +(?! |loop|clock)/m.test(out));
           if (!hasSucceeded || !expected.test(out) || err.includes('stale'))
             failures.push(`host ${host}, ${command}: ${err}${out.slice(0, 200)}`);
         }
