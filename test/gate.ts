@@ -9,6 +9,8 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'core/sharding/outcome',
   'node/contract',
   'servers/management/many-clients',
+  'client/long-lived-clients',
+  'client/reader-fleet',
   'entities/failover',
   'io/etcd-client/etcd-link',
   'core/serf/cluster',

@@ -223,6 +223,7 @@ export class ClusterWatch implements ClusterSource {
     this.#warnAt = Number.POSITIVE_INFINITY;
     process.emitWarning(`a cluster reader gets no updates, and keeps its last known state while it retries: ${cause}`, {
       type: 'FunknodeWarning',
+      /** A warning that a reader has had no updates for 30 s. It keeps its last known state, and retries. */
       code: 'FUNK_READER_STALE',
     });
   }

@@ -147,6 +147,7 @@ export class RenewedCredential {
     const where = this.#path === undefined ? '' : ` in ${this.#path}`;
     process.emitWarning(`the credential for ${this.#current.user}${where} ${problem}`, {
       type: 'FunknodeWarning',
+      /** A warning that a client cannot renew its credential, or cannot save the renewed one. */
       code: 'FUNK_CREDENTIAL_EXPIRING',
     });
   }

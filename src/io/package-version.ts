@@ -6,14 +6,7 @@ import { readFileSync } from 'node:fs';
 
 const CANDIDATE_PATHS = ['../../package.json', '../../../package.json'];
 
-let version: string | undefined;
-
 export function packageVersion(): string {
-  version ??= readVersion();
-  return version;
-}
-
-function readVersion(): string {
   for (const candidate of CANDIDATE_PATHS) {
     try {
       const found: unknown = JSON.parse(readFileSync(new URL(candidate, import.meta.url), 'utf8'));

@@ -19,11 +19,17 @@ export interface Task {
 
 /** The tasks of each lane that has any, in the order in which the lanes get their next slice. */
 const waiting: Set<Set<Task>> = new Set();
-/** The start of the current slice, or undefined if no client has been served since the last one ended. */
-let sliceStart: number | undefined;
-let isScheduled = false;
 const backlogListeners: Set<() => void> = new Set();
-let backlogReportedAt: number = Number.NEGATIVE_INFINITY;
+
+interface ThreadState {
+  /** The start of the current slice, or undefined if no client has been served since the last one ended. */
+  sliceStart: number | undefined;
+  isScheduled: boolean;
+  backlogReportedAt: number;
+}
+
+/** Nodes that share a thread must also share its budget. */
+const thread: ThreadState = { sliceStart: undefined, isScheduled: false, backlogReportedAt: Number.NEGATIVE_INFINITY };
 
 /** A kind of work, such as one port's handshakes, which does not wait for the backlog of another kind. */
 export class Lane {
@@ -64,26 +70,26 @@ export function onBacklog(listener: () => void): () => void {
 
 function reportBacklog(): void {
   const now = performance.now();
-  if (now - backlogReportedAt < BACKLOG_REPORT_MS) return;
-  backlogReportedAt = now;
+  if (now - thread.backlogReportedAt < BACKLOG_REPORT_MS) return;
+  thread.backlogReportedAt = now;
   for (const listener of backlogListeners) listener();
 }
 
 function usedMs(): number {
   const now = performance.now();
-  sliceStart ??= now;
+  thread.sliceStart ??= now;
   schedule();
-  return now - sliceStart;
+  return now - thread.sliceStart;
 }
 
 function schedule(): void {
-  if (isScheduled) return;
-  isScheduled = true;
+  if (thread.isScheduled) return;
+  thread.isScheduled = true;
   setImmediate(startSlice);
 }
 
 function startSlice(): void {
-  sliceStart = performance.now();
+  thread.sliceStart = performance.now();
   runStep();
 }
 
@@ -109,8 +115,8 @@ function runStep(last?: Set<Task>): void {
 }
 
 function endSlice(): void {
-  sliceStart = undefined;
-  isScheduled = false;
+  thread.sliceStart = undefined;
+  thread.isScheduled = false;
   if (waiting.size === 0) return;
   reportBacklog();
   schedule();

@@ -37,9 +37,9 @@ export class WatchState {
     this.#status = { message: shared({ status }), text: JSON.stringify(withoutProgress(status)) };
     this.#members = new MembersPart(memberMessages(view, now));
     const { shardMap, shardSettings } = view;
-    const earlierMap = before && before.#map;
+    const earlierMap = before === undefined ? undefined : before.#map;
     this.#map = shardMap && (isSameMap(shardMap, earlierMap?.map) ? earlierMap : new MapPart(shardMap));
-    const earlierSettings = before && before.#settings;
+    const earlierSettings = before === undefined ? undefined : before.#settings;
     const earlierVersion = earlierSettings?.shardSettings?.version ?? 0;
     const hasNewSettings = shardSettings !== undefined && shardSettings.version !== earlierVersion;
     this.#settings = hasNewSettings ? shared({ shardSettings: settingsMessage(shardSettings) }) : earlierSettings;
