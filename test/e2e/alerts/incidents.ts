@@ -199,7 +199,10 @@ const INCIDENTS: readonly Scenario[] = [
       for (let crash = 0; crash < 8; crash++) {
         await kill(cluster, [3]);
         cluster.start(3);
-        await sleep(13_000);
+        // On a busy machine, the node could otherwise be killed again before it has rejoined.
+        const hasLease = (): Promise<boolean> =>
+          cluster.call(3, async (client) => (await client.status()).status.holdsLease).catch(() => false);
+        await Promise.all([sleep(13_000), until('n3 has rejoined', hasLease)]);
       }
     },
   },
