@@ -16,6 +16,7 @@ import { measureFleet } from './management/fleet.ts';
 const flags = parseOptions({
   parts: { text: 'a comma-separated list of calls, bursts and fleet (all)' },
   cases: { text: 'a regular expression for the names of the calls and bursts (all)' },
+  program: { text: 'the start.js of an installed package, to measure in place of this build' },
   security: { choices: ['none', 'tls'] },
   host: { choices: ['program', 'embedded'] },
   // The stall probe wakes a node every millisecond, so turn it off to measure idle nodes.
@@ -34,7 +35,8 @@ function includes(part: string): boolean {
 await inOwnNetwork(async () => {
   printHead(`clients of three nodes: ${flags.host}, security ${flags.security}, ${flags.shards} shards`);
   const options = { ...flags, cases: new RegExp(flags.cases), ms: flags.seconds * 1_000 };
-  await forEachBuild(async (main) => {
+  await forEachBuild(async (beside) => {
+    const main = beside ?? (flags.program || undefined);
     const isSecured = flags.security === 'tls';
     const isEmbedded = flags.host === 'embedded';
     // The probe does not run in an embedded node's thread.
@@ -44,6 +46,6 @@ await inOwnNetwork(async () => {
     if (includes('calls')) await measureCalls(cluster, options);
     if (includes('bursts')) await measureBursts(cluster, options);
     if (includes('fleet')) await measureFleet(cluster, options);
-    if (main === undefined && cluster.wasDisrupted) process.exitCode = 1;
+    if (beside === undefined && cluster.wasDisrupted) process.exitCode = 1;
   });
 });

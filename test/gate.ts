@@ -88,6 +88,7 @@ export const GATE_SIMULATIONS: readonly string[] = [
 
 /** Tests with real processes. They should take about six minutes, two at a time. */
 export const GATE_PROCESSES: readonly string[] = [
+  'servers/metrics/alerts',
   'examples/matrix',
   'compat/rolling-upgrade',
   'e2e/peer-access',

@@ -1,4 +1,5 @@
 /** Tests the shipped rules with `promtool`, on the metrics of fake nodes. `e2e/alerts` does so with real ones. */
+// Command: npm run test:real
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
