@@ -1,6 +1,6 @@
 /** Queries all nodes of a cluster for `funkctl check`. */
 import { CallRefusedError, type ClusterMember, connectManagement, type ManagementClient } from '../../src/client.ts';
-import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
+import { TAG_CLUSTER_ID, TAG_EP_RAFT } from '../../src/model/tags.ts';
 import { type ClusterReading, memberFacts, type NodeReading } from './checks.ts';
 
 /** The number of nodes that are queried concurrently. */
@@ -17,6 +17,8 @@ export class ClusterSurvey {
   readonly #client: ManagementClient;
   /** The addresses that have timed out. Waiting for them again could exceed a monitoring system's own timeout. */
   readonly #timedOut: Set<string> = new Set();
+  /** The service nodes that have responded, but do not know the user. They cannot be checked. */
+  readonly #unchecked: Set<string> = new Set();
 
   constructor(client: ManagementClient) {
     this.#client = client;
@@ -38,7 +40,7 @@ export class ClusterSurvey {
           if (reading?.status.nodeId === member.name) nodes.set(member.name, reading);
         }),
       );
-    return { ...overview, nodes };
+    return { ...overview, members: overview.members.filter(({ name }) => !this.#unchecked.has(name)), nodes };
   }
 
   /** Prefers the leader's members and shard map, because the node that funkctl found may be the one that is cut off. */
@@ -71,7 +73,10 @@ export class ClusterSurvey {
         ...(credentials && { credentials }),
       });
       return await read(node);
-    } catch {
+    } catch (error) {
+      const isUnknownUser = error instanceof CallRefusedError && error.status === 'UNAUTHENTICATED';
+      if (isUnknownUser && member.kind === 'non-member' && !(TAG_EP_RAFT in member.tags))
+        this.#unchecked.add(member.name);
       if (performance.now() - startedAt > 0.9 * REQUEST_TIMEOUT_MS) this.#timedOut.add(address);
       return undefined;
     }
