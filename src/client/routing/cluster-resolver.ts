@@ -6,7 +6,7 @@
  * connection is lost. If it received an unchanged list, it would immediately reconnect and resolve again, looping
  * endlessly while a server is down.
  */
-import { type ChannelOptions, experimental, type StatusObject, status } from '@grpc/grpc-js';
+import { type ChannelOptions, experimental, type ServiceConfig, type StatusObject, status } from '@grpc/grpc-js';
 import { checkCall } from '../../base/arguments.ts';
 import { Listeners } from '../../base/listeners.ts';
 import { once } from '../../base/once.ts';
@@ -23,6 +23,7 @@ import { TAG_ZONE } from '../../model/tags.ts';
 import { CLUSTER_SCHEME as SCHEME_ARGUMENTS } from './routing-arguments.ts';
 import { ResolverInterfaceError, SchemeTakenError } from './errors.ts';
 import { type Grpc, type GrpcModule, grpcModules } from './grpc-module.ts';
+import { registerRotatingPolicy, withRotation } from './rotating-policy.ts';
 
 export const CLUSTER_SCHEME = 'cluster';
 
@@ -142,6 +143,7 @@ function registerScheme(given: GrpcModule | undefined): void {
       }
     }
     grpc.experimental.registerResolver(CLUSTER_SCHEME, Resolver);
+    if (supportsRotation(grpc)) registerRotatingPolicy(grpc);
   }
 }
 
@@ -170,7 +172,7 @@ class ClusterResolver implements experimental.Resolver {
   readonly #tag: string;
   readonly #listener: Listener;
   readonly #grpc: Grpc;
-  readonly #serviceConfig: typeof ROUND_ROBIN | null;
+  readonly #serviceConfig: ServiceConfig | null;
   #unsubscribe: (() => void) | undefined;
   #scheduled: NodeJS.Immediate | undefined;
   /** The most recently reported addresses, sorted, or undefined before the first report. */
@@ -181,8 +183,7 @@ class ClusterResolver implements experimental.Resolver {
     this.#tag = endpointTag(target.path);
     this.#listener = listener;
     this.#grpc = grpc;
-    const isChosen = options['grpc.service_config'] !== undefined;
-    this.#serviceConfig = isChosen ? null : roundRobinFor(grpc);
+    this.#serviceConfig = serviceConfigFor(grpc, options['grpc.service_config']);
   }
 
   static getDefaultAuthority(target: experimental.GrpcUri): string {
@@ -253,6 +254,16 @@ class ClusterResolver implements experimental.Resolver {
     else
       this.#listener(experimental.statusOrFromError(error), {}, config && experimental.statusOrFromValue(config), '');
   }
+}
+
+function supportsRotation(grpc: Grpc): boolean {
+  return typeof grpc.experimental.selectLbConfigFromList === 'function';
+}
+
+/** Null makes grpc-js use the channel's own config. */
+function serviceConfigFor(grpc: Grpc, own: string | undefined): ServiceConfig | null {
+  if (supportsRotation(grpc)) return withRotation(own === undefined ? ROUND_ROBIN : JSON.parse(own || '{}'));
+  return own === undefined ? roundRobinFor(grpc) : null;
 }
 
 /** Before version 1.10, grpc-js expects the resolver to parse the policy. */

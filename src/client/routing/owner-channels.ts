@@ -10,11 +10,10 @@ import { formatEndpoint } from '../../model/endpoint.ts';
 import { type Grpc, isPackageGrpc } from './grpc-module.ts';
 import type { OwnerCache } from './owner-cache.ts';
 import { CLUSTER_CHANNEL_OPTIONS } from './cluster-resolver.ts';
+import { CALLS_PER_CONNECTION_MAX } from './rotating-policy.ts';
 
 /** The connection timeout. A live host responds within milliseconds, whereas the call's deadline may be much later. */
 const CONNECT_MS_MAX = 3_000;
-/** Half of a connection's stream IDs. The application's own copy of grpc-js would not replace it when they run out. */
-const CALLS_MAX = 2 ** 29;
 /** How long the last calls on a replaced channel have to start. */
 const REPLACED_CLOSE_MS = 10_000;
 
@@ -54,7 +53,8 @@ export class OwnerChannels {
     const held = this.#getOrCreate(address);
     if (held.channel.getConnectivityState(true) !== connectivityState.READY) return undefined;
     held.calls += 1;
-    if (held.calls >= CALLS_MAX) {
+    // The application's own copy of grpc-js would not replace a connection that has run out of stream IDs.
+    if (held.calls >= CALLS_PER_CONNECTION_MAX) {
       this.#open.delete(address);
       setTimeout(() => held.channel.close(), REPLACED_CLOSE_MS).unref();
     }

@@ -9,6 +9,7 @@ import {
   CLUSTER_SCHEME,
   serveClusterScheme,
 } from '../../../src/client/routing/cluster-resolver.ts';
+import { CALLS_PER_CONNECTION_MAX, clusterCalls } from '../../../src/client/routing/rotating-policy.ts';
 import { until } from '../../support/until.ts';
 import { type EchoClient, echoClient, EchoServer, say as sayTo, type EchoResult } from './echo-server.ts';
 import { FakeSource } from './fake-source.ts';
@@ -93,7 +94,8 @@ describe('the experimental resolver interface of grpc-js', () => {
     assert.deepEqual(told, [], 'grpc-js forbids an answer from within');
     await soon();
     const addresses = [{ addresses: [{ host: '10.0.0.1', port: 70 }] }];
-    const config = { ok: true, value: { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] } };
+    const policy = { funknode_rotating: { childPolicy: [{ round_robin: {} }] } };
+    const config = { ok: true, value: { loadBalancingConfig: [policy], methodConfig: [] } };
     assert.deepEqual(told, [[{ ok: true, value: addresses }, {}, config, '']]);
     // If nothing has changed, the resolver stays silent, because a response would cause a loop.
     for (let again = 0; again < 10; again++) resolver.updateResolution();
@@ -114,6 +116,30 @@ describe('the experimental resolver interface of grpc-js', () => {
 });
 
 describe('cluster:///ep.name', () => {
+  for (const options of [{}, { 'grpc.service_config': '{}' }, { 'grpc.use_local_subchannel_pool': 0 }])
+    it(`replaces a worn connection without failing a call, with ${JSON.stringify(options)}`, async () => {
+      const [server] = (await servers('a')) as [EchoServer];
+      const source = new FakeSource();
+      show(source, [server]);
+      const to = client(`${served(source)}echo`, { ...options, 'grpc.enable_retries': 0 });
+      await whoAnswers(to);
+      clusterCalls.count += CALLS_PER_CONNECTION_MAX;
+      for (let round = 0; round < 100 && server.peers.size < 2; round++) {
+        const results = await Promise.all(Array.from({ length: 20 }, () => say(to)));
+        for (const { code, details } of results) assert.equal(code, status.OK, details);
+      }
+      assert.equal(server.peers.size, 2);
+    });
+
+  it("applies the timeout in a channel's own service config", async () => {
+    const source = new FakeSource();
+    show(source, await servers('a'));
+    const config = JSON.stringify({ methodConfig: [{ name: [{ service: 'test.Echo' }], timeout: '0.05s' }] });
+    const to = client(`${served(source)}echo`, { 'grpc.service_config': config });
+    const error = await new Promise((resolve) => to.wait('5000', new Metadata(), {}, resolve));
+    assert.match(String(error), /DEADLINE_EXCEEDED/);
+  });
+
   it('stays in its zone while the zone has a live node', async () => {
     const [near, far] = (await servers('near', 'far')) as [EchoServer, EchoServer];
     const source = new FakeSource();
