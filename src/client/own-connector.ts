@@ -8,6 +8,7 @@ import type { ConnectOptions } from './client-options.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { type DuplexCall, openConnection, openDuplexCall } from './management-calls.ts';
 import { identifyNode } from './node-identity.ts';
+import { whenOutdated } from './outdated-certificate.ts';
 
 export type OwnStream = DuplexCall<OwnRequest, OwnResponse__Output>;
 
@@ -33,13 +34,31 @@ export function grpcConnector(
     identify: identifyNode(() => options.credentials),
     warn: (text) => logger.log('warn', 'ownership', { text }),
   });
+  /** Releases the shards gracefully. The node then ends the stream, and the next one presents the new certificate. */
+  const leave = async (stream: OwnStream, signal: AbortSignal): Promise<void> => {
+    // A credential that cannot connect must not end a stream that still works.
+    const probe = await openConnection(endpoint, { ...options, signal }, home);
+    probe.close();
+    if (!signal.aborted) stream.write({ leave: {} });
+  };
   const connect = async (signal: AbortSignal | undefined): Promise<OwnConnection> => {
+    const certificate = credentials.value?.certificate;
     const connection = await openConnection(endpoint, { ...options, ...(signal && { signal }) }, home);
     try {
       signal?.throwIfAborted();
       credentials.onUse();
       const stream: OwnStream = openDuplexCall(connection, connection.protos.ownership.Own);
-      return { address: connection.address, stream, close: () => connection.close() };
+      const closing = new AbortController();
+      const stopChecks =
+        certificate === undefined
+          ? undefined
+          : whenOutdated(certificate, credentials, () => leave(stream, closing.signal));
+      const disconnect = (): void => {
+        stopChecks?.();
+        closing.abort();
+        connection.close();
+      };
+      return { address: connection.address, stream, close: disconnect };
     } catch (error) {
       connection.close();
       throw error;

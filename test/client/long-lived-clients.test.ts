@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { createServer as createPlainServer } from 'node:http';
 import http2 from 'node:http2';
 import { createServer } from 'node:https';
 import { syncBuiltinESMExports } from 'node:module';
@@ -17,10 +18,18 @@ import {
   openClusterReader,
   ownShards,
   readCredential,
+  serveClusterScheme,
   shardCalls,
+  shardFetch,
 } from '../../src/client.ts';
-import { RENEWAL_CHECK_INTERVAL_MS } from '../../src/client/renewed-credential.ts';
+import { credentialExpiry } from '../../src/client/login.ts';
+import { OUTDATED_CHECK_INTERVAL_MS } from '../../src/client/outdated-certificate.ts';
+import { renewAtAnyNode } from '../../src/client/renewal-calls.ts';
+import { FILE_CHECK_INTERVAL_MS, RENEWAL_CHECK_INTERVAL_MS } from '../../src/client/renewed-credential.ts';
+import { CALLS_PER_CONNECTION_MAX, clusterCalls } from '../../src/client/routing/rotating-policy.ts';
+import { Entity, entities } from '../../src/entities.ts';
 import { FunkNode, formatEndpoint, resolveNodeConfig } from '../../src/index.ts';
+import { SystemClock } from '../../src/io/system-clock.ts';
 import { type StoredCredential, writeCredential } from '../../src/io/tls/credential-file.ts';
 import { coordination } from '../../src/recipes.ts';
 import { HttpRouting, type RoutedNode, ShardRouter } from '../../src/routing.ts';
@@ -35,6 +44,7 @@ process.env['XDG_CONFIG_HOME'] = directory;
 const connections = mock.method(http2, 'connect');
 syncBuiltinESMExports();
 const intervals = mock.method(globalThis, 'setInterval');
+const cleared = mock.method(globalThis, 'clearInterval');
 const warnings = mock.method(process, 'emitWarning', () => undefined);
 const opened: { close(): unknown }[] = [];
 
@@ -123,6 +133,53 @@ async function openReader(credentials: StoredCredential): Promise<Check> {
 /** Rejects unless the client works. Each call gets a new number. */
 type Check = (serial: number) => Promise<unknown>;
 
+function callWith(client: Client): Check {
+  const { path, requestSerialize, responseDeserialize } = WORDS.Here;
+  return () =>
+    new Promise((resolve, reject) =>
+      client.makeUnaryRequest(path, requestSerialize, responseDeserialize, { shard: 0, text: '' }, (error, echo) =>
+        error ? reject(error) : resolve(echo),
+      ),
+    );
+}
+
+class Note extends Entity {
+  state = 0;
+
+  write(value: number): number {
+    this.state = value;
+    return this.state;
+  }
+}
+
+function tickEvery(intervalMs: number): void {
+  const stopped = new Set(cleared.mock.calls.map((call) => call.arguments[0]));
+  for (const { arguments: args, result } of intervals.mock.calls)
+    if (args[1] === intervalMs && !stopped.has(result)) args[0]();
+}
+
+const ownerLogin = login();
+const hooks = {
+  onAcquire: mock.fn(async () => undefined),
+  onRelease: mock.fn(async () => undefined),
+  onLost: mock.fn(),
+  onResume: mock.fn(),
+};
+
+/** A lease can lapse on a busy machine. Unlike after a closed connection, the shards are then resumed. */
+function expectNoLoss(): Promise<void> {
+  return eventually(() => assert.equal(hooks.onLost.mock.callCount(), hooks.onResume.mock.callCount()));
+}
+
+async function expectHandover(trigger: () => void): Promise<void> {
+  await expectNoLoss();
+  hooks.onAcquire.mock.resetCalls();
+  hooks.onRelease.mock.resetCalls();
+  trigger();
+  await eventually(() => assert.ok(hooks.onRelease.mock.callCount() > 0 && hooks.onAcquire.mock.callCount() > 0));
+  await expectNoLoss();
+}
+
 const ROWS: Readonly<Record<string, () => Promise<Check>>> = {
   connectManagement: async () => {
     const client = closedLater(await connectManagement(address, { credentials: login() }));
@@ -138,19 +195,23 @@ const ROWS: Readonly<Record<string, () => Promise<Check>>> = {
     return openReader({ ...root, path: join(directory, 'read-only', 'credential.json') });
   },
   ownShards: async () => {
-    const shards = closedLater(await ownShards(address, {}, { credentials: login() }));
-    return () =>
-      eventually(() => assert.ok(Array.from({ length: 13 }, (_, shard) => shards.owns(shard)).some(Boolean)));
+    const shards = closedLater(await ownShards(address, hooks, { credentials: ownerLogin }));
+    return async () => {
+      await eventually(() => assert.ok(Array.from({ length: 13 }, (_, shard) => shards.owns(shard)).some(Boolean)));
+      await expectNoLoss();
+    };
   },
   coordination: async () => {
     const endpoints = [`https://${addressOf(voter, 'client')}`];
     const shared = closedLater(coordination({ endpoints, credentials: login() }, { namespace: 'test' }));
     const copy = await shared.sync('stock/');
+    const held = await shared.lock('held');
     const writer = closedLater(coordination(voter, { namespace: 'test' }));
     return async (serial) => {
       await writer.transaction((tx) => tx.put('stock/apples', String(serial)));
       await eventually(() => assert.equal(copy.get('stock/apples')?.text, String(serial)));
       await (await shared.lock('lock', { timeoutMs: 20_000 })).release();
+      assert.equal(held.signal.aborted, false);
     };
   },
   shardCalls: async () => {
@@ -161,14 +222,40 @@ const ROWS: Readonly<Record<string, () => Promise<Check>>> = {
     const calls = closedLater(
       shardCalls({ source: closedLater(await node.openReader()), endpoint: 'words', credentials, shardOf: {} }),
     );
-    const client = new Client('words', credentials, calls.clientOptions());
-    const { path, requestSerialize, responseDeserialize } = WORDS.Here;
-    return () =>
-      new Promise((resolve, reject) =>
-        client.makeUnaryRequest(path, requestSerialize, responseDeserialize, { shard: 0, text: '' }, (error, echo) =>
-          error ? reject(error) : resolve(echo),
-        ),
-      );
+    return callWith(new Client('words', credentials, calls.clientOptions()));
+  },
+  'cluster:///': async () => {
+    const server = closedLater(new WordServer('n1', { handle: new FakeCluster(['n1']).handle('n1') }));
+    await server.listen();
+    await node.setEndpoint('resolved', server.endpoint);
+    closedLater({ close: serveClusterScheme(closedLater(openClusterReader(address, { credentials: login() }))) });
+    return callWith(closedLater(new Client('cluster:///resolved', grpcCredentials.createInsecure())));
+  },
+  shardFetch: async () => {
+    const source = closedLater(openClusterReader(address, { credentials: login() }));
+    const client = shardFetch({ source, endpoint: 'pages' });
+    await source.ready();
+    return async (serial) => {
+      const server = createPlainServer((_request, response) => response.end(String(serial)));
+      await once(closedLater(server).listen(0, host), 'listening');
+      await node.setEndpoint('pages', { port: (server.address() as AddressInfo).port });
+      await eventually(async () => assert.equal(await (await client.fetch('/')).text(), String(serial)));
+    };
+  },
+  entities: async () => {
+    entities(voter, { Note });
+    const { token } = await admin.createToken({ nodeRole: 'non-voter' });
+    const seeds = [addressOf(voter, 'serf')];
+    const dataDir = join(directory, 'caller');
+    const caller = new FunkNode({ ...ports, role: 'non-voter', noShards: true, token, join: seeds, dataDir });
+    const app = entities(caller, { Note });
+    closedLater({ close: () => caller.stop() });
+    await caller.start();
+    await caller.ready();
+    return async (serial) => {
+      const key = [...'abcdefghijklmnopqrstuvwxyz'].find((one) => voter.ownerOf(one) === voter.id) ?? assert.fail();
+      assert.equal(await app.get(Note, key).write(serial), serial);
+    };
   },
   HttpRouting: async () => {
     const server = closedLater(
@@ -218,13 +305,11 @@ describe('when the certificates are replaced while the clients are idle', () => 
     const { exchange } = await admin.rotateCa();
     await eventually(async () => {
       await admin.rotateCa({ exchange });
-      for (const {
-        arguments: [tick, ms],
-      } of intervals.mock.calls)
-        if (ms === RENEWAL_CHECK_INTERVAL_MS) tick();
+      tickEvery(RENEWAL_CHECK_INTERVAL_MS);
       for (const { path } of [root, ...logins]) assert.ok(readCredential(path).certificate !== root.certificate, path);
       assert.match(warnings.mock.calls.map((call) => call.arguments[0]).join(), /read-only.* only in memory/);
     });
+    await expectHandover(() => tickEvery(OUTDATED_CHECK_INTERVAL_MS));
     await eventually(async () => {
       await admin.rotateCa({ exchange, dropsFormer: true });
       for (const one of [voter, node]) assert.equal(identityOf(one)?.material.authorities.length, 1);
@@ -233,10 +318,32 @@ describe('when the certificates are replaced while the clients are idle', () => 
   checkAll(1);
 });
 
+describe('when the certificate that opened a connection is about to expire', () => {
+  it('ownShards hands its shards over, but not before', async (t) => {
+    const before = readCredential(ownerLogin.path);
+    // Certificates expire at whole seconds.
+    await sleep(1_000);
+    const nodes = () => voter.endpoints('clusterfunk.management').values();
+    writeCredential(await renewAtAnyNode(before, { nodes, isCanceled: () => false }), before.path);
+    await sleep(2 * FILE_CHECK_INTERVAL_MS);
+    hooks.onRelease.mock.resetCalls();
+    tickEvery(OUTDATED_CHECK_INTERVAL_MS);
+    await sleep(500);
+    assert.equal(hooks.onRelease.mock.callCount(), 0);
+    const { endsAt } = credentialExpiry(before);
+    await expectHandover(() => {
+      const wall = t.mock.method(SystemClock.prototype, 'wall', () => endsAt - 86_400_000);
+      tickEvery(OUTDATED_CHECK_INTERVAL_MS);
+      wall.mock.restore();
+    });
+  });
+});
+
 describe('when the connections run out of stream IDs', () => {
   it('each has one left', () => {
     const sessions = connections.mock.calls.flatMap(({ result }) => (result?.destroyed === false ? [result] : []));
     assert.ok(sessions.length > 0);
+    clusterCalls.count += CALLS_PER_CONNECTION_MAX;
     for (const session of sessions) Reflect.apply(Reflect.get(session, 'setNextStreamID'), session, [2 ** 31 - 1]);
   });
   checkAll(3);
