@@ -15,7 +15,7 @@ import { measureFleet } from './management/fleet.ts';
 
 const flags = parseOptions({
   parts: { text: 'a comma-separated list of calls, bursts and fleet (all)' },
-  cases: { text: 'a regular expression for the names of the calls and bursts (all)' },
+  cases: { text: 'a regular expression for the names of the calls, bursts and restarts (all)' },
   program: { text: 'the start.js of an installed package, to measure in place of this build' },
   security: { choices: ['none', 'tls'] },
   host: { choices: ['program', 'embedded'] },
@@ -25,6 +25,7 @@ const flags = parseOptions({
   seconds: { fallback: 2, least: 1, most: 60 },
   callers: { fallback: 1_000, least: 1, most: 10_000 },
   watchers: { fallback: 1_000, least: 0, most: 8_000 },
+  'watchers-on': { choices: ['leader', 'all'] },
   readers: { fallback: 300, least: 0, most: 6_000 },
 });
 
@@ -34,7 +35,12 @@ function includes(part: string): boolean {
 
 await inOwnNetwork(async () => {
   printHead(`clients of three nodes: ${flags.host}, security ${flags.security}, ${flags.shards} shards`);
-  const options = { ...flags, cases: new RegExp(flags.cases), ms: flags.seconds * 1_000 };
+  const options = {
+    ...flags,
+    cases: new RegExp(flags.cases),
+    isSpread: flags['watchers-on'] === 'all',
+    ms: flags.seconds * 1_000,
+  };
   await forEachBuild(async (beside) => {
     const main = beside ?? (flags.program || undefined);
     const isSecured = flags.security === 'tls';

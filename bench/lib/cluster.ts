@@ -45,11 +45,15 @@ export function whenOperational(nodes: readonly Funknode[], owners: number, ms: 
 
 /**
  * Polls the nodes until all are Operational and agree on the cluster, the leader, a shard map with the given `owners`,
- * and the given number of voters.
+ * and the number of voters, if one is given.
  */
 export async function whenSettled(
   nodes: readonly Funknode[],
-  { owners, voters, ms }: { readonly owners: readonly Funknode[]; readonly voters: number; readonly ms: number },
+  {
+    owners,
+    voters,
+    ms,
+  }: { readonly owners: readonly Funknode[]; readonly voters: number | undefined; readonly ms: number },
 ): Promise<string | undefined> {
   const named = owners.map((node) => node.id).sort();
   const deadline = performance.now() + ms;
@@ -63,7 +67,8 @@ export async function whenSettled(
         answer.status.leaderId === first.status.leaderId &&
         JSON.stringify(Object.keys(answer.shares).sort()) === JSON.stringify(named),
     );
-    if (isSame && first?.status.voterCount === voters && first.status.leaderId !== '') return first.status.leaderId;
+    const hasVoters = voters === undefined || first?.status.voterCount === voters;
+    if (isSame && hasVoters && first?.status.leaderId) return first.status.leaderId;
     await sleep(POLL_INTERVAL_MS);
   }
   return undefined;

@@ -55,9 +55,9 @@ export class Cluster {
     if (options.isSecured) {
       this.authority = new TestAuthority();
       this.credentials = this.authority.user('root').material;
-      const secureContext = createSecureContext(rootTls(this.authority));
-      // The load client skips the server's certificate, to leave CPU time for the nodes.
-      this.tls = { secureContext, checkServerIdentity: () => undefined };
+      // One process stands in for thousands of clients, so it offers only one curve and does not verify the server.
+      const secureContext = createSecureContext({ ...rootTls(this.authority), ca: [], ecdhCurve: 'X25519' });
+      this.tls = { secureContext, rejectUnauthorized: false };
       for (const at of HOSTS.keys()) secureData(dataDirectoryFor(this.#name, `n${at}`), `n${at}`, this.authority);
     }
     this.nodes = HOSTS.map((_, at) => this.#start(at));
@@ -81,7 +81,9 @@ export class Cluster {
 
   async settle(): Promise<void> {
     const nodes = this.#running();
-    const leader = await whenSettled(nodes, { owners: nodes, voters: 3, ms: SETTLE_MS });
+    // A node that has stopped gracefully may have given up its vote.
+    const voters = nodes.length === HOSTS.length ? nodes.length : undefined;
+    const leader = await whenSettled(nodes, { owners: nodes, voters, ms: SETTLE_MS });
     if (leader === undefined) throw new Error(`the cluster has not settled\n${formatLastStates(nodes)}`);
     this.leader = this.nodes.findIndex(({ id }) => id === leader);
   }

@@ -1,6 +1,6 @@
 /**
- * Takes a fleet of clients through a failover and a rolling restart. Watchers are plain `Watch` streams that all start
- * on the leader and decode nothing. Readers are the library's, and know all three addresses.
+ * Takes a fleet of clients through a failover and a rolling restart. Watchers are plain `Watch` streams that decode
+ * nothing. Readers are the library's, and know all three addresses.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterReader, openClusterReader } from '../../src/client.ts';
@@ -12,7 +12,7 @@ import { closeAll, connect } from './read-calls.ts';
 
 const WAIT_MS = 60_000;
 const RETRY_MS = 1_000;
-const READER_BATCH = 50;
+const CONNECT_BATCH = 100;
 /** The first byte of a `WatchResponse` that holds a shard map. */
 const SHARD_MAP_TAG = 0x2a;
 
@@ -30,9 +30,9 @@ class Watcher {
   #client: LeanClient | undefined;
   #isClosed = false;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: Cluster, at: number) {
     this.#cluster = cluster;
-    this.#open(cluster.leader, 0);
+    this.#open(at, 0);
   }
 
   close(): void {
@@ -86,9 +86,18 @@ async function idleUse({ nodes }: Cluster, ms: number): Promise<{ rssMiB: number
   return { rssMiB: total('rssMiB'), cpuPercent: (100 * (total('cpuMs') - cpuMs)) / ms };
 }
 
+interface FleetOptions {
+  readonly watchers: number;
+  readonly readers: number;
+  /** Whether the watchers start on all nodes, or only on the leader. */
+  readonly isSpread: boolean;
+  readonly cases: RegExp;
+  readonly ms: number;
+}
+
 export async function measureFleet(
   cluster: Cluster,
-  { watchers, readers, ms }: { watchers: number; readers: number; ms: number },
+  { watchers, readers, isSpread, cases, ms }: FleetOptions,
 ): Promise<void> {
   print(`# a fleet of ${watchers} watchers and ${readers} readers`);
   const fleet = new Fleet();
@@ -98,12 +107,15 @@ export async function measureFleet(
     const addresses = HOSTS.map((host) => `${host}:${PORTS.management}`);
     const { credentials } = cluster;
     while (fleet.readers.length < readers) {
-      const length = Math.min(READER_BATCH, readers - fleet.readers.length);
+      const length = Math.min(CONNECT_BATCH, readers - fleet.readers.length);
       const batch = Array.from({ length }, () => openClusterReader(addresses, credentials && { credentials }));
       fleet.readers.push(...batch);
       await Promise.allSettled(batch.map((reader) => reader.ready()));
     }
-    while (fleet.watchers.length < watchers) fleet.watchers.push(new Watcher(cluster));
+    for (let at = 1; at <= watchers; at++) {
+      fleet.watchers.push(new Watcher(cluster, isSpread ? at % HOSTS.length : cluster.leader));
+      if (at % CONNECT_BATCH === 0) await fleet.follow(cluster, cluster.leader, 0);
+    }
     await fleet.follow(cluster, cluster.leader, 0);
     const tookMs = performance.now() - from;
     const pages = await Promise.all(HOSTS.map((_, at) => cluster.page(at, '/metrics')));
@@ -115,21 +127,25 @@ export async function measureFleet(
   const cpu = `${watched.cpuPercent.toFixed(1)}% of a core, and ${alone.cpuPercent.toFixed(1)}% without clients`;
   print(`idle: ${kiB.toFixed(0)} KiB per client; the nodes use ${cpu}`);
 
-  const stop = async (at: number, signal: NodeJS.Signals): Promise<string> => {
+  const restart = async (name: string, at: number, signal: NodeJS.Signals): Promise<void> => {
+    if (!cases.test(name)) return;
     const other = (at + 1) % HOSTS.length;
-    const version = cluster.node(other).standing.mapVersion;
-    cluster.node(at).signal(signal);
-    const note = await fleet.follow(cluster, other, version);
-    await cluster.node(at).ended;
-    cluster.restart(at);
-    return note;
+    const version = (): number => cluster.node(other).standing.mapVersion;
+    const stop = async (): Promise<string> => {
+      cluster.node(at).signal(signal);
+      const [note] = await Promise.all([fleet.follow(cluster, other, version()), cluster.node(at).ended]);
+      return note;
+    };
+    // A split vote takes a second election.
+    await cluster.report(name, stop, at === cluster.leader ? 2 : 0);
+    await cluster.report('  starting it again', () => {
+      cluster.restart(at);
+      return fleet.follow(cluster, other, version());
+    });
   };
-  await cluster.report('killing a follower', () => stop(cluster.follower, 'SIGKILL'));
-  await cluster.report('killing the leader', () => stop(cluster.leader, 'SIGKILL'), 2);
-  for (const at of HOSTS.keys()) {
-    const isLeader = at === cluster.leader;
-    const name = `restarting ${isLeader ? 'the leader' : 'a follower'} gracefully`;
-    await cluster.report(name, () => stop(at, 'SIGTERM'), Number(isLeader));
-  }
+  await restart('killing a follower', cluster.follower, 'SIGKILL');
+  await restart('killing the leader', cluster.leader, 'SIGKILL');
+  for (const at of HOSTS.keys())
+    await restart(`stopping ${at === cluster.leader ? 'the leader' : 'a follower'} gracefully`, at, 'SIGTERM');
   closeAll([...fleet.watchers, ...fleet.readers]);
 }

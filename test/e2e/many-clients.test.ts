@@ -11,7 +11,7 @@ const skip = process.getuid?.() === 0 && readDescriptorLimit() >= 8_192 ? false 
 
 for (const variant of ['--host=program --security=none', '--host=embedded --security=tls'])
   it(`keeps its leader and leases with 1,000 callers, 2,000 handshakes and a fleet: ${variant}`, { skip }, async () => {
-    const args = ['--parts=bursts,fleet', '--cases=Node/GetS|handshakes', ...variant.split(' ')];
+    const args = ['--parts=bursts,fleet', '--cases=Node/GetS|handshakes|killing|stopping', ...variant.split(' ')];
     const main = join(ROOT, 'dist/bench/management.js');
     await using bench = new SpawnedProcess(process.execPath, [main, ...args], { name: 'bench', detached: true });
     assert.equal(await bench.exitCode(TIMEOUT_MS), 0, bench.output);
