@@ -23,6 +23,7 @@ import { type Connected, ConnectionAttempts } from './connection-attempts.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { openConnection } from './management-calls.ts';
 import { identifyNode } from './node-identity.ts';
+import { runtimeName } from '../io/runtime.ts';
 import { NodeSearch } from './node-search.ts';
 import { WatchedCluster } from './watched-cluster.ts';
 
@@ -68,8 +69,10 @@ const RECONNECT_JITTER_MS = 200;
 /** The time allowed between connecting and receiving `synced`, in addition to the round trips. */
 const SYNC_TIMEOUT_MS = 15_000;
 const SYNC_ROUND_TRIPS = 10;
-/** Pings keep a live node from being silent for `SILENCE_MS`, so their own timeout is only a fallback. */
-const KEEPALIVE = { timeMs: 2_000, timeoutMs: 20_000 };
+/** Other runtimes may not count the bytes of a socket that carries HTTP/2, so they rely on the timeout of the pings. */
+const DETECTS_SILENCE: boolean = runtimeName() === 'Node.js';
+/** Pings keep a live node from being silent for `SILENCE_MS`. */
+const KEEPALIVE = { timeMs: 2_000, timeoutMs: DETECTS_SILENCE ? 20_000 : 1_000 };
 const SILENCE_MS = 3_000;
 /** The back-off after a round of attempts in which no node responded. It doubles each round, with jitter. */
 const ROUND_BACKOFF_MS_MIN = 100;
@@ -321,7 +324,7 @@ export class ClusterWatch implements ClusterSource {
         if (isUseless(cluster) && this.#isRandomStart(address)) return;
         clearTimeout(syncTimer);
         if (change.kind === 'synced') {
-          (handshakeOf(carrier) ?? handshake)?.closeWhenSilent(SILENCE_MS);
+          if (DETECTS_SILENCE) (handshakeOf(carrier) ?? handshake)?.closeWhenSilent(SILENCE_MS);
           this.#onSynced(address);
         }
         this.#publish(cluster);

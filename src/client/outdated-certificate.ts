@@ -27,7 +27,9 @@ export function whenOutdated(
     await replace();
     clearInterval(timer);
   };
-  const timer = setInterval(() => void check().catch(() => undefined), OUTDATED_CHECK_INTERVAL_MS).unref();
+  // Programs that have started together must not all switch at the same moment after a new CA has appeared.
+  const intervalMs = OUTDATED_CHECK_INTERVAL_MS * (1 - jitter / 3);
+  const timer = setInterval(() => void check().catch(() => undefined), intervalMs).unref();
   return () => clearInterval(timer);
 }
 

@@ -20,6 +20,7 @@ import type { KvAnswer, KvRequest } from '../model/kv.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { LoopStats } from '../model/node-stats.ts';
 import type { StoreAnswer, StoreRequest } from '../model/store-request.ts';
+import { hasBacklog } from '../io/pacing/time-budget.ts';
 import { ClockWatch, type SystemClock } from '../io/system-clock.ts';
 import { callListener, callListenerSoon } from '../api/guarded-calls.ts';
 import { errorStack } from '../model/text/error-text.ts';
@@ -279,7 +280,8 @@ export class NodeLoop {
       return;
     }
     this.#isScheduled = true;
-    this.#clock.soon(() => this.#clock.soon(this.#turn));
+    // Clients would fill a second iteration, and so delay the heartbeat that is already late.
+    this.#clock.soon(hasBacklog() ? this.#turn : () => this.#clock.soon(this.#turn));
   };
 
   readonly #turn = (): void => {

@@ -9,6 +9,10 @@ import type { Revision } from '../model/kv.ts';
 import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';
 
+/** A write that more watches than this are waiting for reaches them over several iterations of the event loop. */
+const SLICE_DELIVERIES = 1_500;
+const SLICES_MAX = 64;
+
 /** The part of the node loop that the watches depend on. */
 export interface WatchHost {
   readonly isStopped: boolean;
@@ -33,6 +37,10 @@ export class StoreWatches {
   #changes: WatchChange[] | undefined;
   /** Whether a turn is in progress, during which the core may be ahead of what the listeners have received. */
   #isInTurn = false;
+  /** The outputs that have not reached all of their watches, and the position of the next delivery in them. */
+  readonly #backlog: WatchOutput[] = [];
+  readonly #next = { output: 0, watch: 0 };
+  #undelivered = 0;
 
   /** Without `reportFailure`, as in simulations, a listener's error propagates to the caller. */
   constructor(host: WatchHost, reportFailure?: ReportFailure) {
@@ -75,22 +83,52 @@ export class StoreWatches {
     this.#isInTurn = true;
   }
 
-  /** Called when all of the turn's output has been delivered. */
+  /** Called when all of the turn's output has been passed to `deliver`. */
   onTurnEnd(): void {
     this.#isInTurn = false;
   }
 
   deliver(outputs: readonly WatchOutput[]): void {
-    for (const { watches, outcome } of outputs) {
-      for (const id of watches) {
-        const watch = this.#open.get(id);
-        // The watch has been closed in the meantime.
-        if (watch === undefined) continue;
-        if (outcome.kind === 'events') watch.given = outcome.revision;
-        else this.#open.delete(id);
-        this.#notify(id, watch, outcome);
-      }
+    const wasIdle = this.#backlog.length === 0;
+    for (const output of outputs) {
+      this.#backlog.push(output);
+      this.#undelivered += output.watches.length;
     }
+    if (wasIdle) this.#deliverSlice();
+  }
+
+  /** The slices grow with the backlog, so that the watches keep up with any rate of writes. */
+  #deliverSlice(): void {
+    this.#deliverUpTo(Math.max(SLICE_DELIVERIES, this.#undelivered / SLICES_MAX));
+    if (this.#backlog.length > 0) setImmediate(() => this.#deliverSlice());
+  }
+
+  #deliverUpTo(count: number): void {
+    const next = this.#next;
+    for (let left = count; left > 0 && next.output < this.#backlog.length; ) {
+      const { watches, outcome } = this.#backlog[next.output] as WatchOutput;
+      const id = watches[next.watch];
+      if (id === undefined) {
+        next.output += 1;
+        next.watch = 0;
+        continue;
+      }
+      next.watch += 1;
+      left -= 1;
+      this.#undelivered -= 1;
+      this.#deliverTo(id, outcome);
+    }
+    this.#backlog.splice(0, next.output);
+    next.output = 0;
+  }
+
+  #deliverTo(id: WatchId, outcome: WatchOutcome): void {
+    const watch = this.#open.get(id);
+    // The watch has been closed in the meantime.
+    if (watch === undefined) return;
+    if (outcome.kind === 'events') watch.given = outcome.revision;
+    else this.#open.delete(id);
+    this.#notify(id, watch, outcome);
   }
 
   /** Calls a watch's listener. If the listener throws, it has missed events, so the watch is canceled. */
@@ -109,10 +147,11 @@ export class StoreWatches {
   /** Cancels all watches, for example because the node has stopped. */
   end(reason: string): void {
     this.deliver([{ watches: [...this.#open.keys()], outcome: { kind: 'ended', reason } }]);
+    this.#deliverUpTo(Number.POSITIVE_INFINITY);
   }
 
   #progressOf(id: WatchId, watch: OpenWatch): Revision {
-    if (!this.#isInTurn && this.#open.has(id))
+    if (!this.#isInTurn && this.#backlog.length === 0 && this.#open.has(id))
       watch.given = Math.max(watch.given, this.#host.cluster.progressOf(id) ?? watch.given);
     return watch.given;
   }

@@ -153,9 +153,11 @@ class Note extends Entity {
 }
 
 function tickEvery(intervalMs: number): void {
+  // Jitter shortens an interval by up to a third.
+  const isAbout = (ms: number): boolean => ms <= intervalMs && ms > (intervalMs * 2) / 3;
   const stopped = new Set(cleared.mock.calls.map((call) => call.arguments[0]));
   for (const { arguments: args, result } of intervals.mock.calls)
-    if (args[1] === intervalMs && !stopped.has(result)) args[0]();
+    if (isAbout(args[1] ?? 0) && !stopped.has(result)) args[0]();
 }
 
 const ownerLogin = login();

@@ -7,6 +7,7 @@ import { describe, it } from 'node:test';
 import type { ClusterInput, WatchChange } from '../../src/core/cluster/messages.ts';
 import type { WatchOutcome, WatchRequest } from '../../src/model/store-request.ts';
 import { StoreWatches, type WatchHost } from '../../src/node/store-watches.ts';
+import { until } from '../support/until.ts';
 
 const REQUEST: WatchRequest = { key: Uint8Array.of(1), rangeEnd: new Uint8Array(), startRevision: 0, prevKv: false };
 
@@ -41,6 +42,23 @@ describe('watches in the node’s thread', () => {
     ]);
     const begins = core.turns[0]?.map((change) => (change.kind === 'open' ? change.request.startRevision : undefined));
     assert.deepEqual(begins, [8, 3, undefined]);
+  });
+
+  it('receive a write in slices if there are thousands, in order and without early progress', async () => {
+    const core = new FakeCore();
+    const watches = new StoreWatches(core);
+    const received = Array.from({ length: 4_000 }, (): (number | string)[] => []);
+    const opened = received.map((list) =>
+      watches.watch(REQUEST, (outcome) => list.push(outcome.kind === 'events' ? outcome.revision : outcome.kind)),
+    );
+    const ids = received.map((_, at) => at + 1);
+    core.cluster.revision = 9;
+    for (const revision of [8, 9]) watches.deliver([{ watches: ids, outcome: EVENTS(revision) }]);
+    assert.deepEqual([opened[0]?.progress, opened.at(-1)?.progress], [8, 7]);
+    await until(() => opened.at(-1)?.progress === 9);
+    watches.deliver([{ watches: ids, outcome: EVENTS(10) }]);
+    watches.end('stopped');
+    assert.deepEqual(new Set(received.map(String)), new Set(['8,9,10,ended']));
   });
 
   it('report progress only up to the events delivered in the turn, even if the core is further ahead', () => {

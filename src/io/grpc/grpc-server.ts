@@ -44,6 +44,8 @@ const UNKNOWN_PEER: Peer = { address: '', identity: undefined };
 const LAST_REPLIES_MS = 1_000;
 /** A paced server writes to, or checks, this many connections at once. The others wait for the time budget. */
 const DIRECT_CONNECTIONS_MAX = 128;
+/** With more connections, output buffers are not kept, because they would cause frequent full garbage collections. */
+const BUFFERED_CONNECTIONS_MAX = 1_024;
 /** Finding the expired deadlines takes a scan of all connections, so the time between scans grows with their number. */
 const SCANNED_PER_MS = 100;
 
@@ -118,8 +120,13 @@ export class GrpcServer implements TransportHost {
     this.#flushing = undefined;
     const transports = this.#withOutput;
     this.#withOutput = [];
-    this.#forEach(transports, this.#writes, (transport) => transport.flush());
+    this.#forEach(transports, this.#writes, this.#write);
   }
+
+  readonly #write = (transport: Transport): void => {
+    transport.flush();
+    if (this.#transports.size > BUFFERED_CONNECTIONS_MAX) transport.connection.sender.output.release();
+  };
 
   /**
    * Stops accepting connections, gives clients `graceMs` to finish their calls, and fails the remaining calls with

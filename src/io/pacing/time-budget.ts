@@ -68,6 +68,11 @@ export function onBacklog(listener: () => void): () => void {
   return () => backlogListeners.delete(listener);
 }
 
+/** Returns true if work has recently been left over for later iterations. */
+export function hasBacklog(): boolean {
+  return performance.now() - thread.backlogReportedAt < 2 * BACKLOG_REPORT_MS;
+}
+
 function reportBacklog(): void {
   const now = performance.now();
   if (now - thread.backlogReportedAt < BACKLOG_REPORT_MS) return;

@@ -351,8 +351,9 @@ export class WatchStream {
   }
 }
 
-/** Returns true for the first streams that receive events in a turn of the node. */
+/** Returns true for the first streams that receive events in a turn of the node, unless others are waiting. */
 function maySendDirectly(stream: WatchStream): boolean {
+  if (DELIVERIES.size > 0) return false;
   if (directStreams.size === 0) queueMicrotask(() => directStreams.clear());
   if (directStreams.size < DIRECT_STREAMS_MAX) directStreams.add(stream);
   return directStreams.has(stream);

@@ -79,6 +79,8 @@ export class CallServer implements Disposable {
       watches: new StreamRegistry(watchesMax(options.connectionsMax)),
       exchanges: new StreamRegistry(FLEET_STREAMS_MAX),
       attachments: new StreamRegistry(OTHER_STREAMS_MAX),
+      // Each of these opens a connection to a voter.
+      relays: new StreamRegistry(Math.floor(watchesMax(options.connectionsMax) / 8)),
     };
     this.#registries = Object.values(registries);
     this.#nonMember = new NonMemberForwarding(context, registries);

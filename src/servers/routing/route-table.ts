@@ -113,7 +113,15 @@ export class RouteTable implements Disposable {
     const before = new Map([...this.#endpoints].map(([node, endpoint]) => [formatEndpoint(endpoint), node]));
     this.#endpoints = next;
     for (const endpoint of next.values()) before.delete(formatEndpoint(endpoint));
-    for (const [address, node] of before) this.#events.gone(address, () => this.#hasFailed(node));
+    this.#failed = undefined;
+    for (const [address, node] of before) {
+      // A failure is remembered, because the node may then be removed, or replaced under the same name.
+      let hasFailed = this.#hasFailed(node);
+      this.#events.gone(address, () => {
+        hasFailed ||= this.#hasFailed(node);
+        return hasFailed;
+      });
+    }
   }
 
   /** All open requests to the node ask at about the same time, and reading the view can involve another thread. */

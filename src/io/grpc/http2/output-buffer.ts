@@ -59,6 +59,7 @@ export class OutputBuffer {
   release(): void {
     if (this.size > 0) return;
     this.bytes = NOTHING;
+    this.#lastTaken = 0;
     this.#from = 0;
     this.#to = 0;
   }
@@ -78,7 +79,7 @@ export class OutputBuffer {
     const waiting = this.#to - this.#from;
     const isMoved = waiting <= BUFFER_BYTES.max / 4;
     if (!isMoved) this.#closePiece();
-    const wanted = Math.max((waiting + this.#lastTaken) * TURNS_IN_BUFFER, BUFFER_BYTES.min);
+    const wanted = Math.max(2 * waiting, this.#lastTaken * TURNS_IN_BUFFER, BUFFER_BYTES.min);
     const renewed = Buffer.allocUnsafeSlow(Math.max(Math.min(wanted, BUFFER_BYTES.max), waiting + count));
     this.#to = isMoved ? this.bytes.copy(renewed, 0, this.#from, this.#to) : 0;
     this.#from = 0;

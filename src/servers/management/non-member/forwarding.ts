@@ -19,7 +19,8 @@ import {
   type UnaryHandler,
 } from '../rpc.ts';
 import { StoppedError } from '../../../api/handle-errors.ts';
-import type { Handlers, StreamOptions } from '../services.ts';
+import type { Handlers } from '../services.ts';
+import type { StreamRegistry } from '../stream-registry.ts';
 import { FollowedView } from './followed-view.ts';
 import { type Definition, forwardStream, forwardUnary } from './forwarded-calls.ts';
 import { MERGES } from './merged-responses.ts';
@@ -49,7 +50,7 @@ type Unary = UnaryHandler<unknown, unknown>;
 type StreamCall = ServerDuplexStream<unknown, unknown> & ServerWritableStream<unknown, unknown>;
 type ServeStream = (call: StreamCall) => void;
 type CreateStream = (context: HandlerContext, method: string) => ServeStream;
-type Registries = Pick<StreamOptions, 'streams' | 'watches' | 'exchanges'>;
+type Registries = Readonly<Record<'watches' | 'relays', StreamRegistry>>;
 
 export class NonMemberForwarding implements Disposable {
   readonly #context: HandlerContext;
@@ -153,14 +154,13 @@ export class NonMemberForwarding implements Disposable {
   }
 
   #stream(definition: Definition, route: Route, createLocal: CreateStream): CreateStream {
-    const { streams, exchanges } = this.#registries;
     return (context, method) => {
       const local = createLocal(context, method);
       return (call) => {
         const caller = callerOf(call, call.metadata, context.identity);
         if (!this.#needsUpstream(route, caller)) return local(call);
         this.forwarded += 1;
-        const relay = streaming(context, definition.requestStream ? exchanges : streams, {
+        const relay = streaming(context, this.#registries.relays, {
           method,
           handler: (_context, _call, signal) => forwardStream(this.#upstream, definition, { call, caller, signal }),
         });
