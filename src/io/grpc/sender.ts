@@ -1,5 +1,6 @@
 /** Sends a connection's replies, subject to the client's flow-control windows and the space in the socket's buffer. */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
+import { hasBacklog } from '../pacing/time-budget.ts';
 import {
   ERROR,
   FLAG,
@@ -17,6 +18,8 @@ import { ReplyHeaders } from './reply-headers.ts';
 import { type GrpcStatus, OK } from './status.ts';
 import { COPIED_BYTES_MAX, Unsent, writePrefix } from './unsent.ts';
 
+/** A busy server does not copy a message of this size if many calls receive it. */
+const SHARED_BYTES_MIN = 256;
 /** The sending side of a call. */
 export interface Outgoing {
   readonly id: number;
@@ -130,13 +133,16 @@ export class Sender {
     to.onSent();
   }
 
-  /** Sends a message that consists of `front` followed by `message`. */
-  send(to: Outgoing, message: Uint8Array, front: Uint8Array = EMPTY_BYTES): void {
+  /** Sends a message that consists of `ownFront` followed by `message`. */
+  send(to: Outgoing, message: Uint8Array, ownFront?: Uint8Array): void {
+    const front = ownFront ?? EMPTY_BYTES;
     if (!to.hasHead) this.headers.writeHead(to.id);
     to.hasHead = true;
     const size = PREFIX_BYTES + front.length + message.length;
     if (size <= COPIED_BYTES_MAX && this.#hasSpace(to, size)) {
-      this.#writeData(this.output.reserve(FRAME_HEADER_BYTES + size), to.id, message, front);
+      const isShared = ownFront !== undefined && message.length >= SHARED_BYTES_MIN && hasBacklog();
+      if (isShared) this.#shareData(to.id, message, front);
+      else this.#writeData(this.output.reserve(FRAME_HEADER_BYTES + size), to.id, message, front);
       this.#window -= size;
       to.sendWindow -= size;
       return;
@@ -272,5 +278,16 @@ export class Sender {
     bytes.set(message, writePrefix(bytes, at + FRAME_HEADER_BYTES, message.length, front));
     this.hasSent = true;
     return at + FRAME_HEADER_BYTES + length;
+  }
+
+  /** Copying is faster, but a copy for each of thousands of connections keeps the garbage collector running. */
+  #shareData(id: number, message: Uint8Array, front: Uint8Array): void {
+    const { output } = this;
+    const at = output.reserve(FRAME_HEADER_BYTES + PREFIX_BYTES + front.length);
+    const length = PREFIX_BYTES + front.length + message.length;
+    writeFrameHeader(output.bytes, at, { type: FRAME.data, flags: 0, id, length });
+    writePrefix(output.bytes, at + FRAME_HEADER_BYTES, message.length, front);
+    output.share(message);
+    this.hasSent = true;
   }
 }

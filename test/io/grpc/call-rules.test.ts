@@ -4,6 +4,8 @@ import { describe, it } from 'node:test';
 import type { GrpcMethod } from '../../../src/io/grpc/grpc-call.ts';
 import { ERROR, FLAG } from '../../../src/io/grpc/http2/protocol.ts';
 import { encodeStatusMessage } from '../../../src/io/grpc/status.ts';
+import { whenBudgetAllows } from '../../../src/io/pacing/job-queues.ts';
+import { SlowWork } from '../pacing/slow-work.ts';
 import { call, CHAT, frame, FrameClient, headers, HOLD, message, numbers, SAY } from './frame-client.ts';
 
 const END = FLAG.endStream;
@@ -103,6 +105,17 @@ describe('a call', () => {
       [...client.replies().values()].map(({ end }) => end),
       ['4', '0', '8', '0'],
     );
+  });
+
+  it('sends the same bytes when a busy server does not copy a shared message', async () => {
+    const work = new SlowWork();
+    await Promise.all(Array.from({ length: 8 }, () => whenBudgetAllows().then(() => work.perform())));
+    const client = FrameClient.open();
+    client.send(headers(1, CHAT));
+    const body = 'x'.repeat(1_000);
+    for (const front of ['a', '', 'bc']) client.held[0]?.send(Buffer.from(body), Buffer.from(front));
+    client.read();
+    assert.deepEqual(client.replies().get(1)?.messages, [`a${body}`, body, `bc${body}`]);
   });
 
   it('expires at its deadline, which the client may specify in any unit', () => {
