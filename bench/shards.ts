@@ -36,7 +36,7 @@ const CLUSTERFUNK: Readonly<Record<number, Readonly<Record<string, number>>>> = 
 };
 const SAMPLES = 400;
 const SAMPLE_MS = 1;
-const NO_PINS: ReadonlySet<number> = new Set();
+const NO_OWNERS: ReadonlySet<number> = new Set();
 
 for (const [shardCount, nodes] of [
   [1_000, 9],
@@ -151,7 +151,7 @@ function plan(shardCount: number, of: readonly Candidate[], previous?: Plan): Pl
   const made = planShards({
     shardCount,
     previous,
-    pinned: NO_PINS,
+    frozen: NO_OWNERS,
     candidates: of,
     promised: [],
     lastWorkerId: 100,

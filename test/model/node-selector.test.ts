@@ -38,7 +38,7 @@ it('shards and standbys are placed only where the nodes’ tags allow', () => {
   const plan = planShards({
     shardCount: 40,
     previous: undefined,
-    pinned: new Set(),
+    frozen: new Set(),
     candidates: names.map((node) => ({ node: node as string as NodeId, boot: 1 as Boot })),
     traits: new Map(
       names.map((node) => [node as string as NodeId, { weight: 1, zone: '', tags: new Map([['rack', racks[node]]]) }]),

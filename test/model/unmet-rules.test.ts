@@ -54,7 +54,7 @@ it('every shard that breaks a rule or lacks a standby is reported, and every rep
       const plan = planShards({
         shardCount: SHARDS,
         previous: undefined,
-        pinned: new Set(),
+        frozen: new Set(),
         candidates: NODES.map(({ node }) => ({ node, boot: 1 as Boot })),
         traits: new Map(NODES.map(({ node, tags }, at) => [node, { weight: 1, zone: zones.charAt(at), tags }])),
         settings,

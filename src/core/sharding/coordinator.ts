@@ -217,7 +217,7 @@ export class Coordinator {
       candidates: [...candidates.eligible.filter(({ node }) => !gone.has(node)), ...newcomers].sort((a, b) =>
         a.node < b.node ? -1 : 1,
       ),
-      pinned: new Set([...request.pinned].filter(isLeft)),
+      frozen: new Set([...request.frozen].filter(isLeft)),
       leaving: new Set([...(request.leaving ?? [])].filter(isLeft)),
     });
     const balancer = changed.balance === 'load' ? this.balancer : undefined;
@@ -473,7 +473,7 @@ export class Coordinator {
     }
     const losers = findLosers(active, next.map);
     assert(
-      losers.every((owner) => planning.statuses[owner] !== 'pinned'),
+      losers.every((owner) => planning.statuses[owner] !== 'frozen'),
       'SO-10: a proposed map must not take shards from an owner that is silent but not yet considered gone',
     );
     if (now > planning.startedAt && this.#hasSilent(losers, now, effects)) this.#defer(now + SLICE_PAUSE_MS);
@@ -492,7 +492,7 @@ export class Coordinator {
   /** Returns true if one of these owners has fallen silent while the plan was being computed (O-18). */
   #hasSilent(owners: readonly number[], now: number, effects: ShardingEffect[]): boolean {
     const { statuses } = this.#grants.candidates(this.#maps.active?.owners ?? [], now, effects);
-    return owners.some((owner) => statuses[owner] === 'pinned');
+    return owners.some((owner) => statuses[owner] === 'frozen');
   }
 
   #propose({ map, isPartial }: NonNullable<NextMap>, now: number, effects: ShardingEffect[]): void {
@@ -570,19 +570,19 @@ export class Coordinator {
     releasing,
   }: Candidates & { settings: ShardSettings; now: number; releasing?: ReadonlySet<number> | undefined }): PlanRequest {
     const { active, pending, lastWorkerId } = this.#maps;
-    const pinned = new Set<number>();
+    const frozen = new Set<number>();
     const leaving = new Set<number>();
     for (const [i, status] of statuses.entries()) {
-      if (status === 'pinned') pinned.add(i);
+      if (status === 'frozen') frozen.add(i);
       if (status === 'leaving') leaving.add(i);
     }
     const atMs = this.#wallMs?.(now);
     return {
-      ...this.#numbering(settings, pinned.size > 0 || releasing !== undefined),
+      ...this.#numbering(settings, frozen.size > 0 || releasing !== undefined),
       ...(releasing !== undefined && { releasing }),
       previous: active,
       isPaused: this.#isPaused,
-      pinned,
+      frozen,
       leaving,
       stopping: new Set([...leaving].filter((i) => this.#reportOf(active?.owners[i] ?? this.#own.pair)?.isStopping)),
       candidates: eligible,

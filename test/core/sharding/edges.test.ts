@@ -91,7 +91,7 @@ describe('sharding: planner edge cases', () => {
     const made = planShards({
       shardCount: ownerOf.length,
       previous: { owners, ownerOf: column(ownerOf), ...(standby !== undefined && { standbys: [column(standby)] }) },
-      pinned: new Set(),
+      frozen: new Set(),
       candidates: [...takers].map((name) => ({ node: node(name), boot: boot(1) })),
       promised: [],
       lastWorkerId: 20,

@@ -44,7 +44,7 @@ describe('a pause', () => {
       const plan = planShards({
         shardCount: 12,
         previous: { owners, ownerOf: Uint16Array.from([0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 2, 2]) },
-        pinned: new Set(),
+        frozen: new Set(),
         // `c` is gone, and `d` is new.
         candidates: ['a', 'b', 'd'].map(pair),
         settings: { ...DEFAULT_SHARD_SETTINGS, moveCap },

@@ -200,7 +200,7 @@ const BREAKS: readonly Break[] = [
     mistake: 'shards of a silent owner are proposed to others',
     change: {
       file: 'src/core/sharding/leases/grants.js',
-      rule: "return now > this.#exemptAt(owner) ? 'gone' : 'pinned';",
+      rule: "return now > this.#exemptAt(owner) ? 'gone' : 'frozen';",
       broken: "return 'gone';",
     },
   },

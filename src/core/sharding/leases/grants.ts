@@ -33,10 +33,10 @@ export interface Election {
  *
  * - `candidate`: it may gain and lose shards.
  * - `leaving`: it may only lose shards.
- * - `pinned`: it keeps exactly the shards that it has.
+ * - `frozen`: it keeps exactly the shards that it has.
  * - `gone`: it has definitely stopped serving, so its shards move without its acknowledgement.
  */
-export type OwnerStatus = 'candidate' | 'leaving' | 'pinned' | 'gone';
+export type OwnerStatus = 'candidate' | 'leaving' | 'frozen' | 'gone';
 
 /** The input to a plan. */
 export interface Candidates {
@@ -82,7 +82,7 @@ export class Grants {
   #voters: ReadonlySet<NodeId> = new Set();
   #activeVersion: LogIndex = 0 as LogIndex;
   #appendedVersion: LogIndex = 0 as LogIndex;
-  #ownPinnedUntil: number = Number.NEGATIVE_INFINITY;
+  #ownFrozenUntil: number = Number.NEGATIVE_INFINITY;
   #wantsShards = true;
   #hasChanged = true;
   /** Whether any holder may have a deferred renewal. It saves a pass over all holders after each heartbeat. */
@@ -216,7 +216,7 @@ export class Grants {
   /** Marks a process whose acknowledgement is overdue, so that it is left out of the next map (O-12, O-20). */
   leaveOut(pair: OwnerPair, now: number): void {
     this.#hasChanged = true;
-    if (this.#isSelf(pair)) this.#ownPinnedUntil = now + this.#config.ownReleaseRetryMs;
+    if (this.#isSelf(pair)) this.#ownFrozenUntil = now + this.#config.ownReleaseRetryMs;
     else this.#leftOut.set(keyOf(pair), pair);
   }
 
@@ -260,7 +260,7 @@ export class Grants {
 
   /** Called when this leader has taken a new boot ID in place of `previous` (O-34). */
   onOwnNewBoot(previous: OwnerPair, isGraceful: boolean, now: number): void {
-    this.#ownPinnedUntil = Number.NEGATIVE_INFINITY;
+    this.#ownFrozenUntil = Number.NEGATIVE_INFINITY;
     this.#hasChanged = true;
     if (isGraceful) this.onRelease({ kind: 'release', ...previous }, now);
     else this.#holders.end(previous);
@@ -344,7 +344,7 @@ export class Grants {
       : [];
     this.#massSilence.update(silent, owners.length);
     const statuses = owners.map((owner) => this.#statusOf(owner, now));
-    let nextChangeAt = this.#ownPinnedUntil > now ? this.#ownPinnedUntil : Number.POSITIVE_INFINITY;
+    let nextChangeAt = this.#ownFrozenUntil > now ? this.#ownFrozenUntil : Number.POSITIVE_INFINITY;
     const watch = (pair: OwnerPair): void => {
       for (const at of [
         this.#silentAt(pair),
@@ -573,21 +573,21 @@ export class Grants {
   }
 
   #ownStatus(now: number): OwnerStatus {
-    if (now < this.#ownPinnedUntil) return 'pinned';
+    if (now < this.#ownFrozenUntil) return 'frozen';
     return this.#wantsShards ? 'candidate' : 'leaving';
   }
 
   /** Decides how the next plan treats this owner (O-18, O-12, O-19). */
   #statusOf(owner: OwnerPair, now: number): OwnerStatus {
     if (this.#isSelf(owner)) return this.#ownStatus(now);
-    if (this.#isAwaited(owner, now)) return 'pinned';
+    if (this.#isAwaited(owner, now)) return 'frozen';
     if (this.#hasEnded(owner)) return 'gone';
     const isTimedOut = now > this.#replacedAt(owner);
     if (isTimedOut) return 'gone';
-    if (this.#leftOut.has(keyOf(owner))) return 'pinned';
-    if (this.#isSilent(owner, now)) return now > this.#exemptAt(owner) ? 'gone' : 'pinned';
+    if (this.#leftOut.has(keyOf(owner))) return 'frozen';
+    if (this.#isSilent(owner, now)) return now > this.#exemptAt(owner) ? 'gone' : 'frozen';
     const holder = this.#holders.find(owner);
-    if (holder === undefined) return 'pinned';
+    if (holder === undefined) return 'frozen';
     return holder.wantsShards ? 'candidate' : 'leaving';
   }
 

@@ -304,5 +304,5 @@ function isUpdating({ candidates, traits, atMs, arrivals, settings }: PlanReques
 function findObstacle(request: PlanRequest): string | undefined {
   if (request.isPaused === true) return 'moves are paused';
   if (isUpdating(request)) return 'waiting for a rolling update to finish';
-  return request.pinned.size > 0 ? 'waiting for an owner that is not renewing its lease' : undefined;
+  return request.frozen.size > 0 ? 'waiting for an owner that is not renewing its lease' : undefined;
 }

@@ -35,7 +35,7 @@ export interface PlanRequest {
    * The indexes of the previous owners whose shards must not change (O-18). None of them shares a node ID with a
    * candidate.
    */
-  readonly pinned: ReadonlySet<number>;
+  readonly frozen: ReadonlySet<number>;
   /** The indexes of the previous owners that must give up all their shards but are still serving them. */
   readonly leaving?: ReadonlySet<number>;
   /** Those of them that are stopping. They cannot wait, so the move cap does not apply to them (PL-6). */
@@ -213,8 +213,8 @@ function listTargets(
   const { promised, lastWorkerId: last, isQuarantined } = request;
   const excluded = new Set(settings.excluded);
   const candidates = excluded.size === 0 ? request.candidates : request.candidates.filter((c) => !excluded.has(c.node));
-  const kept = new Map<number, 'pinned' | 'leaving'>();
-  for (const owner of request.pinned) kept.set(owner, 'pinned');
+  const kept = new Map<number, 'frozen' | 'leaving'>();
+  for (const owner of request.frozen) kept.set(owner, 'frozen');
   if (settings.moveCap > 0) {
     for (const owner of request.leaving ?? NO_OWNERS) kept.set(owner, 'leaving');
     for (const candidate of request.candidates.filter(({ node }) => excluded.has(node))) {
@@ -276,7 +276,7 @@ function* spreadSection(section: Section, context: SpreadContext): Sliced<Spread
 
 function hasDeadOwner({ request, previous }: SpreadContext): boolean {
   const live = new Set(request.candidates.map(({ node }) => node));
-  return previous.owners.some(({ node }, i) => !(live.has(node) || request.pinned.has(i) || request.leaving?.has(i)));
+  return previous.owners.some(({ node }, i) => !(live.has(node) || request.frozen.has(i) || request.leaving?.has(i)));
 }
 
 /** Returns the target of each of the section's shards in the goal, if the goal covers them. */

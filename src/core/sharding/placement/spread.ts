@@ -96,7 +96,7 @@ export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
 function spreadPlain({ targets, before, isUpdating }: SpreadRequest): Uint16Array {
   const total = before.length;
   const held = sumCosts(before, undefined, targets.length);
-  const floors = targets.map(({ kind }, i) => (kind === 'pinned' ? (held[i] as number) : 0));
+  const floors = targets.map(({ kind }, i) => (kind === 'frozen' ? (held[i] as number) : 0));
   const fair = computeShares({ weights: targets.map(({ weight }) => weight), floors, total });
   const quotas = computeQuotas({ shares: isUpdating ? sharesInUpdate(targets, { fair, held }) : fair, total, held });
   const ownerOf = before.slice();
@@ -143,7 +143,7 @@ function* applyRules(request: SpreadRequest, allowedFor: (shard: number) => Uint
     const shard = order[position] as number;
     const owner = before[shard] as number;
     const kind = owner === NO_STANDBY ? 'gone' : (targets[owner] as Target).kind;
-    if (kind === 'pinned') fixed[shard] = owner;
+    if (kind === 'frozen') fixed[shard] = owner;
     let target = fixed[shard] as number;
     if (target === NO_STANDBY) {
       const allowed = allowedFor(shard);

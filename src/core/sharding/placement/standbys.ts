@@ -204,7 +204,7 @@ class StandbyPlacement {
     const excluded = this.#excluded;
     if (excluded.targets[target] === excluded.mark) return false;
     // A silent node keeps its standby assignments until it is considered gone or is heard from again.
-    return kind === 'pinned' || excluded.zones[this.#zoneOf[target] as number] !== excluded.mark;
+    return kind === 'frozen' || excluded.zones[this.#zoneOf[target] as number] !== excluded.mark;
   }
 
   /** Marks the targets that have a copy of the shard, apart from the standby at `rank`, and the zones that are full. */

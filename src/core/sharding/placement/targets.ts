@@ -36,10 +36,10 @@ export interface Deployment {
 export const NO_TRAITS: NodeTraits = { weight: 1, zone: '' };
 
 /**
- * A `candidate` may gain and lose shards. A `pinned` target keeps exactly the shards that it has (O-18). A `leaving`
+ * A `candidate` may gain and lose shards. A `frozen` target keeps exactly the shards that it has (O-18). A `leaving`
  * target loses all of its shards, as quickly as the move cap allows.
  */
-export type TargetKind = 'candidate' | 'pinned' | 'leaving';
+export type TargetKind = 'candidate' | 'frozen' | 'leaving';
 
 /** An owner in the new map. */
 export interface Target {
@@ -65,7 +65,7 @@ export interface TargetRequest {
   /** The candidates, sorted by node ID, with at most one per node. */
   readonly candidates: readonly OwnerPair[];
   /** The previous owners that stay in the map without being candidates, keyed by index. */
-  readonly kept: ReadonlyMap<number, 'pinned' | 'leaving'>;
+  readonly kept: ReadonlyMap<number, 'frozen' | 'leaving'>;
   readonly traits: ReadonlyMap<NodeId, NodeTraits>;
   readonly older?: ReadonlySet<NodeId> | undefined;
 }

@@ -73,7 +73,7 @@ class Cluster {
     const plan = planShards({
       shardCount: this.#shards,
       previous: before,
-      pinned: new Set(),
+      frozen: new Set(),
       leaving: new Set((before?.owners ?? []).flatMap((owner, at) => (isLeaving(owner) ? [at] : []))),
       candidates: pairs.filter((pair) => !isLeaving(pair)).sort((a, b) => (a.node < b.node ? -1 : 1)),
       traits: this.#traits,

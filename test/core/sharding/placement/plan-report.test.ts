@@ -44,7 +44,7 @@ function report(active: ShardMap | undefined, given: Given): ShardPlanReport {
     request: {
       shardCount: active?.shardCount ?? 6,
       previous: active,
-      pinned: new Set(),
+      frozen: new Set(),
       leaving: new Set(places),
       candidates: [...takers].map((name) => ({ node: node(name), boot: boot(1) })),
       traits: traits as ReadonlyMap<NodeId, NodeTraits>,
@@ -261,7 +261,7 @@ describe('sharding: the plan report', () => {
 const emptyRequest: PlanRequest = {
   shardCount: 6,
   previous: undefined,
-  pinned: new Set(),
+  frozen: new Set(),
   candidates: [],
   promised: [],
   lastWorkerId: 20,

@@ -18,7 +18,7 @@ const names = (count: number): OwnerPair[] =>
 function plan(request: Partial<PlanRequest> & { readonly shardCount: number }): Plan {
   const defaults = {
     previous: undefined,
-    pinned: new Set<number>(),
+    frozen: new Set<number>(),
     candidates: [],
     promised: [],
     lastWorkerId: 16_383,
@@ -45,23 +45,23 @@ function moves(before: Plan, after: Plan): number {
 interface Situation {
   readonly shardCount: number;
   readonly before: Plan;
-  readonly pinned: ReadonlySet<number>;
+  readonly frozen: ReadonlySet<number>;
   readonly candidates: readonly OwnerPair[];
 }
 
 /**
- * Generates arbitrary, possibly uneven maps with new nodes and with owners that stay, are pinned, are gone or have
+ * Generates arbitrary, possibly uneven maps with new nodes and with owners that stay, are frozen, are gone or have
  * restarted.
  */
 const situations: fc.Arbitrary<Situation> = fc
   .record({
     ownerOf: fc.array(fc.nat(7), { minLength: 1, maxLength: 40 }),
-    statuses: fc.array(fc.constantFrom('stays', 'stays', 'pinned', 'gone', 'reborn'), { minLength: 8, maxLength: 8 }),
+    statuses: fc.array(fc.constantFrom('stays', 'stays', 'frozen', 'gone', 'reborn'), { minLength: 8, maxLength: 8 }),
     newcomers: fc.nat(4),
   })
   .map(({ ownerOf, statuses, newcomers }) => {
     const owners = names(8).map((owner, i) => ({ ...owner, workerId: i + 2 }));
-    const pinned = new Set(statuses.flatMap((status, i) => (status === 'pinned' ? [i] : [])));
+    const frozen = new Set(statuses.flatMap((status, i) => (status === 'frozen' ? [i] : [])));
     const old = owners.flatMap((owner, i): OwnerPair[] => {
       if (statuses[i] === 'stays') return [pair(owner.node)];
       return statuses[i] === 'reborn' ? [pair(owner.node, 2)] : [];
@@ -72,14 +72,14 @@ const situations: fc.Arbitrary<Situation> = fc
     return {
       shardCount: ownerOf.length,
       before,
-      pinned,
+      frozen,
       candidates: candidates.length > 0 ? candidates : [pair('m9')],
     };
   });
 
 function planFor(situation: Situation): Plan {
-  const { shardCount, before, pinned, candidates } = situation;
-  return plan({ shardCount, previous: before, pinned, candidates, lastWorkerId: 9 });
+  const { shardCount, before, frozen, candidates } = situation;
+  return plan({ shardCount, previous: before, frozen, candidates, lastWorkerId: 9 });
 }
 
 /**
@@ -88,7 +88,7 @@ function planFor(situation: Situation): Plan {
  * the plan can only prefer it.
  */
 function fewestMoves(situation: Situation): number {
-  const { shardCount, before, pinned, candidates } = situation;
+  const { shardCount, before, frozen, candidates } = situation;
   const loads = countLoads(before.ownerOf, before.owners.length);
   const held = candidates.map(({ node: name }) => {
     const place = before.owners.findIndex((owner) => owner.node === name);
@@ -96,7 +96,7 @@ function fewestMoves(situation: Situation): number {
   });
   let rest = shardCount;
   let stay = 0;
-  for (const place of pinned) {
+  for (const place of frozen) {
     rest -= loads[place] as number;
     stay += loads[place] as number;
   }
@@ -128,7 +128,7 @@ describe('sharding: the planner', () => {
   });
 
   it('returns no plan if there are no candidates', () => {
-    const request = { shardCount: 5, previous: undefined, pinned: new Set<number>(), promised: [], lastWorkerId: 2 };
+    const request = { shardCount: 5, previous: undefined, frozen: new Set<number>(), promised: [], lastWorkerId: 2 };
     assert.equal(planShards({ ...request, candidates: [] }), undefined);
   });
 
@@ -141,7 +141,7 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('keeps loads within one shard of each other, and leaves pinned owners unchanged', () => {
+  it('keeps loads within one shard of each other, and leaves frozen owners unchanged', () => {
     fc.assert(
       fc.property(situations, (situation) => {
         const after = planFor(situation);
@@ -149,7 +149,7 @@ describe('sharding: the planner', () => {
         const free: number[] = [];
         for (const [i, owner] of after.owners.entries()) {
           const before = situation.before.owners.findIndex((other) => other.node === owner.node);
-          if (!situation.pinned.has(before)) {
+          if (!situation.frozen.has(before)) {
             free.push(loads[i] as number);
             continue;
           }
@@ -169,10 +169,10 @@ describe('sharding: the planner', () => {
         const after = planFor(situation);
         assert.deepEqual(planFor(situation), after);
         const { shardCount, candidates } = situation;
-        const stillPinned = new Set(
+        const stillFrozen = new Set(
           after.owners.flatMap((owner, i) => (candidates.some(({ node: name }) => name === owner.node) ? [] : [i])),
         );
-        const again = plan({ shardCount, previous: after, pinned: stillPinned, candidates, lastWorkerId: 9 });
+        const again = plan({ shardCount, previous: after, frozen: stillFrozen, candidates, lastWorkerId: 9 });
         assert.equal(moves(after, again), 0);
       }),
       { numRuns: 400 },

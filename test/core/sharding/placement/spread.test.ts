@@ -22,7 +22,7 @@ const traitsOf = (rows: Readonly<Record<string, Partial<NodeTraits>>>): Map<Node
   new Map(Object.entries(rows).map(([name, row]) => [node(name), { weight: 1, zone: '', ...row }]));
 
 function plan(request: Partial<PlanRequest> & { readonly shardCount: number }): Plan {
-  const defaults = { previous: undefined, pinned: new Set<number>(), candidates: [], promised: [], lastWorkerId: 99 };
+  const defaults = { previous: undefined, frozen: new Set<number>(), candidates: [], promised: [], lastWorkerId: 99 };
   const made = planShards({ ...defaults, ...request });
   assert.ok(made !== undefined);
   return made;
