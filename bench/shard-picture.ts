@@ -43,7 +43,7 @@ function play(): Step[] {
     const before = STORY[i - 1] ?? '';
     // A node that rejoins is a new process with a different boot number.
     const candidates = [...nodes].map((node) => ({ node: node as NodeId, boot: bootOf(node, i) }));
-    const request = { shardCount: SHARDS, previous, frozen: new Set<number>(), candidates, promised: [], lastWorkerId };
+    const request = { shardCount: SHARDS, previous, candidates, workerIds: { last: lastWorkerId } };
     const plan = planShards(request);
     if (plan === undefined) throw new Error('there must be at least one node');
     lastWorkerId = Math.max(lastWorkerId, ...plan.owners.map(({ workerId }) => workerId));

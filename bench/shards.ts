@@ -36,7 +36,6 @@ const CLUSTERFUNK: Readonly<Record<number, Readonly<Record<string, number>>>> = 
 };
 const SAMPLES = 400;
 const SAMPLE_MS = 1;
-const NO_OWNERS: ReadonlySet<number> = new Set();
 
 for (const [shardCount, nodes] of [
   [1_000, 9],
@@ -151,10 +150,8 @@ function plan(shardCount: number, of: readonly Candidate[], previous?: Plan): Pl
   const made = planShards({
     shardCount,
     previous,
-    frozen: NO_OWNERS,
     candidates: of,
-    promised: [],
-    lastWorkerId: 100,
+    workerIds: { last: 100 },
   });
   if (made === undefined) throw new Error('there must be at least one node');
   return made;

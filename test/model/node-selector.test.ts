@@ -38,7 +38,6 @@ it('shards and standbys are placed only where the nodes’ tags allow', () => {
   const plan = planShards({
     shardCount: 40,
     previous: undefined,
-    frozen: new Set(),
     candidates: names.map((node) => ({ node: node as string as NodeId, boot: 1 as Boot })),
     traits: new Map(
       names.map((node) => [node as string as NodeId, { weight: 1, zone: '', tags: new Map([['rack', racks[node]]]) }]),
@@ -48,8 +47,7 @@ it('shards and standbys are placed only where the nodes’ tags allow', () => {
       replicas: 1,
       avoided: [rule(0, 19, 'rack!=x'), rule(20, 39, 'standby:rack=x')],
     },
-    promised: [],
-    lastWorkerId: 1,
+    workerIds: { last: 1 },
   });
   assert.ok(plan?.standbys?.[0] !== undefined);
   const [owners, standbys] = [plan.ownerOf, plan.standbys[0]].map((column) =>

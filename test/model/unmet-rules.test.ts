@@ -54,12 +54,10 @@ it('every shard that breaks a rule or lacks a standby is reported, and every rep
       const plan = planShards({
         shardCount: SHARDS,
         previous: undefined,
-        frozen: new Set(),
         candidates: NODES.map(({ node }) => ({ node, boot: 1 as Boot })),
         traits: new Map(NODES.map(({ node, tags }, at) => [node, { weight: 1, zone: zones.charAt(at), tags }])),
         settings,
-        promised: [],
-        lastWorkerId: 1,
+        workerIds: { last: 1 },
       });
       assert.ok(plan !== undefined);
       const covers = ({ from, to }: ShardRange, shard: number): boolean => from <= shard && shard <= to;

@@ -229,7 +229,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     name: 'P-71: a voter that has just started skips its waiting period',
     by: 'schedule',
     play: 'forgottenLeader',
-    file: 'src/core/raft/state.js',
+    file: 'src/core/raft/election-timer.js',
     rule: 'heardAt = 0;',
     broken: 'heardAt = Number.NEGATIVE_INFINITY;',
     foundBy: /I-33/,

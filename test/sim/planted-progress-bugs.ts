@@ -8,7 +8,7 @@ export const PROGRESS_BUGS: readonly PlantedBug[] = [
     ...PROGRESS,
     name: '4.8: an election does not wait for votes that are being synced',
     file: 'src/core/raft/state.js',
-    rule: 'this.voteUnsyncedSince ??= this.clock.healthyMs;',
+    rule: 'this.timer.voteUnsyncedSince ??= this.clock.healthyMs;',
     broken: '',
     foundBy: /there is no leader|no write succeeds/,
     seeds: 100,

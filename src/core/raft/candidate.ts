@@ -57,7 +57,7 @@ export function startCampaign(state: RaftState, transferSeq: number): void {
  * deciding vote is being synced (raft.md 4.8).
  */
 export function onSlowVoteDurable(state: RaftState, syncMs: number): void {
-  state.restartTimer();
+  state.timer.restart();
   if (state.role.kind === 'candidate') state.role.diskWaitMs = Math.min(VOTE_SYNCS * syncMs, VOTE_WAIT_MS_MAX);
 }
 
@@ -116,8 +116,7 @@ function tallyVotes(state: RaftState): void {
 
 function randomizeRetryTimeout(state: RaftState): void {
   const { electionMs } = state.config;
-  state.timeoutMs = randomBetween(state.random, RETRY_FROM * electionMs, electionMs);
-  state.restartTimer();
+  state.timer.restart(randomBetween(state.random, RETRY_FROM * electionMs, electionMs));
 }
 
 function otherVoters(state: RaftState): MemberId[] {

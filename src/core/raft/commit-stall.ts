@@ -58,10 +58,10 @@ export class CommitStall {
     const state = this.#state;
     const { clock, config, term } = state;
     if (!this.#isStalled()) return this.onProgress();
-    const limitMs = Math.max(STALL_MS_MIN, STALL_TIMEOUTS * config.electionMs) * 2 ** state.stalls;
+    const limitMs = Math.max(STALL_MS_MIN, STALL_TIMEOUTS * config.electionMs) * 2 ** state.timer.stalls;
     if (clock.healthyMs - this.#progressAt < limitMs) return;
-    state.stalls = Math.min(state.stalls + 1, DOUBLINGS_MAX);
-    state.abstainsUntil = clock.healthyMs + ABSTAIN_TIMEOUTS * config.electionMs;
+    state.timer.stalls = Math.min(state.timer.stalls + 1, DOUBLINGS_MAX);
+    state.timer.abstainsUntil = clock.healthyMs + ABSTAIN_TIMEOUTS * config.electionMs;
     const reason = `no entry was committed for ${formatExactDuration(limitMs)} although voters are responding to heartbeats; the network may be dropping large packets (check the MTU)`;
     state.notify({ kind: 'commitStalled', reason });
     becomeFollower(state, { term, leader: undefined, reason });

@@ -26,8 +26,7 @@ export function becomeFollower(state: RaftState, following: FollowerTransition):
   if (was.kind !== 'follower' || was.leader !== following.leader)
     state.setRole({ kind: 'follower', leader: following.leader });
   if (was.kind !== 'follower') {
-    state.timeoutMs = state.randomElectionTimeout();
-    state.restartTimer();
+    state.timer.restart(state.randomElectionTimeout());
   }
   if (was.kind === 'leader') was.onSteppedDown(following.reason, following.isVoluntary === true);
 }
@@ -41,13 +40,13 @@ export function followLeader(state: RaftState, from: MemberId): boolean {
   // There cannot be two leaders in one term, so ignore the claim.
   if (role.kind === 'leader') return false;
   if (role.kind !== 'follower' || role.leader === undefined) {
-    state.timeoutMs = state.randomElectionTimeout();
+    state.timer.timeoutMs = state.randomElectionTimeout();
     becomeFollower(state, { term: state.term, leader: from, reason: '' });
   } else if (role.leader !== from) {
     return false;
   }
-  state.heardAt = state.clock.healthyMs;
-  state.restartTimer();
+  state.timer.heardAt = state.clock.healthyMs;
+  state.timer.restart();
   return true;
 }
 
@@ -60,7 +59,7 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
   // meantime (raft.md 11.6).
   if (state.diskSpace === 'full' && message.entries.length > 0) return state.drop();
   const ok = (match: LogIndex): void => {
-    state.acknowledged = { term: state.term, index: match };
+    state.followed.acknowledged = { term: state.term, index: match };
     const answer = {
       kind: 'appendOk',
       term: state.term,
@@ -94,7 +93,7 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
   state.commitTo(commit);
   // A commit notice is not acknowledged again. If the first acknowledgement was lost, the leader repeats the empty
   // append with each heartbeat, and a repetition does not advance the commit index.
-  const { term, index } = state.acknowledged;
+  const { term, index } = state.followed.acknowledged;
   if (message.entries.length > 0 || term !== state.term || index !== end) ok(end);
 }
 
@@ -124,7 +123,7 @@ function isWaitingForDisk({ diskSpace, install, outbox, clock }: RaftState): boo
  * conditions of ownership.md O-15.
  */
 export function previousLeaseHolder(state: RaftState, term: Term): HeardLeader | undefined {
-  const heard = state.heardCommit;
+  const heard = state.followed.heardCommit;
   if (heard === undefined || heard.term !== term) return undefined;
   const first = state.log.firstOfTerm(term);
   return first !== undefined && heard.commit >= first ? heard.leader : undefined;
@@ -132,13 +131,13 @@ export function previousLeaseHolder(state: RaftState, term: Term): HeardLeader |
 
 function noteLeaderMessage(state: RaftState, from: MemberId, message: AppendReq | Heartbeat): void {
   const { term, commit } = message;
-  const heard = state.heardCommit;
+  const heard = state.followed.heardCommit;
   if (heard === undefined || heard.term < term)
-    state.heardCommit = { term, leader: { member: from, ledAt: state.clock.now }, commit };
-  else if (heard.commit < commit) state.heardCommit = { term, leader: heard.leader, commit };
-  const cancelled = state.cancelledTransfer;
+    state.followed.heardCommit = { term, leader: { member: from, ledAt: state.clock.now }, commit };
+  else if (heard.commit < commit) state.followed.heardCommit = { term, leader: heard.leader, commit };
+  const cancelled = state.followed.cancelledTransfer;
   const seq = message.cancelledTransfers;
-  if (seq > 0 && (cancelled.term < term || cancelled.seq < seq)) state.cancelledTransfer = { term, seq };
+  if (seq > 0 && (cancelled.term < term || cancelled.seq < seq)) state.followed.cancelledTransfer = { term, seq };
 }
 
 /**

@@ -71,7 +71,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     this.#forwarded = new ForwardedReads(this.#state);
     this.#tornWriteGuard = createTornWriteGuard(recovered.tornTail, this.#state.config.electionMs);
     // A sole voter campaigns immediately, because there is no other leader that it could disrupt.
-    if (this.#state.isOnlyVoter) this.#state.timeoutMs = 0;
+    if (this.#state.isOnlyVoter) this.#state.timer.timeoutMs = 0;
   }
 
   get term(): Term {
@@ -325,7 +325,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
         if (role.kind === 'leader') role.onSnapshotStatus(input.peer, input.ok);
         return;
       case 'loopDelay':
-        state.timeoutFactor = Math.min(TIMEOUT_FACTOR_MAX, Math.max(1, input.p99Ms / state.config.heartbeatMs));
+        state.timer.lagFactor = Math.min(TIMEOUT_FACTOR_MAX, Math.max(1, input.p99Ms / state.config.heartbeatMs));
         return;
       case 'quiet':
         if (role.kind === 'leader') role.quietIntervalMs = input.intervalMs;
@@ -477,9 +477,9 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     const state = this.#state;
     const { underTerm, held } = state.outbox.persisted(batchSeq);
     state.syncs.onPersisted(state.clock.healthyMs, state.outbox.batchesInFlight > 0);
-    if (state.voteUnsyncedSince !== undefined && state.outbox.isHardStateDurable) {
-      if (state.isVoteDelayed) onSlowVoteDurable(state, state.clock.healthyMs - state.voteUnsyncedSince);
-      state.voteUnsyncedSince = undefined;
+    if (state.timer.voteUnsyncedSince !== undefined && state.outbox.isHardStateDurable) {
+      if (state.timer.isVoteDelayed) onSlowVoteDurable(state, state.clock.healthyMs - state.timer.voteUnsyncedSince);
+      state.timer.voteUnsyncedSince = undefined;
     }
     this.#release(held);
     // Count only writes from the current term, because an older term may have had a different entry at the same index
@@ -520,7 +520,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     if (state.role.kind === 'leader') return state.role.tick();
     if (state.timerLeftMs > TIMER_GRAIN_MS || !state.mayCampaign) return;
     if (this.#isTornWriteGuardActive() && !state.isOnlyVoter) return;
-    if (state.isVoteDelayed) return state.restartTimer();
+    if (state.timer.isVoteDelayed) return state.timer.restart();
     this.#withLeaderChangeCheck(() => startPreVote(state));
   }
 

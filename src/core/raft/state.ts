@@ -9,6 +9,7 @@ import type { LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
 import type { Entry, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { RaftConfig } from './config.ts';
+import { ElectionTimer } from './election-timer.ts';
 import { HealthyClock } from './healthy-clock.ts';
 import type { Leadership } from './leader.ts';
 import { Log } from './log.ts';
@@ -34,9 +35,6 @@ import type { Handover } from './transfer.ts';
  */
 const LOW_SPACE_FACTOR = 4;
 
-/** A term or vote that is not durable after this long is waiting for a slow disk (raft.md 4.8). */
-const SLOW_VOTE_MS = 50;
-
 /** One round of pre-votes or votes. */
 export interface Ballot {
   readonly request: RaftMessage;
@@ -53,6 +51,19 @@ export type Role =
   | ({ readonly kind: 'preCandidate'; readonly campaign: Ballot | undefined } & Ballot)
   | ({ readonly kind: 'candidate' } & Ballot)
   | Leadership;
+
+/** What this node remembers from following leaders. It outlasts the follower role. */
+export interface Followed {
+  /**
+   * The latest term in which this node has heard from a leader, and the highest commit index that this leader sent
+   * (ownership.md O-15).
+   */
+  heardCommit: { readonly term: Term; readonly leader: HeardLeader; readonly commit: LogIndex } | undefined;
+  /** The term and the index of the last `appendOk` that this follower has sent, or will send once it is durable. */
+  acknowledged: { readonly term: Term; readonly index: LogIndex };
+  /** The latest transfer that is known to have been canceled, with its term (raft.md section 8). */
+  cancelledTransfer: { readonly term: Term; readonly seq: number };
+}
 
 export interface Counters {
   electionsStarted: number;
@@ -75,6 +86,12 @@ export class RaftState {
   readonly timing: LogTiming;
   readonly outbox: Outbox;
   readonly clock: HealthyClock;
+  readonly timer: ElectionTimer;
+  readonly followed: Followed = {
+    heardCommit: undefined,
+    acknowledged: { term: 0 as Term, index: 0 as LogIndex },
+    cancelledTransfer: { term: 0 as Term, seq: 0 },
+  };
   readonly syncs: SyncTimes = new SyncTimes();
   readonly counters: Counters = {
     electionsStarted: 0,
@@ -97,26 +114,6 @@ export class RaftState {
   emittedIndex: LogIndex;
   appliedIndex: LogIndex;
 
-  /**
-   * The time of the last message from a leader of any term, as measured by `HealthyClock`. Startup counts as such a
-   * message (P-71).
-   */
-  heardAt = 0;
-  timerStartedAt = 0;
-  /** The time since which the term or the vote has not been durable, as measured by `HealthyClock`. */
-  voteUnsyncedSince: number | undefined;
-  timeoutMs: number;
-  /** The factor that extends the election timeout while the event loop lags, as in Lifeguard (raft.md 12.3). */
-  timeoutFactor = 1;
-  /**
-   * The latest term in which this node has heard from a leader, and the highest commit index that this leader sent
-   * (ownership.md O-15).
-   */
-  heardCommit: { readonly term: Term; readonly leader: HeardLeader; readonly commit: LogIndex } | undefined;
-  /** The term and the index of the last `appendOk` that this follower has sent, or will send once it is durable. */
-  acknowledged: { readonly term: Term; readonly index: LogIndex } = { term: 0 as Term, index: 0 as LogIndex };
-  /** The latest transfer that is known to have been canceled, with its term (raft.md section 8). */
-  cancelledTransfer: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
   /** A received snapshot that is waiting to replace the log. */
   install: { readonly meta: SnapshotMeta; hasBegun: boolean } | undefined;
   /**
@@ -129,13 +126,6 @@ export class RaftState {
    * accept entries (raft.md 11.6).
    */
   diskSpace: DiskSpace = 'enough';
-  /**
-   * The number of times since the last commit that this node has stepped down because it could not commit (raft.md
-   * 4.7).
-   */
-  stalls = 0;
-  /** After such a step-down, this node does not campaign until this time, as measured by `HealthyClock`. */
-  abstainsUntil = 0;
   isStopped = false;
   effects: RaftEffect[] = [];
   #announcedLeader: MemberId | undefined;
@@ -164,7 +154,7 @@ export class RaftState {
     for (const entry of recovered.entries) this.timing.onAppended(entry);
     this.timing.onCommitted(this.#settledIndex());
     this.config = { ...config, ...this.timing.effective };
-    this.timeoutMs = this.randomElectionTimeout();
+    this.timer = new ElectionTimer(this.clock, this.randomElectionTimeout());
   }
 
   get leader(): MemberId | undefined {
@@ -196,27 +186,13 @@ export class RaftState {
   followTiming(): void {
     const before = this.config.electionMs;
     this.config = { ...this.config, ...this.timing.effective };
-    if (this.config.electionMs !== before && !this.isOnlyVoter) this.timeoutMs = this.randomElectionTimeout();
-  }
-
-  restartTimer(): void {
-    this.timerStartedAt = this.clock.healthyMs;
-  }
-
-  /**
-   * Whether a slow disk is holding back this node's part in an election. The election has not failed in that case, so
-   * this node neither starts nor supports another one (raft.md 4.8).
-   */
-  get isVoteDelayed(): boolean {
-    return this.voteUnsyncedSince !== undefined && this.clock.healthyMs - this.voteUnsyncedSince >= SLOW_VOTE_MS;
+    if (this.config.electionMs !== before && !this.isOnlyVoter) this.timer.timeoutMs = this.randomElectionTimeout();
   }
 
   /** The number of milliseconds until the election timer fires, as measured by `HealthyClock`. */
   get timerLeftMs(): number {
-    const factor = this.timeoutFactor * (this.diskSpace === 'low' ? LOW_SPACE_FACTOR : 1);
     const diskWaitMs = this.role.kind === 'candidate' ? (this.role.diskWaitMs ?? 0) : 0;
-    const firesAt = this.timerStartedAt + this.timeoutMs * factor + diskWaitMs;
-    return Math.max(firesAt, this.abstainsUntil) - this.clock.healthyMs;
+    return this.timer.leftMs(this.diskSpace === 'low' ? LOW_SPACE_FACTOR : 1, diskWaitMs);
   }
 
   /**
@@ -224,7 +200,7 @@ export class RaftState {
    * leader. The leader lease depends on this (raft.md 4.4).
    */
   get isBoundToLeader(): boolean {
-    return this.role.kind === 'leader' || this.clock.healthyMs - this.heardAt < this.config.electionMs;
+    return this.role.kind === 'leader' || this.clock.healthyMs - this.timer.heardAt < this.config.electionMs;
   }
 
   /**
@@ -279,7 +255,7 @@ export class RaftState {
     this.term = term;
     this.vote = vote;
     this.outbox.markHardState();
-    this.voteUnsyncedSince ??= this.clock.healthyMs;
+    this.timer.voteUnsyncedSince ??= this.clock.healthyMs;
   }
 
   /** Changes the role and reports it. */
@@ -338,10 +314,7 @@ export class RaftState {
       'I-7: the commit index must increase and stay within the log',
     );
     const settled = this.log.configurationsBetween(this.commitIndex, index);
-    if (index > this.commitIndex) {
-      this.stalls = 0;
-      this.abstainsUntil = 0;
-    }
+    if (index > this.commitIndex) this.timer.onCommitted();
     this.commitIndex = index;
     if (this.timing.onCommitted(index)) this.followTiming();
     for (const record of settled) this.notify({ kind: 'configurationChanged', ...record, committed: true });

@@ -32,7 +32,7 @@ export function computeRaftStats(state: RaftState): RaftStats {
 }
 
 export function computeRaftDigest(state: RaftState): number {
-  const { term, vote, role, leader, commitIndex, emittedIndex, appliedIndex, log, outbox, clock, timeoutMs } = state;
+  const { term, vote, role, leader, commitIndex, emittedIndex, appliedIndex, log, outbox, clock, timer } = state;
   const peers =
     role.kind === 'leader'
       ? role.peers.map((peer) => [peer.id, peer.state, peer.match, peer.next, peer.echoedRound])
@@ -41,7 +41,7 @@ export function computeRaftDigest(state: RaftState): number {
     const entry = log.entryAt(log.lastIndex - i);
     return [entry.term, entry.kind, crc32c(entry.data)];
   });
-  const rest = [clock.healthyMs, state.timerStartedAt, timeoutMs, state.heardAt, state.counters];
+  const rest = [clock.healthyMs, timer.startedAt, timer.timeoutMs, timer.heardAt, state.counters];
   const indexes = [commitIndex, emittedIndex, appliedIndex, log.baseIndex, log.lastIndex, outbox.durableIndex];
   return crc32c(utf8(JSON.stringify([term, vote, role.kind, leader, indexes, lastEntries, log.latest, peers, rest])));
 }

@@ -67,8 +67,7 @@ export function onVoteReq(
   const refusal = voteRefusal(state, from, message, tornWriteGuard);
   if (refusal === undefined) {
     state.adoptTerm(message.term, from);
-    state.timeoutMs = state.randomElectionTimeout();
-    state.restartTimer();
+    state.timer.restart(state.randomElectionTimeout());
   }
   state.sendDurably(from, {
     kind: 'voteResp',
@@ -98,7 +97,7 @@ function stickinessRefusal(state: RaftState): string | undefined {
 }
 
 function delayRefusal(state: RaftState): string | undefined {
-  return state.isVoteDelayed ? 'an election is waiting for this disk' : undefined;
+  return state.timer.isVoteDelayed ? 'an election is waiting for this disk' : undefined;
 }
 
 function logRefusal(state: RaftState, lastLog: LogId, tornWriteGuard: TornWriteGuard | undefined): string | undefined {
@@ -135,6 +134,6 @@ function isLiveTransfer(state: RaftState, message: VoteReq): boolean {
  * transfer (P-73, P-75).
  */
 export function isUncancelled(state: RaftState, transfer: { readonly term: Term; readonly seq: number }): boolean {
-  const { cancelledTransfer } = state;
+  const { cancelledTransfer } = state.followed;
   return cancelledTransfer.term !== transfer.term || transfer.seq > cancelledTransfer.seq;
 }

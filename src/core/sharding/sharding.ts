@@ -6,12 +6,14 @@
  * (`ShardingInput`). Its outputs are lease messages, log entries to append, shards to start and release, and lease
  * expiry (`ShardingEffect`).
  *
- * - lease.ts determines how long a holder may serve.
- * - own-shards.ts determines which shards the maps assign to a holder.
- * - grants.ts decides, on the leader, which processes get a lease and which are gone.
- * - coordinator.ts proposes a map on the leader, collects acknowledgements and commits it.
+ * - leases/lease.ts determines how long a holder may serve.
+ * - served-shards.ts determines which shards the maps assign to a holder.
+ * - participation.ts determines whether this process asks for shards.
+ * - leader-role.ts creates the next two components for each term that this node wins.
+ * - leases/grants.ts decides, on the leader, which processes get a lease and which are gone.
+ * - coordinator/coordinator.ts proposes a map on the leader, collects acknowledgements and commits it.
  * - map-state.ts holds the replicated maps.
- * - planner.ts computes the next map from the current one.
+ * - placement/planner.ts computes the next map from the current one.
  *
  * Start reading at `map-state.ts` and `served-shards.ts`.
  *
@@ -22,7 +24,7 @@
 import { assert, unreachable } from '../../base/assert.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
-import { type Boot, type LogIndex, type NodeId, nextBoot, type ShardId, type Term } from '../../model/ids.ts';
+import { type Boot, type LogIndex, type NodeId, nextBoot, type ShardId } from '../../model/ids.ts';
 import type { ShardingStats } from '../../model/node-stats.ts';
 import type { LoadSummary } from '../../model/shard-load.ts';
 import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
@@ -36,18 +38,12 @@ import {
   type ShardingTiming,
   withClusterTiming,
 } from './config.ts';
-import { Coordinator } from './coordinator.ts';
-import { Grants, type HolderReport } from './leases/grants.ts';
+import { LeaderRole } from './leader-role.ts';
+import type { HolderReport } from './leases/grants.ts';
 import { HolderLease } from './leases/lease.ts';
 import { type MapChange, MapState } from './map-state.ts';
-import type {
-  LeaseMessage,
-  NodeTraits,
-  ShardingEffect,
-  ShardingEvent,
-  ShardingInput,
-  WrittenShardCommand,
-} from './messages.ts';
+import type { LeaseMessage, ShardingEffect, ShardingEvent, ShardingInput, WrittenShardCommand } from './messages.ts';
+import { Participation } from './participation.ts';
 import { OwnShards } from './served-shards.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from './rules.ts';
 import { changedSettings, type SettingsProblem } from './settings-change.ts';
@@ -72,11 +68,6 @@ export interface ShardingSelf {
   readonly wallOffsetMs?: number;
 }
 
-type LeaderState = { readonly term: Term; readonly grants: Grants; readonly coordinator: Coordinator };
-
-/** The maximum number of dead nodes to remember, which equals the maximum number of lease holders. */
-const REPORTED_DEAD_MAX = 5_000;
-
 /**
  * A leader of at least this many nodes does not reconsider its plan after each renewal, because that takes a pass over
  * all of them. It waits one millisecond for every this many nodes, and covers all renewals in one pass.
@@ -100,17 +91,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   readonly #maps: MapState = new MapState();
   readonly #lease: HolderLease;
   #shards: OwnShards;
-  readonly #reportedDeadAt: Map<NodeId, number> = new Map();
   readonly #stats: ShardingStats;
-  #leading: LeaderState | undefined;
-  #voters: ReadonlySet<NodeId> = new Set();
-  #awaited: readonly NodeId[] = [];
-  #traits: ReadonlyMap<NodeId, NodeTraits> = new Map();
+  readonly #leader: LeaderRole;
+  readonly #participation: Participation = new Participation();
   #jumpedMs = 0;
-  #isSettled = false;
-  #leaderUntil: number = Number.NEGATIVE_INFINITY;
-  #isSuspended = false;
-  #isPaused = false;
   #appliedIndex: LogIndex = 0 as LogIndex;
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
   #hasLease = false;
@@ -119,12 +103,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    * a new leader's noop is in flight (O-8).
    */
   #renewOnApply = false;
-  #drain: { isReported: boolean; isStopping: boolean } | undefined;
-  /** The last renewal that asked for shards. */
-  #wantedSeq = 0;
   #application: { readonly loading: number; readonly failing: number } = { loading: 0, failing: 0 };
   #isStopped = false;
-  #isWithheld = false;
   /** The time at which the newest map was applied. */
   #proposedAt: MonotonicMs = 0;
   /** The time by which the coordinator must see the renewals that have arrived since it last ran. */
@@ -149,6 +129,18 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#lease = new HolderLease(this.#config, this.#self, random, rules);
     this.#shards = new OwnShards(this.#self, rules, this.#config);
     this.#stats = emptyStats();
+    const { wallOffsetMs } = self;
+    this.#leader = new LeaderRole({
+      config: this.#config,
+      rules,
+      stats: this.#stats,
+      strain: this.#strain,
+      maps: this.#maps,
+      self: this.#self,
+      own: { pair: this.#self, report: () => this.#report() },
+      wallMs: wallOffsetMs === undefined ? undefined : (at) => at + wallOffsetMs + this.#jumpedMs,
+      wantsShards: () => this.#wantsShards(),
+    });
   }
 
   get boot(): Boot {
@@ -160,7 +152,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     if (now >= this.#leaseUntil) return 0;
     // A grant can be longer than the lease that this node has applied (O-24), which is all that it waits for (O-38).
     const fullMs = this.#config.leaseMs - LEASE_MARGIN_MS;
-    return this.#leading?.grants.isReady === true ? fullMs : Math.min(fullMs, this.#leaseUntil - now);
+    return this.#leader.ready !== undefined ? fullMs : Math.min(fullMs, this.#leaseUntil - now);
   }
 
   get releaseTimeMs(): number {
@@ -177,7 +169,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    * this for other nodes, so elsewhere the result for them is undefined.
    */
   holderBoot(node: NodeId): Boot | undefined {
-    return node === this.#self.node ? this.#self.boot : this.#leading?.grants.liveBoot(node, this.#now);
+    return node === this.#self.node ? this.#self.boot : this.#leader.current?.grants.liveBoot(node, this.#now);
   }
 
   /**
@@ -185,8 +177,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    * plan and every owner is renewing its lease.
    */
   unsettled(now: MonotonicMs): string | undefined {
-    const leading = this.#leading;
-    if (leading === undefined || !leading.grants.isReady) return 'this node is not the leader';
+    const leading = this.#leader.ready;
+    if (leading === undefined) return 'this node is not the leader';
     if (this.#maps.active === undefined) return 'there is no shard map yet';
     return leading.coordinator.unsettled(now);
   }
@@ -201,11 +193,11 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
 
   /** Whether this node has been asked to give up its shards. */
   get isDraining(): boolean {
-    return this.#drain !== undefined;
+    return this.#participation.phase !== 'active';
   }
 
   get isWithheld(): boolean {
-    return this.#isWithheld;
+    return this.#participation.isWithheld;
   }
 
   /** Whether the application is releasing shards. */
@@ -229,13 +221,13 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** Whether the leader knows that this process accepts no shards, and has moved all that can be moved (O-23). */
   get hasHandedOver(): boolean {
     if (this.#wantsShards()) return false;
-    if (this.#leading?.grants.isReady === true) return this.hasNoCandidates || !this.isOwner;
-    return !this.isOwner && this.#lease.answeredSeq > this.#wantedSeq;
+    if (this.#leader.ready !== undefined) return this.hasNoCandidates || !this.isOwner;
+    return !this.isOwner && this.#lease.answeredSeq > this.#participation.wantedSeq;
   }
 
   /** Whether no node is eligible for shards and no map is pending. It can be true only on the leader. */
   get hasNoCandidates(): boolean {
-    return this.#leading?.coordinator.hasNoEligibleNodes === true && this.#maps.pending === undefined;
+    return this.#leader.current?.coordinator.hasNoEligibleNodes === true && this.#maps.pending === undefined;
   }
 
   /** An object that is replaced whenever a result of `serving` may have changed. */
@@ -273,13 +265,13 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    * is a ready leader.
    */
   get longLeasesEndAt(): MonotonicMs {
-    if (this.#leading?.grants.isReady !== true) return Number.POSITIVE_INFINITY;
+    if (this.#leader.ready === undefined) return Number.POSITIVE_INFINITY;
     return this.#rules.longLeasesEndAt({ since: this.#timingSince, waitMs: leaderWaitMs(this.#config) });
   }
 
   /** On the leader, returns the evidence for adapting the timing. The gaps cover the time since the last call. */
   takeObservations(now: MonotonicMs): StrainEvidence & { readonly holders: number } {
-    const holders = (this.#leading?.grants.holderCount ?? 0) + 1;
+    const holders = (this.#leader.current?.grants.holderCount ?? 0) + 1;
     return { holders, ...this.#strain.takeEvidence(now) };
   }
 
@@ -307,7 +299,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** Returns the measured load if this node is the leader and shards are placed by load. */
   load(): LoadSummary | undefined {
     const { active } = this.#maps;
-    return active && this.#leading?.coordinator.balancer?.summarize(active);
+    return active && this.#leader.current?.coordinator.balancer?.summarize(active);
   }
 
   /** The replicated shard settings, as configured by operators. */
@@ -319,19 +311,20 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    * On the leader, returns the plan for a hypothetical change, or an error if no plan can be computed. It has no side
    * effects.
    */
-  whatIf(question: ShardWhatIf, now: MonotonicMs): Sliced<ShardPlanReport | SettingsProblem> | undefined {
-    return this.#leading?.grants.isReady === true ? this.#leading.coordinator.whatIf(question, now) : undefined;
+  whatIf(change: ShardWhatIf, now: MonotonicMs): Sliced<ShardPlanReport | SettingsProblem> | undefined {
+    return this.#leader.ready?.coordinator.whatIf(change, now);
   }
 
   /** On the leader, returns the log entry that changes the settings, or the reason that the change is rejected. */
   configure(change: ShardSettingsChange): WrittenShardCommand | SettingsProblem | undefined {
-    if (this.#leading?.grants.isReady !== true) return undefined;
+    const leading = this.#leader.ready;
+    if (leading === undefined) return undefined;
     const { settings, active } = this.#maps;
     const changed = changedSettings(settings, change, active);
     if ('problem' in changed) return changed;
     return {
       kind: 'shardConfigure',
-      term: this.#leading.term,
+      term: leading.term,
       expects: settings.version,
       settings: changed,
     };
@@ -353,7 +346,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   ): { readonly success: boolean; readonly currentIndex: LogIndex } {
     const pending = this.#maps.pending;
     const currentIndex = pending?.version ?? this.#maps.activeVersion;
-    const success = this.#leading !== undefined && pending !== undefined && pending.version === confirmation.version;
+    const success =
+      this.#leader.current !== undefined && pending !== undefined && pending.version === confirmation.version;
     if (success) this.step({ kind: 'confirmed', ...confirmation }, now, effects);
     return { success, currentIndex };
   }
@@ -363,8 +357,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     if (input.kind === 'leaderHeard' && !this.#lease.onLeaderHeard(now)) return;
     if (input.kind === 'appliedTo' && !this.#onAppliedTo(input.index, now)) return;
     this.#handleInput(input, now, effects);
-    const isBatched = this.#leading !== undefined && input.kind === 'received' && input.message.kind === 'renew';
-    const batchMs = isBatched ? Math.floor(this.#traits.size / NODES_PER_BATCH_MS) : 0;
+    const isBatched = this.#leader.current !== undefined && input.kind === 'received' && input.message.kind === 'renew';
+    const batchMs = isBatched ? Math.floor(this.#leader.nodeCount / NODES_PER_BATCH_MS) : 0;
     if (batchMs > 0) this.#batchEndsAt = Math.min(this.#batchEndsAt, now + batchMs);
     else this.#finish(now, effects);
   }
@@ -381,14 +375,14 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       leaseEnd,
       this.#shards.nextDeadline(),
       this.#batchEndsAt,
-      this.#leading?.coordinator.wakeAt ?? Number.POSITIVE_INFINITY,
+      this.#leader.current?.coordinator.wakeAt ?? Number.POSITIVE_INFINITY,
     );
   }
 
   check(): void {
     this.#lease.check();
     if (!this.#isStopped) this.#shards.check(this.#maps);
-    this.#leading?.grants.check(this.#now);
+    this.#leader.current?.grants.check(this.#now);
     assert(this.#leaseUntil === this.#lease.until, 'SO-9: the state that owns() reads must match the lease');
     assert(
       this.#shards.releasedVersion <=
@@ -400,19 +394,18 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   #handleInput(input: ShardingInput, now: number, effects: ShardingEffect[]): void {
     switch (input.kind) {
       case 'leadership':
-        return this.#onLeadership(input, now, effects);
+        this.#lease.onLeadership(input, now);
+        if (this.#leader.onLeadership(input, now, effects)) this.#timingSince = now;
+        return;
       case 'leaderLease':
-        this.#leaderUntil = input.until;
         this.#lease.onLeaderLease(input.until);
         this.#strain.onLeaderLease(input.until, now);
-        return this.#leading?.grants.onLeaderLease(input.until, now, effects);
+        return this.#leader.onLeaderLease(input.until, now, effects);
       case 'suspended':
-        this.#isSuspended = input.active;
         this.#lease.onSuspended(input.active);
-        return this.#leading?.grants.onSuspended(input.active, now, effects);
+        return this.#leader.onSuspended(input.active, now, effects);
       case 'paused':
-        this.#isPaused = input.active;
-        return this.#leading?.coordinator.onPaused(input.active);
+        return this.#leader.onPaused(input.active);
       case 'leaderKnown':
         this.#renewOnApply = input.leader !== undefined;
         return this.#lease.onLeaderKnown(input.leader, input.term, now);
@@ -424,8 +417,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'renewInterval':
         return this.#lease.overrideInterval(input.intervalMs, now);
       case 'logSettled':
-        this.#isSettled = input.settled;
-        return this.#leading?.coordinator.onSettled(input.settled);
+        return this.#leader.onSettled(input.settled);
       case 'applied':
         return this.#onApplied(input, now, effects);
       case 'imageInstalled':
@@ -433,39 +425,36 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'received':
         return this.#onMessage(input.message, now, effects);
       case 'livenessChanged':
-        return this.#onLiveness(input.node, input.alive, now);
+        return this.#leader.onLiveness(input.node, input.alive, now);
       case 'load':
-        return this.#leading?.coordinator.balancer?.meter.onReport(input.node, input.report, now);
+        return this.#leader.current?.coordinator.balancer?.meter.onReport(input.node, input.report, now);
       case 'votersChanged':
-        this.#voters = new Set(input.nodes);
-        return this.#leading?.grants.onVoters(this.#voters);
+        return this.#leader.onVoters(input.nodes);
       case 'awaitedForFirstMap':
-        this.#awaited = input.nodes;
-        return this.#leading?.coordinator.onAwaited(input.nodes);
+        return this.#leader.onAwaited(input.nodes);
       case 'traits':
-        this.#traits = input.nodes;
-        return this.#leading?.coordinator.onTraits(input.nodes);
+        return this.#leader.onTraits(input.nodes);
       case 'released':
         if (this.#shards.onReleased(input, now, effects)) this.#lease.renewNow(now);
-        if (this.#shards.isResending) this.#leading?.grants.noteChange();
+        if (this.#shards.isResending) this.#leader.current?.grants.noteChange();
         return;
       case 'releasedExcept':
         if (this.#shards.onReleasedExcept(input.version, input.held, now)) this.#lease.renewNow(now);
-        return this.#leading?.grants.noteChange();
+        return this.#leader.current?.grants.noteChange();
       case 'attachment':
         return this.#onAttachment(input, now, effects);
       case 'withheld':
-        this.#isWithheld = input.active;
+        this.#participation.isWithheld = input.active;
         this.#lease.renewNow(now);
-        return this.#leading?.grants.setWantsShards(this.#wantsShards());
+        return this.#leader.current?.grants.setWantsShards(this.#wantsShards());
       case 'releaseFailed':
         return this.#shards.onReleaseFailed(input.version);
       case 'predecessorUnreachable':
-        return this.#leading?.grants.onPredecessorUnreachable(input.since);
+        return this.#leader.current?.grants.onPredecessorUnreachable(input.since);
       case 'acquired':
         return this.#shards.onAcquired(input.shards, input.epoch);
       case 'confirmed':
-        return this.#leading?.grants.confirm(input.node, input.version);
+        return this.#leader.current?.grants.confirm(input.node, input.version);
       case 'clockJumped':
         this.#jumpedMs += input.byMs;
         this.#lease.onJump(input.byMs);
@@ -477,15 +466,14 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'deposed':
         return this.#strain.onDeposed(now);
       case 'drain':
-        this.#drain ??= { isReported: false, isStopping: false };
-        this.#drain.isStopping ||= input.isStopping === true;
-        this.#leading?.grants.noteChange();
+        this.#participation.drain(input.isStopping === true);
+        this.#leader.current?.grants.noteChange();
         this.#lease.renewNow(now);
-        return this.#leading?.grants.setWantsShards(false);
+        return this.#leader.current?.grants.setWantsShards(false);
       case 'undrain':
-        this.#drain = undefined;
+        this.#participation.undrain();
         this.#lease.renewNow(now);
-        return this.#leading?.grants.setWantsShards(this.#wantsShards());
+        return this.#leader.current?.grants.setWantsShards(this.#wantsShards());
       case 'stopping':
         return this.#onStopping(input.isReplaced === true, now, effects);
       case 'applicationStatus':
@@ -500,7 +488,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
 
   #onStall(ms: number, now: number, effects: ShardingEffect[]): void {
     const { node, boot } = this.#self;
-    if (this.#leading !== undefined) this.#strain.onSilence(node, ms, now);
+    if (this.#leader.current !== undefined) this.#strain.onSilence(node, ms, now);
     else effects.push({ kind: 'sendToLeader', message: { kind: 'stall', node, boot, ms } });
   }
 
@@ -516,50 +504,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     const electionMs = timing.record?.timing.electionMs;
     if (electionMs !== this.#electionMs) this.#timingSince = now;
     this.#electionMs = electionMs;
-    if (config.leaseMs > before.leaseMs) this.#leading?.grants.onLongerLease();
-    this.#leading?.grants.noteChange();
-  }
-
-  #onLeadership(input: Extract<ShardingInput, { kind: 'leadership' }>, now: number, effects: ShardingEffect[]): void {
-    this.#lease.onLeadership(input, now);
-    if (!input.isLeader) {
-      this.#leading = undefined;
-      this.#leaderUntil = Number.NEGATIVE_INFINITY;
-      return;
-    }
-    const leading = this.#leading?.term === input.term ? this.#leading : this.#lead(input, now);
-    this.#leading = leading;
-    if (!input.isReady || leading.grants.isReady) return;
-    this.#timingSince = now;
-    leading.grants.onReady(now, effects);
-    leading.coordinator.onReady(now);
-  }
-
-  #lead(input: Extract<ShardingInput, { kind: 'leadership' }>, now: number): LeaderState {
-    const { term, electedAt, priorLeaseHolder, predecessor } = input;
-    this.#strain.onElected(term, predecessor !== undefined, now);
-    const settings = { config: this.#config, rules: this.#rules, stats: this.#stats, strain: this.#strain };
-    const grants = new Grants(
-      settings,
-      this.#self,
-      { term, electedAt, priorLeaseHolder, predecessor },
-      this.#reportedDeadAt,
-    );
-    grants.onVoters(this.#voters);
-    grants.setWantsShards(this.#wantsShards());
-    grants.onLeaderLease(this.#leaderUntil, electedAt, []);
-    grants.onSuspended(this.#isSuspended, electedAt, []);
-    const active = this.#maps.active;
-    if (active !== undefined) grants.onActive(active.version, active.owners);
-    const own = { pair: this.#self, report: () => this.#report() };
-    const { wallOffsetMs } = this.#self;
-    const wallMs = wallOffsetMs === undefined ? undefined : (now: number) => now + wallOffsetMs + this.#jumpedMs;
-    const parts = { maps: this.#maps, grants, own, isSettled: this.#isSettled, wallMs };
-    const coordinator = new Coordinator(settings, { term, electedAt }, parts);
-    coordinator.onAwaited(this.#awaited);
-    coordinator.onTraits(this.#traits);
-    coordinator.onPaused(this.#isPaused);
-    return { term, grants, coordinator };
+    if (config.leaseMs > before.leaseMs) this.#leader.current?.grants.onLongerLease();
+    this.#leader.current?.grants.noteChange();
   }
 
   #onApplied(input: Extract<ShardingInput, { kind: 'applied' }>, now: number, effects: ShardingEffect[]): void {
@@ -569,7 +515,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#appliedIndex = input.index;
     if (change === 'proposed' && voided !== undefined) this.#voided(voided, effects);
     this.#followMaps({ change, before }, now, effects);
-    this.#leading?.coordinator.onApplied(input.command, now);
+    this.#leader.current?.coordinator.onApplied(input.command, now);
     if (change === 'proposed') notify(effects, { kind: 'mapProposed', version: input.index });
   }
 
@@ -577,13 +523,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     const { activeVersion, pending } = this.#maps;
     this.#maps.install(input.image);
     this.#appliedIndex = input.index;
-    if (
-      pending !== undefined &&
-      pending.version !== this.#maps.pending?.version &&
-      pending.version !== this.#maps.activeVersion
-    ) {
-      this.#voided(pending.version, effects);
-    }
+    const survivors = [this.#maps.pending?.version, this.#maps.activeVersion];
+    if (pending !== undefined && !survivors.includes(pending.version)) this.#voided(pending.version, effects);
     const change = this.#maps.activeVersion === activeVersion ? 'proposed' : 'committed';
     // This node has not seen the intermediate maps, so it does not know the previous owners.
     this.#followMaps({ change, before: undefined }, now, effects);
@@ -616,9 +557,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     }
     const active = this.#maps.active;
     if (change !== 'committed' || active === undefined) return;
-    this.#leading?.grants.onActive(active.version, active.owners);
+    this.#leader.current?.grants.onActive(active.version, active.owners);
     // Only the leader counts changes, and it skips those that it replays from the log.
-    if (this.#leading?.grants.isReady === true) {
+    if (this.#leader.ready !== undefined) {
       this.#stats.commits += 1;
       this.#stats.shardsMoved += this.#maps.moved;
     }
@@ -628,13 +569,13 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   #onMessage(message: LeaseMessage, now: number, effects: ShardingEffect[]): void {
     switch (message.kind) {
       case 'renew':
-        return this.#leading?.grants.onRenew(message, now, effects);
+        return this.#leader.current?.grants.onRenew(message, now, effects);
       case 'release':
-        return this.#leading?.grants.onRelease(message, now);
+        return this.#leader.current?.grants.onRelease(message, now);
       case 'holds':
-        return this.#leading?.grants.onHolds(message, message.shards);
+        return this.#leader.current?.grants.onHolds(message, message.shards);
       case 'stall':
-        if (this.#leading !== undefined) this.#strain.onSilence(message.node, message.ms, now);
+        if (this.#leader.current !== undefined) this.#strain.onSilence(message.node, message.ms, now);
         return;
       case 'grant':
         if (message.node !== this.#self.node) return;
@@ -647,12 +588,6 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         if (message.reason === 'behind') this.#renewOnApply = true;
         notify(effects, { kind: 'refused', reason: message.reason });
     }
-  }
-
-  #onLiveness(node: NodeId, alive: boolean, now: number): void {
-    this.#reportedDeadAt.delete(node);
-    if (!alive && this.#reportedDeadAt.size < REPORTED_DEAD_MAX) this.#reportedDeadAt.set(node, now);
-    this.#leading?.grants.noteChange();
   }
 
   #onAttachment(
@@ -668,18 +603,18 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       effects.push({ kind: 'sendToLeader', message: { kind: 'release', node, boot } });
     this.#self.exitedBoot = boot;
     this.#self.boot = nextBoot(boot, isAttached);
-    this.#isWithheld = !isAttached;
+    this.#participation.isWithheld = !isAttached;
     this.#application = { loading: 0, failing: 0 };
     this.#lease.onNewBoot(now);
     if (this.#hasLease && now >= this.#lease.until) {
       this.#hasLease = false;
       notify(effects, { kind: 'leaseLost', isReplaced: true });
     }
-    this.#wantedSeq = this.#lease.lastSeq;
+    this.#participation.wantedSeq = this.#lease.lastSeq;
     this.#shards = new OwnShards(this.#self, this.#rules, this.#config);
     this.#shards.follow({ active: this.#maps.active, pending: this.#maps.pending }, now, effects);
-    this.#leading?.grants.setWantsShards(this.#wantsShards());
-    this.#leading?.grants.onOwnNewBoot({ node, boot }, isReleased, now);
+    this.#leader.current?.grants.setWantsShards(this.#wantsShards());
+    this.#leader.current?.grants.onOwnNewBoot({ node, boot }, isReleased, now);
   }
 
   /** Stops serving immediately, so that the release can be sent to the leader in the same step (O-23, O-36). */
@@ -700,7 +635,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   #finish(now: number, effects: ShardingEffect[]): void {
     if (this.#shards.tick(now, effects)) this.#lease.renewNow(now);
     this.#batchEndsAt = Number.POSITIVE_INFINITY;
-    this.#leading?.coordinator.evaluate(now, effects);
+    this.#leader.current?.coordinator.evaluate(now, effects);
     if (now >= this.#lease.renewAt) this.#renew(now, effects);
     this.#noteLease(now, effects);
     this.#reportDrained(effects);
@@ -715,7 +650,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
 
   #report(): HolderReport {
     const { releasedVersion, isReleasingSlowly: isReleasing, isResending, held } = this.#shards;
-    const isStopping = this.#isWithheld || this.#drain?.isStopping === true;
+    const { isStopping } = this.#participation;
     return { releasedVersion, isReleasing, isResending: isReleasing && isResending, isStopping, held };
   }
 
@@ -733,7 +668,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     };
     this.#stats.renewalsSent += 1;
     effects.push({ kind: 'sendToLeader', message: this.#lease.renew(report, now) });
-    if (report.wantsShards) this.#wantedSeq = this.#lease.lastSeq;
+    if (report.wantsShards) this.#participation.wantedSeq = this.#lease.lastSeq;
     if (shards === undefined) return;
     const { node, boot } = this.#self;
     effects.push({ kind: 'sendToLeader', message: { kind: 'holds', node, boot, shards } });
@@ -751,18 +686,17 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   #reportDrained(effects: ShardingEffect[]): void {
-    const drain = this.#drain;
-    if (drain === undefined || drain.isReported || !this.hasHandedOver) return;
-    drain.isReported = true;
+    if (this.#participation.phase !== 'draining' || !this.hasHandedOver) return;
+    this.#participation.onDrained();
     notify(effects, { kind: 'drained' });
   }
 
   #wantsShards(): boolean {
-    return this.#config.wantsShards && this.#drain === undefined && !this.#isWithheld;
+    return this.#config.wantsShards && this.#participation.acceptsShards;
   }
 
   #voided(version: LogIndex, effects: ShardingEffect[]): void {
-    if (this.#leading?.grants.isReady === true) this.#stats.proposalsVoided += 1;
+    if (this.#leader.ready !== undefined) this.#stats.proposalsVoided += 1;
     notify(effects, { kind: 'proposalVoided', version });
   }
 }

@@ -73,7 +73,7 @@ describe('management: shard map deltas', () => {
       node: (0x1234_5678_9abc + i * 0x1_0000_0001).toString(16).padStart(16, '0') as NodeId,
       boot: (4_503_599_627_370_496 + i * 65_537) as Boot,
     }));
-    const rest = { shardCount: 10_000, frozen: new Set<number>(), promised: [], lastWorkerId: 99 };
+    const rest = { shardCount: 10_000, workerIds: { last: 99 } };
     const full = planShards({ ...rest, previous: undefined, candidates });
     const out = planShards({ ...rest, previous: full, candidates: candidates.toSpliced(20, 1) });
     assert.ok(full && out);

@@ -91,10 +91,8 @@ describe('sharding: planner edge cases', () => {
     const made = planShards({
       shardCount: ownerOf.length,
       previous: { owners, ownerOf: column(ownerOf), ...(standby !== undefined && { standbys: [column(standby)] }) },
-      frozen: new Set(),
       candidates: [...takers].map((name) => ({ node: node(name), boot: boot(1) })),
-      promised: [],
-      lastWorkerId: 20,
+      workerIds: { last: 20 },
       ...request,
     });
     assert.ok(made !== undefined);
@@ -125,7 +123,7 @@ describe('sharding: planner edge cases', () => {
     assert.equal(told(stranger), 'aabbdd', 'who is excluded and has nothing matters to nobody');
     const leaving = plan('aabbcc', 'ab', {
       settings: { ...settings, excluded: [] },
-      leaving: new Set([2]),
+      restricted: { leaving: new Set([2]) },
     });
     assert.equal(told(leaving), 'aabbca');
   });

@@ -127,14 +127,14 @@ describe('a rolling restart overloads no node and moves few shards', () => {
 
 it('300 nodes reach the best balance although half of them must take a hot shard', () => {
   const candidates = Array.from({ length: 300 }, (_, i) => ({ node: node(`n${1_000 + i}`), boot: boot(1) }));
-  const request = { shardCount: 10_000, candidates, frozen: new Set<number>(), promised: [], lastWorkerId: 2 };
+  const request = { shardCount: 10_000, candidates, workerIds: { last: 2 } };
   const previous = planShards({ ...request, previous: undefined });
   const costs = new Uint32Array(10_000).fill(1);
   for (let owner = 0; owner < 75; owner++)
     for (const shard of [previous?.ownerOf.indexOf(owner), previous?.ownerOf.lastIndexOf(owner)])
       costs[shard ?? 0] = 35;
   const loads = candidates.map(() => 0);
-  for (const [shard, owner] of planShards({ ...request, previous, costs })?.ownerOf.entries() ?? [])
+  for (const [shard, owner] of planShards({ ...request, previous, load: { costs } })?.ownerOf.entries() ?? [])
     loads[owner] = (loads[owner] as number) + (costs[shard] as number);
   assert.equal(Math.max(...loads), Math.ceil((9_850 + 150 * 35) / 300));
 });

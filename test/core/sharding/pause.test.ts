@@ -44,12 +44,10 @@ describe('a pause', () => {
       const plan = planShards({
         shardCount: 12,
         previous: { owners, ownerOf: Uint16Array.from([0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 2, 2]) },
-        frozen: new Set(),
         // `c` is gone, and `d` is new.
         candidates: ['a', 'b', 'd'].map(pair),
         settings: { ...DEFAULT_SHARD_SETTINGS, moveCap },
-        promised: [],
-        lastWorkerId: 4,
+        workerIds: { last: 4 },
         isPaused: true,
       });
       const names = Array.from(plan?.ownerOf ?? [], (owner) => plan?.owners[owner]?.node);

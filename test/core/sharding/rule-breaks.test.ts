@@ -217,7 +217,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-20',
     mistake: 'an overdue loser holds up everybody',
     change: {
-      file: 'src/core/sharding/coordinator.js',
+      file: 'src/core/sharding/coordinator/coordinator.js',
       rule: 'if (now >= overdueAt)',
       broken: 'if (false)',
     },
@@ -226,15 +226,19 @@ const BREAKS: readonly Break[] = [
     id: 'O-21',
     mistake: 'a proposal of a predecessor is never looked at again',
     change: {
-      file: 'src/core/sharding/coordinator.js',
-      rule: 'return !this.#isInherited || this.#isFirstPlanMade;',
-      broken: 'return true;',
+      file: 'src/core/sharding/coordinator/coordinator.js',
+      rule: 'proposal.status.isInherited && !this.#hasPlanned',
+      broken: 'false',
     },
   },
   {
     id: 'O-22',
     mistake: 'newcomers cost as many maps as they like',
-    change: { file: 'src/core/sharding/coordinator.js', rule: 'if (left < 1 - TOKEN_TOLERANCE)', broken: 'if (false)' },
+    change: {
+      file: 'src/core/sharding/coordinator/map-rate-limit.js',
+      rule: 'if (left < 1 - TOKEN_TOLERANCE)',
+      broken: 'if (false)',
+    },
   },
   {
     id: 'O-23',
@@ -254,7 +258,11 @@ const BREAKS: readonly Break[] = [
   {
     id: 'O-31',
     mistake: 'all moves wait for a slow release',
-    change: { file: 'src/core/sharding/coordinator.js', rule: 'releasing.size > 0 && !isRest', broken: 'false' },
+    change: {
+      file: 'src/core/sharding/coordinator/map-planner.js',
+      rule: 'releasing.size > 0 && !isRest',
+      broken: 'false',
+    },
     tests: ['core/sharding/slow-release'],
   },
   {

@@ -36,6 +36,12 @@ const TAG_PROPAGATION_MS = 1_000;
 /** The processes whose deployment may not be known yet, each with the time in Unix milliseconds by which it will be. */
 export type Arrivals = ReadonlyMap<NodeId, number>;
 
+export interface UpdateTime {
+  /** The current time in Unix milliseconds. */
+  readonly atMs: number;
+  readonly arrivals?: Arrivals;
+}
+
 /**
  * Returns the candidates that appeared so recently that their tags may be outdated. `ageOf` returns how long the leader
  * has known the process.
@@ -60,7 +66,7 @@ export function arrivalsAmong(
 export function rollingUpdate(
   candidates: readonly OwnerPair[],
   traits: ReadonlyMap<NodeId, NodeTraits>,
-  { atMs, arrivals = NO_ARRIVALS }: { readonly atMs: number; readonly arrivals?: Arrivals | undefined },
+  { atMs, arrivals = NO_ARRIVALS }: UpdateTime,
 ): RollingUpdate | undefined {
   const since = new Map<string, number>();
   let idleAtMs = Number.NEGATIVE_INFINITY;

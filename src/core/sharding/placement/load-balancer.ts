@@ -87,8 +87,10 @@ export class LoadBalancer {
     const { previous, shardCount, settings = DEFAULT_SHARD_SETTINGS } = request;
     if (previous === undefined || shardCount !== this.meter.shares.length) return request;
     const shares = this.#sharesToSpread();
-    const guided = shares === undefined ? request : { ...request, costs: toCosts(shares, settings) };
-    if (conditionsOf(request) !== this.#spreadFor || isUpdating(request)) return { ...guided, startsByCount: true };
+    const startsByCount = conditionsOf(request) !== this.#spreadFor || isUpdating(request);
+    const guided =
+      shares === undefined ? request : { ...request, load: { costs: toCosts(shares, settings), startsByCount } };
+    if (startsByCount) return guided;
     const goal = this.#goal ?? { owners: previous.owners, ownerOf: previous.ownerOf.subarray(0, shardCount) };
     return { ...guided, goal };
   }
@@ -221,7 +223,7 @@ export class LoadBalancer {
     if (reversal !== undefined) return reversal;
     const impaired = this.#impaired(request, now);
     const unproven = this.#receivers.unproven(estimate, now);
-    const { goal, reliefs } = yield* tryPlan({ ...request, unmeasured: new Set(impaired) }, estimate, unproven);
+    const { goal, reliefs } = yield* tryPlan(request, estimate, { unproven, unmeasured: new Set(impaired) });
     if (this.#isWorthMoving(reliefs, active.owners.length)) {
       this.#unchecked = estimate;
       return goal;
@@ -294,15 +296,16 @@ function findBusyOwners({ map, loads, weights }: Estimate): Set<NodeId> {
 }
 
 /** Like the planner, it ignores excluded nodes. */
-function isUpdating({ candidates, traits, atMs, arrivals, settings }: PlanRequest): boolean {
-  if (traits === undefined || atMs === undefined) return false;
+function isUpdating({ candidates, traits, time, settings }: PlanRequest): boolean {
+  if (traits === undefined || time === undefined) return false;
   const included = candidates.filter(({ node }) => settings?.excluded.includes(node) !== true);
-  return rollingUpdate(included, traits, { atMs, arrivals }) !== undefined;
+  return rollingUpdate(included, traits, time) !== undefined;
 }
 
 /** Returns the reason why shards must not move for load, if there is one. */
 function findObstacle(request: PlanRequest): string | undefined {
   if (request.isPaused === true) return 'moves are paused';
   if (isUpdating(request)) return 'waiting for a rolling update to finish';
-  return request.frozen.size > 0 ? 'waiting for an owner that is not renewing its lease' : undefined;
+  const frozenCount = request.restricted?.frozen?.size ?? 0;
+  return frozenCount > 0 ? 'waiting for an owner that is not renewing its lease' : undefined;
 }

@@ -33,17 +33,22 @@ export interface TrialResult {
 }
 
 /** Plans where the shards should be in the end, whatever holds up their moves. */
-export function* planGoal({ releasing: _, ...request }: PlanRequest): Sliced<Goal | undefined> {
+export function* planGoal(request: PlanRequest): Sliced<Goal | undefined> {
   const settings = { ...(request.settings ?? DEFAULT_SHARD_SETTINGS), replicas: 0, moveCap: 0 };
-  const plan = yield* planInSlices({ ...request, settings, isFinal: true });
+  const restricted = { ...request.restricted, releasing: undefined };
+  const plan = yield* planInSlices({ ...request, settings, restricted, isFinal: true });
   return plan && { owners: plan.owners, ownerOf: plan.ownerOf.subarray(0, request.shardCount) };
 }
 
 /** Plans freely, and keeps the most expensive moves within the budget. The result has the estimate's owners. */
-export function* tryPlan(request: PlanRequest, estimate: Estimate, unproven: readonly NodeId[]): Sliced<TrialResult> {
+export function* tryPlan(
+  request: PlanRequest,
+  estimate: Estimate,
+  { unproven, unmeasured }: { readonly unproven: readonly NodeId[]; readonly unmeasured: ReadonlySet<NodeId> },
+): Sliced<TrialResult> {
   const { owners, ownerOf: before } = estimate.map;
   const costs = toCosts(estimate.shares, request.settings ?? DEFAULT_SHARD_SETTINGS);
-  const plan = (yield* planGoal({ ...request, costs, isInherited: false })) ?? estimate.map;
+  const plan = (yield* planGoal({ ...request, load: { costs, unmeasured }, isInherited: false })) ?? estimate.map;
   const indexOf = new Map(owners.map(({ node }, owner) => [node, owner]));
   const renumbered = plan.owners.map(({ node }) => indexOf.get(node));
   const wanted = plan.ownerOf.map((owner, shard) => renumbered[owner] ?? (before[shard] as number));

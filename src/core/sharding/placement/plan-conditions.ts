@@ -25,6 +25,6 @@ export function describeConditions(nodes: readonly { readonly node: NodeId }[], 
 
 /** Silent owners count as present, because most of them are only slow. */
 export function conditionsOf(request: PlanRequest): string {
-  const silent = request.previous?.owners.filter((_, owner) => request.frozen.has(owner)) ?? [];
+  const silent = request.previous?.owners.filter((_, owner) => request.restricted?.frozen?.has(owner)) ?? [];
   return describeConditions([...request.candidates, ...silent], request);
 }

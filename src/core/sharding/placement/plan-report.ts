@@ -61,7 +61,7 @@ export function* explainPlan({ request, active }: ReportRequest): Sliced<ShardPl
     moves,
     moved,
     fewest,
-    isFewestExact: settings.shardCosts.length + settings.avoided.length === 0 && request.costs === undefined,
+    isFewestExact: settings.shardCosts.length + settings.avoided.length === 0 && request.load === undefined,
     ...standbys,
     steps: countSteps(tally, request),
     notes,
@@ -197,7 +197,7 @@ interface Move {
 
 function classifyMove(comparison: Comparison, { slot, owner, from, target, excluded }: Move): MoveReason {
   if (from === '') return 'new';
-  if (comparison.request.leaving?.has(owner) === true) return 'drain';
+  if (comparison.request.restricted?.leaving?.has(owner) === true) return 'drain';
   if (!comparison.present.has(from)) return 'death';
   if (excluded.has(from)) return 'excluded';
   if (comparison.pinnedTo[slot] === target) return 'pin';
@@ -300,16 +300,13 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((all, one) => all + one, 0);
 }
 
-function buildPlanNotes(
-  { candidates, traits, atMs, arrivals, isPaused }: PlanRequest,
-  settings: ShardSettings,
-): string[] {
+function buildPlanNotes({ candidates, traits, time, isPaused }: PlanRequest, settings: ShardSettings): string[] {
   const notes: string[] = [];
   if (isPaused === true)
     notes.push('moves are paused: non-urgent moves resume when all pauses have ended; run funkctl pause to list them');
-  const update = traits && atMs !== undefined ? rollingUpdate(candidates, traits, { atMs, arrivals }) : undefined;
-  if (atMs !== undefined && update !== undefined) {
-    const seconds = Math.ceil((update.idleAtMs - atMs) / 1_000);
+  const update = traits && time && rollingUpdate(candidates, traits, time);
+  if (time !== undefined && update !== undefined) {
+    const seconds = Math.ceil((update.idleAtMs - time.atMs) / 1_000);
     notes.push(
       'a rolling update is in progress: new nodes take over the shards of nodes that stop, and ' +
         `receive their full share in ${formatExactDuration(seconds * 1_000)} unless another node starts first`,

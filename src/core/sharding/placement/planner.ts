@@ -15,7 +15,7 @@ import type { NodeId } from '../../../model/ids.ts';
 import { NO_STANDBY, type Owner } from '../../../model/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../model/shard-settings.ts';
 import { AvoidTable } from './avoid-table.ts';
-import { type Arrivals, rollingUpdate } from './deployments.ts';
+import { rollingUpdate, type UpdateTime } from './deployments.ts';
 import { indexOfOwner } from '../map-state.ts';
 import type { OwnerPair } from '../rules.ts';
 import { runToEnd, type Sliced } from './slices.ts';
@@ -23,7 +23,7 @@ import { NO_TRAITS, type NodeTraits, type Target, targetOfOwners, planTargets, s
 import { placeStandbys } from './standbys.ts';
 import { scatteredOrder } from './shard-order.ts';
 import { type Spread, spreadShards } from './spread.ts';
-import { assignWorkerIds } from './worker-ids.ts';
+import { assignWorkerIds, type WorkerIdPool } from './worker-ids.ts';
 
 export interface PlanRequest {
   readonly shardCount: number;
@@ -31,24 +31,8 @@ export interface PlanRequest {
   readonly nextShardCount?: number;
   /** The active map, or undefined if there is none yet. */
   readonly previous: PreviousMap | undefined;
-  /**
-   * The indexes of the previous owners whose shards must not change (O-18). None of them shares a node ID with a
-   * candidate.
-   */
-  readonly frozen: ReadonlySet<number>;
-  /** The indexes of the previous owners that must give up all their shards but are still serving them. */
-  readonly leaving?: ReadonlySet<number>;
-  /** Those of them that are stopping. They cannot wait, so the move cap does not apply to them (PL-6). */
-  readonly stopping?: ReadonlySet<number>;
-  /**
-   * The indexes of the previous owners that are in the middle of a slow release. The plan is made as usual, and then
-   * their moves are left out (O-31).
-   */
-  readonly releasing?: ReadonlySet<number>;
-  /** For those of them that have reported the slots that they still hold, only these are left out (O-33). */
-  readonly held?: ReadonlyMap<number, ReadonlySet<number>>;
-  /** If true, only shards whose owners are gone or leaving are moved. */
-  readonly isPaused?: boolean;
+  /** The owners in that map whose shards cannot move freely. */
+  readonly restricted?: RestrictedOwners;
   /**
    * The processes that can take shards, sorted by node ID, with at most one per node. A restarted node inherits the
    * shards of its previous process.
@@ -56,27 +40,49 @@ export interface PlanRequest {
   readonly candidates: readonly OwnerPair[];
   /** The weights and zones from the nodes' tags. */
   readonly traits?: ReadonlyMap<NodeId, NodeTraits>;
-  /** The current time in Unix milliseconds. Without it, rolling updates are not detected. */
-  readonly atMs?: number | undefined;
-  readonly arrivals?: Arrivals | undefined;
   readonly settings?: ShardSettings;
-  /** The cost of each of the `shardCount` shards. It replaces the costs in the settings (PL-10). */
-  readonly costs?: Uint32Array;
-  /** The nodes whose load is unknown. They neither gain nor lose shards because of `costs` (PL-15). */
-  readonly unmeasured?: ReadonlySet<NodeId>;
-  /** If true, nodes without shards first get their share by count, and `costs` only correct the result (PL-11). */
-  readonly startsByCount?: boolean;
+  readonly workerIds: WorkerIdPool;
+  /** Without this, rolling updates are not detected. */
+  readonly time?: UpdateTime | undefined;
+  /** Set if shards are placed by load. */
+  readonly load?: MeasuredLoad;
   /** The shards that it covers go to these owners if the rules allow it, and do not move for balance otherwise. */
   readonly goal?: Goal | undefined;
+  /** If true, only shards whose owners are gone or leaving are moved. */
+  readonly isPaused?: boolean;
   /** Whether nothing has changed since this leader found the map. If so, a slight imbalance stays (PL-4). */
   readonly isInherited?: boolean;
   /** If true, the result is the map at the end of all moves, instead of the next map. */
   readonly isFinal?: boolean;
-  /** The owners in the pending map. A candidate that was assigned a worker ID in that map keeps the same ID. */
-  readonly promised: readonly Owner[];
-  readonly lastWorkerId: number;
-  /** Returns true if a worker ID may not be assigned yet. */
-  readonly isQuarantined?: (workerId: number) => boolean;
+}
+
+/** Each owner is given as its index in the previous map. */
+export interface RestrictedOwners {
+  /**
+   * The owners that keep exactly the shards that they have, usually because they are silent but may still be serving
+   * (O-18). None of them shares a node ID with a candidate.
+   */
+  readonly frozen?: ReadonlySet<number>;
+  /** The owners that must give up all their shards but are still serving them. */
+  readonly leaving?: ReadonlySet<number>;
+  /** The leaving owners that are stopping. They cannot wait, so the move cap does not apply to them (PL-6). */
+  readonly stopping?: ReadonlySet<number>;
+  /**
+   * The owners that are in the middle of a slow release. The plan is made as usual, and then their moves are left out
+   * (O-31).
+   */
+  readonly releasing?: ReadonlySet<number> | undefined;
+  /** If a releasing owner has reported the slots that it still holds, only these are left out (O-33). */
+  readonly held?: ReadonlyMap<number, ReadonlySet<number>>;
+}
+
+export interface MeasuredLoad {
+  /** The cost of each of the `shardCount` shards. It replaces the costs in the settings (PL-10). */
+  readonly costs: Uint32Array;
+  /** The nodes whose load is unknown. They neither gain nor lose shards because of `costs` (PL-15). */
+  readonly unmeasured?: ReadonlySet<NodeId>;
+  /** If true, nodes without shards first get their share by count, and `costs` only correct the result (PL-11). */
+  readonly startsByCount?: boolean;
 }
 
 export interface PreviousMap {
@@ -122,7 +128,8 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
   for (const section of sections)
     spreads.push(yield* spreadSection(section, { request, previous, settings, targets, isUpdating }));
   const wanted = concatColumns(spreads.map((spread) => spread.ownerOf));
-  const { isPaused = false, releasing = NO_OWNERS, stopping = NO_OWNERS, held } = request;
+  const { isPaused = false } = request;
+  const { releasing = NO_OWNERS, stopping = NO_OWNERS, held } = request.restricted ?? {};
   const hasLeavers = settings.moveCap > 0 || releasing.size > 0;
   let ownerOf = wanted;
   if (request.isFinal !== true && (isPaused || hasLeavers || balancesLater(request))) {
@@ -159,8 +166,8 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
  * Returns true if a map that takes over from an owner that is gone or leaving has no other moves, which could delay it
  * (PL-5). Without standbys, costs or avoid rules, the takeover alone restores the balance.
  */
-export function balancesLater({ previous, costs, settings = DEFAULT_SHARD_SETTINGS }: PlanRequest): boolean {
-  return (previous?.standbys ?? costs) !== undefined || settings.shardCosts.length + settings.avoided.length > 0;
+export function balancesLater({ previous, load, settings = DEFAULT_SHARD_SETTINGS }: PlanRequest): boolean {
+  return (previous?.standbys ?? load) !== undefined || settings.shardCosts.length + settings.avoided.length > 0;
 }
 
 /** Returns the number of shards per owner. */
@@ -210,28 +217,27 @@ function listTargets(
   previous: PreviousMap,
   settings: ShardSettings,
 ): { readonly targets: Target[]; readonly owners: Owner[]; readonly isUpdating: boolean } {
-  const { promised, lastWorkerId: last, isQuarantined } = request;
+  const { frozen = NO_OWNERS, leaving = NO_OWNERS, releasing } = request.restricted ?? {};
   const excluded = new Set(settings.excluded);
   const candidates = excluded.size === 0 ? request.candidates : request.candidates.filter((c) => !excluded.has(c.node));
   const kept = new Map<number, 'frozen' | 'leaving'>();
-  for (const owner of request.frozen) kept.set(owner, 'frozen');
+  for (const owner of frozen) kept.set(owner, 'frozen');
   if (settings.moveCap > 0) {
-    for (const owner of request.leaving ?? NO_OWNERS) kept.set(owner, 'leaving');
+    for (const owner of leaving) kept.set(owner, 'leaving');
     for (const candidate of request.candidates.filter(({ node }) => excluded.has(node))) {
       const owner = indexOfOwner(previous.owners, candidate);
       if (owner >= 0) kept.set(owner, 'leaving');
     }
   }
-  if (request.releasing !== undefined) {
+  if (releasing !== undefined) {
     const staying = new Set(candidates.map(({ node }) => node));
-    for (const owner of request.releasing)
+    for (const owner of releasing)
       if (!kept.has(owner) && !staying.has((previous.owners[owner] as Owner).node)) kept.set(owner, 'leaving');
   }
   const traits = withWeightOverrides(request.traits ?? NO_NODES, settings);
-  const { atMs, arrivals } = request;
-  const update = atMs === undefined ? undefined : rollingUpdate(candidates, traits, { atMs, arrivals });
+  const update = request.time && rollingUpdate(candidates, traits, request.time);
   const targets = planTargets({ candidates, kept, traits, older: update?.older }, previous.owners);
-  const named = assignWorkerIds(targets, { before: previous.owners, promised, last, isQuarantined });
+  const named = assignWorkerIds(targets, { ...request.workerIds, before: previous.owners });
   return { ...named, isUpdating: update !== undefined };
 }
 
@@ -265,18 +271,16 @@ function* spreadSection(section: Section, context: SpreadContext): Sliced<Spread
     return yield* spreadShards({ ...common, rules: { pins: [], avoided: settings.avoided }, stages: [{}] });
   const byCount =
     settings.shardCosts.length > 0 ? { costs: costsOf({ shardCount: section.count, settings }), isExact: true } : {};
-  const stages =
-    request.costs === undefined
-      ? [byCount]
-      : request.startsByCount === true
-        ? [{ ...byCount, isForNewcomers: true }, request]
-        : [request];
+  const { load } = request;
+  const firstStages = load?.startsByCount === true ? [{ ...byCount, isForNewcomers: true }] : [];
+  const stages = load === undefined ? [byCount] : [...firstStages, load];
   return yield* spreadShards({ ...common, rules: settings, stages });
 }
 
 function hasDeadOwner({ request, previous }: SpreadContext): boolean {
   const live = new Set(request.candidates.map(({ node }) => node));
-  return previous.owners.some(({ node }, i) => !(live.has(node) || request.frozen.has(i) || request.leaving?.has(i)));
+  const { frozen = NO_OWNERS, leaving = NO_OWNERS } = request.restricted ?? {};
+  return previous.owners.some(({ node }, i) => !(live.has(node) || frozen.has(i) || leaving.has(i)));
 }
 
 /** Returns the target of each of the section's shards in the goal, if the goal covers them. */
@@ -288,8 +292,8 @@ function goalTargets(goal: Goal, { base, count }: Section, targets: readonly Tar
 }
 
 /** Returns the cost of each of the `shardCount` shards. */
-export function costsOf(request: Pick<PlanRequest, 'costs' | 'shardCount' | 'settings'>): Uint32Array {
-  if (request.costs !== undefined) return request.costs;
+export function costsOf(request: Pick<PlanRequest, 'load' | 'shardCount' | 'settings'>): Uint32Array {
+  if (request.load !== undefined) return request.load.costs;
   const configured = new Uint32Array(request.shardCount).fill(1);
   for (const { from, to, cost } of request.settings?.shardCosts ?? []) configured.fill(cost, from, to + 1);
   return configured;
@@ -335,7 +339,7 @@ interface MoveLimit {
   readonly isPaused: boolean;
   readonly releasing: ReadonlySet<number>;
   readonly stopping: ReadonlySet<number>;
-  readonly held: PlanRequest['held'];
+  readonly held: RestrictedOwners['held'];
 }
 
 /**
@@ -355,8 +359,12 @@ function limitMoves(wanted: Uint16Array, limit: MoveLimit): Uint16Array {
       if (before[slot] === wanted[slot]) continue;
       const owner = before[slot] === NO_STANDBY ? undefined : targets[before[slot] as number];
       if ((owner?.kind === 'candidate') !== isVoluntary) continue;
-      const isHeld = owner !== undefined && releasing.has(owner.from) && held?.get(owner.from)?.has(slot) !== false;
-      if (owner !== undefined && ((movesLeft-- <= 0 && !stopping.has(owner.from)) || isHeld)) continue;
+      if (owner !== undefined) {
+        const exceedsCap = movesLeft <= 0 && !stopping.has(owner.from);
+        const isHeld = releasing.has(owner.from) && held?.get(owner.from)?.has(slot) !== false;
+        movesLeft -= 1;
+        if (exceedsCap || isHeld) continue;
+      }
       ownerOf[slot] = (successors[slot] === NO_STANDBY ? wanted[slot] : successors[slot]) as number;
       hasMoved = true;
     }

@@ -8,14 +8,19 @@ import { WORKER_ID_MAX, WORKER_ID_MIN } from '../../../wire/sharding/owner-table
 import { indexOfOwner } from '../map-state.ts';
 import type { Target } from './targets.ts';
 
-export interface WorkerIds {
+/** Determines which IDs are free. */
+export interface WorkerIdPool {
+  /** The ID that was assigned most recently. */
+  readonly last: number;
+  /** The owners in the pending map. A process keeps the ID that it was assigned in that map. */
+  readonly promised?: readonly Owner[];
+  /** Returns true if an ID may not be assigned yet. */
+  readonly isQuarantined?: (workerId: number) => boolean;
+}
+
+interface WorkerIds extends WorkerIdPool {
   /** The active map's owners, sorted by node ID. */
   readonly before: readonly Owner[];
-  /** The owners in the pending map. A process keeps the ID that it was assigned in that map. */
-  readonly promised: readonly Owner[];
-  readonly last: number;
-  /** Returns true if an ID is quarantined. */
-  readonly isQuarantined: ((workerId: number) => boolean) | undefined;
 }
 
 /** Assigns each target its worker ID. If there are not enough free IDs, the remaining targets are dropped. */
@@ -26,7 +31,7 @@ export function assignWorkerIds(
   const assigned = targets.map(({ pair, from }) => {
     const same = ids.before[from];
     if (same?.boot === pair.boot) return same;
-    return ids.promised.length === 0 ? undefined : ids.promised[indexOfOwner(ids.promised, pair)];
+    return ids.promised?.[indexOfOwner(ids.promised, pair)];
   });
   const unassignedCount = assigned.reduce((count, owner) => count + (owner === undefined ? 1 : 0), 0);
   if (unassignedCount === 0) return { targets: targets as Target[], owners: assigned as Owner[] };
@@ -46,7 +51,7 @@ export function assignWorkerIds(
 /** Returns up to `count` unused IDs. */
 function freshWorkerIds(count: number, ids: WorkerIds): number[] {
   const fresh: number[] = [];
-  const taken = new Set([...ids.before, ...ids.promised].map((owner) => owner.workerId));
+  const taken = new Set([...ids.before, ...(ids.promised ?? [])].map((owner) => owner.workerId));
   let last = ids.last;
   for (let tried = WORKER_ID_MIN; tried <= WORKER_ID_MAX && fresh.length < count; tried++) {
     last = last >= WORKER_ID_MAX ? WORKER_ID_MIN : last + 1;

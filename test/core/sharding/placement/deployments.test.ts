@@ -73,14 +73,12 @@ class Cluster {
     const plan = planShards({
       shardCount: this.#shards,
       previous: before,
-      frozen: new Set(),
-      leaving: new Set((before?.owners ?? []).flatMap((owner, at) => (isLeaving(owner) ? [at] : []))),
+      restricted: { leaving: new Set((before?.owners ?? []).flatMap((owner, at) => (isLeaving(owner) ? [at] : []))) },
       candidates: pairs.filter((pair) => !isLeaving(pair)).sort((a, b) => (a.node < b.node ? -1 : 1)),
       traits: this.#traits,
-      atMs: this.nowMs,
+      time: { atMs: this.nowMs },
       settings: this.#settings,
-      promised: [],
-      lastWorkerId: 400,
+      workerIds: { last: 400 },
     });
     if (plan === undefined) return this;
     for (let shard = 0; shard < this.#shards; shard++) {

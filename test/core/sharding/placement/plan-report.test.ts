@@ -44,13 +44,11 @@ function report(active: ShardMap | undefined, given: Given): ShardPlanReport {
     request: {
       shardCount: active?.shardCount ?? 6,
       previous: active,
-      frozen: new Set(),
-      leaving: new Set(places),
+      restricted: { leaving: new Set(places) },
       candidates: [...takers].map((name) => ({ node: node(name), boot: boot(1) })),
       traits: traits as ReadonlyMap<NodeId, NodeTraits>,
       settings: { ...DEFAULT_SHARD_SETTINGS, ...settings },
-      promised: [],
-      lastWorkerId: 20,
+      workerIds: { last: 20 },
       ...request,
     },
   });
@@ -158,12 +156,12 @@ describe('sharding: the plan report', () => {
       deployment: { name, startedMs },
     });
     const traits = new Map([...'ab'].map((name) => [name, deployed('7', 0)])).set('c', deployed('8', 500_000));
-    const made = report(mapOf('aaabbb'), { takers: 'abc', traits, request: { atMs: 560_000 } });
+    const made = report(mapOf('aaabbb'), { takers: 'abc', traits, request: { time: { atMs: 560_000 } } });
     assert.deepEqual([made.moved, made.fewest], [0, 0]);
     assert.deepEqual(made.notes, [
       'a rolling update is in progress: new nodes take over the shards of nodes that stop, and receive their full share in 240s unless another node starts first',
     ]);
-    const rests = report(mapOf('aaabbb'), { takers: 'abc', traits, request: { atMs: 900_000 } });
+    const rests = report(mapOf('aaabbb'), { takers: 'abc', traits, request: { time: { atMs: 900_000 } } });
     assert.deepEqual([rests.moved, rests.notes], [2, []]);
   });
 
@@ -261,8 +259,6 @@ describe('sharding: the plan report', () => {
 const emptyRequest: PlanRequest = {
   shardCount: 6,
   previous: undefined,
-  frozen: new Set(),
   candidates: [],
-  promised: [],
-  lastWorkerId: 20,
+  workerIds: { last: 20 },
 };

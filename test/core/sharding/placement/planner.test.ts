@@ -18,10 +18,8 @@ const names = (count: number): OwnerPair[] =>
 function plan(request: Partial<PlanRequest> & { readonly shardCount: number }): Plan {
   const defaults = {
     previous: undefined,
-    frozen: new Set<number>(),
     candidates: [],
-    promised: [],
-    lastWorkerId: 16_383,
+    workerIds: { last: 16_383 },
   };
   const made = planShards({ ...defaults, ...request });
   assert.ok(made !== undefined);
@@ -79,7 +77,7 @@ const situations: fc.Arbitrary<Situation> = fc
 
 function planFor(situation: Situation): Plan {
   const { shardCount, before, frozen, candidates } = situation;
-  return plan({ shardCount, previous: before, frozen, candidates, lastWorkerId: 9 });
+  return plan({ shardCount, previous: before, restricted: { frozen }, candidates, workerIds: { last: 9 } });
 }
 
 /**
@@ -128,7 +126,7 @@ describe('sharding: the planner', () => {
   });
 
   it('returns no plan if there are no candidates', () => {
-    const request = { shardCount: 5, previous: undefined, frozen: new Set<number>(), promised: [], lastWorkerId: 2 };
+    const request = { shardCount: 5, previous: undefined, workerIds: { last: 2 } };
     assert.equal(planShards({ ...request, candidates: [] }), undefined);
   });
 
@@ -172,7 +170,13 @@ describe('sharding: the planner', () => {
         const stillFrozen = new Set(
           after.owners.flatMap((owner, i) => (candidates.some(({ node: name }) => name === owner.node) ? [] : [i])),
         );
-        const again = plan({ shardCount, previous: after, frozen: stillFrozen, candidates, lastWorkerId: 9 });
+        const again = plan({
+          shardCount,
+          previous: after,
+          restricted: { frozen: stillFrozen },
+          candidates,
+          workerIds: { last: 9 },
+        });
         assert.equal(moves(after, again), 0);
       }),
       { numRuns: 400 },
@@ -203,7 +207,7 @@ describe('sharding: the planner', () => {
   it('gives a restarted process the shards of its previous boot, with a new worker ID', () => {
     const before = plan({ shardCount: 9, candidates: [pair('a'), pair('b'), pair('c')] });
     const reborn = [pair('a'), pair('b', 2), pair('c')];
-    const after = plan({ shardCount: 9, previous: before, candidates: reborn, lastWorkerId: 4 });
+    const after = plan({ shardCount: 9, previous: before, candidates: reborn, workerIds: { last: 4 } });
     assert.deepEqual([...after.ownerOf], [...before.ownerOf]);
     assert.equal(moves(before, after), 3);
     assert.deepEqual(
@@ -213,25 +217,30 @@ describe('sharding: the planner', () => {
   });
 
   it('assigns each worker ID once before wrapping around, and then skips those in use', () => {
-    const before = plan({ shardCount: 4, candidates: [pair('a')], lastWorkerId: 16_381 });
+    const before = plan({ shardCount: 4, candidates: [pair('a')], workerIds: { last: 16_381 } });
     assert.equal(before.owners[0]?.workerId, 16_382);
     const after = plan({
       shardCount: 4,
       previous: before,
       candidates: [pair('a'), pair('b'), pair('c')],
-      lastWorkerId: 16_382,
+      workerIds: { last: 16_382 },
     });
     assert.deepEqual(
       after.owners.map((owner) => owner.workerId),
       [16_382, 16_383, 2],
     );
-    const third = plan({ shardCount: 4, previous: after, candidates: [pair('c'), pair('d')], lastWorkerId: 16_381 });
+    const third = plan({
+      shardCount: 4,
+      previous: after,
+      candidates: [pair('c'), pair('d')],
+      workerIds: { last: 16_381 },
+    });
     assert.equal(third.owners[1]?.workerId, 3, 'a and b are still in the map it replaces');
   });
 
   it('lets a process keep the worker ID that an abandoned map assigned to it', () => {
     const promised = [{ ...pair('b'), workerId: 7 }];
-    const made = plan({ shardCount: 2, candidates: [pair('a'), pair('b')], promised, lastWorkerId: 7 });
+    const made = plan({ shardCount: 2, candidates: [pair('a'), pair('b')], workerIds: { last: 7, promised } });
     assert.deepEqual(
       made.owners.map((owner) => owner.workerId),
       [8, 7],

@@ -22,7 +22,7 @@ const traitsOf = (rows: Readonly<Record<string, Partial<NodeTraits>>>): Map<Node
   new Map(Object.entries(rows).map(([name, row]) => [node(name), { weight: 1, zone: '', ...row }]));
 
 function plan(request: Partial<PlanRequest> & { readonly shardCount: number }): Plan {
-  const defaults = { previous: undefined, frozen: new Set<number>(), candidates: [], promised: [], lastWorkerId: 99 };
+  const defaults = { previous: undefined, candidates: [], workerIds: { last: 99 } };
   const made = planShards({ ...defaults, ...request });
   assert.ok(made !== undefined);
   return made;
@@ -321,7 +321,7 @@ describe('sharding: the move cap', () => {
         shardCount: 30,
         previous: map,
         candidates: pairs(NAMES.slice(1, 3)),
-        leaving: new Set([at]),
+        restricted: { leaving: new Set([at]) },
         settings,
       });
       left.push(map.ownerOf.filter((_, shard) => nodeAt(map, shard) === 'a').length);
@@ -336,13 +336,17 @@ describe('sharding: worker ID quarantine', () => {
     const made = plan({
       shardCount: 4,
       candidates: pairs(NAMES.slice(0, 2)),
-      isQuarantined: (id) => quarantined.has(id),
+      workerIds: { last: 99, isQuarantined: (id) => quarantined.has(id) },
     });
     assert.deepEqual(
       made.owners.map((owner) => owner.workerId),
       [102, 104],
     );
-    const one = plan({ shardCount: 4, candidates: pairs(NAMES.slice(0, 2)), isQuarantined: (id) => id !== 7 });
+    const one = plan({
+      shardCount: 4,
+      candidates: pairs(NAMES.slice(0, 2)),
+      workerIds: { last: 99, isQuarantined: (id) => id !== 7 },
+    });
     assert.deepEqual(
       one.owners.map(({ node: name, workerId }) => [name, workerId]),
       [['a', 7]],

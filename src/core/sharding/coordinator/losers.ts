@@ -2,11 +2,11 @@
  * Tracks the owners that lose shards in the pending map, and determines whether the map can be committed (O-17). The
  * coordinator asks after every renewal, so the usual answer takes constant time.
  */
-import type { LogIndex } from '../../model/ids.ts';
-import { endsResize, type Owner } from '../../model/shard-map.ts';
-import { indexOfOwner } from './map-state.ts';
-import type { Plan } from './placement/planner.ts';
-import type { Numbering } from './resizing.ts';
+import type { LogIndex } from '../../../model/ids.ts';
+import { endsResize, type Owner } from '../../../model/shard-map.ts';
+import { indexOfOwner } from '../map-state.ts';
+import type { Plan } from '../placement/planner.ts';
+import type { Numbering } from '../resizing.ts';
 
 /**
  * - `released`: the loser has acknowledged the map, or is gone.
