@@ -77,7 +77,9 @@ const ports = {
   serfEndpoint: anyPort,
   raftEndpoint: anyPort,
 };
-const voter = new FunkNode({ ...ports, bootstrap: true, secure: true, shards: 13, dataDir: join(directory, 'voter') });
+// The lease is so long that only a closed connection can cost the application its shards, even on a busy machine.
+const settings = { bootstrap: true, secure: true, shards: 13, lease: '20s' };
+const voter = new FunkNode({ ...ports, ...settings, dataDir: join(directory, 'voter') });
 await voter.start();
 await voter.ready();
 const root = readCredential(join(directory, 'funkctl', 'clusterfunk.json'));
@@ -165,21 +167,19 @@ const hooks = {
   onAcquire: mock.fn(async () => undefined),
   onRelease: mock.fn(async () => undefined),
   onLost: mock.fn(),
-  onResume: mock.fn(),
 };
 
-/** A lease can lapse on a busy machine. Unlike after a closed connection, the shards are then resumed. */
-function expectNoLoss(): Promise<void> {
-  return eventually(() => assert.equal(hooks.onLost.mock.callCount(), hooks.onResume.mock.callCount()));
+function expectNoLoss(): void {
+  assert.equal(hooks.onLost.mock.callCount(), 0);
 }
 
 async function expectHandover(trigger: () => void): Promise<void> {
-  await expectNoLoss();
+  expectNoLoss();
   hooks.onAcquire.mock.resetCalls();
   hooks.onRelease.mock.resetCalls();
   trigger();
   await eventually(() => assert.ok(hooks.onRelease.mock.callCount() > 0 && hooks.onAcquire.mock.callCount() > 0));
-  await expectNoLoss();
+  expectNoLoss();
 }
 
 const ROWS: Readonly<Record<string, () => Promise<Check>>> = {
@@ -200,7 +200,7 @@ const ROWS: Readonly<Record<string, () => Promise<Check>>> = {
     const shards = closedLater(await ownShards(address, hooks, { credentials: ownerLogin }));
     return async () => {
       await eventually(() => assert.ok(Array.from({ length: 13 }, (_, shard) => shards.owns(shard)).some(Boolean)));
-      await expectNoLoss();
+      expectNoLoss();
     };
   },
   coordination: async () => {
