@@ -26,6 +26,8 @@ describe('funkctl', () => {
     const featureLine = async (isOn: boolean, older: readonly string[]): Promise<string | undefined> => {
       const lagging = older.map((id) => fakeView({ id }).id);
       node.handle.change({ features: [{ name: 'store', since: '0.2.0', isOn, lagging }] });
+      // The node shares its response for a few milliseconds, unless the log or a member changes.
+      node.handle.monotonicMs += 1_000;
       const { code, out, err } = await runHosted(['-e', node.address, 'status']);
       assert.equal(code, 0, err);
       return /^Feature: +(.*)$/m.exec(out)?.[1];
