@@ -11,7 +11,9 @@ import { runtimeName } from '../runtime.ts';
 
 /** A port with at most this many connections is never held, and at least this many resume in each iteration. */
 const BATCH_MIN = 8;
-/** The number of iterations within which every held connection of a port resumes. */
+/** Reading more connections than this in one iteration could take longer than a heartbeat interval. */
+const BATCH_MAX = 128;
+/** The number of iterations within which every held connection of a port resumes, unless that exceeds `BATCH_MAX`. */
 const ROTATION = 16;
 /** The number of connections that are not held because they were the last ones to carry a health probe. */
 const PROBES_MAX = 8;
@@ -124,7 +126,8 @@ export class ReadThrottle {
   #resumeBatch(): void {
     this.#wasHeld = false;
     this.#isScheduled = false;
-    let left = Math.max(BATCH_MIN, Math.ceil((this.#reading.size + this.#held.size) / ROTATION));
+    const share = Math.ceil((this.#reading.size + this.#held.size) / ROTATION);
+    let left = Math.min(BATCH_MAX, Math.max(BATCH_MIN, share));
     for (const handle of this.#held) {
       if (left === 0) return this.#schedule();
       left -= 1;
