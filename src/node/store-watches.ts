@@ -26,6 +26,8 @@ interface OpenWatch {
   readonly listener: (outcome: WatchOutcome) => void;
   /** The revision up to which the listener has received all events. */
   given: Revision;
+  /** The number of its outcomes in the backlog. */
+  waiting: number;
 }
 
 export class StoreWatches {
@@ -59,7 +61,7 @@ export class StoreWatches {
     const { revision } = this.#host.cluster;
     // Resolve the start revision here, so that the caller knows immediately where the watch starts.
     const startRevision = request.startRevision === 0 ? revision + 1 : request.startRevision;
-    const watch: OpenWatch = { listener, given: Math.min(revision, startRevision - 1) };
+    const watch: OpenWatch = { listener, given: Math.min(revision, startRevision - 1), waiting: 0 };
     this.#open.set(id, watch);
     const reason = this.#host.isStopped ? STOPPED : this.#host.keysRefusal;
     if (reason !== undefined) setImmediate(() => this.deliver([{ watches: [id], outcome: { kind: 'ended', reason } }]));
@@ -93,6 +95,10 @@ export class StoreWatches {
     for (const output of outputs) {
       this.#backlog.push(output);
       this.#undelivered += output.watches.length;
+      for (const id of output.watches) {
+        const watch = this.#open.get(id);
+        if (watch !== undefined) watch.waiting += 1;
+      }
     }
     if (wasIdle) this.#deliverSlice();
   }
@@ -126,6 +132,7 @@ export class StoreWatches {
     const watch = this.#open.get(id);
     // The watch has been closed in the meantime.
     if (watch === undefined) return;
+    watch.waiting -= 1;
     if (outcome.kind === 'events') watch.given = outcome.revision;
     else this.#open.delete(id);
     this.#notify(id, watch, outcome);
@@ -151,7 +158,7 @@ export class StoreWatches {
   }
 
   #progressOf(id: WatchId, watch: OpenWatch): Revision {
-    if (!this.#isInTurn && this.#backlog.length === 0 && this.#open.has(id))
+    if (!this.#isInTurn && watch.waiting === 0 && this.#open.has(id))
       watch.given = Math.max(watch.given, this.#host.cluster.progressOf(id) ?? watch.given);
     return watch.given;
   }

@@ -61,6 +61,16 @@ describe('watches in the node’s thread', () => {
     assert.deepEqual(new Set(received.map(String)), new Set(['8,9,10,ended']));
   });
 
+  it('report progress while the events of other watches are waiting', () => {
+    const core = new FakeCore();
+    const watches = new StoreWatches(core);
+    const busy = Array.from({ length: 4_000 }, () => watches.watch(REQUEST, () => undefined));
+    const idle = watches.watch(REQUEST, () => undefined);
+    core.cluster.revision = 9;
+    watches.deliver([{ watches: busy.map((_, at) => at + 1), outcome: EVENTS(9) }]);
+    assert.deepEqual([busy.at(-1)?.progress, idle.progress], [7, 9]);
+  });
+
   it('report progress only up to the events delivered in the turn, even if the core is further ahead', () => {
     const core = new FakeCore();
     const watches = new StoreWatches(core);
