@@ -1,5 +1,7 @@
 /** Reads a node's event history and filters it for a caller. */
+import { whenBudgetAllows } from '../io/pacing/job-queues.ts';
 import type { Caller } from '../model/access.ts';
+import type { HistoryRecord } from '../model/history.ts';
 import type { History } from '../model/ports/history.ts';
 import { type AccessControl, firstRefusal } from './access/access-control.ts';
 
@@ -28,27 +30,40 @@ export interface EventQuery {
   readonly limit: number;
 }
 
+const withCallers: WeakMap<readonly HistoryRecord[], readonly ReportedEvent[]> = new WeakMap();
+const withoutCallers: WeakMap<readonly HistoryRecord[], readonly ReportedEvent[]> = new WeakMap();
+
 /** Returns the matching events, oldest first. */
 export async function queryEventHistory(
   history: History | undefined,
   { access, caller }: { readonly access: AccessControl; readonly caller: Caller },
   { from, kinds, limit }: EventQuery,
 ): Promise<ReportedEvent[]> {
+  const records = (await history?.read()) ?? [];
+  await whenBudgetAllows();
   // As in the audit log, only administrators may see who made which request.
   const seesCallers = firstRefusal(access, caller, [{ kind: 'manage', right: 'admin' }]) === undefined;
-  const records = (await history?.read()) ?? [];
-  const matching = records.filter(
-    ({ at, kind }) => at >= from && (kinds.length === 0 || kinds.includes(kind)) && (seesCallers || kind !== 'refusal'),
-  );
-  return matching
-    .slice(-Math.min(limit === 0 ? LIMIT : limit, LIMIT_MAX))
-    .map(({ at, kind, what = '', node = '', text, by = '', moved = 0 }) => ({
-      atMs: at,
-      kind,
-      what,
-      nodeId: node,
-      text,
-      moved,
-      by: seesCallers ? by : '',
-    }));
+  return reportedEvents(records, seesCallers)
+    .filter(({ atMs, kind }) => atMs >= from && (kinds.length === 0 || kinds.includes(kind)))
+    .slice(-Math.min(limit === 0 ? LIMIT : limit, LIMIT_MAX));
+}
+
+/** Callers share the events, because thousands of responses can be waiting to be sent. */
+function reportedEvents(records: readonly HistoryRecord[], seesCallers: boolean): readonly ReportedEvent[] {
+  const known = seesCallers ? withCallers : withoutCallers;
+  const events =
+    known.get(records) ??
+    records
+      .filter(({ kind }) => seesCallers || kind !== 'refusal')
+      .map(({ at, kind, what = '', node = '', text, by = '', moved = 0 }) => ({
+        atMs: at,
+        kind,
+        what,
+        nodeId: node,
+        text,
+        moved,
+        by: seesCallers ? by : '',
+      }));
+  known.set(records, events);
+  return events;
 }

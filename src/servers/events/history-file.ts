@@ -20,6 +20,8 @@ const IN_MEMORY_MAX = 1_000;
 const RECORDS_PER_MINUTE = 100;
 const MINUTE_MS = 60_000;
 const TEXT_MAX = 1_000;
+/** Parsing full files takes tens of milliseconds, so readers share the result for this long if nothing is added. */
+const SHARED_MS = 5_000;
 
 export interface HistoryFileOptions {
   /** The directory for the files, or undefined to keep the history in memory. */
@@ -32,10 +34,18 @@ export interface HistoryFileOptions {
   readonly fileBytesMax?: number;
 }
 
+interface Reading {
+  /** The number of records that had been added when it started. */
+  readonly added: number;
+  readonly records: Promise<readonly HistoryRecord[]>;
+}
+
 export class HistoryFile implements History {
   readonly #options: HistoryFileOptions;
   /** The records that have not been written to the file yet, or all records if there is no directory. */
   #records: HistoryRecord[] = [];
+  #added = 0;
+  #reading: Reading | undefined;
   #writing: Promise<void> | undefined;
   #failure = '';
   #minute = 0;
@@ -69,12 +79,15 @@ export class HistoryFile implements History {
       this.#add({ at: at - Math.floor(ageMs), ...record, text: abbreviated(record.text).slice(0, TEXT_MAX) });
   }
 
+  /** The files are read by at most one caller at a time, and the others share its result. */
   async read(): Promise<readonly HistoryRecord[]> {
-    const { folder } = this.#options;
-    if (folder === undefined) return orderRecords(this.#records);
-    await this.written();
-    const texts = await Promise.all([oldFile(folder), newFile(folder)].map(readTextOrEmpty));
-    return orderRecords([...texts.flatMap(parseRecords), ...this.#records]);
+    const earlier = this.#reading;
+    if (earlier !== undefined && earlier.added < this.#added) {
+      await earlier.records;
+      this.#forget(earlier.added);
+    }
+    this.#reading ??= this.#startReading();
+    return await this.#reading.records;
   }
 
   /** Resolves when all records so far have been written, or writing them has failed. */
@@ -82,7 +95,28 @@ export class HistoryFile implements History {
     await this.#writing;
   }
 
+  #startReading(): Reading {
+    const added = this.#added;
+    const records = this.#readAll();
+    const forget = this.#forget.bind(this, added);
+    records.then(() => setTimeout(forget, SHARED_MS).unref(), forget);
+    return { added, records };
+  }
+
+  #forget(added: number): void {
+    if (this.#reading?.added === added) this.#reading = undefined;
+  }
+
+  async #readAll(): Promise<readonly HistoryRecord[]> {
+    const { folder } = this.#options;
+    if (folder === undefined) return orderRecords(this.#records);
+    await this.written();
+    const texts = await Promise.all([oldFile(folder), newFile(folder)].map(readTextOrEmpty));
+    return orderRecords([...texts.flatMap(parseRecords), ...this.#records]);
+  }
+
   #add(record: HistoryRecord): void {
+    this.#added += 1;
     this.#records.push(record);
     if (this.#records.length > IN_MEMORY_MAX) this.#records.shift();
     const { folder } = this.#options;

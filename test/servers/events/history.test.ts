@@ -3,12 +3,15 @@ import assert from 'node:assert/strict';
 import { appendFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { type AccessControl, OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
+import { queryEventHistory } from '../../../src/api/event-query.ts';
 import type { HistoryRecord } from '../../../src/model/history.ts';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
 import type { ShardMap } from '../../../src/model/shard-map.ts';
 import { HistoryFile } from '../../../src/servers/events/history-file.ts';
 import { recordHistory } from '../../../src/servers/events/node-history.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
+import { SlowWork } from '../../io/pacing/slow-work.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
 const folder = tempDir('history');
@@ -146,6 +149,34 @@ describe('history files', () => {
     );
     assert.ok(records.length > 40 && records.length < 200, `${records.length} records`);
     for (const name of ['EVENTS', 'EVENTS.old']) assert.ok(statSync(join(folder, name)).size <= 4_100, name);
+  });
+
+  it('are read once for concurrent readers, who still see every record that was noted before their call', async () => {
+    const history = new HistoryFile({ ...options, folder: tempDir('shared-history'), wall: () => 1 });
+    const readings = ['a', 'b', 'c'].flatMap((text) => {
+      history.note({ kind: 'warning', text });
+      return [history.read(), history.read()];
+    });
+    const results = await Promise.all(readings);
+    for (const [at, records] of results.entries()) assert.equal(records[at >> 1]?.text, 'aabbcc'[at]);
+    assert.equal(new Set([...results, await history.read()]).size, 2);
+  });
+
+  it('are queried within the time budget, and show callers only to administrators', async () => {
+    const history = new HistoryFile({ folder: undefined, onFailure: assert.fail, wall: () => 1 });
+    history.note({ kind: 'command', text: 'pause', by: 'ann' });
+    history.note({ kind: 'refusal', text: 'no', by: 'bob' });
+    const reader: AccessControl = { ...OPEN_ACCESS, refusal: () => ({ kind: 'unknown', reason: 'not an admin' }) };
+    const caller = { address: '', identity: undefined, token: undefined };
+    const work = new SlowWork();
+    const query = async (access: AccessControl): Promise<string> => {
+      const events = await queryEventHistory(history, { access, caller }, { from: 0, kinds: [], limit: 0 });
+      work.perform();
+      return events.map(({ text, by }) => `${text}:${by}`).join();
+    };
+    const pairs = await Promise.all(Array.from({ length: 20 }, () => Promise.all([OPEN_ACCESS, reader].map(query))));
+    for (const pair of pairs) assert.deepEqual(pair, ['pause:ann,no:bob', 'pause:']);
+    assert(work.longestRun <= 8, `${work.longestRun} queries ran together`);
   });
 
   it('count events instead of storing them when one kind exceeds its rate limit', async () => {
