@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { it } from 'node:test';
 import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
 import { type AccessControl, OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
+import type { GetLoadResponse__Output } from '../../../src/gen/funk/v1/GetLoadResponse.ts';
 import type { GetShardMapResponse__Output } from '../../../src/gen/funk/v1/GetShardMapResponse.ts';
 import type { GetStatusResponse__Output } from '../../../src/gen/funk/v1/GetStatusResponse.ts';
 import type { WatchResponse__Output } from '../../../src/gen/funk/v1/WatchResponse.ts';
@@ -147,6 +148,18 @@ it("shares a status between callers, but not a caller's address or an outdated l
     const session = await node.open();
     const { status, yourAddress } = await new Call<GetStatusResponse__Output>(session, 'GetStatus').response();
     assert.deepEqual([status?.leaderId, yourAddress], [leaderId, `127.0.0.1:${session.socket.localPort}`]);
+  }
+});
+
+it('summarizes the load once for all callers, and again for a new map', async (test) => {
+  await using node = await start();
+  test.mock.method(node.handle, 'now', () => 0);
+  const { mock } = test.mock.method(node.handle, 'stats');
+  for (const [earlier, version] of [50, 51].entries()) {
+    node.handle.change({ role: 'Leader', shardMap: fakeShardMap(['n1'], 100, version) });
+    const calls = await node.callMany<GetLoadResponse__Output>('GetLoad', 2, 5);
+    for (const call of calls) assert.equal((await call.response()).leaderId, 'n1');
+    assert.equal(mock.callCount(), earlier + 1);
   }
 });
 

@@ -33,7 +33,7 @@ import { atLeader } from '../leader-forwarder.ts';
 import { shardMapMessage } from '../node-messages.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
 import { parseSettingsChange, planMessage, ruleWarnings, settingsMessage } from '../shard-messages.ts';
-import { SharedResponses } from '../shared-responses.ts';
+import { AGES_VALID_MS, SharedResponses } from '../shared-responses.ts';
 
 /**
  * Implements funk.v1 Owns, which returns whether this node holds the lease for a shard at this instant, according to
@@ -144,19 +144,23 @@ function checkLoads(handle: NodeHandle, loads: readonly ShardLoad[]): void {
   }
 }
 
+/** A summary takes a pass over all shards, and the loads in it are averages over a much longer time. */
+const LOADS: SharedResponses<GetLoadResponse> = new SharedResponses(shardSources, AGES_VALID_MS);
+
 export function getLoad(context: HandlerContext, call: UnaryCall<GetLoadRequest__Output>): Promise<GetLoadResponse> {
   const { handle, protos } = context;
-  return atLeader(context, call, protos.node.GetLoad, (): GetLoadResponse => {
-    const { id, shardSettings } = handle.view();
-    const idle = shardSettings?.balance === 'load' ? 'measuring the load' : 'shards are balanced by count';
-    const { state = idle, nodes = [], hottest = [] } = handle.stats().sharding.load ?? {};
-    return {
-      leaderId: id,
-      state,
-      nodes: nodes.map(({ node, load }) => ({ nodeId: node, load })),
-      hottest: hottest.map(({ node, shard, load }) => ({ nodeId: node, shard, load })),
-    };
-  });
+  return atLeader(context, call, protos.node.GetLoad, () => LOADS.get(handle, '', (view) => loadMessage(handle, view)));
+}
+
+function loadMessage(handle: NodeHandle, { id, shardSettings }: NodeView): GetLoadResponse {
+  const idle = shardSettings?.balance === 'load' ? 'measuring the load' : 'shards are balanced by count';
+  const { state = idle, nodes = [], hottest = [] } = handle.stats().sharding.load ?? {};
+  return {
+    leaderId: id,
+    state,
+    nodes: nodes.map(({ node, load }) => ({ nodeId: node, load })),
+    hottest: hottest.map(({ node, shard, load }) => ({ nodeId: node, shard, load })),
+  };
 }
 
 /**
