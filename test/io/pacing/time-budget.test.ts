@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { it } from 'node:test';
-import { connect as connectTls } from 'node:tls';
+import { connect as connectTls, createSecureContext } from 'node:tls';
 import { PacedInput } from '../../../src/io/grpc/paced-input.ts';
 import { JobQueues } from '../../../src/io/pacing/job-queues.ts';
 import { exemptFromThrottle } from '../../../src/io/pacing/read-throttle.ts';
@@ -83,6 +83,9 @@ for (const isSecured of [false, true])
         });
       },
     });
+    // The listener allows 5 s for a connection's first byte, so the clients must be cheap to start.
+    const root = rootTls(authority);
+    const tls = { ...root, secureContext: createSecureContext(root) };
     await listener.listen(LOOPBACK);
     const opened = Array.from({ length: 100 }, () => connect({ ...listener.local, noDelay: true }));
     test.after(async () => {
@@ -91,7 +94,6 @@ for (const isSecured of [false, true])
     });
     await Promise.all(opened.map((socket) => once(socket, 'connect')));
     await until(() => listener.accepted === 100);
-    const tls = rootTls(authority);
     const clients = opened.map((socket) => (isSecured ? connectTls({ ...tls, socket }) : socket));
     for (const client of clients) client.on('error', () => undefined).resume();
     await until(() => accepted.length === 100);
