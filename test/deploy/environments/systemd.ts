@@ -51,24 +51,21 @@ async function startPlain(servers: Servers): Promise<void> {
 }
 
 async function startSecured(servers: Servers): Promise<void> {
-  const [first, ...others] = servers;
-  const plain = settings('bootstrap-expect: 5').replace(/^bootstrap-expect.*\n/mu, '');
-  await first.write(SETTINGS, plain);
+  const [first] = servers;
+  await first.write(SETTINGS, settings('secure: true'));
   await first.run(guideBlock(SERVERS, 'token create'));
   await joinWithToken(servers);
-  assert.match(await first.run(`cat ${SETTINGS}`), /^secure: true\njoin:/mu);
-  await onEach(others, `sudo rm ${TOKEN}`);
 }
 
-async function joinWithToken([first, ...others]: Servers): Promise<void> {
-  for (const server of others) {
-    await first.copyTo(server, TOKEN);
-    await server.run(guideCode(SERVERS, 'chown funknode'));
-    await server.write(SETTINGS, settings('token: '));
-    await server.run(START);
-  }
-  assert.deepEqual(await onEach([first, ...others], `stat -c %a ${TOKEN}`), ['600\n', '600\n', '600\n']);
+async function joinWithToken(servers: Servers): Promise<void> {
+  const [first, ...others] = servers;
+  for (const server of others) await first.copyTo(server, TOKEN);
+  await onEach(servers, guideCode(SERVERS, 'chown funknode'));
+  for (const server of servers) await server.write(SETTINGS, settings('token: '));
+  for (const server of others) await server.run(START);
+  assert.deepEqual(await onEach(servers, `stat -c %a ${TOKEN}`), ['600\n', '600\n', '600\n']);
   await untilHealthy([first], 'secured');
+  await onEach(servers, `sudo rm ${TOKEN}`);
   await onEach(others, guideCode(SERVERS, 'recover admin'));
 }
 
@@ -202,8 +199,9 @@ for (const kind of ['plain', 'secured'] as const)
         const [first] = servers;
         await stopWithBackup(servers);
         await onEach(servers, 'sudo rm -r /var/lib/funknode');
+        await first.write(SETTINGS, settings('token: ').replace(/^token: .*$/mu, 'secure: true'));
         await first.run(guideBlock(BACKUPS, 'restore cluster.backup'));
-        await first.run(guideBlock(SERVERS, 'token create').replace(/^sudo sed.*\n/gmu, ''));
+        await first.run(guideBlock(SERVERS, 'token create'));
         await joinWithToken(servers);
         await assertRestored(servers);
       });
