@@ -239,8 +239,6 @@ export const SESSIONS: readonly Session[] = [
         page: SERVERS,
         block: 'funknode recover admin',
         before: 'background stop n1 KILL; rm -r .config/funkctl',
-        // This node has no settings file. test/deploy/ runs these lines.
-        replace: { 'sudo sed': '# sudo sed' },
         after: `grep -q ^fnk1- etc/funknode.token && test "$(stat -c %a etc/funknode.token)" = 600`,
         only: { security: 'secured', because: 'it creates credentials' },
       },
