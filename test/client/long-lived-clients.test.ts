@@ -302,6 +302,17 @@ function checkAll(times: number): void {
 
 describe('at first', () => checkAll(1));
 
+it('keepCertificateCurrent accepts a server without TLS, unless the cluster is secured', () => {
+  const unsecured = { handle: cluster.handle('n1'), tls: undefined };
+  provideIdentity(unsecured, () => undefined);
+  using plain = new ShardRouter(unsecured, { service: 'web' });
+  using secured = new ShardRouter(routedNode('n1'), { service: 'web' });
+  for (const server of [createPlainServer(), ServerCredentials.createInsecure()]) {
+    plain.keepCertificateCurrent(server);
+    assert.throws(() => secured.keepCertificateCurrent(server), /must be a TLS server/);
+  }
+});
+
 describe('when the certificates are replaced while the clients are idle', () => {
   it('every client renews its credential, and warns if it cannot save it', async () => {
     const { exchange } = await admin.rotateCa();

@@ -29,8 +29,8 @@ const shards: Check = kind(
 const request: Check = fields({ shardOf: callback, method: text, bytes: count, until: number, signal });
 const away: Check = fields({ owner: text, endpoint: fields({ host: text, port: count }) });
 const tlsServer: Check = kind(
-  'a TLS server or gRPC ServerCredentials',
-  (value) => isObject(value) && ('setSecureContext' in value || '_isSecure' in value),
+  'a Node.js server or gRPC ServerCredentials',
+  (value) => isObject(value) && ['setSecureContext', 'listen', '_isSecure'].some((method) => method in value),
 );
 const handlers: ArgumentChecks = { shardOf: callback, handle: callback };
 

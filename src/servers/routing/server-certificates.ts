@@ -1,15 +1,21 @@
 /** Passes a node's renewed certificates on to the application's server. */
+import type { Server } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
 import type { ServerCredentials } from '@grpc/grpc-js';
 import { InvalidArgumentError } from '../../base/arguments.ts';
 
-/** A server from `node:https`, `node:http2` or `node:tls`, or the credentials of a grpc-js server. */
+/**
+ * A server from `node:https`, `node:http2` or `node:tls`, or the credentials of a grpc-js server. If the cluster is not
+ * secured, it may be a server without TLS.
+ */
 export type TlsServer =
+  | Server
   | { setSecureContext(options: SecureContextOptions): void }
   | Pick<ServerCredentials, '_isSecure'>;
 
 /** The methods through which the certificate providers of grpc-js update running servers. */
 interface UpdatableCredentials {
+  _isSecure(): boolean;
   _getSecureContextOptions(): SecureContextOptions | null;
   updateSecureContextOptions(options: SecureContextOptions): void;
 }
