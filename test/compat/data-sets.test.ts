@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { IS_SOAK } from '../budget.ts';
 import { skipWithoutPostgres } from '../peers/postgres.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { openBuild } from './build.ts';
 import { openDataSets, openPostgresData } from './open-data-sets.ts';
+import { LATEST_RELEASE } from './released-build.ts';
+
+/** The soak opens the data of all releases. */
+const VERSIONS = IS_SOAK ? undefined : ['0.1.0', LATEST_RELEASE];
 
 it('opens the data directories, snapshots, backups and keyrings of released versions, and reads everything back', async () => {
-  const { lines, checked } = await openDataSets(openBuild(ROOT));
+  const { lines, checked } = await openDataSets(openBuild(ROOT), VERSIONS);
   assert.deepEqual(lines, []);
   assert.ok(checked > 100, `${checked} checks`);
 });
@@ -14,7 +19,7 @@ it('opens the data directories, snapshots, backups and keyrings of released vers
 it('continues with the entities that released versions saved in PostgreSQL', {
   skip: skipWithoutPostgres(),
 }, async () => {
-  const { lines, checked } = await openPostgresData(openBuild(ROOT));
+  const { lines, checked } = await openPostgresData(openBuild(ROOT), VERSIONS);
   assert.deepEqual(lines, []);
   assert.ok(checked > 10, `${checked} checks`);
 });

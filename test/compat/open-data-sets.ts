@@ -34,9 +34,11 @@ const LATER_SETS: readonly SetName[] = ['application', ...RESIZED_SETS];
 
 type SetCheck = (opened: OpenedDataSet) => Promise<void>;
 
-export async function openDataSets(build: Build): Promise<Findings> {
+/** Without `versions`, it opens the data of all releases. */
+export async function openDataSets(build: Build, versions?: readonly string[]): Promise<Findings> {
   const findings = new Findings('data');
-  const open = (set: SetName, check: SetCheck): Promise<void> => checkEachRelease(build, findings, set, check);
+  const open = (set: SetName, check: SetCheck): Promise<void> =>
+    checkEachRelease({ build, findings, versions }, set, check);
   await Promise.all([open('single', checkSingle), open('killed', checkKilled)]);
   await Promise.all([open('voters', checkVoters), open('application', checkApplication)]);
   await Promise.all(RESIZED_SETS.map((set) => open(set, (opened) => checkResized(set, opened))));
@@ -44,9 +46,9 @@ export async function openDataSets(build: Build): Promise<Findings> {
 }
 
 /** Requires PostgreSQL, unlike the other data sets. */
-export async function openPostgresData(build: Build): Promise<Findings> {
+export async function openPostgresData(build: Build, versions?: readonly string[]): Promise<Findings> {
   const findings = new Findings('PostgreSQL data');
-  await checkEachRelease(build, findings, 'application', async (opened) => {
+  await checkEachRelease({ build, findings, versions }, 'application', async (opened) => {
     const postgres = await startPostgres();
     try {
       await runProgram('psql', [
@@ -67,12 +69,17 @@ export async function openPostgresData(build: Build): Promise<Findings> {
 }
 
 /** `data/` contains the first release's data sets directly, and those of later releases in `data/VERSION`. */
-async function checkEachRelease(build: Build, findings: Findings, set: SetName, check: SetCheck): Promise<void> {
+async function checkEachRelease(
+  { build, findings, versions }: { build: Build; findings: Findings; versions: readonly string[] | undefined },
+  set: SetName,
+  check: SetCheck,
+): Promise<void> {
   const later = readdirSync(DATA, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   for (const release of [DATA, ...later.map(({ name }) => join(DATA, name))]) {
     const { version, [set]: expected } = JSON.parse(
       readFileSync(join(release, 'expected.json'), 'utf8'),
     ) as ExpectedSets;
+    if (versions?.includes(version) === false) continue;
     const archive = join(release, `${set}.tar.gz`);
     if (LATER_SETS.includes(set) && expected === undefined) continue;
     const what = `${version} ${set}`;

@@ -16,7 +16,7 @@ import { violatedInvariant, shrink } from './shrink.ts';
 import { type RunReport, runSeed } from './swarm.ts';
 import { distribution, Tally } from './tally.ts';
 
-const SCENARIO_SEEDS = budget({ full: 3, long: 100 });
+const SCENARIO_SEEDS = budget({ quick: 1, full: 3, long: 100 });
 /** Seeds that once violated an invariant. */
 const CORPUS: readonly number[] = [7038, 7218, 100198, 100578, 101597, 101955, 102024, 1502686150];
 
