@@ -7,13 +7,7 @@ import { type Arguments, explainNpmOptions, OFFLINE_COMMANDS, readArguments } fr
 import { EXIT_DONE, EXIT_SETTINGS, EXIT_USAGE } from './exit-codes.ts';
 import { logsToJournal, withPriority } from './journal.ts';
 import { hasLostTerminal } from './signals.ts';
-import {
-  configFileFromEnvironment,
-  gatherSettings,
-  programOption,
-  resolveSettings,
-  type Settings,
-} from './settings.ts';
+import { configFileFromEnvironment, gatherSettings, resolveSettings, type Settings } from './settings.ts';
 import { printProblem } from '../terminal.ts';
 
 async function main(words: readonly string[]): Promise<number> {
@@ -56,9 +50,8 @@ async function main(words: readonly string[]): Promise<number> {
       return resolveSettings(next);
     };
     const { runWithProgramTasks: runBeside } = await import('./commands/program-tasks.ts');
-    const waitsForApp = programOption(settings, 'waitForApp');
     return await runBeside(settings, config, (onRunning) =>
-      runNode({ version, config, warnings: settings.warnings, waitsForApp, readSettings, onRunning }),
+      runNode({ version, config, warnings: settings.warnings, readSettings, onRunning }),
     );
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;

@@ -13,6 +13,7 @@ export function endpointHealth(tag: (name: string) => string | undefined): Endpo
   const application = applicationState(tag);
   if (application !== undefined) return application === 'starting' ? 'starting' : 'failing';
   if (tag(TAG_ATTACHMENT) === 'absent') return 'failing';
+  if (tag(TAG_ATTACHMENT) === 'starting') return 'starting';
   return tag(TAG_DRAINED) === undefined ? 'healthy' : 'drained';
 }
 

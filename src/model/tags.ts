@@ -31,7 +31,7 @@ export const TAG_ENTITIES = 'fn.entities';
 export const ENTITY_STATES = ['refused', 'checking', 'down', 'doubt'] as const;
 /**
  * Set while a node that needs an attached application has none: `absent`, or `leaving` while the application releases
- * its shards.
+ * its shards. On an embedded node with `waitForApp`, it is `starting` until the application has published an endpoint.
  */
 export const TAG_ATTACHMENT = 'fn.attachment';
 /** The node's deployment name and the process start time in Unix milliseconds, such as `v7@1797877607486`. */

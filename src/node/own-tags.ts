@@ -25,6 +25,11 @@ export interface RunnerConfig extends NodeConfig {
   readonly attachment?: 'optional' | 'required';
 }
 
+/** Returns true if the node takes no shards until the application that embeds it has published an endpoint. */
+export function waitsForEndpoint({ waitForApp, attachment, wantsShards }: RunnerConfig): boolean {
+  return waitForApp && attachment === undefined && wantsShards;
+}
+
 /** Returns the node's tags. `trustTags` describe its certificate, if it has one. */
 export function ownTags(
   config: RunnerConfig,
@@ -38,6 +43,7 @@ export function ownTags(
   for (const [name, value] of trustTags) tags.set(name, value);
   if (config.appCheck !== undefined) tags.set(TAG_APPLICATION, 'starting');
   if (config.attachment === 'required' && config.wantsShards) tags.set(TAG_ATTACHMENT, 'absent');
+  if (waitsForEndpoint(config)) tags.set(TAG_ATTACHMENT, 'starting');
   if (config.hasEntities === true && config.wantsShards) tags.set(TAG_ENTITIES, 'checking');
   if (config.deployment !== undefined)
     tags.set(TAG_DEPLOYMENT, `${config.deployment}@${Math.floor(performance.timeOrigin)}`);

@@ -45,6 +45,7 @@ const SUPPORTED = [
   'shardWeight',
   'tag',
   'voters',
+  'waitForApp',
 ] as const;
 
 /**

@@ -25,7 +25,6 @@ export interface RunFacts {
   readonly version: string;
   readonly config: NodeConfig;
   readonly warnings: readonly string[];
-  readonly waitsForApp?: boolean;
   /** Reads the settings again for a reload. Throws ConfigError if they are invalid. */
   readonly readSettings?: (warn: (warning: string) => void) => NodeConfig;
   /** Called once the node is running. The returned function is called before the node stops. */
@@ -62,7 +61,7 @@ export async function runNode(facts: RunFacts): Promise<number> {
   const asProgram = (settings: NodeConfig): NodeConfig & { readonly attachment: string } => ({
     ...settings,
     thread: settings.thread ?? 'caller',
-    attachment: facts.waitsForApp === true ? 'required' : 'optional',
+    attachment: config.waitForApp ? 'required' : 'optional',
   });
   const onReload = (): NodeConfig => {
     const settings = readSettings?.((warning) => log.say('warn', 'setting', warning)) ?? config;

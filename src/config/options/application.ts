@@ -1,8 +1,9 @@
-/** Options for the application that runs alongside a node, covering its health check and its deployment. */
+/** Options for the application that runs alongside a node, covering its start, its health check and its deployment. */
 import { matching } from '../option-values.ts';
-import { countOption, durationOption, type DurationOption, option, type OptionTable } from '../option.ts';
+import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
 
 export interface ApplicationValues {
+  readonly waitForApp: boolean;
   /** The health check: an `http://…` or `https://…` URL, `heartbeat`, or a command. */
   readonly appCheck: string | undefined;
   readonly appCheckInterval: number;
@@ -14,6 +15,11 @@ export interface ApplicationValues {
 
 /** The application-related part of {@link NodeOptions}. */
 export interface ApplicationOptions {
+  /**
+   * Makes the node take no shards until the application has published its first endpoint with `setEndpoint`. Call that
+   * once your server is listening, and before `ready`, which waits for shards. Default: false.
+   */
+  readonly waitForApp?: boolean | undefined;
   /**
    * A health check for the application. While it fails, this node's shards are moved to other nodes. An `http://` or
    * `https://` URL must respond with a status below 400. `heartbeat` requires a call to `heartbeat()` between
@@ -52,6 +58,10 @@ export interface ApplicationOptions {
 const CHECK = /^(?![\w.-]+:\d+(?:\/\S*)?$).*\S.*$/;
 
 export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {
+  waitForApp: switchOption(false, {
+    group: 'Shards',
+    text: 'take no shards until an application has attached to this node with ownShards() or the Own stream. An embedded node waits for the first call to setEndpoint()',
+  }),
   appCheck: option(matching(CHECK).optional(), {
     group: 'Shards',
     text: "health check for the application that runs alongside this node; while the check is failing, the node's shards are moved to other nodes",

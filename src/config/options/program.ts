@@ -11,7 +11,6 @@ export interface ProgramValues {
   /** An RFC 3339 timestamp. */
   readonly tokenFloor: string | undefined;
   readonly signalUpgrade: boolean;
-  readonly waitForApp: boolean;
   readonly homeDir: string | undefined;
   readonly logDir: string | undefined;
   readonly cpuProfileFile: string | undefined;
@@ -43,10 +42,6 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
     fallback: 'the current time',
     isAdvanced: true,
     mayBeEmpty: true,
-  }),
-  waitForApp: switchOption(false, {
-    group: 'Shards',
-    text: 'take no shards until an application has attached to this node with ownShards() or the Own stream',
   }),
   signalUpgrade: switchOption(false, {
     group: 'Monitoring',

@@ -8,6 +8,7 @@ import { parseHealthReport } from '../../model/health/health-report.ts';
 import { hasLongSelector } from '../../model/node-selector.ts';
 import type { ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import {
+  TAG_ATTACHMENT,
   TAG_CERTIFICATE,
   TAG_CLUSTER_ID,
   TAG_EP_LIVENESS,
@@ -335,12 +336,13 @@ export class Requests {
     // Reserve space for the cluster ID, which a node without a cluster will publish later.
     const problem = serf.checkTags(new Map([[TAG_CLUSTER_ID, NO_CLUSTER_ID], ...tags]));
     if (problem !== undefined) return refusal('TAGS_TOO_LARGE', problem);
-    // Shards follow an admission at once, so callers need the endpoint of the entities just as soon. Other nodes
+    // Shards follow an admission at once, so callers need the application's endpoints just as soon. Other nodes
     // may reject a new certificate until they have seen its announcement. Gossip can miss a node until the next full
     // sync, and that node would count shards as served that the application has not loaded. It would also keep
     // sending requests to an application that has started to fail.
     const isUrgent =
       changes.has(TAG_ENTITIES) ||
+      tags.has(TAG_ATTACHMENT) !== before.has(TAG_ATTACHMENT) ||
       (isHealthy(before) && !isHealthy(tags)) ||
       countLoading(tags) !== countLoading(before) ||
       (changes.has(TAG_CERTIFICATE) && kind === 'setTrustTags');

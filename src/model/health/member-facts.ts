@@ -46,10 +46,12 @@ export interface MemberFacts {
   readonly isDoubtful?: boolean;
   readonly isDrained?: boolean;
   readonly isApplicationDown?: boolean;
-  /** Whether the application has not passed its check since the node started. */
+  /** Whether the application has not passed its check since the node started, or `awaitsEndpoint`. */
   readonly isApplicationStarting?: boolean;
   /** Whether the member needs an attached application and has none. */
   readonly isApplicationAbsent?: boolean;
+  /** Whether the member takes no shards until the application that embeds it has published an endpoint. */
+  readonly awaitsEndpoint?: boolean;
   /** Whether the member's entities cannot use their database. */
   readonly isDatabaseDown?: boolean;
   /** Whether the leader reports that this voter is not replicating the log. */
@@ -109,6 +111,7 @@ export function factsFromTags(
     ...(applicationState(tag) === 'down' && { isApplicationDown: true }),
     ...(applicationState(tag) === 'starting' && { isApplicationStarting: true }),
     ...(tag(TAG_ATTACHMENT) === 'absent' && { isApplicationAbsent: true }),
+    ...(tag(TAG_ATTACHMENT) === 'starting' && { isApplicationStarting: true, awaitsEndpoint: true }),
     ...(tag(TAG_ENTITIES) === 'down' && { isDatabaseDown: true }),
     ...(report !== undefined && { report: parseHealthReport(report) }),
   };

@@ -320,6 +320,12 @@ export function applicationFindings(members: readonly MemberFacts[]): Finding[] 
     ({ isApplicationAbsent }) => isApplicationAbsent === true,
     (nodes, isOne) => `No application is attached to ${nodes}, so ${isOne ? 'it takes' : 'they take'} no shards.`,
   );
+  const starting = about(
+    members,
+    'ApplicationUnhealthy',
+    ({ awaitsEndpoint }) => awaitsEndpoint === true,
+    (nodes) => `The application on ${nodes} has not published its endpoint yet, so it takes no shards.`,
+  );
   const failing = about(
     members,
     'ApplicationUnhealthy',
@@ -333,9 +339,11 @@ export function applicationFindings(members: readonly MemberFacts[]): Finding[] 
     (nodes) => `The application has not loaded all its shards on ${nodes}.`,
   );
   const attachAdvice = "Start the application. If it is running, the node's log says why it was detached.";
+  const startAdvice = "Unless it is still warming up, its start has failed. See the application's log.";
   const loadAdvice = "Its onAcquire hook is slow or failing. See the application's log.";
   return [
     ...absent.map((finding) => ({ ...finding, advice: attachAdvice })),
+    ...starting.map((finding) => ({ ...finding, advice: startAdvice })),
     ...failing,
     ...loading.map((finding) => ({ ...finding, advice: loadAdvice })),
   ];

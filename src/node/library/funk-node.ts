@@ -7,6 +7,7 @@ import { type NodeStreams, nodeStreams } from '../../servers/events/node-streams
 import { endpointTag, type ListedEndpoint, listEndpoints, liveEndpoints } from '../../model/cluster-source.ts';
 import type { Endpoint, ServiceEndpoint } from '../../model/endpoint.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
+import { TAG_ATTACHMENT } from '../../model/tags.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeRole, NodeState } from '../../model/node-state.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
@@ -39,6 +40,7 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
 import { askHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { provideStart } from '../../api/node-start.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import { checkShard, shardLoad } from '../../api/shared-checks.ts';
@@ -46,7 +48,7 @@ import { settledWithin } from '../../io/with-timeout.ts';
 import { OperatorWarnings, processWarningLogger } from './operator-warnings.ts';
 import { hookCalls } from './shard-hooks.ts';
 import { ownerOfKey, checkOwnership, shardOnNode, type ShardReadings, shardReadings } from './shard-api.ts';
-import type { RunnerConfig } from '../own-tags.ts';
+import { type RunnerConfig, waitsForEndpoint } from '../own-tags.ts';
 import { Ownerships } from '../ownership/ownerships.ts';
 import { ThreadNode } from '../thread/thread-node.ts';
 
@@ -94,7 +96,9 @@ export class FunkNode implements AsyncDisposable {
   readonly #stopRequested: AbortController = new AbortController();
   /** The guarded listeners, keyed by the application's functions. */
   readonly #listeners: Map<unknown, (event: NodeEvent) => void> = new Map();
-  readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(tags));
+  readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(this.#withAdmission(tags)));
+  /** The functions to call when `start` has succeeded. */
+  readonly #startListeners: (() => void)[] = [];
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
   #ownerships: Ownerships | undefined;
@@ -115,6 +119,10 @@ export class FunkNode implements AsyncDisposable {
     this.#config = 'endpoints' in settings ? settings : resolveNodeConfig(settings);
     this.#hooks = hooks;
     provideIdentity(this, () => this.#runner?.identity);
+    provideStart(this, (listener) => {
+      if (this.#runner?.handle === undefined) this.#startListeners.push(listener);
+      else listener();
+    });
     this.#logger = hooks.logger && guardLogger(hooks.logger);
   }
 
@@ -314,9 +322,14 @@ export class FunkNode implements AsyncDisposable {
    * Publishes an endpoint as `ep.<name>`, or withdraws it if `endpoint` is undefined. If the host is omitted, a
    * wildcard or the node's own address, the node's advertised address is published, and is updated when the node moves.
    * If it rejects with `TagsTooLargeError` or `StoppedError`, nothing has changed.
+   *
+   * With `waitForApp`, the first endpoint lets the node take shards. Before `start`, the call resolves immediately, and
+   * `start` publishes the endpoint.
    */
   async setEndpoint(name: string, endpoint: Endpoint | ServiceEndpoint | undefined): Promise<void> {
-    if (endpoint === undefined) await this.#services.setTags(new Map([[endpointTag(name), undefined]]));
+    if (this.#runner?.handle === undefined && this.#stopping === undefined)
+      this.#services.remember(endpointTag(name), endpoint);
+    else if (endpoint === undefined) await this.#services.setTags(new Map([[endpointTag(name), undefined]]));
     else await this.#services.publish(endpointTag(name), endpoint, this.#config);
   }
 
@@ -452,6 +465,23 @@ export class FunkNode implements AsyncDisposable {
       this.#runner = await this.#opening;
       isStarted = await this.#tryStart(this.#runner);
     }
+    try {
+      for (const listener of this.#startListeners.splice(0)) listener();
+      await this.#services.publishAll(this.#config);
+    } catch (error) {
+      await this.#runner?.stop();
+      throw error;
+    }
+  }
+
+  /** Ends the wait of `waitForApp` in the same update that publishes an endpoint. Those of entities do not count. */
+  #withAdmission(tags: ReadonlyMap<string, string | undefined>): ReadonlyMap<string, string | undefined> {
+    if (!waitsForEndpoint(this.#config)) return tags;
+    const entityTags = [...entityServicesOf(this).keys()].map(endpointTag);
+    const isPublishing = [...tags].some(
+      ([tag, value]) => tag.startsWith('ep.') && value !== undefined && !entityTags.includes(tag),
+    );
+    return isPublishing ? new Map([...tags, [TAG_ATTACHMENT, undefined]]) : tags;
   }
 
   /**

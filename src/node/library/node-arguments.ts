@@ -3,6 +3,7 @@ import {
   type ArgumentChecks,
   type Check,
   callback,
+  either,
   fields,
   finiteMilliseconds,
   isObject,
@@ -12,6 +13,7 @@ import {
   signal,
   text,
   booleanValue,
+  wholeNumber,
 } from '../../base/arguments.ts';
 import type { MethodChecks } from '../../api/checked-methods.ts';
 import { endpointName } from '../../api/shared-checks.ts';
@@ -20,14 +22,18 @@ import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { FunkNode } from './funk-node.ts';
 
 /** Accepts an endpoint that other nodes can parse and dial. */
-const published: Check = kind('{ port } or { host, port } with a port from 1 to 65535', (value) => {
-  if (!isObject(value) || !Number.isInteger(value['port'])) return false;
-  const { host = '0.0.0.0' } = value;
-  if (typeof host !== 'string') return false;
-  const endpoint = { host, port: value['port'] as number };
-  const read = parseEndpoint(formatEndpoint(endpoint));
-  return read !== undefined && read.port > 0 && read.port === endpoint.port;
-});
+const published: Check = either('{ port } or { host, port }', [
+  isObject,
+  fields({
+    port: wholeNumber(1, 65_535),
+    host: optional(
+      kind(
+        'a host name or an IP address',
+        (host) => typeof host === 'string' && parseEndpoint(formatEndpoint({ host, port: 1 }))?.port === 1,
+      ),
+    ),
+  }),
+]);
 
 const logger: Check = fields({ log: callback, child: callback });
 

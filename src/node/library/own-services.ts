@@ -13,6 +13,12 @@ export class OwnServices {
     this.#setTags = setTags;
   }
 
+  /** Records an endpoint for `publishAll`, or forgets it. */
+  remember(tag: string, endpoint: ServiceEndpoint | undefined): void {
+    if (endpoint === undefined) this.#endpoints.delete(tag);
+    else this.#endpoints.set(tag, { host: endpoint.host, port: endpoint.port });
+  }
+
   async publish(tag: string, { host, port }: ServiceEndpoint, config: NodeConfig): Promise<void> {
     const [before, endpoint] = [this.#endpoints.get(tag), { host, port }];
     // Record it first, because the node may move before the call completes.
@@ -36,8 +42,12 @@ export class OwnServices {
   async move(from: NodeConfig, to: NodeConfig): Promise<void> {
     for (const [tag, { host, port }] of this.#endpoints)
       if (host === from.interface.address) this.#endpoints.set(tag, { host: to.interface.address, port });
+    await this.publishAll(to);
+  }
+
+  async publishAll(config: NodeConfig): Promise<void> {
     if (this.#endpoints.size > 0)
-      await this.#setTags(new Map([...this.#endpoints].map(([tag, endpoint]) => [tag, tagValue(endpoint, to)])));
+      await this.#setTags(new Map([...this.#endpoints].map(([tag, endpoint]) => [tag, tagValue(endpoint, config)])));
   }
 }
 

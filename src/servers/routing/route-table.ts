@@ -35,6 +35,7 @@ export class RouteTable implements Disposable {
   #map: ShardMap | undefined;
   #failed: { readonly nodes: ReadonlySet<string>; readonly readAt: number } | undefined;
   noMapReason: string | undefined;
+  hasLeader = false;
 
   /** `tag` has the form `ep.<service>`. */
   constructor(handle: NodeHandle, tag: string, events: RouteTableEvents) {
@@ -67,6 +68,10 @@ export class RouteTable implements Disposable {
       case 'endpointChanged':
         if (event.name === this.#tag)
           this.#setEndpoint(event.node, event.change === 'removed' ? undefined : event.endpoint);
+        return;
+      case 'leaderChanged':
+      case 'leaderLost':
+        this.hasLeader = event.kind === 'leaderChanged';
         return;
       case 'shardsReleasing':
         this.#events.releasing?.(event);
@@ -106,6 +111,7 @@ export class RouteTable implements Disposable {
     const view = this.#handle.view();
     this.#map = view.shardMap;
     this.noMapReason = yieldedText(view);
+    this.hasLeader = view.leader !== undefined;
     this.#replaceEndpoints(publishedEndpoints(view.members, this.#tag));
   }
 

@@ -1,5 +1,6 @@
 /** Validates the arguments of the public routing classes. */
 import {
+  anything,
   type ArgumentChecks,
   callback,
   type Check,
@@ -15,6 +16,7 @@ import {
   text,
 } from '../../base/arguments.ts';
 import type { MethodChecks } from '../../api/checked-methods.ts';
+import { reportsStart } from '../../api/node-start.ts';
 import { count, number, signalOptions } from '../../api/shared-checks.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import type { GrpcRouting } from './grpc-routing.ts';
@@ -36,7 +38,7 @@ const handlers: ArgumentChecks = { shardOf: callback, handle: callback };
 
 /** Argument checks for the `ShardRouter` constructor. */
 export const ROUTER: ArgumentChecks = {
-  node: fields({ handle: object }),
+  node: either('a FunkNode', [reportsStart, anything], [isObject, fields({ handle: object })]),
   options: optionFields(
     {
       service: text,

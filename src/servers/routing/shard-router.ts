@@ -14,6 +14,7 @@ import { ShardKeyError } from '../../model/shard-functions.ts';
 import type { Ownership } from '../../model/shard-map.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { whenStarted } from '../../api/node-start.ts';
 import { RequestQueue } from '../../api/routing/request-queue.ts';
 import { HOPS_MAX, type RouteReason } from '../../api/routing/route-headers.ts';
 import { OverdueRequests } from './overdue-requests.ts';
@@ -33,7 +34,7 @@ import { contained, type ReportFailure } from '../../model/contained-failures.ts
 import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
 import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
 
-/** A started node, such as a `FunkNode`. */
+/** A `FunkNode`, or an object with a running node's handle. */
 export interface RoutedNode {
   readonly handle: NodeHandle;
 }
@@ -101,6 +102,15 @@ export class OwnerUnreachableError extends Error {
   }
 }
 
+/** The parts of a router that exist once its node has started. */
+interface Attachment {
+  readonly handle: NodeHandle;
+  readonly table: RouteTable;
+  readonly facts: RouteFacts;
+  readonly load: LoadCounter;
+  readonly overdue: OverdueRequests;
+}
+
 const WAIT_MS_MAX = 5_000;
 /**
  * How often a request for one of this node's own shards is checked again. `owns` reads the clock, so a lease can lapse
@@ -121,61 +131,58 @@ export class ShardRouter implements Disposable {
   readonly failures: RouteFailures;
   readonly #node: RoutedNode;
   readonly #certificateSubscriptions: (() => void)[] = [];
-  readonly #handle: NodeHandle;
-  readonly #table: RouteTable;
-  readonly #facts: RouteFacts;
+  #attachment: Attachment | undefined;
   readonly #queue: RequestQueue;
-  readonly #load: LoadCounter;
   readonly #served: ServedRequests = new ServedRequests();
-  readonly #overdue: OverdueRequests;
   readonly #goneListeners: Map<unknown, (address: string, hasFailed: () => boolean) => void> = new Map();
   readonly #waitMsMax: number;
   /**
    * Whether the node is stopping. Requests that would have to wait are then rejected, but requests for other owners are
    * still forwarded.
    */
-  #isLeaving: boolean;
+  #isLeaving = false;
   #isOver = false;
+  #hasReachedOwner = false;
 
-  /**
-   * Creates a router for a running node.
-   *
-   * @throws {NotRunningError} if the node has not been started.
-   */
+  /** Creates a router. If the node has not started yet, requests for shards are rejected until it has. */
   constructor(node: RoutedNode, options: ShardRouterOptions) {
     checkCall(ROUTER, node, options);
-    const handle = node.handle;
     this.#node = node;
-    this.#handle = handle;
-    this.#load = new LoadCounter(handle);
     this.service = options.service.replace(/^ep\./, '');
     this.tls = options.tls;
     this.#waitMsMax = options.waitMsMax ?? WAIT_MS_MAX;
-    this.counts = new RouteCounts(this.service, (report) => handle.routed(report));
-    this.failures = new RouteFailures(this.service, this.counts, options.onError);
+    this.counts = new RouteCounts(this.service, (report) => this.#attachment?.handle.routed(report));
+    this.failures = new RouteFailures(this.service, this.counts, options.onError, (reason) =>
+      this.#findTlsMismatch(reason),
+    );
     this.#queue = new RequestQueue({
       countMax: options.waitingMax ?? WAITING_MAX,
       bytesMax: options.waitingBytesMax ?? WAITING_BYTES_MAX,
     });
-    this.#overdue = new OverdueRequests(handle, (shard) => this.#served.isAwaited(shard));
-    this.#table = new RouteTable(handle, `ep.${this.service}`, {
+    whenStarted(node, () => {
+      if (!this.#isOver) this.#attachment = this.#attach(node.handle, options.hopsMax ?? HOPS_MAX);
+    });
+  }
+
+  #attach(handle: NodeHandle, hopsMax: number): Attachment {
+    const overdue = new OverdueRequests(handle, (shard) => this.#served.isAwaited(shard));
+    const table = new RouteTable(handle, `ep.${this.service}`, {
       changed: () => this.#queue.retryAll(),
       gone: (address, hasFailed) => {
         for (const listener of this.#goneListeners.values()) listener(address, hasFailed);
       },
-      releasing: (release) => this.#overdue.onReleasing(release),
+      releasing: (release) => overdue.onReleasing(release),
       leaving: () => {
         this.#isLeaving = true;
         this.#queue.retryAll();
       },
       stopped: () => {
-        this.#overdue.onStopped(this.service);
+        overdue.onStopped(this.service);
         this.#end();
       },
     });
     this.#isLeaving = handle.view().state === 'Stopping';
-    const table = this.#table;
-    this.#facts = {
+    const facts: RouteFacts = {
       self: handle.view().id,
       get map() {
         return table.map;
@@ -185,17 +192,23 @@ export class ShardRouter implements Disposable {
       },
       owns: (shard) => handle.owns(shard),
       endpointOf: (owner) => table.endpointOf(owner),
-      hopsMax: options.hopsMax ?? HOPS_MAX,
+      hopsMax,
     };
+    return { handle, table, facts, overdue, load: new LoadCounter(handle) };
   }
 
+  /** The node's ID, or an empty string until it has started. */
   get self(): string {
-    return this.#facts.self;
+    return this.#attachment?.facts.self ?? '';
+  }
+
+  get #table(): RouteTable | undefined {
+    return this.#attachment?.table;
   }
 
   /** The number of shards, or 0 if there is no shard map yet. */
   get shardCount(): number {
-    return this.#table.map?.shardCount ?? 0;
+    return this.#table?.map?.shardCount ?? 0;
   }
 
   /**
@@ -205,7 +218,7 @@ export class ShardRouter implements Disposable {
    * @throws {NoShardMapError} while `shardCount` is 0.
    */
   shardOf(key: ShardKey, of?: ShardNumbering): ShardId {
-    return checkedShardOf(this.#table.map, key, of, () => this.#table.noMapReason ?? NO_MAP_YET);
+    return checkedShardOf(this.#table?.map, key, of, () => this.#table?.noMapReason ?? NO_MAP_YET);
   }
 
   /** The number of requests that are currently waiting. */
@@ -213,9 +226,9 @@ export class ShardRouter implements Disposable {
     return this.#queue.size;
   }
 
-  /** Returns the monotonic time in milliseconds. */
+  /** Returns the monotonic time in milliseconds, or 0 until the node has started. */
   now(): number {
-    return this.#handle.now();
+    return this.#attachment?.handle.now() ?? 0;
   }
 
   /** Returns the deadline for finding an owner, for a request that arrives now. */
@@ -236,8 +249,9 @@ export class ShardRouter implements Disposable {
     } = {},
   ): Promise<void> {
     // During a resize, the hook may pass numbers of the new set, which has no requests. Its namesakes are still served.
-    const isResizing = this.#table.map?.nextShardCount !== undefined;
-    const released = isResizing ? [...shards].filter((shard) => this.#handle.owns(shard) === undefined) : shards;
+    const isResizing = this.#table?.map?.nextShardCount !== undefined;
+    const isReleased = (shard: ShardId): boolean => this.#attachment?.handle.owns(shard) === undefined;
+    const released = isResizing ? [...shards].filter(isReleased) : shards;
     return this.#served.whenIdle(released, options.signal);
   }
 
@@ -252,6 +266,10 @@ export class ShardRouter implements Disposable {
       throw new InvalidArgumentError(
         'the router has no certificate: create it with the FunkNode itself, not only its handle',
       );
+    whenStarted(this.#node, () => this.#followCertificate(server, options));
+  }
+
+  #followCertificate(server: TlsServer, options: SecureContextOptions): void {
     const identity = identityOf(this.#node);
     if (identity === undefined || this.#isOver) return;
     let applied: unknown;
@@ -270,15 +288,17 @@ export class ShardRouter implements Disposable {
    * owner. Rejects with `RouteError` or `RouteAbandonedError`.
    */
   async place(ask: RouteAsk): Promise<Here | Away> {
+    const attachment = this.#attachment;
     for (;;) {
       if (this.#isOver) throw stopping();
-      const decision = decideRoute(this.#facts, ask);
+      if (attachment === undefined) throw new RouteError('no-owner', 'this node has not been started');
+      const decision = decideRoute(attachment.facts, ask);
       switch (decision.kind) {
         case 'here':
-          this.counts.onRouted(this.#facts.self, ask.method);
-          this.#load.add(decision.ownership.shard, 1);
+          this.counts.onRouted(this.self, ask.method);
+          attachment.load.add(decision.ownership.shard, 1);
           ask.trace?.recordServedLocally({ ...decision.ownership, owner: this.self });
-          return this.#serve(decision.ownership);
+          return this.#serve(decision.ownership, attachment.overdue);
         case 'away':
           return decision;
         case 'refuse': {
@@ -332,13 +352,14 @@ export class ShardRouter implements Disposable {
    * @internal
    */
   isStillAway(ask: RouteAsk, away: Away): boolean {
-    if (this.#isOver || this.now() >= ask.until) return false;
-    const decision = decideRoute(this.#facts, ask);
+    if (this.#isOver || this.#attachment === undefined || this.now() >= ask.until) return false;
+    const decision = decideRoute(this.#attachment.facts, ask);
     return decision.kind === 'away' && formatEndpoint(decision.endpoint) === formatEndpoint(away.endpoint);
   }
 
   /** Counts a forwarded request. `bring` calls this automatically, but callers of `place` must call it themselves. */
   onAway(ask: RouteAsk, away: Away): void {
+    this.#hasReachedOwner = true;
     this.counts.onRouted(away.owner, ask.method);
   }
 
@@ -361,7 +382,7 @@ export class ShardRouter implements Disposable {
   /** Rejects all waiting requests and unsubscribes from the node. No requests are routed afterward. */
   close(): void {
     this.#end();
-    this.#table[Symbol.dispose]();
+    this.#table?.[Symbol.dispose]();
     this.counts[Symbol.dispose]();
   }
 
@@ -369,7 +390,7 @@ export class ShardRouter implements Disposable {
     this.close();
   }
 
-  #serve(ownership: Ownership): Here {
+  #serve(ownership: Ownership, overdue: OverdueRequests): Here {
     const endRequest = this.#served.begin(ownership.shard);
     const releaseHold = ownership.hold();
     let isHeld = true;
@@ -392,7 +413,7 @@ export class ShardRouter implements Disposable {
         listener,
       );
       unwatch?.();
-      unwatch = this.#overdue.watch({ ownership, isStream: () => !isHeld, isCounted: !hasEnded, close });
+      unwatch = overdue.watch({ ownership, isStream: () => !isHeld, isCounted: !hasEnded, close });
     };
     return { kind: 'here', ownership, end, endHold, onOverdue };
   }
@@ -421,21 +442,18 @@ export class ShardRouter implements Disposable {
   }
 
   #ownerOf(shard: ShardId | undefined): TracedOwner {
-    const map = this.#table.map;
+    const map = this.#table?.map;
     if (map === undefined || shard === undefined) return {};
     return { shard, owner: map.owners[map.ownerOf[shard] as number]?.node, epoch: map.epochs[shard] };
   }
 
-  #inQueue(
-    { until, signal, bytes }: RouteAsk,
-    { reason, message, attempt, atMostMs }: Wait,
-    destination: string | undefined,
-  ): Promise<void> {
+  #inQueue({ until, signal, bytes }: RouteAsk, wait: Wait, destination: string | undefined): Promise<void> {
+    const { attempt, atMostMs } = wait;
     const leftMs = until - this.now();
     return new Promise((resolve, reject) => {
       if (signal.aborted) return reject(abandoned());
       if (this.#isOver) return reject(stopping());
-      if (leftMs <= 0) return reject(new RouteError(reason, message, { destination }));
+      if (leftMs <= 0) return reject(this.#timedOut(wait, destination));
       const isLast = atMostMs === undefined || leftMs <= atMostMs;
       const settle = (error?: Error): void => {
         remove?.();
@@ -446,7 +464,7 @@ export class ShardRouter implements Disposable {
       const onAbort = (): void => settle(abandoned());
       const remove = this.#queue.add(
         isLast ? leftMs : atMostMs,
-        (isLate) => settle(isLate && isLast ? new RouteError(reason, message, { destination }) : undefined),
+        (isLate) => settle(isLate && isLast ? this.#timedOut(wait, destination) : undefined),
         bytes,
       );
       if (remove === undefined)
@@ -459,6 +477,28 @@ export class ShardRouter implements Disposable {
         () => settle(),
       );
     });
+  }
+
+  /** Without a leader, no shard is served or reassigned, so that is the cause of whatever the request waited for. */
+  #timedOut({ reason, message, shard }: Wait, destination: string | undefined): RouteError {
+    if (shard === undefined || this.#table?.hasLeader !== false)
+      return new RouteError(reason, message, { destination });
+    const cause = `${this.self} has no leader: the cluster has lost its quorum, or this node is cut off from it`;
+    return new RouteError('no-owner', `shard ${shard} is not served, because ${cause}`, { destination });
+  }
+
+  /**
+   * A router that disagrees with the owners' servers about TLS sees only closed connections. A secured cluster may run
+   * a plaintext service, so the mismatch is suspected only until an owner has responded.
+   */
+  #findTlsMismatch(reason: RouteReason): string | undefined {
+    if (this.#hasReachedOwner || !('tls' in this.#node)) return undefined;
+    const isSecured = this.#node.tls !== undefined;
+    if (isSecured && this.tls === undefined && (reason === 'broken' || reason === 'unreachable'))
+      return "the cluster is secured, but the router has no tls option: if the service's servers use TLS, set tls: () => node.tls ?? {}";
+    if (!isSecured && this.tls !== undefined && reason === 'unreachable')
+      return "the router has a tls option, but the cluster is not secured: remove it unless the service's servers have their own certificates";
+    return undefined;
   }
 
   #end(): void {
@@ -520,8 +560,16 @@ function unreachable(away: Away): Pick<Wait, 'reason' | 'message' | 'shard'> {
 class RouteFailures {
   readonly #counts: RouteCounts;
   readonly #onError: ReportFailure;
+  readonly #findMistake: (reason: RouteReason) => string | undefined;
 
-  constructor(service: string, counts: RouteCounts, onError: ReportFailure | undefined) {
+  /** `findMistake` returns the mistake in the router's options that probably explains a failure, if there is one. */
+  constructor(
+    service: string,
+    counts: RouteCounts,
+    onError: ReportFailure | undefined,
+    findMistake: (reason: RouteReason) => string | undefined,
+  ) {
+    this.#findMistake = findMistake;
     this.#counts = counts;
     this.#onError = applicationErrorReporter(`router of ${service}`, onError);
   }
@@ -566,7 +614,12 @@ class RouteFailures {
         ? error
         : new RouteError('not-forwardable', 'forwarding failed; see the log on the node that received the request');
     if (refusal.reason === 'not-forwardable') this.report(error, `forwarding ${method}`);
-    this.#counts.onRefused(refusal.reason, refusal.destination);
-    return refusal;
+    const { reason, message, destination, cause } = refusal;
+    this.#counts.onRefused(reason, destination);
+    const mistake = this.#findMistake(reason);
+    if (mistake === undefined) return refusal;
+    const explained = new RouteError(reason, `${message}; ${mistake}`, { destination, cause });
+    this.report(explained, `forwarding ${method}`);
+    return explained;
   }
 }

@@ -59,6 +59,8 @@ export interface NodeStateInput {
   readonly isApplicationDown: boolean;
   /** Whether this node takes no shards because no application is attached to it. */
   readonly isApplicationAbsent?: boolean;
+  /** Whether this node takes no shards because the application that embeds it has not published an endpoint. */
+  readonly awaitsEndpoint?: boolean;
   /**
    * Set if the leader has announced that it is temporarily withholding shards from this node after repeated failures.
    */
@@ -178,6 +180,7 @@ export function buildNodeStateInput(
       (sharding.ownedCount > 0 || ownMember.pauses.active(now).length === 0),
     isApplicationDown: applicationState((name) => peers.tags.get(name)) !== undefined,
     isApplicationAbsent: peers.tags.has(TAG_ATTACHMENT),
+    awaitsEndpoint: peers.tags.get(TAG_ATTACHMENT) === 'starting',
     hold: shardHolds.own,
     aliveOthers: () => peers.alive().filter((peer) => peer.member !== self),
     answers: (node) => peers.answers(node),

@@ -112,7 +112,11 @@ export function isLeftOut(input: NodeStateInput): boolean {
 function waitingForShards(input: NodeStateInput): Waiting | undefined {
   const { leader, stateSince: since, now, hold } = input;
   if (leader !== undefined && input.isApplicationAbsent === true && now - since >= SHARDS_TIMEOUT_MS) {
-    const advice = 'no application is attached to this node, so it takes no shards: start the application';
+    const advice =
+      input.awaitsEndpoint === true
+        ? 'this node takes no shards until its application has published an endpoint (waitForApp): ' +
+          'call setEndpoint() once the server is listening, and before ready()'
+        : 'no application is attached to this node, so it takes no shards: start the application';
     return { reason: 'shards', nodes: [], since, advice };
   }
   if (leader === undefined || !isLeftOut(input)) return undefined;
