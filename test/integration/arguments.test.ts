@@ -81,6 +81,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   'FunkNode.reload': [],
   'FunkNode.heartbeat': [],
   'FunkNode.endpoints': [['name', 'shop', 'text']],
+  'FunkNode.endpointList': [['name', 'shop', 'text']],
   'FunkNode.setEndpoint': [
     ['name', 'shop', 'text'],
     ['endpoint', { host: '127.0.0.1', port: 80 }, 'undefined'],
@@ -148,6 +149,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   'ClusterReader.ownerOf': [shard],
   'ClusterReader.shardOf': [['', 'cart-17', 'text half bytes number bigint'], numbering],
   'ClusterReader.endpoints': [['name', 'shop', 'text']],
+  'ClusterReader.endpointList': [['name', 'shop', 'text']],
   'ClusterReader.pictures': [options],
   'ClusterReader.clusterStates': [options],
   'ClusterReader.leaders': [options],
