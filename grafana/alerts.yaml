@@ -52,10 +52,11 @@ groups:
           unless (funknode:problem{problem="ShardsUnserved"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
           unless (funknode:problem{problem="ApplicationsDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DatabaseDown|OwnerWithoutEntities"})
           unless (funknode:problem{problem="ApplicationUnhealthy"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|DatabaseDown"})
+          unless (funknode:problem{problem="OwnerWithoutEndpoint"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown"})
           unless (funknode:problem{problem="DatabaseDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
           unless (funknode:problem{problem="PortUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping"})
           unless (funknode:problem{problem="DiscoveredUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping|PortUnreachable"})
-          unless (funknode:problem{problem="RoutedRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|ShardsUnserved|ShardsNotReassigned"})
+          unless (funknode:problem{problem="RoutedRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|ShardsUnserved|ShardsNotReassigned|OwnerWithoutEndpoint"})
           unless (funknode:problem{problem="StoreRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
           unless (funknode:problem{problem="WritesSlow"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DiskSlow|DiskStalled|Late"})
           unless (funknode:problem{problem="DiskStalled"} and on (job, namespace, cluster, subject) funknode:problem{problem="DiskSlow"})
@@ -223,6 +224,15 @@ groups:
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The application on {{ $labels.subject }} is absent or unhealthy'
           description: 'See the node''s log for the result of the check, or for the error of its entities.'
+
+      - alert: FunknodeOwnerWithoutEndpoint
+        expr: >-
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="OwnerWithoutEndpoint"})
+        for: 90s
+        labels: { severity: critical, problem: OwnerWithoutEndpoint }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="OwnerWithoutEndpoint"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} owns shards but does not publish a service that is routed to it'
+          description: 'See the application''s log for a failed start. Call setEndpoint() on every shard owner, set waitForApp so that a node takes no shards until then, and start other nodes with --no-shards.'
 
       - alert: FunknodeOwnerWithoutEntities
         expr: >-
@@ -524,7 +534,7 @@ groups:
       # A problem that newer nodes report, and that has no rule above.
       - alert: FunknodeProblem
         expr: >-
-          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
+          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
         for: 2m
         labels: { severity: '{{ $labels.severity }}' }
         annotations:

@@ -234,6 +234,8 @@ export interface LoopStats {
 
 /** Statistics for the application's routers in this process, as of their latest reports. */
 export interface RoutingStats {
+  /** The services that have an open router. The list is absent if there are none. */
+  readonly services?: readonly string[];
   /** The counters of `funknode/entities`. The list is absent if the application does not use entities. */
   readonly entities?: readonly {
     readonly service: string;

@@ -10,6 +10,8 @@ export interface RoutingReport {
   readonly refusals: readonly { readonly reason: string; readonly count: number }[];
   /** The number of requests that were resent because the application had not received them. */
   readonly retries: number;
+  /** The change in the number of open routers. */
+  readonly routers?: number;
   /** The change in the number of waiting requests. */
   readonly waiting: number;
   /** The change in the number of connections to owners. */

@@ -24,6 +24,8 @@ export class RoutingTally {
   readonly #troubles: DestinationTroubles = new DestinationTroubles();
   readonly #entities: Map<string, { counts: EntityCounts; classes: readonly EntityClassStats[]; problem?: string }> =
     new Map();
+  /** The number of open routers for each service. */
+  readonly #routers: Map<string, number> = new Map();
   #waitSum = 0;
   #waitCount = 0;
   #retries = 0;
@@ -53,6 +55,9 @@ export class RoutingTally {
         classes: report.entityClasses?.slice(0, ROWS_MAX) ?? [],
         ...(report.entityProblem !== undefined && { problem: report.entityProblem }),
       });
+    const routers = (this.#routers.get(service) ?? 0) + (report.routers ?? 0);
+    if (routers <= 0) this.#routers.delete(service);
+    else if (this.#routers.size < ROWS_MAX || this.#routers.has(service)) this.#routers.set(service, routers);
     this.#retries += report.retries;
     this.#waiting += report.waiting;
     this.#connections += report.connections;
@@ -91,6 +96,7 @@ export class RoutingTally {
       waiting: this.#waiting,
       connections: this.#connections,
       waits: { sum: this.#waitSum, count: this.#waitCount, buckets },
+      ...(this.#routers.size > 0 && { services: [...this.#routers.keys()] }),
       ...(troubles.length > 0 && { troubles }),
       ...(entities.length > 0 && { entities }),
     };

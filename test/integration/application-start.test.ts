@@ -99,6 +99,22 @@ describe('an application on real nodes', { concurrency: true, timeout: 170_000 }
     assert.doesNotMatch(await check(n1.node), /has not published/);
   });
 
+  it('is reported, also in its own log, while it owns shards without publishing a routed service', async (t) => {
+    const [n1, n2] = await startPair(t, { clusterName: 'silent' });
+    using _router = new ShardRouter(n1.node, { service: 'shop' });
+    await listen(t, n1.node);
+    const problem = /Requests for shop fail: n2 owns shards but does not publish its endpoint/;
+    await until(() => n2.log.some((line) => problem.test(line)));
+    assert.match(await check(n1.node), problem);
+    assert.match(
+      await (await fetch(`http://${addressOf(n1.node, 'http')}/metrics`)).text(),
+      /OwnerWithoutEndpoint.*n2/,
+    );
+
+    await listen(t, n2.node);
+    await until('the report has ended', async () => !problem.test(await check(n1.node)));
+  });
+
   it('is told that its router lacks tls, but only if the servers of a secured cluster use it', async (t) => {
     const [n1, n2] = await startPair(t, { clusterName: 'secured', secure: true });
     await listen(t, n2.node, true);

@@ -28,6 +28,12 @@ export interface NodePort {
   readonly port: number;
 }
 
+/** A shard owner, and a service that is routed to it but that it does not publish. */
+export interface MissingEndpoint {
+  readonly node: string;
+  readonly service: string;
+}
+
 /** A node that mDNS advertises with this cluster's name. */
 export interface DiscoveredNode {
   readonly node: string;
@@ -90,6 +96,7 @@ export type JobProblems = Readonly<Partial<Record<JobList, readonly JobName[]>>>
 export interface HealthReport extends Readonly<Record<NodeList, readonly string[]>> {
   readonly jobs: JobProblems;
   readonly unreachable: readonly NodePort[];
+  readonly noEndpoint: readonly MissingEndpoint[];
   /** The nodes that respond to mDNS queries, but that this node cannot join. */
   readonly discovered: readonly DiscoveredNode[];
   /** The number of shards that this node's application has failed to load, or has been loading for a while. */
@@ -129,6 +136,10 @@ function formatFields(report: HealthReport, itemsMax: number): string | undefine
     ...field('history', report.store !== undefined && report.isMostlyHistory ? ['1'] : []),
     ...JOB_LISTS.flatMap((name) => field(name, (report.jobs[name] ?? []).map(formatJob))),
     ...NODE_LISTS.flatMap((name) => field(name, report[name])),
+    ...field(
+      'noEndpoint',
+      report.noEndpoint.map(({ node, service }) => formatJob({ namespace: node, name: service })),
+    ),
     ...field('loading', report.loading > 0 ? [String(report.loading)] : []),
     ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
     ...RULE_PROBLEMS.flatMap((name) => field(name, rulesWith(name))),
@@ -152,6 +163,9 @@ export function parseHealthReport(text: string): HealthReport {
         return isNodeId(node) ? [{ node, service, port: Number(port) }] : [];
       }),
     ),
+    noEndpoint: items('noEndpoint')
+      .flatMap(parseJob)
+      .flatMap(({ namespace: node, name: service }) => (isNodeId(node) ? [{ node, service }] : [])),
     discovered: items('discovered')
       .map((item) => item.split('@'))
       .map(([node = '', address = '']) => ({ node, address }))

@@ -35,6 +35,7 @@ export type ProblemName =
   | 'ShardsUnserved'
   | 'ApplicationsDown'
   | 'ApplicationUnhealthy'
+  | 'OwnerWithoutEndpoint'
   | 'OwnerWithoutEntities'
   | 'DatabaseDown'
   | 'EntitiesUnreachable'
@@ -205,6 +206,15 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     alertPer: 'node',
     causes: [...STOPPED, 'ApplicationsDown', 'DatabaseDown'],
   },
+  OwnerWithoutEndpoint: {
+    severity: 'fault',
+    check: 'requests',
+    summary: `${SUBJECT} owns shards but does not publish a service that is routed to it`,
+    advice:
+      "See the application's log for a failed start. Call setEndpoint() on every shard owner, set waitForApp so that " +
+      'a node takes no shards until then, and start other nodes with --no-shards.',
+    causes: [...STOPPED, 'ApplicationsDown'],
+  },
   OwnerWithoutEntities: {
     severity: 'fault',
     check: 'entities',
@@ -252,7 +262,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'requests',
     summary: `Routed requests are failing on ${SUBJECT}`,
     advice: "The console's Routing view and funknode_routing_refusals_total show the reason.",
-    causes: [...STOPPED, 'ApplicationsDown', 'ShardsUnserved', 'ShardsNotReassigned'],
+    causes: [...STOPPED, 'ApplicationsDown', 'ShardsUnserved', 'ShardsNotReassigned', 'OwnerWithoutEndpoint'],
   },
   StoreRequestsFailing: {
     severity: 'fault',

@@ -116,6 +116,7 @@ export function reportedFindings(members: readonly MemberFacts[]): Finding[] {
   return [
     ...storeFindings(reports),
     ...NODE_PROBLEMS.flatMap((problem) => describe(problem, members)),
+    ...endpointFindings(members, reports),
     ...portFindings('EntitiesUnreachable', 'Entity calls fail: ', members, ({ service }) => service === 'entities'),
     ...portFindings('PortUnreachable', '', members, ({ service }) => service !== 'entities'),
     ...(discovered.length > 0 ? [findingFor('DiscoveredUnreachable', discoveredText(members), discovered)] : []),
@@ -134,6 +135,17 @@ function storeFindings(reports: readonly HealthReport[]): Finding[] {
     const isFull = problem === 'StoreFull' || problem === 'HistoryFull';
     const effect = isFull ? ': writes that would exceed its quota are rejected' : '';
     return findingFor(problem, `${PROBLEMS[problem].summary}${effect}.`);
+  });
+}
+
+function endpointFindings(members: readonly MemberFacts[], reports: readonly HealthReport[]): Finding[] {
+  const running = new Set(members.filter(isRunning).map(({ name }) => name));
+  const missing = reports.flatMap(({ noEndpoint }) => noEndpoint).filter(({ node }) => running.has(node));
+  return [...new Set(missing.map(({ service }) => service))].map((service) => {
+    const nodes = [...new Set(missing.filter((one) => one.service === service).map(({ node }) => node))].sort();
+    const predicate = nodes.length === 1 ? 'owns shards but does' : 'own shards but do';
+    const text = `Requests for ${printable(service)} fail: ${list(nodes)} ${predicate} not publish its endpoint.`;
+    return findingFor('OwnerWithoutEndpoint', text, nodes);
   });
 }
 

@@ -5,6 +5,7 @@ import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
 import {
   type HealthReport,
   type JobProblems,
+  type MissingEndpoint,
   type NodePort,
   parseHealthReport,
   type PeerContact,
@@ -32,11 +33,14 @@ import {
 import { DiscoveredPeers, type PeerDiscovery } from './discovered-peers.ts';
 import type { PortChecks } from './port-checks.ts';
 import { RecentActivity } from './recent-activity.ts';
+import { missedByOthers, RoutedServices } from './routed-services.ts';
 
 /** A condition is reported once it has lasted this long, so that elections and restarts are not. */
 const PERSISTS_MS = 2_500;
 /** The time that entities get to start, or to give up their shards. */
 const ENTITIES_FAILED_MS = 10_000;
+/** The time that a new owner gets to publish its endpoint. By default, routers hold requests for as long. */
+const ENDPOINT_MS = 5_000;
 /** A voter is stalled if it lacks an entry that was committed this long ago. */
 const LAG_MS = 5_000;
 /** The interval between tests of an open port, for each watched peer. */
@@ -45,8 +49,8 @@ const ROUTINE_MS_PER_PEER = 15_000;
 const SUSPECT_MS = 5_000;
 /** The minimum interval between tests that callers request. */
 const REQUESTED_MS = 1_000;
-/** In larger clusters, only voters report a lost lease, because an overloaded leader would cause a flood of reports. */
-const LEASE_REPORTERS_MAX = 64;
+/** To avoid a flood in larger clusters, only voters report a lost lease, and only a node's watchers its endpoints. */
+const REPORTERS_MAX = 64;
 /** With fewer zones or voters than this, the quorum always depends on one zone. */
 const ZONES_MIN = 3;
 
@@ -63,6 +67,7 @@ export interface HealthSample {
 export class HealthObserver {
   readonly activity: RecentActivity = new RecentActivity();
   readonly #ports: PortChecks;
+  readonly #services: RoutedServices = new RoutedServices();
   readonly #discovered: DiscoveredPeers | undefined;
   /** When each current condition was first observed. */
   #since: Map<string, number> = new Map();
@@ -119,6 +124,7 @@ export class HealthObserver {
         ...peers.filter(lacksEntities).map(({ name }) => name),
         ...(this.#hasFailedEntities(sample) ? [view.id] : []),
       ],
+      noEndpoint: [...this.#missingEndpoints(sample, peers), ...missedByOthers(view)],
       noLease: this.#lacksLease(sample) ? [view.id] : [],
       loading: this.#countStillLoading(sample),
       sameZone: isLeader ? votersInCriticalZone(view) : [],
@@ -168,6 +174,16 @@ export class HealthObserver {
     return isNeeded && this.#persists('own entities', now, ENTITIES_FAILED_MS);
   }
 
+  #missingEndpoints({ view, stats, now }: HealthSample, watched: readonly MemberView[]): MissingEndpoint[] {
+    // Without a leader, the shard map may be out of date.
+    if (view.leader === undefined) return [];
+    const peers = view.members.length > REPORTERS_MAX ? watched : view.members;
+    return this.#services
+      .findMissing(view, stats.routing, peers, now)
+      .filter(({ node }) => ownsShards(view, node))
+      .filter(({ node, service }) => this.#persists(`endpoint ${service} ${node}`, now, ENDPOINT_MS));
+  }
+
   #countStillLoading({ stats: { sharding }, now }: HealthSample): number {
     const { shardsLoading, shardsFailing } = sharding;
     return shardsLoading > 0 && this.#persists('loading', now) ? shardsLoading : shardsFailing;
@@ -175,7 +191,7 @@ export class HealthObserver {
 
   #lacksLease({ view, now }: HealthSample): boolean {
     if (view.holdsLease || view.leader === undefined) return false;
-    if (view.role === 'NonVoter' && view.members.length > LEASE_REPORTERS_MAX) return false;
+    if (view.role === 'NonVoter' && view.members.length > REPORTERS_MAX) return false;
     return ownsShards(view, view.id) && this.#persists('lease', now);
   }
 

@@ -27,6 +27,8 @@ export class RouteCounts implements Disposable {
   #refusals: Map<RouteReason, number> = new Map();
   #troubles: DestinationTroubles = new DestinationTroubles();
   #retries = 0;
+  #routers = 0;
+  #reportedRouters = 0;
   #waiting = 0;
   #connections = 0;
   #reportedWaiting = 0;
@@ -42,6 +44,12 @@ export class RouteCounts implements Disposable {
 
   get connections(): number {
     return this.#connections;
+  }
+
+  /** Tells the node that the service is routed, so that it can check the owners' endpoints. */
+  onOpened(): void {
+    this.#routers += 1;
+    this.#reportSoon();
   }
 
   onRouted(destination: string, method: string): void {
@@ -91,6 +99,7 @@ export class RouteCounts implements Disposable {
   [Symbol.dispose](): void {
     if (this.#isClosed) return;
     clearTimeout(this.#timer);
+    this.#routers = 0;
     this.#report();
     this.#isClosed = true;
   }
@@ -108,6 +117,7 @@ export class RouteCounts implements Disposable {
       requests: [...this.#rows.values()],
       refusals: [...this.#refusals].map(([reason, count]) => ({ reason, count })),
       retries: this.#retries,
+      routers: this.#routers - this.#reportedRouters,
       waiting: this.#waiting - this.#reportedWaiting,
       connections: this.#connections - this.#reportedConnections,
       waits: this.#waits,
@@ -117,6 +127,7 @@ export class RouteCounts implements Disposable {
     this.#rows = new Map();
     this.#refusals = new Map();
     this.#retries = 0;
+    this.#reportedRouters = this.#routers;
     this.#reportedWaiting = this.#waiting;
     this.#reportedConnections = this.#connections;
     this.#waits = emptyWaitHistogram();

@@ -194,6 +194,7 @@ export class ShardRouter implements Disposable {
       endpointOf: (owner) => table.endpointOf(owner),
       hopsMax,
     };
+    this.counts.onOpened();
     return { handle, table, facts, overdue, load: new LoadCounter(handle) };
   }
 

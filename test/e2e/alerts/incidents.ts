@@ -19,6 +19,7 @@ const HEALTHY = { ...OK, cause: () => undefined };
 const VOTER_DOWN = { grade: 'warning', alerts: ['NodeDown', 'NextLossStopsCluster'], says: /is down/ } as const;
 const NO_SPARE = { grade: 'warning', alerts: ['NextLossStopsCluster'], says: /would stop the cluster/ } as const;
 const QUIET = { maxAttempts: 1, onError: () => undefined };
+const UNREACHABLE_SERVICE = { tag: ['ep.users=127.0.0.1:1'] };
 const EVERY_FIVE_SECONDS = '*/5 * * * * *';
 
 const DECLARED: Setup = { options: () => ({ minVoters: 3 }) };
@@ -299,8 +300,16 @@ const WORKLOADS: readonly Scenario[] = [
     },
   },
   {
+    name: 'an owner that does not publish a routed service',
+    setup: { isEmbedded: true, options: (at) => (at === 3 ? {} : UNREACHABLE_SERVICE) },
+    grade: 'critical',
+    alerts: ['OwnerWithoutEndpoint'],
+    says: /n3 owns shards but does not publish its endpoint/,
+    cause: (cluster) => cluster.nodes.get(2)?.signal('SIGUSR2'),
+  },
+  {
     name: 'failing routed requests',
-    setup: { isEmbedded: true },
+    setup: { isEmbedded: true, options: () => UNREACHABLE_SERVICE },
     grade: 'critical',
     alerts: ['RoutedRequestsFailing'],
     says: /Routed requests are failing on n2/,

@@ -1,7 +1,7 @@
 /**
  * An application that embeds a node without a logger. Its arguments are the package's directory, the node's options as
  * JSON, and `entities` if it hosts entities. After SIGUSR2, it sends requests through a router for a service that no
- * node publishes.
+ * node serves.
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';

@@ -3,10 +3,13 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { PortState } from '../../../src/io/transport/tcp-probe.ts';
 import { formatHealthReport, type PeerContact } from '../../../src/model/health/health-report.ts';
+import type { NodeId } from '../../../src/model/ids.ts';
+import type { RoutingStats } from '../../../src/model/node-stats.ts';
 import type { NodeView } from '../../../src/model/node-view.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
 import { HealthObserver, tcpPortsOf, watchedPeers } from '../../../src/node/health/health-observer.ts';
 import { PortChecks } from '../../../src/node/health/port-checks.ts';
-import { type FakeMember, fakeView } from '../../fake-node-handle.ts';
+import { type FakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 import { zeroStats } from '../../fake-node-stats.ts';
 
 const WORKING: PeerContact = {
@@ -24,6 +27,7 @@ class Leader {
   raftPort: PortState = 'open';
   lag = 0;
   probes = 0;
+  routing: Partial<RoutingStats> = {};
   #now = 1_000_000;
   readonly #ports = new PortChecks(async ({ port }) => {
     this.probes += 1;
@@ -51,7 +55,8 @@ class Leader {
         lastIndex: now / 100,
         lag: { n2: 0, n3: this.lag },
       };
-      const stats = { ...zero, raft, kv: { ...zero.kv, bytes: 20e6, chargedBytes: 20e6, bytesMax: 64e6 } };
+      const routing = { ...zero.routing, ...this.routing };
+      const stats = { ...zero, raft, routing, kv: { ...zero.kv, bytes: 20e6, chargedBytes: 20e6, bytesMax: 64e6 } };
       const contactWith = (node: string): PeerContact => (node === 'n3' ? this.contact : WORKING);
       text =
         formatHealthReport(this.#observer.observe({ view: this.view, stats, now, contactWith, isRequested })) ?? '';
@@ -153,5 +158,52 @@ describe('the watched ports', () => {
   it('exclude client ports that are published on another host', () => {
     const [, , n3] = new Leader({ tags: { 'ep.client': 'balancer.example:2379' } }).view.members;
     assert.ok(tcpPortsOf(n3 ?? assert.fail(), []).every(({ service }) => service !== 'etcd'));
+  });
+});
+
+describe('a missing endpoint', () => {
+  const PUBLISHED = { 'ep.shop': '127.0.0.1:8080' };
+
+  /** n1 routes `shop`, which n2 publishes. */
+  function routingShop(n3: Partial<FakeMember> = {}, owners = ['n1', 'n2', 'n3']): Leader {
+    const leader = new Leader();
+    const members = [{ name: 'n1' }, { name: 'n2', tags: PUBLISHED }, { name: 'n3', ...n3 }];
+    leader.view = { ...fakeView({ id: 'n1', leader: 'n1', members }), shardMap: fakeShardMap(owners, 12) };
+    leader.routing = { services: ['shop'] };
+    return leader;
+  }
+
+  it('is reported after the time that a start may take, until the router is closed', async () => {
+    const leader = routingShop();
+    assert.equal(await leader.after(5), '');
+    assert.equal(await leader.after(1), 'noEndpoint=n3/shop');
+    leader.routing = {};
+    assert.equal(await leader.after(1), '');
+  });
+
+  it('is not reported for a node that publishes it, owns no shards or is leaving', async () => {
+    for (const leader of [
+      routingShop({ tags: PUBLISHED }),
+      routingShop({}, ['n1', 'n2']),
+      routingShop({ status: 'leaving' }),
+    ])
+      assert.doesNotMatch(await leader.after(60), /noEndpoint/);
+  });
+
+  it('is reported in a cluster with placement rules only while requests fail for it', async () => {
+    const leader = routingShop();
+    const pins = [{ from: 0, to: 3, node: 'n3' as NodeId }];
+    leader.view = { ...leader.view, shardSettings: { ...DEFAULT_SHARD_SETTINGS, pins } };
+    assert.equal(await leader.after(60), '');
+    const trouble = { service: 'shop', destination: 'n3', waits: 1, waitedMs: 5_000, retries: 0, errors: 1 };
+    leader.routing = { services: ['shop'], troubles: [{ ...trouble, lastError: 'no-endpoint' }] };
+    assert.equal(await leader.after(6), 'noEndpoint=n3/shop');
+    assert.equal(await leader.after(300), '');
+  });
+
+  it('is repeated by the node that it concerns, but not by others', async () => {
+    const leader = routingShop({ tags: { 'fn.health': 'noEndpoint=n1/shop,n2/bank' } });
+    leader.routing = {};
+    assert.equal(await leader.after(1), 'noEndpoint=n1/shop');
   });
 });
