@@ -3,13 +3,12 @@
  * with different values of `PORT`, and send `POST /users/ID/visits` to any of them.
  */
 import { createServer, type IncomingMessage } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
 import express from 'express';
 import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter } from 'funknode/routing';
 
-/** Longer than a load balancer takes to remove this server, and than an idle connection stays open (5 to 6 s). */
-const DRAIN_MS = 10_000;
+/** In production, longer than a load balancer takes to remove this server, and than an idle connection stays open. */
+const DRAIN_MS = process.env['NODE_ENV'] === 'production' ? 10_000 : 0;
 const port = Number(process.env['PORT'] ?? 8080);
 const node = new FunkNode({
   clusterName: 'express',
@@ -35,18 +34,8 @@ const router = new ShardRouter(node, { service: 'users' });
 const routing = new HttpRouting(router);
 const server = createServer(routing.handler(shardOf, (request, response) => app(request, response)));
 
-async function shutDown(drainMs: number): Promise<void> {
-  // 1. Keep serving, but ask the clients to reconnect, which takes them to other servers.
-  server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'));
-  await sleep(drainMs);
-  // 2. Hand over the shards. The other nodes forward requests to this one until that is done.
-  await node.stop();
-  // 3. Finish the requests in progress. The process then exits.
-  server.close();
-}
-
-process.once('SIGTERM', () => void shutDown(DRAIN_MS));
-process.once('SIGINT', () => void shutDown(0));
+process.once('SIGTERM', () => void routing.shutDown(server, { drainMs: DRAIN_MS }));
+process.once('SIGINT', () => void routing.shutDown(server, { drainMs: 0 }));
 server.listen(port, node.config.interface.address);
 await node.setEndpoint('users', { port });
 console.log(`listening on port ${port}`);

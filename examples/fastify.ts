@@ -3,13 +3,12 @@
  * with different values of `PORT`, and send `POST /users/ID/visits` to any of them.
  */
 import { createServer, type IncomingMessage } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
 import Fastify from 'fastify';
 import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter } from 'funknode/routing';
 
-/** Longer than a load balancer takes to remove this server, and than an idle connection stays open (5 to 6 s). */
-const DRAIN_MS = 10_000;
+/** In production, longer than a load balancer takes to remove this server, and than an idle connection stays open. */
+const DRAIN_MS = process.env['NODE_ENV'] === 'production' ? 10_000 : 0;
 const port = Number(process.env['PORT'] ?? 8080);
 const node = new FunkNode({
   clusterName: 'fastify',
@@ -38,12 +37,7 @@ app.post<{ Params: { id: string } }>('/users/:id/visits', (request) => ({
 }));
 
 async function shutDown(drainMs: number): Promise<void> {
-  // 1. Keep serving, but ask the clients to reconnect, which takes them to other servers.
-  app.server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'));
-  await sleep(drainMs);
-  // 2. Hand over the shards. The other nodes forward requests to this one until that is done.
-  await node.stop();
-  // 3. Finish the requests in progress. The process then exits.
+  await routing.shutDown(app.server, { drainMs });
   await app.close();
 }
 

@@ -72,10 +72,7 @@ class CounterService {
 
   /** Moves the shards first, while the server still accepts requests, and then closes the server. */
   async stop(): Promise<void> {
-    await this.node.stop();
-    this.#routing?.close();
-    this.#router?.close();
-    this.#server.close();
+    await this.#routing?.shutDown(this.#server, { drainMs: 0 });
   }
 
   #increment(name: string, { shard, epoch }: Ownership): string {

@@ -4,14 +4,13 @@
  * Nothing is stored; chat.ts shows rooms that survive their process.
  */
 import { createServer, type IncomingMessage } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter } from 'funknode/routing';
 import { type WebSocket, WebSocketServer } from 'ws';
 
 const SERVICE_RESTART = 1012;
-/** Longer than a load balancer takes to remove this server. */
-const DRAIN_MS = 10_000;
+/** In production, longer than a load balancer takes to remove this server. */
+const DRAIN_MS = process.env['NODE_ENV'] === 'production' ? 10_000 : 0;
 const port = Number(process.env['PORT'] ?? 8080);
 const node = new FunkNode({
   clusterName: 'ws',
@@ -53,16 +52,7 @@ server.on(
   ),
 );
 
-async function shutDown(drainMs: number): Promise<void> {
-  // 1. Keep serving until new connections go to other servers, so that clients do not reconnect to this one.
-  await sleep(drainMs);
-  // 2. Hand over the rooms, which disconnects their members.
-  await node.stop();
-  // 3. Drop the connections that this process relays to other owners. Their clients must reconnect too.
-  process.exit();
-}
-
-process.once('SIGTERM', () => void shutDown(DRAIN_MS));
-process.once('SIGINT', () => void shutDown(0));
+process.once('SIGTERM', () => void routing.shutDown(server, { drainMs: DRAIN_MS }));
+process.once('SIGINT', () => void routing.shutDown(server, { drainMs: 0 }));
 await node.setEndpoint('rooms', { port });
 console.log(`listening on port ${port}`);

@@ -25,6 +25,7 @@ export {
   type ServiceRoutes,
 } from './servers/routing/grpc-routing.ts';
 export { HttpRouting, type HttpRoutingOptions, type ShardOf } from './servers/routing/http-routing.ts';
+export type { ShutDownOptions } from './servers/routing/http-shutdown.ts';
 export type { OwnerTls, OwnerTlsSettings } from './servers/routing/owner-connections.ts';
 export type { TlsServer } from './servers/routing/server-certificates.ts';
 export { type KnownOwner, RouteAbandonedError, RouteError } from './api/routing/route-error.ts';

@@ -188,6 +188,7 @@ export class FakeNodeHandle extends NodeHandle {
     },
     drain: () => this.enter('Draining'),
     undrain: () => this.enter('Operational'),
+    stopServing: () => this.enter('Stopping'),
     takePermit: (permit) => {
       this.#requirePermitOf(permit.holder);
       this.#lastIndex += 1;

@@ -4,7 +4,6 @@
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter } from 'funknode/routing';
 
@@ -37,21 +36,12 @@ function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>): number | undefined
   return id === undefined ? undefined : router.shardOf(decodeURIComponent(id));
 }
 
+const routing = new HttpRouting(router);
 const server = createServer(
-  new HttpRouting(router).handler(shardOf, (request, response) => response.end(`${node.id} served ${request.url}\n`)),
+  routing.handler(shardOf, (request, response) => response.end(`${node.id} served ${request.url}\n`)),
 );
-
-async function shutDown(): Promise<void> {
-  // 1. Keep serving, but ask the clients to reconnect, which takes them to other pods.
-  server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'));
-  await sleep(DRAIN_MS);
-  // 2. Hand over the shards. The other nodes forward requests to this one until that is done.
-  await node.stop();
-  // 3. Finish the requests in progress. The process then exits.
-  server.close();
-}
 
 server.listen(PORT);
 await node.setEndpoint('users', { port: PORT });
 await stopRequested;
-await shutDown();
+await routing.shutDown(server, { drainMs: DRAIN_MS });

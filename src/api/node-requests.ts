@@ -62,6 +62,8 @@ export interface NodeRequests {
   stepDown(input: { readonly to?: NodeId | undefined }): void;
   drain(input: object): void;
   undrain(input: object): void;
+  /** Begins a stop, and responds once the node no longer serves shards. Only `FunkNode.stop` may send it. */
+  stopServing(input: object): void;
   takePermit(input: PermitRequest): void;
   releasePermit(input: { readonly holder: string }): void;
   pause(input: { readonly holder: string; readonly reason: string; readonly forMs: number }): void;
@@ -144,6 +146,7 @@ const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
   stepDown: { to: optional(nodeId) },
   drain: {},
   undrain: {},
+  stopServing: {},
   takePermit: { holder: text, node: nodeId, leaseMs: count },
   releasePermit: { holder: text },
   pause: { holder: text, reason: text, forMs: count },

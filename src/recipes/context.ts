@@ -2,6 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv.ts';
+import { onAbort } from '../api/abortable.ts';
 import { CallOrder } from '../api/call-order.ts';
 import { timersOf } from '../api/timers-of.ts';
 import { UnreachableError } from '../client/client-errors.ts';
@@ -10,6 +11,7 @@ import type { Timers } from '../model/ports/timers.ts';
 import { recipePrefix } from '../model/recipe-keys.ts';
 import { CoordinationClosedError, LostError } from './errors.ts';
 import type { Clocks } from './lease-clock.ts';
+import { type AbortWork, RunningWork } from './running-work.ts';
 import type { ScheduleDefinition } from './schedule/schedule.ts';
 import { manyListeners, Session } from './session.ts';
 import { stallReporter } from './stall-reports.ts';
@@ -48,12 +50,16 @@ export class Context {
   /** A human-readable name for this process. It is stored as the value of the keys that the process holds. */
   readonly me: string = `${hostname()}:${process.pid}`;
   readonly order: CallOrder<LaneWrite> = new CallOrder(() => this.clocks.monotonic());
+  /** The default for `stopTimeoutMs`. */
+  readonly stopTimeoutMs: number = JOBS_WAIT_MS;
+  readonly #work: RunningWork;
   readonly #warnedOf: Set<string> = new Set();
   readonly #deps: ContextDependencies;
   readonly #closed: AbortController = manyListeners(new AbortController());
   /** The work that `close` waits for. */
   readonly #unfinished: Set<Promise<unknown>> = new Set();
   readonly #closing: AbortController = manyListeners(new AbortController());
+  readonly #released: AbortController = manyListeners(new AbortController());
   readonly #jobs: Set<() => void> = new Set();
   #stopWaitingForJobs: (() => void) | undefined;
   #closure: Promise<void> = Promise.resolve();
@@ -66,6 +72,7 @@ export class Context {
   constructor(parts: ContextDependencies) {
     this.#deps = parts;
     this.store = parts.store;
+    this.#work = new RunningWork(parts.namespace);
     this.store.onReplaced = () => this.#session?.onStoreReplaced();
   }
 
@@ -77,6 +84,18 @@ export class Context {
   /** A signal that is aborted as soon as `close` is called. Running jobs can use the store until `closed` follows. */
   get closing(): AbortSignal {
     return this.#closing.signal;
+  }
+
+  /**
+   * A signal that is aborted when the lease is given up for good. That happens together with `closed`, or earlier if
+   * the node stops.
+   */
+  get released(): AbortSignal {
+    return this.#released.signal;
+  }
+
+  get work(): RunningWork {
+    return this.#work;
   }
 
   /** Whether `close` has finished. */
@@ -132,6 +151,9 @@ export class Context {
    * rejects the request.
    */
   async session(): Promise<Session> {
+    // A rejection that the application does not handle would end the process before its node has left the cluster.
+    if (this.released.aborted && !this.closed.aborted)
+      await new Promise<void>((resolve) => void onAbort(this.closed, resolve));
     this.closed.throwIfAborted();
     if (this.#session?.held() === true) return this.#session;
     this.#opening ??= this.#open().finally(() => {
@@ -214,14 +236,30 @@ export class Context {
   }
 
   /**
-   * Makes `close` wait for a running job, until the returned function is called. `onClosing` must tell the job to stop.
+   * Makes `close` and a stopping node wait for a running job, until the returned function is called. `onClosing` must
+   * tell the job to stop.
    */
-  keepOpen(onClosing: () => void): () => void {
+  keepOpen(onClosing: () => void, abort?: AbortWork): () => void {
+    const endWork = this.work.add(abort);
     this.#jobs.add(onClosing);
     return () => {
+      endWork();
       this.#jobs.delete(onClosing);
       if (this.#jobs.size === 0) this.#stopWaitingForJobs?.();
     };
+  }
+
+  /** Resolves when the running work has finished, or after `limitMs`. */
+  awaitWork(limitMs: number): Promise<void> {
+    return this.awaitAll([this.work.whenIdle()], limitMs);
+  }
+
+  /** Revokes the lease. Calls that need a new one wait until `close` rejects them. */
+  async release(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
+    this.#released.abort(closedError());
+    // A lease that is granted even later has no keys, and expires. An error goes to the caller that opened the session.
+    if (this.#opening !== undefined) await this.awaitAll([this.#opening], CLOSE_WAIT_MS);
+    await this.#session?.close(() => this.awaitAll([...this.#unfinished], waitMs));
   }
 
   /** With a `waitMs` of 0, it does not wait for jobs either. */
@@ -232,7 +270,7 @@ export class Context {
   }
 
   async #close(waitMs: number): Promise<void> {
-    this.#closing.abort(new CoordinationClosedError('the Coordination instance was closed'));
+    this.#closing.abort(closedError());
     for (const onClosing of this.#jobs) onClosing();
     if (waitMs > 0 && this.#jobs.size > 0)
       await new Promise<void>((resolve) => {
@@ -243,18 +281,18 @@ export class Context {
         };
       });
     this.#closed.abort(this.closing.reason);
-    // A lease that is granted even later has no keys, and expires. An error goes to the caller that opened the session.
-    if (this.#opening !== undefined) await this.#awaitAll([this.#opening], CLOSE_WAIT_MS);
-    await this.#session?.close(() => this.#awaitAll([...this.#unfinished], waitMs));
+    await this.release(waitMs);
     this.#isDisconnected = true;
     this.store.close();
   }
 
-  async #awaitAll(work: readonly Promise<unknown>[], limitMs: number): Promise<void> {
+  /** Resolves when all promises have settled, or after `limitMs`. */
+  async awaitAll(work: readonly Promise<unknown>[], limitMs: number): Promise<void> {
+    const settled = Promise.allSettled(work);
     if (limitMs === 0 || work.length === 0) return;
     await new Promise<void>((resolve) => {
       const timer = this.timers.after(limitMs, resolve);
-      void Promise.allSettled(work).then(() => {
+      void settled.then(() => {
         timer.cancel();
         resolve();
       });
@@ -273,6 +311,10 @@ export class Context {
     if (this.#isDisconnected) await this.#session.close();
     return this.#session;
   }
+}
+
+function closedError(): CoordinationClosedError {
+  return new CoordinationClosedError('the Coordination instance was closed, or its node was stopped');
 }
 
 function newLeaseId(): LeaseId {

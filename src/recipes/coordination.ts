@@ -40,6 +40,7 @@ import { RETRY_CHECKS } from './retry-policy.ts';
 import { Schedule, type ScheduledJob, type ScheduleOptions } from './schedule/schedule.ts';
 import { announce, track } from './services.ts';
 import { type Service, Singleton, type SingletonOptions } from './locks/singleton.ts';
+import { stopWithNode } from './stop-with-node.ts';
 import { localProcessesFor, resolveSource, SOURCE, type StoreSource } from './store/source.ts';
 import { type Transaction, transaction, type TransactionOptions } from './transaction.ts';
 import { WAIT_CHECKS, WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
@@ -57,6 +58,11 @@ export interface CoordinationOptions {
    * none.
    */
   readonly credentials?: ClusterCredentials;
+  /**
+   * How long `node.stop()` waits for running jobs, scheduled runs and singletons before it aborts them, in
+   * milliseconds. It applies only if the source is a `FunkNode`. Default: 10,000, or 3,000 in a test cluster.
+   */
+  readonly stopTimeoutMs?: number;
 }
 
 const TTL_MS = 10_000;
@@ -240,6 +246,8 @@ export class Coordination implements AsyncDisposable {
   /**
    * Releases everything that this coordination holds, and disconnects. Any active iterators over changes complete. If
    * queue items are being worked on, it first aborts their signals and waits up to 10 seconds for them.
+   *
+   * A coordination that was created on a `FunkNode` also closes when `node.stop()` is called, after its running work.
    */
   close(): Promise<void> {
     return this.#context.close();
@@ -264,23 +272,22 @@ export class Coordination implements AsyncDisposable {
  */
 export function coordination(source: StoreSource, options: CoordinationOptions): Coordination {
   const ttl = optional(wholeNumber(TTL_MS_MIN, TTL_MS_MAX));
-  checkCall(
-    { source: SOURCE, options: optionFields({ namespace: text, ttlMs: ttl, credentials: optional(CREDENTIALS) }) },
-    source,
-    options,
-  );
+  const stopTimeoutMs = optional(wholeNumber(0, TTL_MS_MAX));
+  const fields = optionFields({ namespace: text, ttlMs: ttl, credentials: optional(CREDENTIALS), stopTimeoutMs });
+  checkCall({ source: SOURCE, options: fields }, source, options);
   const { namespace, ttlMs = TTL_MS } = options;
   if (namespace === '') throw new InvalidArgumentError('options.namespace must not be empty');
   const find = resolveSource(source, options.credentials);
   const settings = { namespace, ttlSeconds: Math.ceil(ttlMs / 1_000) };
   const inTestCluster = (source as { readonly [OPEN_CONTEXT]?: OpenContext })[OPEN_CONTEXT]?.(settings);
-  return new Coordination(
+  const context =
     inTestCluster ??
       new Context({
         store: new EtcdStore(find),
         clocks: new SystemClock(),
         processes: localProcessesFor(source),
         ...settings,
-      }),
-  );
+      });
+  stopWithNode(source, context, options.stopTimeoutMs ?? context.stopTimeoutMs);
+  return new Coordination(context);
 }

@@ -164,7 +164,7 @@ export class EphemeralKey implements AsyncDisposable {
   #keep(hold: Hold): void {
     this.#hold = hold;
     const onLost = (): void => {
-      if (this.#context.closed.aborted) return;
+      if (this.#context.released.aborted) return;
       callGuarded(`onLost of ${this.key}`, () => this.#options.onLost?.(hold.signal.reason as LostError));
       void this.#restore();
     };

@@ -25,7 +25,7 @@ export function stallReporter(context: Context, what: string, onError?: ErrorLis
   const report = errorReporter(what, onError && AsyncResource.bind(onError));
   let reported: Reported | undefined;
   return (error) => {
-    if (error instanceof LostError || context.closing.aborted) return;
+    if (error instanceof LostError || context.closing.aborted || context.released.aborted) return;
     reported ??= onError === undefined ? warningsOf(context) : new Map();
     const now = context.clocks.monotonic();
     for (const [cause, at] of reported) if (now - at >= REPEAT_AFTER_MS) reported.delete(cause);

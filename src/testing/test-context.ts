@@ -6,11 +6,22 @@ import { Context, type ContextDependencies } from '../recipes/context.ts';
 import { CronExpression } from '../recipes/schedule/cron.ts';
 import type { Clocks } from '../recipes/lease-clock.ts';
 import type { ScheduleDefinition } from '../recipes/schedule/schedule.ts';
+import type { RunningWork } from '../recipes/running-work.ts';
 import type { Session } from '../recipes/session.ts';
 import { Timetable } from '../recipes/schedule/timetable.ts';
+import type { ClusterClock } from './cluster-clock.ts';
 import type { ScheduleControl, Schedules } from './schedules.ts';
 
+interface TestEnvironment {
+  readonly node: FunkNode;
+  readonly schedules: Schedules;
+  readonly clocks: Clocks;
+  readonly clusterClock: ClusterClock;
+}
+
 export class TestContext extends Context {
+  /** A job that a test has left blocked must not exceed the test runner's timeout, which is often 5 s. */
+  override readonly stopTimeoutMs: number = 3_000;
   /** The latest session's lease. All locks and ephemeral keys are attached to it. */
   lease: LeaseId | undefined;
   /** The leases from `grantTimer`, and when each is due to end. */
@@ -19,14 +30,16 @@ export class TestContext extends Context {
   readonly #parts: ContextDependencies;
   readonly #node: FunkNode;
   readonly #schedules: Schedules;
+  readonly #clusterClock: ClusterClock;
 
   /** The recipes use `clocks`, which can jump. The session uses `parts.clocks`, so that a jump does not end it. */
-  constructor(parts: ContextDependencies, node: FunkNode, schedules: Schedules, clocks: Clocks) {
+  constructor(parts: ContextDependencies, { node, schedules, clocks, clusterClock }: TestEnvironment) {
     super(parts);
     this.#parts = parts;
     this.#node = node;
     this.#schedules = schedules;
     this.#clocks = clocks;
+    this.#clusterClock = clusterClock;
   }
 
   override get clocks(): Clocks {
@@ -37,6 +50,11 @@ export class TestContext extends Context {
     const lease = await super.grantTimer(ms);
     this.timerLeases.set(lease, this.clocks.wall() + Math.ceil(ms));
     return lease;
+  }
+
+  /** The application's work runs in real time, so the stop must not skip ahead. */
+  override awaitWork(limitMs: number): Promise<void> {
+    return this.#clusterClock.hold(super.awaitWork(limitMs), this.closed);
   }
 
   override async session(): Promise<Session> {
@@ -74,6 +92,14 @@ class ScheduleContext extends Context {
 
   override get closed(): AbortSignal {
     return this.#parent.closed;
+  }
+
+  override get released(): AbortSignal {
+    return this.#parent.released;
+  }
+
+  override get work(): RunningWork {
+    return this.#parent.work;
   }
 
   override get isDisconnected(): boolean {

@@ -108,12 +108,10 @@ export class TestNode {
   }
 
   #openContext(options: Parameters<OpenContext>[0], schedules: Schedules): TestContext {
-    const { clock } = this.environment;
+    const { clock, clusterClock } = this.environment;
     const context = new TestContext(
       { ...options, store: this.createStore(), clocks: clock, timers: clock },
-      this.node,
-      schedules,
-      this.#applicationClocks,
+      { node: this.node, schedules, clocks: this.#applicationClocks, clusterClock },
     );
     this.contexts.add(context);
     if (this.#isEnded) void context.close();

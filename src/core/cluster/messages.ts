@@ -199,6 +199,8 @@ export type ClusterRequest =
   /** With `inParts`, a large image is returned as `parts` instead of `copy.image`. */
   | { readonly kind: 'copy'; readonly inParts?: boolean }
   | { readonly kind: 'gossip'; readonly request: GossipRequest }
+  /** Performs the steps of `leave` until the node no longer serves shards. A `leave` request continues from there. */
+  | { readonly kind: 'stopServing' }
   /**
    * Stops the node gracefully by moving its shards to other nodes, giving up its vote, and leaving the gossip network.
    * The reply is the last effect.

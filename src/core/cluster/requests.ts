@@ -94,7 +94,7 @@ type LeaderRequest =
 interface RequestsContext extends Pick<BaseContext, 'check' | 'serf'> {
   readonly earlyBroadcasts: Pick<EarlyBroadcasts, 'request'>;
   readonly gossip: Pick<Gossip, 'join' | 'readdress' | 'step'>;
-  readonly gracefulLeave: Pick<GracefulLeave, 'drain' | 'leave' | 'undrain'>;
+  readonly gracefulLeave: Pick<GracefulLeave, 'drain' | 'leave' | 'stopServing' | 'undrain'>;
   readonly ownMember: {
     readonly autopilot: Pick<Autopilot, 'addNode' | 'removeNode'>;
     readonly features: Pick<Features, 'enable'>;
@@ -198,6 +198,9 @@ export class Requests {
         return;
       case 'copy':
         this.#copy(requestId, request.inParts === true, now, effects);
+        return;
+      case 'stopServing':
+        gracefulLeave.stopServing(requestId, now, effects);
         return;
       case 'leave':
         gracefulLeave.leave(requestId, now, effects);

@@ -19,6 +19,7 @@ import { withAddress } from '../../config/address-wait.ts';
 import { type HostInterface, isOnMachine } from '../../config/host-interface.ts';
 import { withInterface } from '../../config/options/endpoints.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { OwnParts } from './own-parts.ts';
 import { OwnServices } from './own-services.ts';
 import { NodeGossip } from './node-gossip.ts';
 import { HOOKS, NODE_ARGUMENTS } from './node-arguments.ts';
@@ -59,6 +60,8 @@ const SESSIONS_CLOSE_MS = 500;
  * close while the node leaves the cluster.
  */
 const SESSIONS_HEAD_START_MS = 100;
+/** Besides the release of its shards, a node takes this long to stop serving only if its thread is stuck. */
+const STOP_SERVING_MS = 60_000;
 
 /** The application's callbacks. They are all called in the application's thread. */
 export interface FunkNodeHooks extends ShardHooks {
@@ -99,6 +102,7 @@ export class FunkNode implements AsyncDisposable {
   readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(this.#withAdmission(tags)));
   /** The functions to call when `start` has succeeded. */
   readonly #startListeners: (() => void)[] = [];
+  readonly #parts: OwnParts = new OwnParts(this, () => timersOf(this.#runner?.handle));
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
   #ownerships: Ownerships | undefined;
@@ -108,6 +112,7 @@ export class FunkNode implements AsyncDisposable {
   /** The ID is cached because it never changes, and reading it from the node's thread takes tens of microseconds. */
   #id: NodeId | undefined;
   #starting: Promise<void> | undefined;
+  #hasStarted = false;
   #stopping: Promise<void> | undefined;
 
   /**
@@ -162,11 +167,13 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
-   * Leaves the cluster gracefully. The node hands over its shards, transfers leadership, leaves gossip, and then closes
-   * everything. A voter keeps its vote unless a spare replaces it or the cluster must shrink to keep its quorum (see
-   * `minVoters`).
+   * Stops the node and everything that was built on it, and leaves the cluster gracefully. Queue workers and schedules
+   * take no new work, singletons are handed over, and running work gets the coordination's `stopTimeoutMs` to finish.
+   * The node then hands over its shards, releases the coordinations' leases, transfers leadership, leaves gossip, and
+   * closes everything. A voter keeps its vote unless a spare replaces it or the cluster must shrink to keep its quorum
+   * (see `minVoters`).
    *
-   * Stopping normally takes less than a second. It takes less than 1.6 s when the nodes are workers on one machine, or
+   * Without running work, stopping normally takes less than a second. It takes less than 1.6 s when the nodes are workers on one machine, or
    * when all nodes stop together. In the worst case, leaving takes 13 s, and closing each component takes 8 s. A slow
    * release of shards adds up to `releaseTimeout`, and a voter that the quorum depends on waits up to
    * `replacementTimeout` for a spare node. It is safe to call this method at any time, and more than once.
@@ -174,7 +181,7 @@ export class FunkNode implements AsyncDisposable {
   stop(): Promise<void> {
     this.#stopRequested.abort(new NotRunningError('the node was stopped before it had an address'));
     this.#stopping ??= this.#stop();
-    return this.#stopping;
+    return this.#parts.isEmpty ? this.#stopping : this.#parts.awaitStop(this.#stopping);
   }
 
   /**
@@ -491,6 +498,7 @@ export class FunkNode implements AsyncDisposable {
   async #tryStart(runner: NodeRunner): Promise<boolean> {
     try {
       await runner.start();
+      this.#hasStarted = true;
       this.#warnings?.onStarted();
       return true;
     } catch (error) {
@@ -553,11 +561,18 @@ export class FunkNode implements AsyncDisposable {
 
   async #stop(): Promise<void> {
     const runner = await this.#opening?.catch(() => undefined);
+    if (!this.#parts.isEmpty) {
+      await this.#parts.finishWork();
+      const limitMs = STOP_SERVING_MS + (this.#config.releaseTimeoutMs ?? 0);
+      if (this.#hasStarted) await settledWithin(this.handle.ask('stopServing', {}), limitMs);
+      await this.#parts.release();
+    }
     if (this.#runner?.handle !== undefined) {
       const isAlone = this.members.filter(({ status }) => status === 'alive').length <= 1;
       await settledWithin(this.kv.close(), isAlone ? SESSIONS_CLOSE_MS : SESSIONS_HEAD_START_MS);
     }
     await runner?.stop();
+    this.#parts.disposeSoon();
   }
 }
 

@@ -37,19 +37,22 @@ export async function once(context: Context, name: string, job: OnceJob, options
     waiting,
   );
   let mustRun = false;
+  // The caller gets the error if the job outlasts the node.
+  const endWork = context.work.add();
   try {
     const meanwhile = await readResult();
     if (meanwhile !== undefined) return meanwhile;
     mustRun = true;
     return await run(context, job, turn, doneKey);
   } finally {
+    endWork();
     await (mustRun ? turn.release() : waiting.cleanUp(turn.release()));
   }
 }
 
 /** A job that has completed is recorded whatever it returns, because it would otherwise run again. */
 async function run(context: Context, job: OnceJob, turn: Hold, doneKey: string): Promise<OnceResult> {
-  const returned: unknown = (await job(turn)) ?? '';
+  const returned: unknown = (await context.work.call(job, turn)) ?? '';
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
   const record = async (text: string, problem: string): Promise<OnceResult> => {

@@ -1,7 +1,8 @@
 /** Runs a service in one of the participating processes at a time. */
+import { onAbort } from '../../api/abortable.ts';
 import type { Context } from '../context.ts';
 import { LostError } from '../errors.ts';
-import { errorReporter } from '../failure-reports.ts';
+import { type ErrorListener, errorReporter } from '../failure-reports.ts';
 import type { Hold, Term } from '../hold.ts';
 import { takeTurn } from './wait-queue.ts';
 import { isOutage, pause } from '../store/outage-retry.ts';
@@ -40,7 +41,10 @@ export class Singleton implements AsyncDisposable {
   constructor(context: Context, name: string, service: Service, options: SingletonOptions = {}) {
     this.#context = context;
     this.name = name;
-    this.#done = this.#run(service, options);
+    const { stopping } = context.work;
+    if (stopping.aborted) this.#ended.abort();
+    const stopListening = onAbort(stopping, () => this.#ended.abort());
+    this.#done = this.#run(service, options).finally(stopListening);
   }
 
   /** Returns true if this process is currently allowed to run the service. */
@@ -71,7 +75,7 @@ export class Singleton implements AsyncDisposable {
         await using turn = await takeTurn(this.#context, { ...waiter, keyPrefix }, { signal });
         this.#turn = turn;
         startedAt = clocks.monotonic();
-        await this.#serve(turn, service);
+        await this.#serve(turn, service, report);
         failures = 0;
       } catch (error) {
         // Any error that the service throws is a failure, even one that indicates an outage.
@@ -88,7 +92,8 @@ export class Singleton implements AsyncDisposable {
     }
   }
 
-  async #serve(turn: Hold, service: Service): Promise<void> {
+  async #serve(turn: Hold, service: Service, report: ErrorListener): Promise<void> {
+    const { work } = this.#context;
     const stop = new StopSignal();
     const { signal } = stop;
     const unfollow = stop.follow([turn.signal, this.#ended.signal]);
@@ -97,11 +102,14 @@ export class Singleton implements AsyncDisposable {
       unfollow();
       stop.abort(new LostError('the service was started again'));
     };
+    const endWork = work.add((errorFor) => report(errorFor(`singleton ${this.name}`)));
     try {
-      await service({ token: turn.token, signal, held: () => this.held() });
+      await work.call(service, { token: turn.token, signal, held: () => this.held() });
     } catch (error) {
       // Once its signal has been aborted, a service may throw anything.
       if (!signal.aborted) throw error;
+    } finally {
+      endWork();
     }
   }
 }

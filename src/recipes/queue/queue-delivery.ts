@@ -85,7 +85,13 @@ export class Delivery {
     this.#context = context;
     this.#queue = queue;
     this.#takenKey = queue.keys.taken + claim.id;
-    const allowClose = context.keepOpen(() => this.#stop.abort(new LostError('the Coordination instance was closed')));
+    const allowClose = context.keepOpen(
+      () => this.#stop.abort(new LostError('the Coordination instance was closed')),
+      (errorFor) => {
+        this.#stop.abort(new LostError('the node is stopping'));
+        this.report(errorFor(this.#description));
+      },
+    );
     const unguard = claim.session.guard(this.#takenKey, (error) => {
       // The key may be missing because of this delivery's own write.
       if (claim.session.signal.aborted || (this.#removing ?? this.#returning) === undefined) this.#lose(error);
@@ -132,7 +138,7 @@ export class Delivery {
       if (isInterrupted) this.#warnOfRepetition();
       else await this.#remove();
     } catch (error) {
-      if (this.#context.closed.aborted) return;
+      if (this.#context.released.aborted) return;
       if (!isOutage(error)) throw error;
       this.report(error);
     } finally {
@@ -187,7 +193,8 @@ export class Delivery {
   }
 
   #warnOfRepetition(): void {
-    if (this.#isConfirmed) return;
+    // A stopping node has already reported the abort.
+    if (this.#isConfirmed || !this.#context.closing.aborted) return;
     this.#context.warnOnce(
       'interrupted job',
       `${this.#description} will run again, because its job checks for cancellation and returned after close() had aborted it: call item.done() when the work is complete, throw if it is not, or await worker.close() first`,
@@ -241,7 +248,7 @@ export class Delivery {
       if (this.#isClaimed) return this.#end(await this.#record(outcome));
     } catch (problem) {
       // The attempt has already been counted, so only its back-off and its error message are lost.
-      if (!isOutage(problem) && !this.#context.closed.aborted) this.report(problem);
+      if (!isOutage(problem) && !this.#context.released.aborted) this.report(problem);
     }
     await session.remove(this.#takenKey, token, unchanged(this.#takenKey, token));
     this.#end(0);

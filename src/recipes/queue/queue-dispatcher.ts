@@ -147,12 +147,14 @@ export class QueueDispatcher {
   }
 
   async #run(onUnused: () => void): Promise<void> {
-    const { closing } = this.#context;
+    const { closing, work } = this.#context;
     const onClosing = (): void => this.#rejectAll(closing.reason);
     const stopListening = onAbort(closing, onClosing);
+    const stopWaking = onAbort(work.stopping, () => this.#wake?.());
     while (!closing.aborted) {
       try {
-        if (this.#consumers.size > 0) await this.#step(await this.#context.session());
+        if (work.stopping.aborted) await this.#standBy();
+        else if (this.#consumers.size > 0) await this.#step(await this.#context.session());
         else if (this.#wanting !== undefined) await this.#withdraw(this.#wanting);
         else if (this.#deliveries > 0) await this.#sleep(Number.POSITIVE_INFINITY);
         else if (!(await this.#sleep(LINGER_MS)) && this.#consumers.size === 0) break;
@@ -163,15 +165,26 @@ export class QueueDispatcher {
       }
     }
     stopListening();
+    stopWaking();
     onClosing();
     this.#view?.close();
     onUnused();
   }
 
+  /** While the node is stopping, the consumers wait as if the queue were empty. */
+  async #standBy(): Promise<void> {
+    this.#view?.close();
+    this.#view = undefined;
+    for (const consumer of this.#expired.keys()) this.#timeOut(consumer);
+    // If the withdrawal fails, the request is deleted with the lease.
+    if (this.#wanting !== undefined) await this.#withdraw(this.#wanting).catch(() => undefined);
+    else await this.#sleep(Number.POSITIVE_INFINITY);
+  }
+
   /** Performs the next request that the consumers need, or waits for a change. */
   async #step(session: Session): Promise<void> {
     const view = this.#view;
-    if (this.#consumers.size === 0) return;
+    if (this.#consumers.size === 0 || this.#context.work.stopping.aborted) return;
     if (view?.end?.error !== undefined) throw view.end.error;
     if (view === undefined || view.end !== undefined || view.lease !== session.lease) return await this.#load(session);
     if (view.revision < this.#awaited) return await this.#catchUp(view);

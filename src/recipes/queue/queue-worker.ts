@@ -68,7 +68,8 @@ export class QueueWorker implements AsyncDisposable {
   }
 
   get #isOver(): boolean {
-    return this.#stopped.signal.aborted || this.#deps.context.closing.aborted;
+    const { closing, work } = this.#deps.context;
+    return this.#stopped.signal.aborted || closing.aborted || work.stopping.aborted;
   }
 
   async #run(job: QueueJob): Promise<void> {
@@ -107,7 +108,7 @@ export class QueueWorker implements AsyncDisposable {
   #runWithTimeout(job: QueueJob, delivery: Delivery): Promise<TimedOutError | undefined> {
     const { context, settings } = this.#deps;
     const timeoutMs = this.#timeoutMs;
-    const result = Promise.resolve(job(new QueueItem(delivery))).then(() => undefined);
+    const result = context.work.call(job, new QueueItem(delivery)).then(() => undefined);
     if (timeoutMs === undefined) return result;
     return new Promise((resolve, reject) => {
       const timer = context.timers.after(timeoutMs, () =>

@@ -53,7 +53,7 @@ class CronTask {
 
 export function nodeCron(context: Context): RunCoordinator {
   const tasks = new Map<string, CronTask>();
-  const runs = new Map<string, { readonly task: CronTask; readonly attempt: Attempt }>();
+  const runs = new Map<string, { readonly task: CronTask; readonly attempt: Attempt; readonly end: () => void }>();
   return {
     async shouldRun(key): Promise<boolean> {
       const [, name = '', time = ''] = KEY.exec(key) ?? [];
@@ -62,8 +62,17 @@ export function nodeCron(context: Context): RunCoordinator {
         throw new InvalidArgumentError(`"${key}" does not end with a time: node-cron 4.3 or newer is required`);
       const task = tasks.get(name) ?? new CronTask(context, name);
       tasks.set(name, task);
-      const attempt = await task.claim(at);
-      if (attempt !== undefined) runs.set(key, { task, attempt });
+      // After `close`, the claim rejects.
+      if (context.work.stopping.aborted && !context.closed.aborted) return false;
+      const report = errorReporter(`node-cron task ${name}`);
+      const end = context.work.add((errorFor) => report(errorFor(`the run of ${name} at ${time}`)));
+      let attempt: Attempt | undefined;
+      try {
+        attempt = await task.claim(at);
+      } finally {
+        if (attempt === undefined) end();
+        else runs.set(key, { task, attempt, end });
+      }
       return attempt !== undefined;
     },
     async onComplete(key): Promise<void> {
@@ -73,6 +82,7 @@ export function nodeCron(context: Context): RunCoordinator {
         // node-cron handles the task's errors itself, and does not report the outcome.
         await run?.task.keys.finish(run.attempt, { state: 'done' });
       } finally {
+        run?.end();
         await run?.attempt.hold.release();
       }
     },

@@ -1,6 +1,6 @@
 /** Runs a job on a schedule. Each run takes place in one of the participating processes. */
 import { InvalidArgumentError } from '../../base/arguments.ts';
-import { abortable } from '../../api/abortable.ts';
+import { abortable, onAbort } from '../../api/abortable.ts';
 import type { Revision } from '../../model/kv.ts';
 import type { Context } from '../context.ts';
 import { CronExpression, type CronTimes } from './cron.ts';
@@ -80,6 +80,9 @@ export class Schedule implements AsyncDisposable {
   readonly #report: ErrorListener;
   readonly #reportStall: ErrorListener;
   readonly #arbiter: RunArbiter;
+  /** Aborted when no further run may start. */
+  readonly #closed: AbortController = new AbortController();
+  /** Aborted when the run in progress must stop too. */
   readonly #stopped: AbortController = new AbortController();
   readonly #done: Promise<void>;
   /**
@@ -96,6 +99,8 @@ export class Schedule implements AsyncDisposable {
   /** The revision of the run record for which this process has last corrected the next time. */
   #announcedFor: Revision | undefined;
   #isNew = true;
+  /** The scheduled time of the run whose job is running in this process. */
+  #runningAt: number | undefined;
 
   constructor(context: Context, { name, times, job }: ScheduleDefinition, options: ScheduleOptions = {}) {
     if ('timeZone' in options)
@@ -114,7 +119,18 @@ export class Schedule implements AsyncDisposable {
     this.#arbiter = new RunArbiter(context, this.#report);
     this.#handledUpTo = context.clocks.wall();
     this.#steadySince = this.#handledUpTo;
-    this.#done = this.#run();
+    const { work } = context;
+    if (work.stopping.aborted) this.#closed.abort();
+    const stopListening = onAbort(work.stopping, () => this.#closed.abort());
+    // The whole loop counts as work, because a run may be claimed just as the node begins to stop.
+    const endWork = work.add((errorFor) => {
+      this.#stopped.abort();
+      if (this.#runningAt !== undefined) this.#report(errorFor(this.#describe(this.#runningAt)));
+    });
+    this.#done = this.#run().finally(() => {
+      stopListening();
+      endWork();
+    });
   }
 
   /**
@@ -126,10 +142,24 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
+   * Stops scheduling runs in this process, and lets a run that is in progress finish. Resolves when its outcome has been
+   * recorded, or when the coordination has been closed.
+   */
+  close(): Promise<void> {
+    const { closed } = this.#context;
+    this.#closed.abort();
+    return new Promise((resolve, reject) => {
+      if (closed.aborted) resolve();
+      this.#done.then(resolve, reject).finally(onAbort(closed, resolve));
+    });
+  }
+
+  /**
    * Stops scheduling runs in this process. If a run is in progress, this aborts its `signal` and resolves when the run
    * has finished.
    */
   async stop(): Promise<void> {
+    this.#closed.abort();
     this.#stopped.abort();
     await this.#done;
   }
@@ -139,14 +169,18 @@ export class Schedule implements AsyncDisposable {
   }
 
   get #isOver(): boolean {
-    return this.#stopped.signal.aborted || this.#context.closed.aborted;
+    return this.#closed.signal.aborted || this.#isAborted;
+  }
+
+  get #isAborted(): boolean {
+    return this.#stopped.signal.aborted || this.#context.released.aborted;
   }
 
   async #run(): Promise<void> {
     for (let errors = 0; !this.#isOver; ) {
       try {
         // Make the read abortable, so that `stop` does not wait for an unreachable store.
-        const state = await abortable<ScheduleState>(this.#stopped.signal, (resolve, reject) => {
+        const state = await abortable<ScheduleState>(this.#closed.signal, (resolve, reject) => {
           this.#keys.read().then(resolve, reject);
           return () => undefined;
         });
@@ -272,14 +306,14 @@ export class Schedule implements AsyncDisposable {
    * the store, so that a job that is about to return can finish.
    */
   async #awaitOutcome({ record }: Attempt, calling: Promise<Outcome>): Promise<Outcome> {
-    const { closed } = this.#context;
+    const { released } = this.#context;
     try {
-      return await abortable<Outcome>(closed, (resolve, reject) => {
+      return await abortable<Outcome>(released, (resolve, reject) => {
         calling.then(resolve, reject);
         return () => undefined;
       });
     } catch (error) {
-      if (!closed.aborted) throw error;
+      if (!released.aborted) throw error;
       await this.#keys.read();
       return await Promise.race([calling, Promise.resolve(stoppedBy(record))]);
     }
@@ -290,9 +324,11 @@ export class Schedule implements AsyncDisposable {
     for (const earlier of this.#terms) if (!kept.includes(earlier)) earlier.detach();
     const term = new JobTerm(hold, this.#stopped.signal);
     this.#terms = [...kept, term];
+    this.#runningAt = record.at;
     try {
       const missed = this.#times.between(record.missedAfter, record.at, MISSED_MAX);
-      await this.#job(term.addTo({ at: new Date(record.at), missed, attempt: record.attempt }));
+      const run = term.addTo({ at: new Date(record.at), missed, attempt: record.attempt });
+      await this.#context.work.call(this.#job, run);
       if (!term.mayHaveEndedEarly) return { state: 'done' };
     } catch (error) {
       // Once its signal has been aborted, a job may throw anything.
@@ -302,8 +338,10 @@ export class Schedule implements AsyncDisposable {
         if (isLast) this.#reportFailure(record, describeError(error));
         return { state: 'failed', error: describeError(error), isFailure: true };
       }
+    } finally {
+      this.#runningAt = undefined;
     }
-    if (this.#isOver) return stoppedBy(record);
+    if (this.#isAborted) return stoppedBy(record);
     const error = describeError(hold.signal.reason);
     this.#reportFailure(record, error);
     return { state: 'aborted', error, isFailure: true };
@@ -315,9 +353,9 @@ export class Schedule implements AsyncDisposable {
       try {
         return await this.#keys.finish(attempt, outcome);
       } catch (error) {
-        if (!isOutage(error) || this.#isOver) throw error;
+        if (!isOutage(error) || this.#isAborted) throw error;
         this.#reportStall(error);
-        await this.#sleep(STORE_RETRY_MS);
+        await this.#sleep(STORE_RETRY_MS, this.#stopped.signal);
       }
     }
   }
@@ -354,7 +392,7 @@ export class Schedule implements AsyncDisposable {
     };
     const request = { key, rangeEnd, startRevision: revision + 1, prevKv: false };
     const unwatch = store.watch(request, onOutcome, this.#reportStall);
-    this.#stopped.signal.addEventListener('abort', wake);
+    this.#closed.signal.addEventListener('abort', wake);
     while (
       !woken.signal.aborted &&
       !this.#isOver &&
@@ -363,12 +401,12 @@ export class Schedule implements AsyncDisposable {
       isDone?.() !== true
     )
       await this.#sleep(Math.min(until - clocks.wall(), CLOCK_CHECK_MS), woken.signal);
-    this.#stopped.signal.removeEventListener('abort', wake);
+    this.#closed.signal.removeEventListener('abort', wake);
     unwatch();
     if (refusal !== undefined && !closed.aborted) throw new StoreRefusedError(refusal);
   }
 
-  async #sleep(ms: number, signal: AbortSignal = this.#stopped.signal): Promise<void> {
+  async #sleep(ms: number, signal: AbortSignal = this.#closed.signal): Promise<void> {
     // An abort only ends the sleep early, and is not an error.
     await pause(this.#context, ms, signal).catch(() => undefined);
   }

@@ -2,7 +2,7 @@
  * Routing for HTTP/1.1, with handlers for `http` servers, for their upgrade requests (WebSocket), and for fetch-style
  * servers.
  */
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { checkCall } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
@@ -12,6 +12,7 @@ import { serveFetch } from './fetch-routing.ts';
 import { serveRequest } from './handler-routing.ts';
 import type { HeaderValues } from './http-headers.ts';
 import { statusOfRefusal } from './http-refusal.ts';
+import { HttpShutdown, type ShutDownOptions } from './http-shutdown.ts';
 import { OwnerAgents } from './owner-agents.ts';
 import { askOwner, type OwnerAnswer, type OwnerRequest } from './owner-exchange.ts';
 import { type Away, requireSynchronous } from '../../api/routing/route-decision.ts';
@@ -129,6 +130,7 @@ export class HttpRouting implements Disposable {
   readonly #options: HttpRoutingOptions;
   /** Functions that close the upgraded connections. */
   readonly #upgraded: Set<() => void> = new Set();
+  readonly #shutdown: HttpShutdown;
 
   constructor(router: ShardRouter, options: HttpRoutingOptions = {}) {
     checkCall(HTTP_OPTIONS, options);
@@ -139,6 +141,7 @@ export class HttpRouting implements Disposable {
     this.#host = { router, bring: (head) => this.bring(head), behindProxy };
     this.#agents = new OwnerAgents(router, options.forwardedMax ?? FORWARDED_MAX);
     this.#options = options;
+    this.#shutdown = new HttpShutdown(router, () => this.close());
   }
 
   /** The number of open HTTP connections to shard owners. */
@@ -159,7 +162,10 @@ export class HttpRouting implements Disposable {
     const serve: typeof handle = 'use' in handle ? (request, response) => handle(request, response, undefined) : handle;
     const behindProxy = (): boolean => this.#options.behindProxy ?? countsProxies(handle);
     const host = 'use' in handle ? { ...this.#host, behindProxy } : this.#host;
-    return (request, response) => void serveRequest(host, { request, response }, shardOf, serve);
+    return (request, response) => {
+      this.#shutdown.onRequest(response);
+      void serveRequest(host, { request, response }, shardOf, serve);
+    };
   }
 
   /**
@@ -171,7 +177,10 @@ export class HttpRouting implements Disposable {
     handle: (request: IncomingMessage, socket: Duplex, head: Buffer, ownership: Ownership | undefined) => void,
   ): (request: IncomingMessage, socket: Duplex, head: Buffer) => void {
     const host = { ...this.#host, upgraded: this.#upgraded };
-    return (request, socket, head) => void serveUpgrade(host, { request, socket, head }, shardOf, handle);
+    return (request, socket, head) => {
+      this.#shutdown.onUpgrade(socket);
+      void serveUpgrade(host, { request, socket, head }, shardOf, handle);
+    };
   }
 
   /**
@@ -184,6 +193,19 @@ export class HttpRouting implements Disposable {
     handle: (request: Request, ownership: Ownership | undefined) => Response | Promise<Response>,
   ): (request: Request, connection?: unknown) => Promise<Response> {
     return (request, connection) => serveFetch(this.#host, { request, connection }, shardOf, handle);
+  }
+
+  /**
+   * Stops the server, the node and everything that was built on the node, without failing requests. Call it from your
+   * signal handler. Resolves when the server has closed. Further calls for the same server share that shutdown.
+   *
+   * 1. Queue workers and schedules take no new work, and singletons are handed over.
+   * 2. The server keeps serving for `drainMs`, and asks its clients to reconnect, which takes them to other servers.
+   * 3. Requests in progress get `graceMs` to respond, and then `node.stop()` is called.
+   * 4. The server closes. After another `graceMs`, it drops the connections that are still open.
+   */
+  shutDown(server: Server, options: ShutDownOptions): Promise<void> {
+    return this.#shutdown.run(server, options);
   }
 
   /** Aborts requests that are being forwarded to owners. The router stays open. */

@@ -14,7 +14,9 @@ import {
   recordOf,
   signal,
   text,
+  wholeNumber,
 } from '../../base/arguments.ts';
+import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import type { MethodChecks } from '../../api/checked-methods.ts';
 import { reportsStart } from '../../api/node-start.ts';
 import { count, number, signalOptions } from '../../api/shared-checks.ts';
@@ -34,6 +36,11 @@ const tlsServer: Check = kind(
   'a Node.js server or gRPC ServerCredentials',
   (value) => isObject(value) && ['setSecureContext', 'listen', '_isSecure'].some((method) => method in value),
 );
+const httpServer: Check = kind(
+  "a server from node:http or node:https, such as Fastify's app.server",
+  (value) => isObject(value) && typeof value['closeAllConnections'] === 'function',
+);
+const delay: Check = wholeNumber(0, TIMER_MS_MAX);
 const handlers: ArgumentChecks = { shardOf: callback, handle: callback };
 
 /** Argument checks for the `ShardRouter` constructor. */
@@ -79,6 +86,7 @@ export const HTTP_OPTIONS: ArgumentChecks = {
 export const HTTP_ARGUMENTS: MethodChecks<HttpRouting> = {
   rejecting: {
     bring: { head: fields({ method: text, url: text, header: callback, headers: object, shardOf: callback, signal }) },
+    shutDown: { server: httpServer, options: optionFields({ drainMs: delay, graceMs: optional(delay) }) },
   },
   throwing: { handler: handlers, upgrade: handlers, fetch: handlers },
 };

@@ -198,6 +198,11 @@ export class ShardRouter implements Disposable {
     return { handle, table, facts, overdue, load: new LoadCounter(handle) };
   }
 
+  /** @internal */
+  get node(): RoutedNode {
+    return this.#node;
+  }
+
   /** The node's ID, or an empty string until it has started. */
   get self(): string {
     return this.#attachment?.facts.self ?? '';

@@ -24,7 +24,8 @@ const WAIT_MS = 60_000;
 const SERVICE_RESTART = 1012;
 const servers: readonly ChildProcess[] = HOSTS.map((at) => {
   const home = tempDir('example');
-  const env = { ...process.env, HOME: home, XDG_STATE_HOME: home, XDG_DATA_HOME: home, TMPDIR: home, NIC: 'eth0' };
+  const homes = { HOME: home, XDG_STATE_HOME: home, XDG_DATA_HOME: home, TMPDIR: home };
+  const env = { ...process.env, ...homes, NIC: 'eth0', NODE_ENV: 'production' };
   const words = ['netns', 'exec', namespaceOf(prefix, at), process.execPath, join(ROOT, `dist/examples/${example}.js`)];
   return spawn('ip', words, { cwd: home, env, stdio: ['ignore', 'ignore', 'inherit'] });
 });

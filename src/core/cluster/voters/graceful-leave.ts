@@ -75,6 +75,9 @@ export class GracefulLeave {
   readonly #context: GracefulLeaveContext;
   readonly #drains: Set<RequestId> = new Set();
   #steps: LeaveSteps | undefined;
+  /** The `stopServing` request, until it gets its reply. */
+  #servingRequest: RequestId | undefined;
+  #leaveRequest: RequestId | undefined;
   #startedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #hasWaitedForSpare = false;
   #isNotReplaced = false;
@@ -122,13 +125,27 @@ export class GracefulLeave {
     return this.#steps?.nextDeadline() ?? Number.POSITIVE_INFINITY;
   }
 
+  /** Begins a stop that pauses once the node no longer serves shards, until `leave` is called. */
+  stopServing(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#steps === undefined) {
+      this.#servingRequest = requestId;
+      this.#begin(requestId, now);
+    } else reply(requestId, refusal('REFUSED', 'the node is already stopping'), effects);
+  }
+
   leave(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#leaveRequest === undefined) {
+      this.#leaveRequest = requestId;
+      this.#begin(requestId, now);
+    } else reply(requestId, refusal('REFUSED', 'the node is already stopping'), effects);
+  }
+
+  #begin(requestId: RequestId, now: MonotonicMs): void {
     // Moving shards can take as long as the application's timeout for releasing them (O-20).
     const { ackTimeoutMs } = this.#context.ownMember.shardingDriver.sharding;
     const { releaseTimeoutMs } = this.#context.config.sharding;
     this.#startedAt = Math.min(this.#startedAt, now);
-    if (this.#steps === undefined) this.#steps = new LeaveSteps(requestId, now, ackTimeoutMs, releaseTimeoutMs);
-    else reply(requestId, refusal('REFUSED', 'the node is already stopping'), effects);
+    this.#steps ??= new LeaveSteps(requestId, now, ackTimeoutMs, releaseTimeoutMs);
   }
 
   drain(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -229,6 +246,8 @@ export class GracefulLeave {
       mustDrain: (shardingDriver.sharding.isOwner || shardingDriver.sharding.isReleasing) && !keepsShards,
       isMoving: shardingDriver.sharding.isMoving,
       mustReleaseFirst: keepsShards && !replica.isLeader && replica.raft?.leader !== undefined,
+      mustTransferFirst: keepsShards && replica.isLeader,
+      mustPause: this.#leaveRequest === undefined,
       isDrained: shardingDriver.isDrained,
       mustRetire,
       mustRetireEarly: awaitsSpare && replica.isLeader && isDiskVerySlow && !this.#hasQuorumWithout(self),
@@ -262,12 +281,18 @@ export class GracefulLeave {
 
   /** Performs the last step, which is to respond to the stop request. */
   onLeftGossip(effects: ClusterEffect[]): void {
-    if (this.#steps === undefined || this.#steps.phase === 'gone') return;
+    if (this.#steps === undefined || this.#leaveRequest === undefined || this.#steps.phase === 'gone') return;
     this.#steps.onLeftGossip();
     const outcome = this.#isNotReplaced
       ? refusal('OUTCOME_UNKNOWN', NOT_REPLACED)
       : ({ kind: 'done', count: 1 } as const);
-    reply(this.#steps.requestId, outcome, effects);
+    this.#answerStopServing(effects);
+    reply(this.#leaveRequest, outcome, effects);
+  }
+
+  #answerStopServing(effects: ClusterEffect[]): void {
+    if (this.#servingRequest !== undefined) reply(this.#servingRequest, { kind: 'done', count: 1 }, effects);
+    this.#servingRequest = undefined;
   }
 
   /**
@@ -294,6 +319,7 @@ export class GracefulLeave {
       this.#isDraining = true;
       shardingDriver.step({ kind: 'drain', isStopping: true }, now, effects);
     } else if (step === 'stopServing') shardingDriver.step({ kind: 'stopping' }, now, effects);
+    else if (step === 'pause') this.#answerStopServing(effects);
     else if (step === 'askToRetire') {
       const leader = replica.raft?.leader;
       // Only nodes that have a leader respond to `describe`.

@@ -29,6 +29,10 @@ export interface LeaveInput {
    * still has a leader.
    */
   readonly mustReleaseFirst: boolean;
+  /** Whether this node's shards are reserved for its return, and it must transfer leadership before it reports that. */
+  readonly mustTransferFirst?: boolean;
+  /** Whether the stop must pause once the node no longer serves shards, so that the application can use the store. */
+  readonly mustPause?: boolean;
   /** Whether shards are moving, in which case the drain's timeouts start afterward. */
   readonly isMoving?: boolean;
   /** Whether this node no longer appears in any shard map. */
@@ -52,7 +56,7 @@ export interface LeaveInput {
   readonly earlyRetryAt?: MonotonicMs | undefined;
 }
 
-export type LeaveStep = 'drain' | 'stopServing' | 'askToRetire' | 'release' | 'leaveGossip' | 'done';
+export type LeaveStep = 'drain' | 'stopServing' | 'pause' | 'askToRetire' | 'release' | 'leaveGossip' | 'done';
 
 export class LeaveSteps {
   readonly requestId: RequestId;
@@ -70,6 +74,7 @@ export class LeaveSteps {
   #mustDrain: boolean | undefined;
   #hasStoppedServing = false;
   #retiresEarly = false;
+  #isPaused = false;
 
   constructor(requestId: RequestId, now: MonotonicMs, ackTimeoutMs: MonotonicMs, releaseTimeoutMs = 0) {
     this.requestId = requestId;
@@ -82,6 +87,7 @@ export class LeaveSteps {
   }
 
   nextDeadline(): MonotonicMs {
+    if (this.#isPaused) return Number.POSITIVE_INFINITY;
     const until = Math.min(this.#until, this.#earlyDeadline);
     const isAsking = this.#phase === 'retiring' || (this.#phase === 'draining' && this.#retiresEarly);
     return isAsking ? Math.min(this.#askAt, until) : until;
@@ -90,6 +96,11 @@ export class LeaveSteps {
   /** Returns the steps to perform now, in order. */
   evaluate(input: LeaveInput, now: MonotonicMs): readonly LeaveStep[] {
     const steps: LeaveStep[] = [];
+    if (this.#isPaused) {
+      if (input.mustPause === true) return steps;
+      this.#isPaused = false;
+      this.#until = now + RETIRE_MS;
+    }
     if (this.#phase === 'draining') {
       if (this.#mustDrain === undefined) {
         this.#mustDrain = input.hasOthers && input.mustDrain;
@@ -108,11 +119,15 @@ export class LeaveSteps {
       // The usual timeout starts when the last spare node has been promoted, so that the handover can finish.
       if (input.replacementUntil !== undefined)
         this.#until = Math.max(this.#until, Math.min(input.replacementUntil, now + RETIRE_MS));
-      if (input.mustReleaseFirst && !this.#hasStoppedServing) {
+      const isRetiring = input.mustRetire && this.#hasTime(input, HURRIED_RETIRE_MS, now);
+      const isTransferring = isRetiring && input.mustTransferFirst === true;
+      this.#isPaused = input.mustPause === true && !isTransferring;
+      if ((input.mustReleaseFirst || this.#isPaused) && !this.#hasStoppedServing) {
         this.#hasStoppedServing = true;
         steps.push('stopServing');
       }
-      if (input.mustRetire && this.#hasTime(input, HURRIED_RETIRE_MS, now)) {
+      if (this.#isPaused) return [...steps, 'pause'];
+      if (isRetiring) {
         this.#askIfDue(input, now, steps);
         return steps;
       }

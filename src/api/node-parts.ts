@@ -1,0 +1,27 @@
+/** Connects a node with what the application has built on it, so that `node.stop()` can stop it in the right order. */
+
+/** `FunkNode.stop` calls these methods in order. None of them throws or rejects, and each limits its own time. */
+export interface NodePart {
+  /** Stops starting new work. It may be called more than once, and long before `finishWork`. */
+  stopTakingWork(): void;
+  /** Receives the async stack of a caller that awaits the stop. Work on that stack cannot finish before the stop. */
+  onStopAwaited(stack: string): void;
+  /** Resolves when the running work has finished or has been aborted. The node still serves its shards. */
+  finishWork(): Promise<void>;
+  /** Releases what the part holds in the store. The node no longer serves shards, but is still a member. */
+  release(): Promise<void>;
+  /** Frees everything else, after the node has stopped. */
+  dispose(): void;
+}
+
+/** The symbol is global, because a framework can bundle several copies of this package into one process. */
+const PARTS: unique symbol = Symbol.for('funknode.parts');
+
+export function provideParts(node: object, parts: Set<NodePart>): void {
+  Object.defineProperty(node, PARTS, { value: parts });
+}
+
+/** Returns the parts of a `FunkNode`, or undefined for any other value. */
+export function partsOf(node: unknown): Set<NodePart> | undefined {
+  return (node as { readonly [PARTS]?: Set<NodePart> })[PARTS];
+}

@@ -1,0 +1,115 @@
+/**
+ * Keeps the quorum while nodes that stop together finish their work. If the idle voters left first, the others could
+ * not record their finished jobs, which would then run again.
+ *
+ * A stopping node writes a key that is `busy` while it has work, and `idle` afterward. A voter then reads all keys, so
+ * of any two voters, at least one sees the other. It leaves at once if the voters that are not idle form a majority.
+ */
+import { nodeIdOf } from '../model/ids.ts';
+import type { NodeView } from '../model/node-view.ts';
+import type { Context } from './context.ts';
+import { pause } from './store/outage-retry.ts';
+import { decodeText, encodeText, putting, reading } from './store/store.ts';
+
+const BUSY = 'busy';
+const IDLE = 'idle';
+/** An idle node's key outlives its session, until gossip has reported that the node has left. */
+const IDLE_TTL_MS = 3_000;
+/** How long a voter that the quorum depends on waits for the other nodes to begin their stops. */
+const SIGNAL_SKEW_MS = 500;
+const POLL_MS = 50;
+/** A store that takes longer than this has probably lost its quorum already. */
+const STORE_WAIT_MS = 1_000;
+
+export class StopQuorum {
+  readonly #context: Context;
+  readonly #view: () => NodeView | undefined;
+  readonly #prefix: string;
+  #announcing: Promise<void> | undefined;
+
+  /** `view` returns undefined if the node has not started. */
+  constructor(context: Context, view: () => NodeView | undefined) {
+    this.#context = context;
+    this.#view = view;
+    // Released versions hide this directory from `observe` and `sync`, whereas they would list a new one.
+    this.#prefix = context.key('.writes/stopping/');
+  }
+
+  /** Whether the cluster may have a quorum, as far as gossip shows. */
+  get isPresent(): boolean {
+    const view = this.#view();
+    if (view === undefined) return false;
+    return view.leader !== undefined || view.configuration.voters.length === 0 || isMajority(view, aliveNodes(view));
+  }
+
+  /** Asks the other stopping nodes to wait for this one. */
+  announceWork(): void {
+    const view = this.#view();
+    if (view === undefined || aliveNodes(view).length <= 1) return;
+    this.#announcing = this.#context
+      .session()
+      .then(({ lease }) => this.#put(view.id, BUSY, lease))
+      // The other nodes then stop without waiting.
+      .catch(() => undefined);
+  }
+
+  /** Reports that this node has finished its work, and resolves when it may leave, at the latest at `deadline`. */
+  async awaitOthers(deadline: number): Promise<void> {
+    const context = this.#context;
+    const view = this.#view();
+    if (view === undefined || aliveNodes(view).length <= 1 || !this.isPresent) return;
+    const isVoter = view.configuration.voters.some((voter) => nodeIdOf(voter) === view.id);
+    if (!isVoter && this.#announcing === undefined) return;
+    const skewUntil = context.timers.now() + SIGNAL_SKEW_MS;
+    const hasAnnounced = await this.#ask(this.#announceIdle(view.id));
+    if (hasAnnounced !== true || !isVoter) return;
+    for (;;) {
+      const isEarly = context.timers.now() < skewUntil;
+      const states = await this.#ask(this.#readStates());
+      if (states === undefined || this.#mayLeave(states, isEarly) || context.timers.now() >= deadline) return;
+      await pause(context, POLL_MS);
+    }
+  }
+
+  #mayLeave(states: ReadonlyMap<string, string>, isEarly: boolean): boolean {
+    const view = this.#view() as NodeView;
+    const others = aliveNodes(view).filter((node) => node !== view.id);
+    const staying = others.filter((node) => states.get(node) !== IDLE);
+    if (isMajority(view, staying)) return true;
+    return isEarly ? staying.length === 0 : !staying.some((node) => states.get(node) === BUSY);
+  }
+
+  async #announceIdle(node: string): Promise<true> {
+    const [lease] = await Promise.all([this.#context.grantTimer(IDLE_TTL_MS), this.#announcing]);
+    await this.#put(node, IDLE, lease);
+    return true;
+  }
+
+  async #put(node: string, state: string, lease: string): Promise<void> {
+    const success = [putting(this.#prefix + node, encodeText(state), lease)];
+    await this.#context.store.txn({ kind: 'txn', compares: [], success, failure: [] });
+  }
+
+  async #readStates(): Promise<ReadonlyMap<string, string>> {
+    const { kvs } = await this.#context.store.read(reading({ prefix: this.#prefix }));
+    return new Map(kvs.map(({ key, value }) => [decodeText(key).slice(this.#prefix.length), decodeText(value)]));
+  }
+
+  /** Resolves with undefined if the request fails or takes too long. */
+  async #ask<Result>(request: Promise<Result>): Promise<Result | undefined> {
+    let result: Result | undefined;
+    const storing = request.then((value) => {
+      result = value;
+    });
+    await this.#context.awaitAll([storing], STORE_WAIT_MS);
+    return result;
+  }
+}
+
+function aliveNodes({ members }: NodeView): string[] {
+  return members.filter(({ status }) => status === 'alive').map(({ name }) => name);
+}
+
+function isMajority({ configuration: { voters } }: NodeView, nodes: readonly string[]): boolean {
+  return voters.filter((voter) => nodes.includes(nodeIdOf(voter))).length > voters.length / 2;
+}

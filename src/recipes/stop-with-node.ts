@@ -1,0 +1,72 @@
+/** Stops a `Coordination` together with the embedded node that it was created on. */
+import { onAbort } from '../api/abortable.ts';
+import { type NodePart, partsOf } from '../api/node-parts.ts';
+import type { NodeView } from '../model/node-view.ts';
+import type { Context } from './context.ts';
+import { StopQuorum } from './stop-quorum.ts';
+
+/** The time for aborted work to return, so that it is not counted as a crash. */
+const ABORTED_WAIT_MS = 1_000;
+/** The time for the store to revoke the lease, which otherwise expires. */
+const RELEASE_WAIT_MS = 1_000;
+
+interface EmbeddedNode {
+  readonly state: string;
+  view(): NodeView;
+}
+
+/** Does nothing unless `source` is a `FunkNode`. */
+export function stopWithNode(source: unknown, context: Context, timeoutMs: number): void {
+  const parts = partsOf(source);
+  if (parts === undefined || context.closing.aborted) return;
+  const part = new CoordinationPart(source as EmbeddedNode, context, timeoutMs);
+  parts.add(part);
+  onAbort(context.closed, () => parts.delete(part));
+}
+
+class CoordinationPart implements NodePart {
+  readonly #context: Context;
+  readonly #timeoutMs: number;
+  readonly #quorum: StopQuorum;
+  #deadline = Number.POSITIVE_INFINITY;
+
+  constructor(node: EmbeddedNode, context: Context, timeoutMs: number) {
+    this.#context = context;
+    this.#timeoutMs = timeoutMs;
+    this.#quorum = new StopQuorum(context, () => (node.state === 'Invalid' ? undefined : node.view()));
+  }
+
+  stopTakingWork(): void {
+    const { work, timers } = this.#context;
+    if (work.stopping.aborted) return;
+    this.#deadline = timers.now() + this.#timeoutMs;
+    work.stopTaking();
+    if (!work.isIdle) this.#quorum.announceWork();
+  }
+
+  onStopAwaited(stack: string): void {
+    this.#context.work.onStopAwaited(stack);
+  }
+
+  async finishWork(): Promise<void> {
+    const context = this.#context;
+    const { work, timers } = context;
+    this.stopTakingWork();
+    await context.awaitWork(Math.max(0, this.#deadline - timers.now()));
+    if (!work.isIdle) {
+      work.abortAll(`the node is stopping, and stopTimeoutMs (${this.#timeoutMs}) has passed`);
+      await context.awaitAll([work.whenIdle()], ABORTED_WAIT_MS);
+    }
+    await this.#quorum.awaitOthers(this.#deadline + ABORTED_WAIT_MS);
+  }
+
+  async release(): Promise<void> {
+    const context = this.#context;
+    context.work.abortAll('the node stopped before it had finished');
+    await context.awaitAll([context.release()], this.#quorum.isPresent ? RELEASE_WAIT_MS : 0);
+  }
+
+  dispose(): void {
+    void this.#context.close(0);
+  }
+}
