@@ -67,7 +67,7 @@ app.get<{ Querystring: { afterMs?: string; jobMs?: string } }>('/pay', async ({ 
 });
 app.get('/counts', () => receipts.counts());
 app.get('/voters', async () => node.view().configuration.voters.length);
-app.get('/singletons', async () => (await node.kv.list('shop/.singleton/')).length);
+app.get('/singletons', async () => (await node.kv.range({ prefix: 'shop/.singleton/' })).count);
 app.get('/stream', (_request, reply) => void reply.hijack().raw.writeHead(200).write('first'));
 app.server.on(
   'upgrade',
