@@ -33,7 +33,7 @@ class Cart extends Entity {
   }
 
   async pay(jobMs: string): Promise<number> {
-    await receipts.put(jobMs);
+    await receipts.put(jobMs, { id: 'receipt' });
     this.state += 1;
     return this.state;
   }

@@ -235,6 +235,7 @@ export class GracefulLeave {
     const { voters, votersOutgoing } = replica.configuration;
     this.#wasOnlyVoter ||= replica.isLeader && voters.length === 1 && votersOutgoing.length === 0;
     const keepsShards = this.#context.config.sharding.restartGraceMs > 0;
+    const isFollowing = !replica.isLeader && replica.raft?.leader !== undefined;
     const mustRetire = this.#mustRetire(now);
     const awaitsSpare = mustRetire && !this.hasReleased && this.#canBeReplaced();
     this.#hasWaitedForSpare ||= awaitsSpare && this.phase === 'retiring' && now - this.#startedAt >= NEEDED_AFTER_MS;
@@ -245,8 +246,8 @@ export class GracefulLeave {
       hasOthers: this.#hasOthers() && !this.#isDrainFutile,
       mustDrain: (shardingDriver.sharding.isOwner || shardingDriver.sharding.isReleasing) && !keepsShards,
       isMoving: shardingDriver.sharding.isMoving,
-      mustReleaseFirst: keepsShards && !replica.isLeader && replica.raft?.leader !== undefined,
-      mustTransferFirst: keepsShards && replica.isLeader,
+      mustReleaseFirst: keepsShards && isFollowing,
+      mustTransferFirst: keepsShards && !isFollowing,
       mustPause: this.#leaveRequest === undefined,
       isDrained: shardingDriver.isDrained,
       mustRetire,
