@@ -46,8 +46,8 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
 const CORE_ENTRIES = ['messages', 'config', 'errors'];
 
 /**
- * The public API, plus the modules that the programs also need: settings parsing, discovery and credentials for
- * `funkctl`, and the shared model types.
+ * The public API, plus the modules that the programs also need: settings parsing, log messages, discovery and
+ * credentials for `funkctl`, and the shared model types.
  */
 const PUBLIC = [
   'src/index.ts',
@@ -60,6 +60,7 @@ const PUBLIC = [
   'src/base/timer-limit.ts',
   'src/model/',
   'src/config/',
+  'src/node/log/',
   'src/servers/discovery/',
   'src/client/client-errors.ts',
   'src/client/login.ts',

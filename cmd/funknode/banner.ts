@@ -1,10 +1,9 @@
 /** The banner that a node prints at startup: its name, its addresses, and a command to try next. */
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import { localEndpoint } from '../../src/model/local-endpoint.ts';
-import type { NodeView } from '../../src/model/node-view.ts';
 import { TAG_EP_MANAGEMENT } from '../../src/model/tags.ts';
-import type { NodeConfig } from '../../src/config/node-config.ts';
 import { programCommand } from '../../src/config/program-command.ts';
+import type { StartFacts } from '../../src/node/log/start-facts.ts';
 
 const NAMES: readonly (readonly [string, string])[] = [
   ['ep.serf', 'gossip'],
@@ -15,17 +14,7 @@ const NAMES: readonly (readonly [string, string])[] = [
   ['ep.client', 'etcd API'],
 ];
 
-export interface BannerFacts {
-  readonly version: string;
-  readonly config: NodeConfig;
-  readonly view: Pick<NodeView, 'id' | 'kind' | 'clusterName' | 'endpoints'>;
-  /** The data directory, or undefined if the node keeps its data in memory. */
-  readonly dataDir: string | undefined;
-  /** Whether the node's ports use TLS. */
-  readonly isSecured: boolean;
-}
-
-function bannerRows({ config, view, dataDir, isSecured }: BannerFacts): [string, string][] {
+function bannerRows({ config, view, dataDir, isSecured }: StartFacts): [string, string][] {
   const { address, name, chosenBy } = config.interface;
   const why = chosenBy === 'option' ? '' : `, ${chosenBy}`;
   const rows: [string, string][] = [
@@ -46,32 +35,10 @@ function bannerRows({ config, view, dataDir, isSecured }: BannerFacts): [string,
   return rows;
 }
 
-export function bannerText(facts: BannerFacts): string {
+export function bannerText(facts: StartFacts): string {
   const rows = bannerRows(facts);
   const width = Math.max(...rows.map(([name]) => name.length));
   return `funknode ${facts.version}\n${rows.map(([name, value]) => `  ${name.padEnd(width)}  ${value}\n`).join('')}`;
-}
-
-/** Returns the banner's content as fields for the JSON log. */
-export function bannerFields({
-  version,
-  config,
-  view,
-  dataDir,
-  isSecured,
-}: BannerFacts): Readonly<Record<string, unknown>> {
-  const endpoints = Object.fromEntries([...view.endpoints].map(([name, at]) => [name, formatEndpoint(at)]));
-  const { id, kind, clusterName } = view;
-  return {
-    version,
-    id,
-    kind,
-    clusterName,
-    isSecured,
-    interface: config.interface.address,
-    endpoints,
-    dataDir: dataDir ?? null,
-  };
 }
 
 function endpointText(label: string, endpoint: Endpoint, isSecured: boolean): string {

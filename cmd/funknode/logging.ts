@@ -4,7 +4,9 @@ import type { PrettyOptions } from 'pino-pretty';
 import type { Writable } from 'node:stream';
 import type { LogFormat } from '../../src/config/options/monitoring.ts';
 import type { Logger, LogLevel } from '../../src/model/ports/logger.ts';
+import { formatLine, formatMessage } from '../../src/model/text/log-text.ts';
 import { printable, printableJson } from '../../src/model/text/printed-text.ts';
+import type { EventLog } from '../../src/node/log/narrator.ts';
 import { logsToJournal, withPriority } from './journal.ts';
 
 export interface LogSettings {
@@ -16,9 +18,7 @@ export interface LogSettings {
   readonly folder?: string | undefined;
 }
 
-export interface Log extends Logger {
-  /** Logs a message. JSON output also includes `event` and `fields`. */
-  say(level: LogLevel, event: string, text: string, fields?: Readonly<Record<string, unknown>>): void;
+export interface Log extends Logger, EventLog {
   /** Whether the output is text rather than JSON. */
   readonly isText: boolean;
   /** Sets the level of this logger and all its children. */
@@ -80,18 +80,8 @@ class PinoLog implements Log {
 
   log(level: LogLevel, event: string, fields: Readonly<Record<string, unknown>>): void {
     if (!this.#isLevelEnabled(level)) return;
-    if (!this.isText) {
-      this.#pino[level]({ event, ...fields }, formatMessage(event, fields));
-      return;
-    }
-    const { text, stack, ...others } = fields;
-    const known = EVENT_TEXTS[event];
-    const what = text !== undefined ? `${event}: ${formatValue(text)}` : known === undefined ? event : `${known}:`;
-    const more = Object.entries(others).flatMap(([name, value]) =>
-      value === undefined ? [] : [`${name}=${formatValue(value)}`],
-    );
-    const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
-    this.#pino[level]({}, [[what, ...more].join(' '), ...frames].map(printable).join('\n'));
+    if (this.isText) this.#pino[level]({}, formatLine(event, fields));
+    else this.#pino[level]({ event, ...fields }, formatMessage(event, fields));
   }
 
   say(level: LogLevel, event: string, text: string, fields: Readonly<Record<string, unknown>> = {}): void {
@@ -118,11 +108,6 @@ function printableStack(stack: string): string {
     .split(/\n(?= {4}at )/)
     .map(printable)
     .join('\n');
-}
-
-/** Returns the text for the `msg` field of a JSON log line. */
-export function formatMessage(event: string, { text }: Readonly<Record<string, unknown>>): string {
-  return text === undefined ? (EVENT_TEXTS[event] ?? event) : formatValue(text);
 }
 
 /** Copies the log to a file as well. The log file module is loaded only if a log directory is set. */
@@ -168,28 +153,10 @@ function prettyOptions(isTerminal: boolean): PrettyOptions {
   };
 }
 
-/** The messages for events that the servers log with a name but no text. */
-const EVENT_TEXTS: Readonly<Record<string, string>> = {
-  audit: 'management or user request',
-  auditFailed: 'failed to write the audit log',
-  enforcedNotKept: 'failed to persist whether authentication is enforced',
-  httpGarbage: 'malformed request on the HTTP port',
-  httpServerFailed: 'the HTTP server has failed',
-  malformedConnection: 'malformed connection on the management port',
-  acceptFailed: 'the management port could not accept a connection',
-  callsCut: 'management calls were aborted because the node stopped',
-  handlerRun: 'event handler finished',
-  leaderSilent: 'the leader did not respond to a status request',
-};
-
 /** Warnings and errors are printed in uppercase so that they stand out. */
 const LEVEL_NAMES: Readonly<Record<string, string>> = { warn: 'WARN', error: 'ERROR' };
 
 function wantsColor(): boolean {
   const { NO_COLOR, FORCE_COLOR, TERM } = process.env as { NO_COLOR?: string; FORCE_COLOR?: string; TERM?: string };
   return (FORCE_COLOR !== undefined && FORCE_COLOR !== '0') || ((NO_COLOR ?? '') === '' && TERM !== 'dumb');
-}
-
-function formatValue(value: unknown): string {
-  return typeof value === 'string' ? value : (JSON.stringify(value) ?? String(value));
 }

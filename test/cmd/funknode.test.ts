@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { bannerText } from '../../cmd/funknode/banner.ts';
 import { exitCodeOf } from '../../cmd/funknode/exit-codes.ts';
 import type { Log } from '../../cmd/funknode/logging.ts';
-import { toLogLine, type NarratedNode, Narrator, formatShares } from '../../cmd/funknode/narrator.ts';
+import { toLogLine, type NarratedNode, Narrator, formatShares } from '../../src/node/log/narrator.ts';
 import { listenForStop } from '../../cmd/funknode/signals.ts';
 import type { LogIndex, NodeId, ShardId, Term } from '../../src/model/ids.ts';
 import type { Member } from '../../src/model/member.ts';

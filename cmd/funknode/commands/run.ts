@@ -2,14 +2,15 @@
 import { FunkNode } from '../../../src/index.ts';
 import { configWarnings, type NodeConfig } from '../../../src/config/node-config.ts';
 import { LOGS_EVENTS } from '../../../src/model/ports/logger.ts';
-import { TAG_EP_SERF, TAG_PLAIN, TAG_EP_MANAGEMENT } from '../../../src/model/tags.ts';
+import { TAG_EP_SERF, TAG_EP_MANAGEMENT } from '../../../src/model/tags.ts';
 import { errorMessage, errorStack } from '../../../src/model/text/error-text.ts';
-import { bannerFields, bannerText } from '../banner.ts';
+import { Narrator } from '../../../src/node/log/narrator.ts';
+import { isSecuredNode, type StartFacts, startFields } from '../../../src/node/log/start-facts.ts';
+import { bannerText } from '../banner.ts';
 import { EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
 import { growHeapWhenBusy } from '../heap-growth.ts';
 import { interceptSecuredEvent, printJoinCommand } from '../join-command.ts';
 import { type Log, openLog } from '../logging.ts';
-import { Narrator } from '../narrator.ts';
 import { systemdSender, notifySystemd } from '../systemd.ts';
 import { isHangUp, listenForStop } from '../signals.ts';
 import { EXIT_FAILED, EXIT_NOT_REPLACED } from '../../../src/model/exit-codes.ts';
@@ -92,7 +93,7 @@ export async function runNode(facts: RunFacts): Promise<number> {
       await waitForEndpoints(node);
       log.setNodeId(node.id);
       // The node's address is not final until this point.
-      const isSecured = isSecuredNode(node);
+      const isSecured = isSecuredNode(node.view());
       for (const warning of configWarnings(node.config, { isSecured })) log.say('warn', 'warning', warning);
       showBanner(log, { version, config: node.config, view: node.view(), dataDir: node.dataDir, isSecured });
       narrator.startLogging();
@@ -135,14 +136,9 @@ async function waitForEndpoints(node: FunkNode): Promise<void> {
   }
 }
 
-/** Returns true if the node rejects connections without TLS. */
-function isSecuredNode(node: FunkNode): boolean {
-  return node.view().members.some(({ name, tags }) => name === node.id && tags.get(TAG_PLAIN) === 'refused');
-}
-
-function showBanner(log: Log, facts: Parameters<typeof bannerText>[0]): void {
+function showBanner(log: Log, facts: StartFacts): void {
   if (log.isText) process.stderr.write(bannerText(facts));
-  else log.say('info', 'started', `funknode ${facts.version}`, bannerFields(facts));
+  else log.say('info', 'started', `funknode ${facts.version}`, startFields(facts));
 }
 
 /**

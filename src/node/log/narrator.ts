@@ -1,18 +1,17 @@
 /** Logs the node's events: changes of state, leader, members and shard map, and what the node is waiting for. */
-import { formatEndpoint } from '../../src/model/endpoint.ts';
-import type { NodeEvent } from '../../src/model/node-event.ts';
-import type { NodeView } from '../../src/model/node-view.ts';
-import { TAG_EP_SERF } from '../../src/model/tags.ts';
-import type { ShardMap } from '../../src/model/shard-map.ts';
-import { ShardMoves } from '../../src/model/shard-moves.ts';
-import type { DiskSpace } from '../../src/model/disk-space.ts';
-import type { UnfitReason } from '../../src/model/unfit-reason.ts';
-import type { LogLevel } from '../../src/model/ports/logger.ts';
-import { formatList } from '../../src/model/text/lists.ts';
-import { waitingText } from '../../src/model/text/waiting-text.ts';
-import { formatTimingChange } from '../../src/model/text/timing-text.ts';
+import { formatEndpoint } from '../../model/endpoint.ts';
+import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeView } from '../../model/node-view.ts';
+import { TAG_EP_SERF } from '../../model/tags.ts';
+import type { ShardMap } from '../../model/shard-map.ts';
+import { ShardMoves } from '../../model/shard-moves.ts';
+import type { DiskSpace } from '../../model/disk-space.ts';
+import type { UnfitReason } from '../../model/unfit-reason.ts';
+import type { LogLevel } from '../../model/ports/logger.ts';
+import { formatList } from '../../model/text/lists.ts';
+import { waitingText } from '../../model/text/waiting-text.ts';
+import { formatTimingChange } from '../../model/text/timing-text.ts';
 import { toDetail } from './details.ts';
-import type { Log } from './logging.ts';
 
 /** The part of a node handle that the narrator uses. */
 export interface NarratedNode {
@@ -21,6 +20,11 @@ export interface NarratedNode {
   view(): NodeView;
   now(): number;
   subscribe(listener: (event: NodeEvent) => void): () => void;
+}
+
+export interface EventLog {
+  /** Logs a message. Structured output also includes `event` and `fields`. */
+  say(level: LogLevel, event: string, text: string, fields?: Readonly<Record<string, unknown>>): void;
 }
 
 interface Line {
@@ -47,7 +51,7 @@ const OWNERS_SHOWN = 8;
 
 export class Narrator implements Disposable {
   readonly #node: NarratedNode;
-  readonly #log: Log;
+  readonly #log: EventLog;
   readonly #moves: ShardMoves = new ShardMoves(() => this.#node.view());
   readonly #cleanups: (() => void)[] = [];
   readonly #dropped: Map<string, { count: number; toldAt: number }> = new Map();
@@ -66,7 +70,7 @@ export class Narrator implements Disposable {
   /** The events that are buffered until the banner is printed, or undefined once it has been printed. */
   #buffered: (() => void)[] | undefined = [];
 
-  constructor(node: NarratedNode, log: Log) {
+  constructor(node: NarratedNode, log: EventLog) {
     this.#node = node;
     this.#log = log;
   }
