@@ -113,7 +113,7 @@ export class Alarms {
   }
 
   async #wake(entity: string): Promise<void> {
-    const { caller, wall, report } = this.#runtime;
+    const { caller, host } = this.#runtime;
     this.#running.add(entity);
     try {
       // The alarm's timer may have inherited the context of the method that set it.
@@ -122,16 +122,22 @@ export class Alarms {
       this.#failures.delete(entity);
     } catch (error) {
       if (this.#scan === 'closed') return;
-      const count = this.#failures.get(entity)?.count ?? 0;
-      const retryAt = wall() + backoffMs(count, RETRY_MS_MIN, RETRY_MS_MAX);
-      this.#failures.set(entity, { count: count + 1, retryAt });
-      this.#deferred.set(entity, retryAt);
-      report(error, `the alarm of ${entity}`);
+      // Expired receipts can wait behind a long method. The next scan finds the row again.
+      if (!host.isBusyWithoutAlarm(entity)) this.#onFailure(entity, error);
     }
     this.#running.delete(entity);
     const dueAt = this.#deferred.get(entity);
     this.#deferred.delete(entity);
     if (dueAt !== undefined) this.schedule(entity, dueAt);
     this.#wakeReady();
+  }
+
+  #onFailure(entity: string, error: unknown): void {
+    const { wall, report } = this.#runtime;
+    const count = this.#failures.get(entity)?.count ?? 0;
+    const retryAt = wall() + backoffMs(count, RETRY_MS_MIN, RETRY_MS_MAX);
+    this.#failures.set(entity, { count: count + 1, retryAt });
+    this.#deferred.set(entity, retryAt);
+    report(error, `the alarm of ${entity}`);
   }
 }

@@ -39,7 +39,9 @@ const DESTROYED: Reply = { kind: 'retry', payload: 'onActivate has destroyed the
 export class Activation {
   readonly entity: string;
   /** When the last call ended, on the monotonic clock. */
-  idleSince = 0;
+  idleSince: number = Number.NEGATIVE_INFINITY;
+  /** Whether the entity has done more than drop expired receipts since `idleSince`. */
+  isUsed = false;
   /** The mailbox and the gate exist only while there are calls, because most entities are idle. */
   mailbox: Mailbox | undefined;
   #gate: OutputGate | undefined;
@@ -57,6 +59,11 @@ export class Activation {
   /** The tenure under which the entity was loaded, or undefined if it is not loaded. */
   get tenure(): ShardTenure | undefined {
     return this.#stored?.tenure;
+  }
+
+  /** Whether the entity is loaded, and its row is never due for an alarm. */
+  get isWithoutAlarm(): boolean {
+    return this.#stored !== undefined && this.#stored.alarm === undefined;
   }
 
   enqueue(job: Job): void {
@@ -87,6 +94,7 @@ export class Activation {
   /** Resolves when the next job may run, which is usually before this one has been saved. It never rejects. */
   async #handle(job: Job): Promise<void> {
     const { request } = job;
+    this.isUsed ||= request.kind !== 'alarm';
     const tenure = job.isOrphan && this.tenure?.mayFinish() ? this.tenure : this.#runtime.placement.tenureFor(request);
     if ('kind' in tenure) return job.reply(tenure);
     const { endHold } = job;
@@ -149,7 +157,7 @@ export class Activation {
   async #runAlarm(job: Job, gate: OutputGate): Promise<void> {
     const runtime = this.#runtime;
     await gate.saved();
-    if (!(await this.#isAlarmDue(gate.stored))) return job.reply(NO_RESULT);
+    if (!(await this.#isAlarmDue(gate))) return job.reply(NO_RESULT);
     const { runner } = gate.attempts ?? NO_ATTEMPTS;
     if (runner !== undefined && runner !== runtime.caller.id) {
       gate.attempts = afterInterruption(gate.attempts, runtime.wall());
@@ -164,7 +172,7 @@ export class Activation {
     }
     if (runtime.classes.find(classOf(this.entity)) === undefined)
       return this.#fail(job, gate, this.#cannotRing(`class ${classOf(this.entity)}`));
-    await gate.markAlarm({ ...NO_ATTEMPTS, ...gate.attempts, runner: runtime.caller.id, node: runtime.placement.self });
+    await gate.trySave({ ...NO_ATTEMPTS, ...gate.attempts, runner: runtime.caller.id, node: runtime.placement.self });
     job.round = gate.attempts?.round ?? 0;
     await this.#run('alarm', job, gate);
   }
@@ -174,14 +182,19 @@ export class Activation {
     return new EntityError('FUNK_UNKNOWN_METHOD', message);
   }
 
-  /** Also removes the row of a destroyed entity once its receipts have expired. */
-  async #isAlarmDue(stored: StoredEntity): Promise<boolean> {
-    const isDue = stored.dueAt !== undefined && stored.dueAt <= this.#runtime.wall();
-    if (isDue && stored.alarm !== undefined) return true;
-    if (isDue) await stored.remove();
-    else stored.reportDue();
+  /** A row can also be due because its receipts have expired. They are dropped, and with them a destroyed entity. */
+  async #isAlarmDue(gate: OutputGate): Promise<boolean> {
+    const { stored } = gate;
+    const now = this.#runtime.wall();
+    const isAlarmDue = stored.alarm !== undefined && stored.alarm[0] <= now;
+    this.isUsed ||= isAlarmDue || !stored.hasState;
+    if (isAlarmDue) return true;
+    const isDue = stored.dueAt !== undefined && stored.dueAt <= now;
+    if (!isDue) stored.reportDue();
+    else if (stored.hasState) await gate.trySave();
+    else await stored.remove();
     // A previous owner can leave an empty row behind after this one has found none. The next load finds it.
-    if (stored.version === 0 || isDue) this.unload();
+    if (stored.version === 0 || (isDue && !stored.hasState)) this.unload();
     return false;
   }
 

@@ -44,6 +44,10 @@ export class Host {
     return [...this.#busy.values()].flatMap(({ mailbox }) => mailbox ?? []);
   }
 
+  isBusyWithoutAlarm(entity: string): boolean {
+    return this.#busy.get(entity)?.isWithoutAlarm === true;
+  }
+
   /** See `Channel.isLimited`. */
   receive(job: Job, isLimited: boolean): void {
     const { request } = job;
@@ -134,7 +138,10 @@ export class Host {
   onIdle(activation: Activation): void {
     this.#busy.delete(activation.entity);
     if (this.#isClosed || activation.tenure?.isValid() !== true) return activation.unload();
-    activation.idleSince = this.#runtime.timers.now();
+    const now = this.#runtime.timers.now();
+    if (activation.isUsed) activation.idleSince = now;
+    activation.isUsed = false;
+    if (now - activation.idleSince > this.#runtime.settings.idleMs) return activation.unload();
     this.#idle.set(activation.entity, activation);
     this.#scheduleEviction();
   }

@@ -80,13 +80,15 @@ export class OutputGate {
     else this.#runtime.timers.soon(() => void this.#write());
   }
 
-  /** Saves that the alarm is about to run. No other save may be in flight. */
-  async markAlarm(attempts: AlarmAttempts): Promise<void> {
+  /**
+   * Saves the fields, unless the store refuses the write. A full store must not stop an entity's reads, nor an alarm
+   * that may free space. No other save may be in flight.
+   */
+  async trySave(attempts: AlarmAttempts | undefined = this.attempts): Promise<void> {
     try {
       await this.stored.save({ state: await this.readState(), alarm: this.alarm, attempts, receipts: this.receipts });
       this.attempts = attempts;
     } catch (error) {
-      // The alarm may be what frees space in a full store.
       if (!isRefusal(error)) throw error;
     }
   }

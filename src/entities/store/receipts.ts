@@ -89,6 +89,10 @@ export function unexpired(receipts: Receipts, now: number): Receipts {
   return receipts.filter((one) => one[2] > now);
 }
 
+export function firstExpiry(receipts: Receipts): number {
+  return receipts.reduce((first, one) => Math.min(first, one[2]), Number.POSITIVE_INFINITY);
+}
+
 /** Returns the time in Unix milliseconds after which none of these receipts is needed. */
 export function lastExpiry(receipts: Receipts): number {
   return Math.max(0, ...receipts.map((one) => one[2]));

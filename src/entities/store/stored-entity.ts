@@ -7,12 +7,15 @@
  * comes from another cluster, or from a history that a restore has discarded.
  *
  * A missing row is claimed only when there is something to save, so reading an unknown key writes nothing.
+ *
+ * A row is due when its alarm is, when it can be removed, or when its expired receipts must be dropped. Older versions
+ * know only the first two reasons, but they recompute the time when they claim the row, and so never act on the third.
  */
 import type { AlarmAttempts } from '../alarms/alarm-attempts.ts';
 import { AlarmIds, type BusyAlarm } from '../alarms/alarm-ids.ts';
 import { EntityError } from '../errors.ts';
 import type { ShardTenure } from '../placement.ts';
-import { CLOCK_SKEW_MS, lastExpiry, type Receipts } from './receipts.ts';
+import { CLOCK_SKEW_MS, firstExpiry, lastExpiry, type Receipts, unexpired } from './receipts.ts';
 import type { EntityRuntime } from '../runtime.ts';
 import { splitState } from './state.ts';
 import type { Change, Row } from './store.ts';
@@ -58,12 +61,21 @@ export function readMeta(row: Row): (Contents & Extras & { readonly cluster: str
 /** Another process has claimed the row, or may do so at any moment. Nothing was saved. */
 export class FencedError extends Error {}
 
+/**
+ * Every write drops the expired receipts. A write for that purpose alone waits this long after the first expiry, and so
+ * over five minutes after the call. By then, the next call would have to claim the row again anyway (`idleMs`).
+ */
+const PRUNE_DELAY_MS = 180_000;
+/** A time that is later by up to this much is kept, so that few saves have to move the row in the index of due rows. */
+const PRUNE_SLACK_MS = 60_000;
+
 const NO_RECEIPTS: Receipts = [];
 const EMPTY: Contents = { state: '', alarm: undefined, receipts: NO_RECEIPTS };
 
 export class StoredEntity {
   version = 0;
   dueAt: number | undefined;
+  hasState = false;
   alarm: Alarm | undefined;
   /** The number of the latest alarm, which may have ended or may not be saved yet. */
   alarmNumber = 0;
@@ -172,18 +184,31 @@ export class StoredEntity {
       nextAlarmAt,
     } satisfies Extras);
     const { token, cluster } = this.tenure;
-    const text = JSON.stringify(receipts);
-    const dueAt = alarm?.[0] ?? (state === '' ? this.#removeAt(receipts, busy) : undefined);
+    const hasState = state !== '';
+    // The receipts of a row without state determine when it is removed.
+    const kept = hasState ? unexpired(receipts, this.#runtime.wall()) : receipts;
+    const text = JSON.stringify(kept);
+    const dueAt = hasState ? this.#wakeAt(alarm, kept) : (alarm?.[0] ?? this.#removeAt(kept, busy));
     await this.#change({
       token,
       dueAt,
       state,
       meta: `["${cluster}",${JSON.stringify(alarm ?? null)},${text},${extras}]`,
     });
+    this.hasState = hasState;
     this.alarm = alarm;
     this.attempts = attempts;
     this.#receipts = text;
     this.reportDue();
+  }
+
+  #wakeAt(alarm: Alarm | undefined, receipts: Receipts): number | undefined {
+    if (receipts.length === 0) return alarm?.[0];
+    const earliest = Math.ceil(firstExpiry(receipts)) + PRUNE_DELAY_MS;
+    const latest = earliest + PRUNE_SLACK_MS;
+    const { dueAt = latest } = this;
+    const pruneAt = dueAt >= earliest && dueAt <= latest ? dueAt : latest;
+    return Math.min(pruneAt, alarm?.[0] ?? pruneAt);
   }
 
   /** A row without state is needed until its receipts and alarms expire, and every clock is past its alarm number. */
