@@ -25,7 +25,7 @@ export const JOBS_MAX = 100;
 const RECENT_LOGS = 64;
 const SLASH = 0x2f;
 const DOT = 0x2e;
-const LOCK_KEY = /\/\.(?:lock|election|singleton|semaphore|read-write-lock|once)\//;
+const LOCK_KEY = /\/\.(?:lock|election|singleton|semaphore|read-write-lock|once\/[^/]*\/line)\//;
 
 export type ReadRange = (query: StoreQuery) => Promise<{ readonly kvs: readonly KeyValue[]; readonly count: number }>;
 

@@ -34,10 +34,11 @@ import { Hold } from './hold.ts';
 import { lock, readLock, semaphore, writeLock } from './locks/locks.ts';
 import { Mirror } from './mirror.ts';
 import { nodeCron, type RunCoordinator } from './schedule/node-cron.ts';
-import { once, type OnceJob, type OnceResult } from './locks/once.ts';
+import { ONCE_OPTIONS, once, type OnceJob, type OnceOptions, type OnceResult } from './locks/once.ts';
 import { Queue, type QueueOptions } from './queue/queue.ts';
 import { RETRY_CHECKS } from './retry-policy.ts';
 import { Schedule, type ScheduledJob, type ScheduleOptions } from './schedule/schedule.ts';
+import { ScheduleKeys } from './schedule/schedule-keys.ts';
 import { announce, track } from './services.ts';
 import { type Service, Singleton, type SingletonOptions } from './locks/singleton.ts';
 import { stopWithNode } from './stop-with-node.ts';
@@ -95,7 +96,8 @@ export class Coordination implements AsyncDisposable {
         readLock: { name: text, options: WAIT_OPTIONS },
         writeLock: { name: text, options: WAIT_OPTIONS },
         lead: { name: text, options: optional(optionFields({ ...WAIT_CHECKS, value: optional(textOrBytes) })) },
-        once: { name: text, job: callback, options: WAIT_OPTIONS },
+        once: { name: text, job: callback, options: ONCE_OPTIONS },
+        deleteSchedule: { name: text },
         ephemeral: { key: text, value: textOrBytes, options: EPHEMERAL_OPTIONS },
         announce: { service: text, value: textOrBytes, options: EPHEMERAL_OPTIONS },
         sync: { prefix: text, options: FOLLOW_OPTIONS },
@@ -173,9 +175,9 @@ export class Coordination implements AsyncDisposable {
 
   /**
    * Runs a named job once across all processes. Resolves when the job has completed, whether in this process or another
-   * one, and even if it completed earlier.
+   * one, and even if it completed earlier, unless that result has expired.
    */
-  once(name: string, job: OnceJob, options?: WaitOptions): Promise<OnceResult> {
+  once(name: string, job: OnceJob, options?: OnceOptions): Promise<OnceResult> {
     return once(this.#context, name, job, options);
   }
 
@@ -185,6 +187,15 @@ export class Coordination implements AsyncDisposable {
    */
   schedule(name: string, times: string | CronTimes, job: ScheduledJob, options?: ScheduleOptions): Schedule {
     return new Schedule(...this.#context.prepareSchedule({ name, times, job }, options?.timezone), options);
+  }
+
+  /**
+   * Deletes the records and failed runs of a schedule or node-cron task that has been removed or renamed, which also
+   * ends its metrics and alerts. It does nothing if there are none. A run in progress continues, and a process that
+   * still has the schedule creates it again with its next run.
+   */
+  deleteSchedule(name: string): Promise<void> {
+    return new ScheduleKeys(this.#context, name).delete();
   }
 
   /** Returns a coordinator to pass to node-cron's `setRunCoordinator`. */
@@ -282,12 +293,12 @@ export function coordination(source: StoreSource, options: CoordinationOptions):
   const inTestCluster = (source as { readonly [OPEN_CONTEXT]?: OpenContext })[OPEN_CONTEXT]?.(settings);
   const context =
     inTestCluster ??
-      new Context({
-        store: new EtcdStore(find),
-        clocks: new SystemClock(),
-        processes: localProcessesFor(source),
-        ...settings,
-      });
+    new Context({
+      store: new EtcdStore(find),
+      clocks: new SystemClock(),
+      processes: localProcessesFor(source),
+      ...settings,
+    });
   stopWithNode(source, context, options.stopTimeoutMs ?? context.stopTimeoutMs);
   return new Coordination(context);
 }

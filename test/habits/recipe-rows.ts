@@ -218,6 +218,10 @@ const JOB_ROWS: readonly Row<Subject>[] = [
     preserves: ['thrown'],
   },
   {
+    methods: ['Coordination.deleteSchedule'],
+    use: ({ shared }, name, _options, index) => shared.deleteSchedule(name + index),
+  },
+  {
     methods: ['Coordination.once in two instances', 'Coordination.close'],
     use: async ({ connect }, name, options, index) => {
       await using other = connect();

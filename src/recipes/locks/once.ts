@@ -1,10 +1,28 @@
 /** Runs a job once, in whichever process gets to it first. */
+import { type Check, optional, wholeNumber } from '../../base/arguments.ts';
+import { optionFields } from '../../io/option-fields.ts';
 import type { Context } from '../context.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { type Hold, toLostError, type Term } from '../hold.ts';
+import { sharedTimer } from './shared-timers.ts';
 import { takeTurn } from './wait-queue.ts';
 import { created, decodeText, encodeText, putting, reading } from '../store/store.ts';
-import { Waiting, type WaitOptions } from '../waiting.ts';
+import { WAIT_CHECKS, Waiting, type WaitOptions } from '../waiting.ts';
+
+const EXPIRY_MS_MIN = 1_000;
+const EXPIRY_MS_MAX = 3_650 * 86_400_000;
+
+export interface OnceOptions extends WaitOptions {
+  /**
+   * How long the store remembers that the job has completed, in milliseconds, from 1 second to 10 years. After that,
+   * the next call runs the job again. Only the call that runs the job sets this. Default: forever.
+   */
+  readonly expireAfterMs?: number;
+}
+
+export const ONCE_OPTIONS: Check = optional(
+  optionFields({ ...WAIT_CHECKS, expireAfterMs: optional(wholeNumber(EXPIRY_MS_MIN, EXPIRY_MS_MAX)) }),
+);
 
 export interface OnceResult {
   /** Whether this call ran the job. */
@@ -19,7 +37,7 @@ export interface OnceResult {
 export type OnceJob = (term: Term) => Promise<string | void> | string | void;
 
 /** The options limit the wait for the job. Once the job has started here, the call waits for it and for its record. */
-export async function once(context: Context, name: string, job: OnceJob, options?: WaitOptions): Promise<OnceResult> {
+export async function once(context: Context, name: string, job: OnceJob, options?: OnceOptions): Promise<OnceResult> {
   const keyPrefix = context.keyPrefix('once', name);
   const doneKey = `${keyPrefix}done`;
   const what = `once ${name}`;
@@ -43,7 +61,7 @@ export async function once(context: Context, name: string, job: OnceJob, options
     const meanwhile = await readResult();
     if (meanwhile !== undefined) return meanwhile;
     mustRun = true;
-    return await run(context, job, turn, doneKey);
+    return await run(context, job, turn, doneKey, options?.expireAfterMs);
   } finally {
     endWork();
     await (mustRun ? turn.release() : waiting.cleanUp(turn.release()));
@@ -51,13 +69,21 @@ export async function once(context: Context, name: string, job: OnceJob, options
 }
 
 /** A job that has completed is recorded whatever it returns, because it would otherwise run again. */
-async function run(context: Context, job: OnceJob, turn: Hold, doneKey: string): Promise<OnceResult> {
+async function run(
+  context: Context,
+  job: OnceJob,
+  turn: Hold,
+  doneKey: string,
+  expireAfterMs: number | undefined,
+): Promise<OnceResult> {
   const returned: unknown = (await context.work.call(job, turn)) ?? '';
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
+  const lease = expireAfterMs === undefined ? undefined : await sharedTimer(context, expireAfterMs);
   const record = async (text: string, problem: string): Promise<OnceResult> => {
     const value = encodeText(text);
-    if (!(await context.write([created(turn.key, turn.token)], [putting(doneKey, value)]))) throw toLostError(turn);
+    if (!(await context.write([created(turn.key, turn.token)], [putting(doneKey, value, lease)])))
+      throw toLostError(turn);
     if (decodeText(value) !== returned)
       context.warnOnce(
         'once result',

@@ -45,7 +45,7 @@ class CronTask {
       if (state.runningToken !== 0 || !(await this.#arbiter.mayStart(record, { at, now, isSuccessor, periodMs })))
         return undefined;
       // node-cron does not reveal its next time, so its tasks are never reported as overdue.
-      const attempt = await this.keys.claim(state, at, previous, Number.POSITIVE_INFINITY);
+      const attempt = await this.keys.claim(state, at, previous);
       if (attempt !== undefined) return attempt;
     }
   }

@@ -7,6 +7,7 @@ import { toKvEntry } from '../../api/kv/kv-entries.ts';
 import type { Revision, StoreCompare, StoreOperation } from '../../model/kv.ts';
 import type { Context } from '../context.ts';
 import { Hold } from '../hold.ts';
+import { parseDeployment, type StoredDeployment } from './deployment.ts';
 import { formatTime } from './run-arbiter.ts';
 import {
   addToHistory,
@@ -17,7 +18,7 @@ import {
   type RunRecord,
   spanBefore,
 } from './run-record.ts';
-import { created, deleting, putting, reading, unchanged } from '../store/store.ts';
+import { created, deleting, deletingAll, putting, reading, unchanged } from '../store/store.ts';
 import { NEVER } from '../../model/recipe-keys.ts';
 
 /** The maximum number of failed runs that are kept. Older ones are deleted. */
@@ -55,6 +56,10 @@ export interface ScheduleState {
   readonly requested: number | undefined;
   /** The recorded time of the next run, or Infinity if there is none. */
   readonly nextAt: number;
+  readonly deployment: StoredDeployment | undefined;
+  readonly deploymentRevision: Revision;
+  /** Whether the schedule has no keys, apart from that of a run in progress. */
+  readonly isEmpty: boolean;
 }
 
 export interface Attempt {
@@ -78,6 +83,7 @@ export class ScheduleKeys {
   readonly #name: string;
   readonly #last: string;
   readonly #since: string;
+  readonly #times: string;
   readonly #running: string;
   readonly #requests: string;
   /** These three keys are only for monitoring, and never decide whether a run starts. */
@@ -93,6 +99,7 @@ export class ScheduleKeys {
     this.prefix = context.keyPrefix('schedule', name);
     this.#last = `${this.prefix}last`;
     this.#since = `${this.prefix}since`;
+    this.#times = `${this.prefix}times`;
     this.#running = `${this.prefix}running`;
     this.#next = `${this.prefix}next`;
     this.#succeeded = `${this.prefix}succeeded`;
@@ -105,12 +112,16 @@ export class ScheduleKeys {
     const { kvs, revision } = await this.#context.store.read(reading({ prefix: this.prefix }));
     const entries = kvs.map(toKvEntry);
     const last = entries.find(({ keyText }) => keyText === this.#last);
+    const times = entries.find(({ keyText }) => keyText === this.#times);
     const since = Date.parse(entries.find(({ keyText }) => keyText === this.#since)?.text ?? '');
     return {
       revision,
       since: Number.isNaN(since) ? undefined : since,
       record: last && parseRecord(last.text),
       nextAt: Date.parse(entries.find(({ keyText }) => keyText === this.#next)?.text ?? '') || Number.POSITIVE_INFINITY,
+      deployment: times && parseDeployment(times.text),
+      deploymentRevision: times?.modRevision ?? 0,
+      isEmpty: entries.every(({ keyText }) => keyText === this.#running),
       recordRevision: last?.modRevision ?? 0,
       runningToken: entries.find(({ keyText }) => keyText === this.#running)?.createRevision ?? 0,
       requested: entries.map(({ keyText }) => parseTimeFromKey(keyText, this.#requests)).find((at) => at !== undefined),
@@ -124,6 +135,18 @@ export class ScheduleKeys {
     await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] });
   }
 
+  /** Records the current timetable, which each claim also does. */
+  async deploy(state: ScheduleState, deployment: StoredDeployment): Promise<void> {
+    const compares = [unchanged(this.#last, state.recordRevision), unchanged(this.#times, state.deploymentRevision)];
+    await this.#context.store.txn({ kind: 'txn', compares, success: [this.#putDeployment(deployment)], failure: [] });
+  }
+
+  /** Deletes all keys, except that of a run in progress, which must still exclude other runs. */
+  async delete(): Promise<void> {
+    const keys = [this.#last, this.#since, this.#times, this.#next, this.#succeeded, this.#failing];
+    await this.#context.write([], [...keys.map(deleting), deletingAll(this.#requests), deletingAll(this.#failed)]);
+  }
+
   /** Records the next scheduled time, which each claim also does. */
   async announce(state: ScheduleState, nextAt: number): Promise<void> {
     await this.#writeUnlessChanged(state, [putting(this.#next, utf8(formatNext(nextAt)))]);
@@ -131,9 +154,14 @@ export class ScheduleKeys {
 
   /**
    * Claims the run for a scheduled time. Like the other claim methods, it resolves with undefined if another process
-   * claimed the run first. For `joinsFrom`, see `addToHistory`.
+   * claimed the run first. For `joinsFrom`, see `addToHistory`. A node-cron task has no `deployment`.
    */
-  claim(state: ScheduleState, at: number, joinsFrom: number, nextAt: number): Promise<Attempt | undefined> {
+  claim(
+    state: ScheduleState,
+    at: number,
+    joinsFrom: number,
+    deployment?: StoredDeployment,
+  ): Promise<Attempt | undefined> {
     const { record } = state;
     const history = record?.history ?? [];
     const before = spanBefore(history, at)?.[1] ?? Math.min((record ? undefined : state.since) ?? at, at - 1);
@@ -147,7 +175,9 @@ export class ScheduleKeys {
       history: addToHistory(history, at, joinsFrom),
       missedAfter: isRepeated ? at - 1 : missedAfter,
     };
-    return this.#claim(state, unclaimed, { nextAt });
+    const operations = [putting(this.#next, utf8(formatNext(deployment?.next ?? Number.POSITIVE_INFINITY)))];
+    if (deployment !== undefined) operations.push(this.#putDeployment(deployment));
+    return this.#claim(state, unclaimed, { operations });
   }
 
   claimAgain(state: ScheduleState, record: RunRecord): Promise<Attempt | undefined> {
@@ -173,6 +203,8 @@ export class ScheduleKeys {
       const latest = state.record?.at === record.at ? state.record : undefined;
       const isOwn = latest?.lease === record.lease && latest.attempt === record.attempt;
       const operations = state.runningToken === hold.token ? [deleting(this.#running)] : [];
+      // The schedule has been deleted during the run.
+      if (state.isEmpty) return void (await this.#writeUnlessChanged(state, operations));
       if (outcome.state === 'done') {
         operations.push(deleting(this.#failedKey(record.at)), deleting(this.#requestKey(record.at)));
         operations.push(
@@ -211,7 +243,7 @@ export class ScheduleKeys {
   async #claim(
     state: ScheduleState,
     unclaimed: Unclaimed,
-    { requestKey, nextAt }: { readonly requestKey?: string; readonly nextAt?: number } = {},
+    { requestKey, operations = [] }: { readonly requestKey?: string; readonly operations?: StoreOperation[] } = {},
   ): Promise<Attempt | undefined> {
     const { me, processes } = this.#context;
     const session = await this.#context.session();
@@ -229,7 +261,7 @@ export class ScheduleKeys {
       [
         isRequested ? deleting(requestKey) : this.#putRecord(record),
         putting(this.#running, utf8(me), session.lease),
-        ...(nextAt === undefined ? [] : [putting(this.#next, utf8(formatNext(nextAt)))]),
+        ...operations,
         ...(state.since === undefined ? [] : [deleting(this.#since)]),
       ],
     );
@@ -260,6 +292,10 @@ export class ScheduleKeys {
 
   #putRecord(record: RunRecord): StoreOperation {
     return putting(this.#last, utf8(formatRecord(record)));
+  }
+
+  #putDeployment(deployment: StoredDeployment): StoreOperation {
+    return putting(this.#times, utf8(JSON.stringify(deployment)));
   }
 
   #putFailed({ at, attempt }: RunRecord, { state, error }: Exclude<Outcome, { state: 'done' }>): StoreOperation {

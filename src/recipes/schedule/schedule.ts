@@ -3,7 +3,8 @@ import { InvalidArgumentError } from '../../base/arguments.ts';
 import { abortable, onAbort } from '../../api/abortable.ts';
 import type { Revision } from '../../model/kv.ts';
 import type { Context } from '../context.ts';
-import { CronExpression, type CronTimes } from './cron.ts';
+import type { CronTimes } from './cron.ts';
+import { Deployment, MISSED_MAX } from './deployment.ts';
 import { StoreRefusedError, WorkFailedError } from '../errors.ts';
 import { describeError, type ErrorListener, errorReporter } from '../failure-reports.ts';
 import type { Hold, Term } from '../hold.ts';
@@ -15,7 +16,7 @@ import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type Schedule
 import { stallReporter } from '../stall-reports.ts';
 import { StopSignal } from '../stop-signal.ts';
 import { reading, type StoreWatchOutcome } from '../store/store.ts';
-import { Timetable } from './timetable.ts';
+import type { Timetable } from './timetable.ts';
 import { formatDuration } from '../../model/text/durations.ts';
 
 const STORE_RETRY_MS = 500;
@@ -26,7 +27,8 @@ const CLOCK_CHECK_MS = 1_000;
  * not count.
  */
 const LATE_MS_MAX = 3_600_000;
-const MISSED_MAX = 1_000;
+/** The minimum interval between a process's writes of its timetable, apart from those in its claims. */
+const DEPLOY_EVERY_MS = 10_000;
 const EARLIER_TERMS_MAX = 100;
 const CATCH_UP_ATTEMPTS = 5;
 
@@ -73,6 +75,7 @@ export class Schedule implements AsyncDisposable {
   readonly name: string;
   readonly #context: Context;
   readonly #keys: ScheduleKeys;
+  readonly #deployment: Deployment;
   readonly #times: Timetable;
   readonly #job: ScheduledJob;
   readonly #options: ScheduleOptions;
@@ -96,6 +99,10 @@ export class Schedule implements AsyncDisposable {
   #busyUntil = Number.NEGATIVE_INFINITY;
   /** The latest run's term, and earlier ones that have left work behind which listens to their signal. */
   #terms: JobTerm[] = [];
+  /** When this process may write its timetable again, on the monotonic clock. */
+  #mayDeployAt = Number.NEGATIVE_INFINITY;
+  /** The last state in which the schedule had any keys. */
+  #lastStored: ScheduleState | undefined;
   /** The revision of the run record for which this process has last corrected the next time. */
   #announcedFor: Revision | undefined;
   #isNew = true;
@@ -110,14 +117,16 @@ export class Schedule implements AsyncDisposable {
     this.name = name;
     this.#context = context;
     this.#keys = new ScheduleKeys(context, name);
-    this.#times = new Timetable(typeof times === 'string' ? new CronExpression(times, options.timezone) : times);
+    const now = context.clocks.wall();
+    this.#deployment = new Deployment(times, options.timezone, now);
+    this.#times = this.#deployment.planned;
     this.#job = job;
     this.#options = options;
     this.#maxAttempts = options.maxAttempts ?? (options.catchUp === true ? CATCH_UP_ATTEMPTS : 1);
     this.#report = errorReporter(`schedule ${name}`, options.onError);
     this.#reportStall = stallReporter(context, `schedule ${name}`, options.onError);
     this.#arbiter = new RunArbiter(context, this.#report);
-    this.#handledUpTo = context.clocks.wall();
+    this.#handledUpTo = now;
     this.#steadySince = this.#handledUpTo;
     const { work } = context;
     if (work.stopping.aborted) this.#closed.abort();
@@ -202,10 +211,13 @@ export class Schedule implements AsyncDisposable {
     this.#handleClockJump();
     const now = clocks.wall();
     this.#arbiter.observe(record, state.recordRevision, now);
+    this.#deployment.observe(state);
+    const isDeleted = this.#detectDeletion(state);
+    const deployAt = isDeleted ? Number.POSITIVE_INFINITY : this.#deploy(state, now);
     // If the run's process was on this machine and has exited, there is no need to wait for its lease to expire.
     const isOrphaned = (): boolean => record?.state === 'begun' && processes?.hasEnded(record.process) === true;
     if (state.runningToken !== 0 && !isOrphaned()) {
-      await this.#wait(state.revision, Number.POSITIVE_INFINITY, isOrphaned);
+      await this.#wait(state.revision, deployAt, isOrphaned);
       this.#busyUntil = clocks.wall();
       return;
     }
@@ -214,7 +226,7 @@ export class Schedule implements AsyncDisposable {
       if (await this.#keys.markAborted(state, record, why)) this.#reportFailure(record, why);
       return;
     }
-    if (record === undefined && state.since === undefined && this.#options.catchUp === true)
+    if (record === undefined && state.since === undefined && this.#options.catchUp === true && !isDeleted)
       return await this.#keys.register(state, this.#handledUpTo);
     const due = await this.#findDue(state, now);
     if (due !== undefined) return await this.#start(state, due);
@@ -222,11 +234,36 @@ export class Schedule implements AsyncDisposable {
     if (record !== undefined && retryInMs <= 0) return await this.#work(await this.#keys.claimAgain(state, record));
     if (requested !== undefined) return await this.#work(await this.#keys.claimRequested(state, requested));
     const nextAt = this.#times.next(Math.max(now, this.#handledUpTo));
-    this.#announce(state, nextAt);
+    if (!isDeleted) this.#announce(state, nextAt);
     const until = Math.min(nextAt, now + retryInMs);
     if (until === Number.POSITIVE_INFINITY) return 'exhausted';
     const abandonedInMs = record === undefined ? 0 : this.#arbiter.untilAbandonedMs(this.#periodAfter(record));
-    await this.#wait(state.revision, abandonedInMs > 0 ? Math.min(until, now + abandonedInMs) : until);
+    const abandonedAt = abandonedInMs > 0 ? now + abandonedInMs : Number.POSITIVE_INFINITY;
+    await this.#wait(state.revision, Math.min(until, abandonedAt, deployAt));
+  }
+
+  /**
+   * Returns true if the schedule has been deleted since this process started it. The process then repeats no run, and
+   * writes nothing before its next one, so the schedule stays deleted if a deployment replaces the process by then.
+   */
+  #detectDeletion(state: ScheduleState): boolean {
+    if (!state.isEmpty) this.#lastStored = state;
+    const isDeleted = state.isEmpty && this.#lastStored !== undefined;
+    const ranAt = Math.min(this.#lastStored?.record?.at ?? 0, this.#context.clocks.wall());
+    if (isDeleted) this.#handledUpTo = Math.max(this.#handledUpTo, ranAt);
+    return isDeleted;
+  }
+
+  /** Records this process's timetable as the current one if that is due. Returns the time at which to check again. */
+  #deploy(state: ScheduleState, now: number): number {
+    const monotonic = this.#context.clocks.monotonic();
+    const at = Math.max(this.#deployment.replaceAt(state), now + this.#mayDeployAt - monotonic);
+    if (at > now) return at;
+    this.#mayDeployAt = monotonic + DEPLOY_EVERY_MS;
+    const stored = this.#deployment.toStored(state, Math.max(now, state.record?.at ?? now));
+    // Only later processes need this write, so it must not delay or fail a run. The next check repeats it.
+    this.#keys.deploy(state, stored).catch(() => undefined);
+    return now + DEPLOY_EVERY_MS;
   }
 
   /**
@@ -283,7 +320,7 @@ export class Schedule implements AsyncDisposable {
     }
     const before = spanBefore(state.record?.history ?? [], at)?.[1];
     const joinsFrom = before !== undefined && this.#times.next(before) === at ? before : this.#steadySince;
-    const attempt = await this.#keys.claim(state, at, joinsFrom, this.#times.next(at));
+    const attempt = await this.#keys.claim(state, at, joinsFrom, this.#deployment.toStored(state, at));
     if (attempt !== undefined) this.#handledUpTo = Math.max(this.#handledUpTo, at);
     await this.#work(attempt);
   }
@@ -373,6 +410,7 @@ export class Schedule implements AsyncDisposable {
     if (!this.#arbiter.detectClockJump()) return false;
     this.#steadySince = this.#context.clocks.wall();
     this.#handledUpTo = Math.min(this.#handledUpTo, this.#steadySince);
+    this.#deployment.applyFrom(this.#steadySince);
     return true;
   }
 

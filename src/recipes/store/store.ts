@@ -184,6 +184,10 @@ export function deleting(key: Key): StoreOperation {
   return { kind: 'delete', key: encodeKey(key), rangeEnd: EMPTY_BYTES, prevKv: false };
 }
 
+export function deletingAll(prefix: string): StoreOperation {
+  return { kind: 'delete', key: encodeText(prefix), rangeEnd: endOfPrefix(prefix), prevKv: false };
+}
+
 /**
  * Builds a comparison that succeeds if the key was last modified at this revision. 0 means that the key must not exist.
  */

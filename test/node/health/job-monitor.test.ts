@@ -48,6 +48,17 @@ function watch(world: FakeWorld) {
 }
 
 describe('the job monitor', () => {
+  it('forgets the problems and figures of a deleted schedule', async () => {
+    await using world = new FakeWorld();
+    const { shared, after, monitor } = watch(world);
+    const schedule = shared.schedule('old', '*/10 * * * * *', () => assert.fail('no database'), QUIET);
+    await after(20);
+    await schedule.stop();
+    assert.deepEqual(await after(80), ['overdueSchedules old', 'failingSchedules old']);
+    await shared.deleteSchedule('old');
+    assert.deepEqual([(await monitor.read())?.schedules, await after(10)], [[], []]);
+  });
+
   it('reports a queue without workers, and allows a claimed job more time', async () => {
     await using world = new FakeWorld();
     const { shared, after, monitor, handle } = watch(world);
