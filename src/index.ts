@@ -22,7 +22,7 @@ export { FunkNode, type FunkNodeHooks } from './node/library/funk-node.ts';
 export { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from './config/node-config.ts';
 export { NotReadyError, type ReadyOptions } from './node/library/node-ready.ts';
 export { NodeThreadError, NotRunningError } from './node/node-runner.ts';
-export type { Logger, LogLevel } from './model/ports/logger.ts';
+export type { AnyLogger, LevelLogger, Logger, LogLevel } from './model/ports/logger.ts';
 export {
   type IncomingQuery,
   NodeGossip,

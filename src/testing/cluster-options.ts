@@ -11,6 +11,7 @@ import {
 } from '../base/arguments.ts';
 import type { Host } from '../config/host-interface.ts';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../config/node-config.ts';
+import type { AnyLogger } from '../model/ports/logger.ts';
 import type { FunkNode, FunkNodeHooks } from '../node/library/funk-node.ts';
 
 /**
@@ -55,7 +56,7 @@ const SUPPORTED = [
 export type TestNodeOptions = Pick<NodeOptions, (typeof SUPPORTED)[number]>;
 
 /** Receives a node that has not started yet, and may return the hooks that you would pass to `new FunkNode`. */
-export type NodeSetup = (node: FunkNode) => Omit<FunkNodeHooks, 'onReload'> | undefined | void;
+export type NodeSetup = (node: FunkNode) => Omit<FunkNodeHooks<AnyLogger>, 'onReload'> | undefined | void;
 
 export interface TestClusterOptions {
   /** The number of nodes, from 1 to 100. Default: 3. */

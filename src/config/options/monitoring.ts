@@ -13,7 +13,7 @@ export interface MonitoringOptions {
    */
   readonly metrics?: MetricsSink | 'blackhole' | undefined;
   /**
-   * The lowest level that the `funknode` program logs. An embedded node passes every line to the `logger` hook.
+   * The lowest level that the `funknode` program logs. In an embedded node, it applies only to `logger: console`.
    * Default: `info`.
    */
   readonly logLevel?: LogLevel | undefined;

@@ -10,5 +10,19 @@ export interface Logger {
   child(component: string): Logger;
 }
 
+/**
+ * A pino logger, such as Fastify's `app.log`, or `console`. A pino logger receives each line's fields and applies its
+ * own level. Any other object with these methods receives one string per line, from the node's `logLevel` up.
+ */
+export interface LevelLogger {
+  debug(message: string): void;
+  info(message: string): void;
+  warn(message: string): void;
+  error(message: string): void;
+}
+
+/** The loggers that an application can pass. */
+export type AnyLogger = Logger | LevelLogger;
+
 /** Marks the hooks of the `funknode` program, which logs the node's events and settings itself. */
 export const LOGS_EVENTS: unique symbol = Symbol('logsEvents');

@@ -32,7 +32,7 @@ import {
   NotRunningError,
 } from '../node-runner.ts';
 import { type ClusterTls, clusterTls } from '../../io/tls/secure-options.ts';
-import { LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
+import { type AnyLogger, LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
 import { entityServicesOf, provideIdentity } from '../../api/entity-services.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
@@ -46,6 +46,8 @@ import { timersOf } from '../../api/timers-of.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import { checkShard, shardLoad } from '../../api/shared-checks.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
+import { adaptLogger, CLUSTER_COMPONENT } from '../log/application-logger.ts';
+import { ClusterLog } from '../log/cluster-log.ts';
 import { OperatorWarnings, processWarningLogger } from './operator-warnings.ts';
 import { hookCalls } from './shard-hooks.ts';
 import { ownerOfKey, checkOwnership, shardOnNode, type ShardReadings, shardReadings } from './shard-api.ts';
@@ -63,13 +65,16 @@ const SESSIONS_HEAD_START_MS = 100;
 /** Besides the release of its shards, a node takes this long to stop serving only if its thread is stuck. */
 const STOP_SERVING_MS = 60_000;
 
-/** The application's callbacks. They are all called in the application's thread. */
-export interface FunkNodeHooks extends ShardHooks {
+/**
+ * The application's callbacks. They are all called in the application's thread. With a pino logger or `console`, the
+ * type is `FunkNodeHooks<LevelLogger>`.
+ */
+export interface FunkNodeHooks<Log extends AnyLogger = Logger> extends ShardHooks {
   /**
-   * Receives the node's log lines at all levels. Default: conditions that need an operator are emitted as process
-   * warnings, once each.
+   * Receives the lines that the `funknode` program would log. It can be a pino logger, `console`, or a {@link Logger},
+   * which receives all levels. Default: conditions that need an operator are emitted as process warnings, once each.
    */
-  readonly logger?: Logger;
+  readonly logger?: Log;
   /**
    * Returns the current settings for {@link FunkNode.reload} and `funkctl reload`. Default: only keys and certificates
    * are reloaded.
@@ -94,8 +99,8 @@ export class FunkNode implements AsyncDisposable {
   }
 
   #config: NodeConfig;
-  readonly #hooks: FunkNodeHooks;
-  readonly #logger: Logger | undefined;
+  readonly #hooks: FunkNodeHooks<AnyLogger>;
+  #logger: Logger | undefined;
   readonly #stopRequested: AbortController = new AbortController();
   /** The guarded listeners, keyed by the application's functions. */
   readonly #listeners: Map<unknown, (event: NodeEvent) => void> = new Map();
@@ -107,6 +112,7 @@ export class FunkNode implements AsyncDisposable {
   #runner: NodeRunner | undefined;
   #ownerships: Ownerships | undefined;
   #warnings: OperatorWarnings | undefined;
+  #clusterLog: ClusterLog | undefined;
   #streams: NodeStreams | undefined;
   #load: LoadCounter | undefined;
   /** The ID is cached because it never changes, and reading it from the node's thread takes tens of microseconds. */
@@ -119,7 +125,7 @@ export class FunkNode implements AsyncDisposable {
    * Creates a node. Nothing runs until you call `start`.
    * @throws {ConfigError} if any settings are invalid. The error lists all of them.
    */
-  constructor(settings: NodeOptions | NodeConfig = {}, hooks: FunkNodeHooks = {}) {
+  constructor(settings: NodeOptions | NodeConfig = {}, hooks: FunkNodeHooks<AnyLogger> = {}) {
     checkCall({ settings: fields({}), hooks: HOOKS }, settings, hooks);
     this.#config = 'endpoints' in settings ? settings : resolveNodeConfig(settings);
     this.#hooks = hooks;
@@ -128,7 +134,6 @@ export class FunkNode implements AsyncDisposable {
       if (this.#runner?.handle === undefined) this.#startListeners.push(listener);
       else listener();
     });
-    this.#logger = hooks.logger && guardLogger(hooks.logger);
   }
 
   /**
@@ -181,6 +186,7 @@ export class FunkNode implements AsyncDisposable {
   stop(): Promise<void> {
     this.#stopRequested.abort(new NotRunningError('the node was stopped before it had an address'));
     this.#stopping ??= this.#stop();
+    this.#clusterLog?.onStopping();
     return this.#parts.isEmpty ? this.#stopping : this.#parts.awaitStop(this.#stopping);
   }
 
@@ -460,6 +466,8 @@ export class FunkNode implements AsyncDisposable {
 
   async #start(): Promise<void> {
     if (this.#stopping !== undefined) throw new NotRunningError('the node has been stopped; create a new one');
+    const { logger } = this.#hooks;
+    this.#logger = logger && guardLogger(adaptLogger(logger, () => this.#config.logLevel));
     for (let isStarted = false; !isStarted; ) {
       const wait = {
         signal: this.#stopRequested.signal,
@@ -500,8 +508,10 @@ export class FunkNode implements AsyncDisposable {
       await runner.start();
       this.#hasStarted = true;
       this.#warnings?.onStarted();
+      this.#clusterLog?.onStarted();
       return true;
     } catch (error) {
+      if (runner.handle !== undefined) this.#clusterLog?.onStartFailed();
       const { code } = error as { readonly code?: unknown };
       if (code !== 'FUNK_ENDPOINT_UNUSABLE' || isOnMachine(this.#config.interface.address)) throw error;
       return false;
@@ -520,8 +530,8 @@ export class FunkNode implements AsyncDisposable {
     const isReal = !(CREATE_RUNNER in this.#hooks);
     const fallback = isReal ? processWarningLogger(this.#stopRequested.signal) : undefined;
     const logger = this.#logger ?? fallback;
-    if (logger !== undefined && isReal && !(LOGS_EVENTS in this.#hooks))
-      this.#warnings = new OperatorWarnings(this, logger.child('cluster'));
+    if (logger !== undefined && !(LOGS_EVENTS in this.#hooks))
+      this.#logCluster(logger.child(CLUSTER_COMPONENT), isReal);
     const ownerships = new Ownerships(this.#hooks);
     this.#ownerships = ownerships;
     const services = entityServicesOf(this);
@@ -537,6 +547,7 @@ export class FunkNode implements AsyncDisposable {
       onEvent: (event) => {
         ownerships.onEvent(event);
         this.#warnings?.onEvent(event);
+        this.#clusterLog?.onEvent(event);
         for (const listener of this.#listeners.values()) listener(event);
       },
     };
@@ -548,6 +559,13 @@ export class FunkNode implements AsyncDisposable {
       return new LocalNode(config, hooks);
     }
     return new ThreadNode(config, hooks);
+  }
+
+  /** An application's logger receives all events. Process warnings are only for those that need an operator. */
+  #logCluster(logger: Logger, isReal: boolean): void {
+    const hasLogger = this.#logger !== undefined;
+    if (hasLogger) this.#clusterLog = new ClusterLog(this, logger, () => timersOf(this.#runner?.handle));
+    if (isReal) this.#warnings = new OperatorWarnings(this, logger, { areEventsLogged: hasLogger });
   }
 
   #onMoved(to: HostInterface): void {

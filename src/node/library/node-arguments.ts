@@ -19,6 +19,7 @@ import type { MethodChecks } from '../../api/checked-methods.ts';
 import { endpointName } from '../../api/shared-checks.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
+import { LOGGER } from '../log/application-logger.ts';
 import type { FunkNode } from './funk-node.ts';
 
 /** Accepts an endpoint that other nodes can parse and dial. */
@@ -35,10 +36,8 @@ const published: Check = either('{ port } or { host, port }', [
   }),
 ]);
 
-const logger: Check = fields({ log: callback, child: callback });
-
 const shardHooks: ArgumentChecks = {
-  logger: optional(logger),
+  logger: optional(LOGGER),
   onRelease: optional(callback),
   onAcquire: optional(callback),
   onLost: optional(callback),

@@ -1,11 +1,13 @@
 /** Reports the conditions that need an operator to an application that embeds a node. */
 import { configWarnings, type NodeConfig } from '../../config/node-config.ts';
+import { environmentName, optionName } from '../../config/option-table.ts';
+import { parseSwitch } from '../../config/option-values.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { TAG_PLAIN } from '../../model/tags.ts';
 import { printable } from '../../model/text/printed-text.ts';
 import { waitingText } from '../../model/text/waiting-text.ts';
+import { isSecuredNode } from '../log/start-facts.ts';
 
 /** The number of distinct process warnings for each kind of log event, so that one kind cannot crowd out the others. */
 const WARNINGS_MAX = 32;
@@ -37,6 +39,24 @@ export function processWarningLogger(stopping?: AbortSignal): Logger {
   return logger;
 }
 
+/** The options that secure a node, and how to pass their variables. */
+const SECURING_OPTIONS = [
+  ['secure', 'secure: true'],
+  ['token', 'token: process.env.FUNKNODE_TOKEN'],
+  ['caFile', 'caFile, certFile and keyFile'],
+] as const;
+
+/** Returns a warning for each variable that would have secured the `funknode` program, unless an option does so. */
+function ignoredSecurityWarnings(config: NodeConfig, environment: NodeJS.ProcessEnv): string[] {
+  if (SECURING_OPTIONS.some(([key]) => Boolean(config[key]))) return [];
+  return SECURING_OPTIONS.flatMap(([key, options]) => {
+    const variable = environmentName(optionName(key));
+    const value = environment[variable] ?? '';
+    if (value === '' || parseSwitch(value) === false) return [];
+    return `${variable} is set, but this node is not secured, because an embedded node ignores environment variables; pass { ${options} } to new FunkNode()`;
+  });
+}
+
 interface ObservedNode {
   readonly config: NodeConfig;
   readonly dataDir: string | undefined;
@@ -48,23 +68,28 @@ interface ObservedNode {
 export class OperatorWarnings {
   readonly #node: ObservedNode;
   readonly #logger: Logger;
+  readonly #areEventsLogged: boolean;
   #waitTimer: NodeJS.Timeout | undefined;
 
-  constructor(node: ObservedNode, logger: Logger) {
+  /** With `areEventsLogged`, only settings and long waits are left to report. */
+  constructor(node: ObservedNode, logger: Logger, { areEventsLogged }: { readonly areEventsLogged: boolean }) {
     this.#node = node;
     this.#logger = logger;
+    this.#areEventsLogged = areEventsLogged;
   }
 
   onStarted(): void {
-    const { id, members } = this.#node.view();
-    const isSecured = members.some(({ name, tags }) => name === id && tags.get(TAG_PLAIN) === 'refused');
-    for (const text of configWarnings(this.#node.config, { isSecured })) this.#logger.log('warn', 'setting', { text });
+    const { config } = this.#node;
+    const isSecured = isSecuredNode(this.#node.view());
+    const ignored = isSecured ? [] : ignoredSecurityWarnings(config, process.env);
+    for (const text of [...ignored, ...configWarnings(config, { isSecured })])
+      this.#logger.log('warn', 'setting', { text });
   }
 
   onEvent(event: NodeEvent): void {
     if (event.kind === 'waiting' || event.kind === 'stopped') clearTimeout(this.#waitTimer);
     if (event.kind === 'waiting') this.#waitTimer = setTimeout(() => this.#reportWait(), WAITING_MS).unref();
-    const text = this.#describe(event);
+    const text = this.#areEventsLogged ? undefined : this.#describe(event);
     if (text !== undefined) this.#logger.log('warn', event.kind, { text });
   }
 

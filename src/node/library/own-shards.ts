@@ -26,7 +26,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { Boot, LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { KeyLayout, ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
-import type { Logger } from '../../model/ports/logger.ts';
+import type { AnyLogger, Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
 import type { Timer, Timers } from '../../model/ports/timers.ts';
 import { type FormerOwner, type Ownership, type ShardState, slotOf } from '../../model/shard-map.ts';
@@ -35,6 +35,7 @@ import { GroupedShards, HeldShards, LOADING, NOT_HELD, RELEASING, SERVING } from
 import { Ownerships } from '../ownership/ownerships.ts';
 import { cleanUpEvent, type HookResults, type ReleasingEvent, ShardHookCalls } from '../ownership/shard-hook-calls.ts';
 import { OWN_SHARDS_HOOKS } from './node-arguments.ts';
+import { adaptLogger } from '../log/application-logger.ts';
 import { processWarningLogger } from './operator-warnings.ts';
 import { hookCalls } from './shard-hooks.ts';
 
@@ -46,9 +47,9 @@ const RESPONSE_MS = 5_000;
 const QUIET_MS = 3_000;
 
 /** The hooks of {@link ownShards}, which work as they do for a `FunkNode`. */
-export interface OwnShardsHooks extends ShardHooks {
+export interface OwnShardsHooks<Log extends AnyLogger = Logger> extends ShardHooks {
   /** Receives the client's log lines. Default: problems are emitted as process warnings, once each. */
-  readonly logger?: Logger;
+  readonly logger?: Log;
 }
 
 /** The shards of an application that is attached to a node. */
@@ -92,7 +93,7 @@ export interface OwnedShards extends AsyncDisposable {
  */
 export async function ownShards(
   address: string | Endpoint,
-  hooks: OwnShardsHooks = {},
+  hooks: OwnShardsHooks<AnyLogger> = {},
   options: ConnectOptions = {},
 ): Promise<OwnedShards> {
   checkCall({ address: addressCheck, hooks: OWN_SHARDS_HOOKS, options: CONNECT_OPTIONS }, address, hooks, options);
@@ -142,13 +143,18 @@ export class ShardOwner implements OwnedShards {
   #running: Promise<void> = Promise.resolve();
   #closed: Promise<void> | undefined;
 
-  constructor({ connector, clock, timers }: ShardOwnerDependencies, hooks: OwnShardsHooks, options: ConnectOptions) {
+  constructor(
+    { connector, clock, timers }: ShardOwnerDependencies,
+    hooks: OwnShardsHooks<AnyLogger>,
+    options: ConnectOptions,
+  ) {
     this.#clock = clock;
     this.#watch = new ClockWatch(clock);
     this.#timers = timers;
     const node = { timers, now: () => this.now() };
     this.#options = options;
-    const [logger, report] = [hooks.logger ?? processWarningLogger(), applicationErrorReporter('ownShards', undefined)];
+    const logger = adaptLogger(hooks.logger ?? processWarningLogger(), () => 'info');
+    const report = applicationErrorReporter('ownShards', undefined);
     this.#logger = {
       log: (...line) => callHook(report, 'the logger', () => logger.log(...line)),
       child: () => this.#logger,

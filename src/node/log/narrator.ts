@@ -1,4 +1,5 @@
 /** Logs the node's events: changes of state, leader, members and shard map, and what the node is waiting for. */
+import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeView } from '../../model/node-view.ts';
@@ -8,6 +9,7 @@ import { ShardMoves } from '../../model/shard-moves.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { UnfitReason } from '../../model/unfit-reason.ts';
 import type { LogLevel } from '../../model/ports/logger.ts';
+import type { Timer, Timers } from '../../model/ports/timers.ts';
 import { formatList } from '../../model/text/lists.ts';
 import { waitingText } from '../../model/text/waiting-text.ts';
 import { formatTimingChange } from '../../model/text/timing-text.ts';
@@ -42,6 +44,8 @@ const POLL_INTERVAL_MS = 500;
 const POLLS_AFTER_EVENT = 20;
 /** How long the node must be waiting for a leader before this is logged, so that normal elections are not reported. */
 const LEADER_WAIT_LOG_DELAY_MS = 1_000;
+/** The poll covers the events that come in bursts, because a view is rebuilt, or read from another thread. */
+const FREQUENT_EVENTS = /^(?:member|query|endpointChanged|userEvent|dropped)/;
 const BUFFERED_MAX = 256;
 /** The minimum interval between log lines about messages dropped for the same reason. Each line includes a count. */
 const DROP_LOG_INTERVAL_MS = 10_000;
@@ -52,6 +56,7 @@ const OWNERS_SHOWN = 8;
 export class Narrator implements Disposable {
   readonly #node: NarratedNode;
   readonly #log: EventLog;
+  readonly #timers: () => Timers;
   readonly #moves: ShardMoves = new ShardMoves(() => this.#node.view());
   readonly #cleanups: (() => void)[] = [];
   readonly #dropped: Map<string, { count: number; toldAt: number }> = new Map();
@@ -61,30 +66,32 @@ export class Narrator implements Disposable {
   #waitLoggedAt = 0;
   #waitSeen: string | undefined;
   #waitSeenAt = 0;
-  #pollTimer: NodeJS.Timeout | undefined;
+  #pollTimer: Timer | undefined;
   #pollsLeft = 0;
   #hasStarted = false;
-  /** Set after a stop signal. From then on, losing the lease is expected and is not logged as a warning. */
+  /** Set once a stop has been requested. From then on, losing the lease is expected and is not logged as a warning. */
   isStopping = false;
+  hasStopped = false;
   #hasLoggedLeaseLoss = false;
-  /** The events that are buffered until the banner is printed, or undefined once it has been printed. */
+  /** The events that are buffered until `startLogging`, or undefined from then on. */
   #buffered: (() => void)[] | undefined = [];
 
-  constructor(node: NarratedNode, log: EventLog) {
+  constructor(node: NarratedNode, log: EventLog, timers: () => Timers = () => SYSTEM_TIMERS) {
     this.#node = node;
     this.#log = log;
+    this.#timers = timers;
   }
 
   /** Subscribes to the node's events, and buffers them until `startLogging` is called. */
   start(): void {
-    this.#cleanups.push(this.#node.subscribe((event) => this.#onEvent(event)));
+    this.#cleanups.push(this.#node.subscribe((event) => this.onEvent(event)));
   }
 
   /** Logs the buffered events. Later events are logged immediately. */
   startLogging(): void {
     this.#flush();
     this.#logNewWait();
-    this.#cleanups.push(() => clearInterval(this.#pollTimer));
+    this.#cleanups.push(() => this.#pollTimer?.cancel());
     this.#hasStarted = true;
     this.#keepPolling();
   }
@@ -92,15 +99,20 @@ export class Narrator implements Disposable {
   /** Polls the view, because the node can start waiting without emitting an event. */
   #keepPolling(): void {
     this.#pollsLeft = POLLS_AFTER_EVENT;
-    if (this.#pollTimer !== undefined || !this.#hasStarted) return;
-    this.#pollTimer = setInterval(() => {
+    if (this.hasStopped) this.#pollTimer?.cancel();
+    else if (this.#pollTimer === undefined && this.#hasStarted) this.#pollLater();
+  }
+
+  #pollLater(): void {
+    this.#pollTimer = this.#timers().after(POLL_INTERVAL_MS, () => {
       this.#logNewWait();
       this.#logMoves(this.#node.now());
       this.#pollsLeft -= 1;
-      if (this.#pollsLeft > 0 || this.#waitSeen !== undefined || Number.isFinite(this.#moves.nextDeadline())) return;
-      clearInterval(this.#pollTimer);
       this.#pollTimer = undefined;
-    }, POLL_INTERVAL_MS).unref();
+      const isActive = this.#waitSeen !== undefined || Number.isFinite(this.#moves.nextDeadline());
+      if (isActive || this.#pollsLeft > 0) this.#pollLater();
+    });
+    this.#pollTimer.keepAlive(false);
   }
 
   #flush(): void {
@@ -114,18 +126,18 @@ export class Narrator implements Disposable {
     for (const end of this.#cleanups.splice(0)) end();
   }
 
-  #onEvent(event: NodeEvent): void {
+  onEvent(event: NodeEvent): void {
     if (this.#buffered !== undefined) {
       if (this.#buffered.length < BUFFERED_MAX) this.#buffered.push(() => this.#processEvent(event));
       return;
     }
     this.#processEvent(event);
-    // Member events come in bursts, and each would rebuild the view. The poll covers them.
-    if (event.kind !== 'endpointChanged' && !event.kind.startsWith('member')) this.#logNewWait();
+    if (!FREQUENT_EVENTS.test(event.kind)) this.#logNewWait();
     this.#keepPolling();
   }
 
   #processEvent(event: NodeEvent): void {
+    this.hasStopped ||= event.kind === 'stopped';
     if (event.kind === 'stopped') this.#logMoves(Number.POSITIVE_INFINITY);
     this.#logEvent(event);
     const now = this.#node.now();
@@ -172,15 +184,16 @@ export class Narrator implements Disposable {
    * waiting.
    */
   #logNewWait(): void {
+    if (this.hasStopped) return;
     const { waiting } = this.#node.view();
     const reason = waiting === undefined ? undefined : `${waiting.reason} ${waiting.nodes.join(',')}`;
-    if (reason !== this.#waitSeen) this.#waitSeenAt = performance.now();
+    if (reason !== this.#waitSeen) this.#waitSeenAt = this.#node.now();
     this.#waitSeen = reason;
     if (reason === this.#waitLogged) {
-      if (reason !== undefined && performance.now() - this.#waitLoggedAt >= WAIT_LOG_INTERVAL_MS) this.#logWait();
+      if (reason !== undefined && this.#node.now() - this.#waitLoggedAt >= WAIT_LOG_INTERVAL_MS) this.#logWait();
       return;
     }
-    if (waiting?.reason === 'leader' && performance.now() - this.#waitSeenAt < LEADER_WAIT_LOG_DELAY_MS) return;
+    if (waiting?.reason === 'leader' && this.#node.now() - this.#waitSeenAt < LEADER_WAIT_LOG_DELAY_MS) return;
     this.#waitLogged = reason;
     if (reason !== undefined) this.#logWait();
   }
@@ -188,7 +201,7 @@ export class Narrator implements Disposable {
   #logWait(): void {
     const { waiting, isRemoved = false } = this.#node.view();
     if (waiting === undefined) return;
-    this.#waitLoggedAt = performance.now();
+    this.#waitLoggedAt = this.#node.now();
     const { reason, nodes } = waiting;
     const forMs = Math.max(0, this.#node.now() - waiting.since);
     const seconds = Math.round(forMs / 1_000);
@@ -198,7 +211,7 @@ export class Narrator implements Disposable {
 
   /** Returns true if the same warning was logged within the last minute, as happens with retries. */
   #isRepeated(warning: string): boolean {
-    const now = performance.now();
+    const now = this.#node.now();
     const isRepeated = now - (this.#warned.get(warning) ?? Number.NEGATIVE_INFINITY) < WARNING_LOG_INTERVAL_MS;
     if (isRepeated) return true;
     if (this.#warned.size >= BUFFERED_MAX) this.#warned.clear();
@@ -207,7 +220,7 @@ export class Narrator implements Disposable {
   }
 
   #logDropped({ where, reason }: Extract<NodeEvent, { kind: 'dropped' }>): void {
-    const now = performance.now();
+    const now = this.#node.now();
     const key = `${where} ${reason}`;
     const held = this.#dropped.get(key) ?? { count: 0, toldAt: Number.NEGATIVE_INFINITY };
     held.count++;
