@@ -144,6 +144,11 @@ export class HttpRouting implements Disposable {
     this.#shutdown = new HttpShutdown(router, () => this.close());
   }
 
+  /** Whether {@link shutDown} has been called. Fail your load balancer's health check from then on. */
+  get isShuttingDown(): boolean {
+    return this.#shutdown.hasBegun;
+  }
+
   /** The number of open HTTP connections to shard owners. */
   get connections(): number {
     return this.#agents.open + this.#upgraded.size;

@@ -44,6 +44,10 @@ export class HttpShutdown {
     this.#closeRouting = closeRouting;
   }
 
+  get hasBegun(): boolean {
+    return this.#shutdowns.size > 0;
+  }
+
   onRequest(response: ServerResponse): void {
     const { socket } = response.req;
     if (socket.destroyed) return;
