@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { skipWithoutPostgres, startPostgres } from '../peers/postgres.ts';
 import { until } from '../support/until.ts';
-import { HOSTS, Shop } from './shop-cluster.ts';
+import { Shop } from './shop-cluster.ts';
+import { HOSTS } from './shop-processes.ts';
 
 const listDead = (shop: Shop): string[] => HOSTS.filter((id) => !shop.process(id).isRunning);
 const CALLER = { node: { role: 'non-voter', noShards: true } } as const;

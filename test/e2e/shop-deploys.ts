@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { until } from '../support/until.ts';
-import { HOSTS, type Shop } from './shop-cluster.ts';
+import type { Shop } from './shop-cluster.ts';
+import { HOSTS } from './shop-processes.ts';
 
 const DEPLOYS = 10;
 

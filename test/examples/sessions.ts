@@ -451,5 +451,6 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
 export const EXCLUDED_FILES: Readonly<Record<string, string>> = {
   'examples/worker.py': 'test/e2e/python-workers.test.ts runs it',
   'examples/service.py': 'test/e2e/python-service.test.ts runs it',
+  'examples/orders/': 'test/e2e/order-deploys.test.ts runs the service and its tests',
   'examples/deploy/': 'test/deploy/ runs them on systemd, podman and Kubernetes',
 };
