@@ -2,6 +2,7 @@
  * Routes the requests to an Express application by user ID. Run one copy on each machine, or several on one machine
  * with different values of `PORT`, and send `POST /users/ID/visits` to any of them.
  */
+import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import express from 'express';
 import { FunkNode } from 'funknode';
@@ -15,6 +16,7 @@ const node = new FunkNode({
   shardHash: 'murmur3',
   zeroconf: true,
   interface: process.env['NIC'] ?? '127.0.0.1',
+  waitForApp: true,
 });
 await node.start();
 
@@ -36,6 +38,6 @@ const server = createServer(routing.handler(shardOf, (request, response) => app(
 
 process.once('SIGTERM', () => void routing.shutDown(server, { drainMs: DRAIN_MS }));
 process.once('SIGINT', () => void routing.shutDown(server, { drainMs: 0 }));
-server.listen(port, node.config.interface.address);
+await once(server.listen(port, node.config.interface.address), 'listening');
 await node.setEndpoint('users', { port });
 console.log(`listening on port ${port}`);

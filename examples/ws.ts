@@ -3,6 +3,7 @@
  * on each machine, or several on one machine with different values of `PORT`, and connect to `/ROOM` on any of them.
  * Nothing is stored; chat.ts shows rooms that survive their process.
  */
+import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter } from 'funknode/routing';
@@ -17,6 +18,7 @@ const node = new FunkNode({
   shardHash: 'murmur3',
   zeroconf: true,
   interface: process.env['NIC'] ?? '127.0.0.1',
+  waitForApp: true,
 });
 await node.start();
 
@@ -42,7 +44,6 @@ function join(room: string, socket: WebSocket, ownershipEnded: AbortSignal | und
 const router = new ShardRouter(node, { service: 'rooms' });
 const routing = new HttpRouting(router);
 const server = createServer((_request, response) => response.writeHead(426).end());
-server.listen(port, node.config.interface.address);
 server.on(
   'upgrade',
   routing.upgrade(
@@ -54,5 +55,6 @@ server.on(
 
 process.once('SIGTERM', () => void routing.shutDown(server, { drainMs: DRAIN_MS }));
 process.once('SIGINT', () => void routing.shutDown(server, { drainMs: 0 }));
+await once(server.listen(port, node.config.interface.address), 'listening');
 await node.setEndpoint('rooms', { port });
 console.log(`listening on port ${port}`);

@@ -25,6 +25,7 @@ const node = new FunkNode(
     voters: 3,
     minVoters: 3,
     dataDir: '/data',
+    waitForApp: true,
   },
   { onRelease: async (shards) => await router.whenIdle(shards) },
 );
@@ -41,7 +42,7 @@ const server = createServer(
   routing.handler(shardOf, (request, response) => response.end(`${node.id} served ${request.url}\n`)),
 );
 
-server.listen(PORT);
+await once(server.listen(PORT), 'listening');
 await node.setEndpoint('users', { port: PORT });
 await stopRequested;
 await routing.shutDown(server, { drainMs: DRAIN_MS });

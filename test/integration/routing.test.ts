@@ -138,6 +138,7 @@ describe('routing on real nodes', { timeout: 120_000 }, () => {
     backend = staying;
     await stopping.shutDown(() => b.node.stop());
     await until(() => connections > 1);
+    await until('the stopped node closes its connections to owners', () => stopping.routing.connections === 0);
     assert.deepEqual((await calls.stop()).errors, []);
   });
 });

@@ -55,7 +55,13 @@ async function cluster(
   for (let index = 0; index < size; index++) {
     const serfEndpoint = `${HOST}:${await freePort()}`;
     join.push(serfEndpoint);
-    const own: NodeOptions = { nodeId: `n${index}`, dataDir: tempDir('stop'), serfEndpoint, join, bootstrapExpect: size };
+    const own: NodeOptions = {
+      nodeId: `n${index}`,
+      dataDir: tempDir('stop'),
+      serfEndpoint,
+      join,
+      bootstrapExpect: size,
+    };
     const common = { clusterName: 'stop', interface: HOST, shardHash: 'murmur3', shards: 12, lease: '3s' } as const;
     all.push({ ...options, port: await freePort(), node: { ...common, ...own, ...node } });
   }

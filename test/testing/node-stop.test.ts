@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FunkNode } from '../../src/index.ts';
+import { FunkNode } from '../../src/index.ts';
 import { type Coordination, coordination, type CoordinationOptions } from '../../src/recipes.ts';
 import { startCluster, type TestCluster, type TestNodeOptions } from '../../src/testing.ts';
 import { until } from '../support/until.ts';
@@ -185,14 +185,43 @@ describe('node.stop() with recipes', () => {
         const stops = cluster.nodes.filter((node) => node !== busy).map((node) => node.stop());
         await cluster.advance(200);
         stops.push(busy.stop());
-        const finishAt = busy.now() + 1_500;
+        const finishAt = busy.now() + 1_000;
         await until(() => busy.now() >= finishAt);
         await item.done();
         assert.equal(busy.view().configuration.voters.length, voters);
         await Promise.all(stops);
         await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
-        assert.deepEqual(await on(nodeAt(0)).queue('emails').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
+        assert.deepEqual(await on(nodeAt(0)).queue('emails').counts(), {
+          waiting: 0,
+          active: 0,
+          delayed: 0,
+          failed: 0,
+        });
       });
+
+  it('keeps the only voter running for the job of a non-voter that stops with it', async (t) => {
+    const { cluster, on, nodeAt } = await start(t, { size: 1 });
+    const worker = await cluster.add({ role: 'non-voter' });
+    await on(worker).queue('emails').put('hello');
+    const item = await on(worker).queue('emails').take();
+    const stops = [nodeAt(0).stop(), worker.stop()];
+    const finishAt = worker.now() + 1_000;
+    await until(() => worker.now() >= finishAt);
+    await item.done();
+    await Promise.all(stops);
+    const restarted = await cluster.restart(nodeAt(0));
+    assert.deepEqual(await on(restarted).queue('emails').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
+  });
+
+  it('closes the recipes of a node that was never started', async () => {
+    const node = new FunkNode({ interface: '127.0.0.1', inMemory: true });
+    const shared = coordination(node, { namespace: 'shop' });
+    const worker = shared.queue('emails').work(() => undefined);
+    shared.schedule('report', EVERY_SECOND, () => undefined);
+    await node.stop();
+    await assert.rejects(shared.lock('invoice'), { code: 'FUNK_COORDINATION_CLOSED' });
+    await worker.close();
+  });
 
   it('does not wait for the jobs of nodes that keep running', async (t) => {
     const { on, nodeAt } = await start(t);

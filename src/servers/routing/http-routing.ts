@@ -168,7 +168,7 @@ export class HttpRouting implements Disposable {
     const behindProxy = (): boolean => this.#options.behindProxy ?? countsProxies(handle);
     const host = 'use' in handle ? { ...this.#host, behindProxy } : this.#host;
     return (request, response) => {
-      this.#shutdown.onRequest(response);
+      this.#shutdown.onRequest(request, response);
       void serveRequest(host, { request, response }, shardOf, serve);
     };
   }

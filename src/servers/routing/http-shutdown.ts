@@ -1,5 +1,5 @@
 /** Stops a routed HTTP server together with its node, in an order that fails no request. */
-import type { Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { partsOf } from '../../api/node-parts.ts';
@@ -48,8 +48,7 @@ export class HttpShutdown {
     return this.#shutdowns.size > 0;
   }
 
-  onRequest(response: ServerResponse): void {
-    const { socket } = response.req;
+  onRequest({ socket }: IncomingMessage, response: ServerResponse): void {
     if (socket.destroyed) return;
     if (!this.#responses.has(socket)) socket.once('close', () => this.#responses.delete(socket));
     this.#responses.set(socket, response);
@@ -77,7 +76,11 @@ export class HttpShutdown {
       );
     this.#runningCount += 1;
     for (const part of parts) part.stopTakingWork();
-    server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'));
+    server.prependListener('request', (request, response) => {
+      // If the router is mounted as middleware, it does not see every request.
+      this.onRequest(request, response);
+      response.setHeader('connection', 'close');
+    });
     if (server.listening) await sleep(drainMs);
     // A release waits only for requests that have a shard, but the others may need entities and recipes too.
     const unanswered = [...this.#responses.values()].filter((one) => !isAnswered(one));

@@ -93,6 +93,8 @@ export class RouteTable implements Disposable {
         return;
       case 'stopped':
         this.#events.stopped();
+        // Connections to the owners would otherwise keep the process alive.
+        this.#replaceEndpoints(new Map());
         return;
       default:
         return;

@@ -606,7 +606,8 @@ class RouteFailures {
 
   /** Reports that a connection with requests in progress is closed, because its owner has left or failed. */
   afterWithdrawal(address: string): void {
-    const message = 'the owner no longer publishes its endpoint, and the request did not finish in time';
+    const message =
+      'the owner no longer publishes its endpoint or this node has stopped, and the request did not finish in time';
     this.report(new RouteError('broken', message), `forwarding to ${address}`);
   }
 

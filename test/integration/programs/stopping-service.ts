@@ -20,7 +20,13 @@ export interface ServiceOptions {
   readonly graceMs?: number;
 }
 
-const { node: settings, port, stop, drainMs = 0, graceMs = 5_000 } = JSON.parse(process.argv[2] ?? '') as ServiceOptions;
+const {
+  node: settings,
+  port,
+  stop,
+  drainMs = 0,
+  graceMs = 5_000,
+} = JSON.parse(process.argv[2] ?? '') as ServiceOptions;
 const node = new FunkNode(settings);
 const shared = coordination(node, { namespace: 'shop', ttlMs: 60_000 });
 const receipts = shared.queue('receipts');
@@ -59,7 +65,10 @@ const route = (handler: RequestListener): RequestListener =>
     () => undefined,
     (request, response) => handler(request, response),
   );
-const app = Fastify({ serverFactory: (handler) => createServer(route(handler)), return503OnClosing: stop !== 'hook' });
+const app = Fastify({
+  serverFactory: (handler) => createServer(route(handler)),
+  ...(stop === 'hook' && { return503OnClosing: false, pluginTimeout: 0 }),
+});
 app.get<{ Querystring: { afterMs?: string; jobMs?: string } }>('/pay', async ({ query }) => {
   console.log('request started');
   await sleep(Number(query.afterMs ?? 0));

@@ -109,7 +109,7 @@ export class WordServer {
     this.#server.forceShutdown();
   }
 
-  /** Runs `stopNode` in the order that docs/guides/routing.md gives for a server behind a load balancer. */
+  /** Runs `stopNode` in the order that docs/guides/start-and-stop.md gives for a server behind a load balancer. */
   async shutDown(stopNode: () => Promise<unknown>): Promise<void> {
     this.#server.drain(`127.0.0.1:${this.#port}`, 30_000);
     await stopNode();

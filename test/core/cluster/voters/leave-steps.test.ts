@@ -24,6 +24,18 @@ function newLeave(): LeaveSteps {
 }
 
 describe('a graceful stop', () => {
+  it('can pause without a deadline after the drain, and then gets the full time to give up its vote', () => {
+    const leaving = newLeave();
+    const drained = { ...BUSY, isDrained: true };
+    assert.deepEqual(leaving.evaluate({ ...BUSY, mustPause: true }, 0), ['drain']);
+    assert.deepEqual(leaving.evaluate({ ...drained, mustPause: true }, 100), ['stopServing', 'pause']);
+    assert.equal(leaving.nextDeadline(), Number.POSITIVE_INFINITY);
+    assert.deepEqual(leaving.evaluate({ ...drained, mustPause: true }, 9_000), []);
+    assert.deepEqual(leaving.evaluate(drained, 10_000), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(drained, 13_999), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(drained, 14_000), ['release', 'leaveGossip']);
+  });
+
   it('that keeps its shards for a restart stops serving before giving up its vote, once another node is leader', () => {
     const facts = { ...BUSY, mustDrain: false };
     const leaving = new LeaveSteps(1 as RequestId, 0, 500);
