@@ -22,7 +22,7 @@ const WARM_UP_MS = 12_000;
 const RECEIPT_MS = 200;
 const REPORT_MS = 2_000;
 /** The jobs that are running when all processes stop outlast the drain, but not `stopTimeoutMs`. */
-const LAST_JOB_MS = 5_000;
+const LAST_JOB_MS = 6_000;
 /** A singleton that is not handed over pauses for its lease of 10 s. */
 const STOCK_GAP_MS_MAX = 8_000;
 
@@ -112,10 +112,10 @@ async function checkRollingDeploys(t: TestContext, service: OrderService, custom
 
   await until(() => reportTimes(service).some((at) => at > endedAt));
   const times = reportTimes(service);
-  const [first = 0] = times;
+  const irregular = times.filter((at, index) => index > 0 && at - REPORT_PERIOD_MS !== times[index - 1]);
   assert.deepEqual(
-    times.map((at) => at - first),
-    times.map((_, index) => index * REPORT_PERIOD_MS),
+    irregular.map((at) => `the report of ${new Date(at).toISOString()} is repeated, or follows a lost one`),
+    [],
   );
 
   const { stock } = service.calls;

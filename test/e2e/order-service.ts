@@ -13,11 +13,11 @@ import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { HOSTS, PACKAGE, ShopProcesses } from './shop-processes.ts';
 
-/** haproxy checks each process four times a second. The rest is for a busy machine. */
-const DRAIN_MS = 1_500;
+/** haproxy checks each process once a second, which also limits a check's TLS handshake. The rest is a margin. */
+const DRAIN_MS = 2_500;
 /** A stop takes the drain, at most 10 s for jobs, and the handover. */
 const EXIT_MS = 40_000;
-export const REPORT_PERIOD_MS = 3_000;
+export const REPORT_PERIOD_MS = 5_000;
 
 type Operation = 'connect' | 'receipt' | 'report' | 'stock';
 
@@ -49,6 +49,10 @@ export class OrderService extends ShopProcesses {
     }
     await this.#startProxy();
     await this.settled();
+    await until('three voters are working', async () => {
+      const status = JSON.parse(await this.ctl('status --json').catch(() => '{}'));
+      return (status.voterCount === 3 && status.votersDown === 0) || JSON.stringify(status);
+    });
   }
 
   async launch(id: string): Promise<void> {
@@ -71,17 +75,15 @@ export class OrderService extends ShopProcesses {
     assert.equal(await this.process(id).exitCode(EXIT_MS), 0, this.process(id).err);
   }
 
-  /** Waits for what a deployment script would: haproxy uses all processes, and three voters are working. */
+  /** Waits for what a deployment script would: haproxy uses all processes, and they have their shards. */
   async settled(): Promise<void> {
     await until('haproxy uses three servers', async () => {
       for (const id of HOSTS) assert.ok(this.process(id).isRunning, this.process(id).output);
       const table = await fetch(`${this.#url}/haproxy;csv`).then((response) => response.text(), String);
       return table.match(/^orders,n\d,.*,UP,/gm)?.length === HOSTS.length || table;
     });
-    await until('three voters are working', async () => {
-      const status = JSON.parse(await this.ctl('status --json').catch(() => '{}'));
-      return (status.voterCount === 3 && status.votersDown === 0) || JSON.stringify(status);
-    });
+    for (const one of HOSTS.map((id) => this.process(id)))
+      await one.waitUntil('Operational', () => /^listening.*state Operational/ms.exec(one.out) ?? undefined);
   }
 
   /** Sends a request through haproxy. Rejects unless it succeeds at the first attempt. */
@@ -134,7 +136,7 @@ export class OrderService extends ShopProcesses {
         option forwardfor
         option httpchk GET /health
         stats uri /haproxy
-        default-server check inter 250ms fall 1 rise 1 ${tls}
+        default-server check inter 1s downinter 500ms fall 1 rise 1 ${tls}
         ${servers.join('\n')}\n`,
     );
     this.processes.push(new SpawnedProcess(programPath('haproxy') ?? 'haproxy', ['-db', '-f', file]));
