@@ -17,7 +17,7 @@ export class StoreRefusedError extends FunkError {
   readonly code = 'FUNK_STORE_REFUSED';
 }
 
-/** The `Coordination` instance was closed. */
+/** The `Coordination` instance was closed, or its node was stopped. */
 export class CoordinationClosedError extends FunkError {
   readonly code = 'FUNK_COORDINATION_CLOSED';
 }

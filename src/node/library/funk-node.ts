@@ -178,10 +178,10 @@ export class FunkNode implements AsyncDisposable {
    * closes everything. A voter keeps its vote unless a spare replaces it or the cluster must shrink to keep its quorum
    * (see `minVoters`).
    *
-   * Without running work, stopping normally takes less than a second. It takes less than 1.6 s when the nodes are workers on one machine, or
-   * when all nodes stop together. In the worst case, leaving takes 13 s, and closing each component takes 8 s. A slow
-   * release of shards adds up to `releaseTimeout`, and a voter that the quorum depends on waits up to
-   * `replacementTimeout` for a spare node. It is safe to call this method at any time, and more than once.
+   * Without running work, stopping normally takes less than a second. It takes less than 1.6 s when the nodes are
+   * workers on one machine, or when all nodes stop together. In the worst case, leaving takes 13 s, and closing each
+   * component takes 8 s. A slow release of shards adds up to `releaseTimeout`, and a voter that the quorum depends on
+   * waits up to `replacementTimeout` for a spare node. It is safe to call this method at any time, and more than once.
    */
   stop(): Promise<void> {
     this.#stopRequested.abort(new NotRunningError('the node was stopped before it had an address'));

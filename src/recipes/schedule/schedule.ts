@@ -151,8 +151,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Stops scheduling runs in this process, and lets a run that is in progress finish. Resolves when its outcome has been
-   * recorded, or when the coordination has been closed.
+   * Stops scheduling runs in this process, and lets a run that is in progress finish. Resolves when its outcome has
+   * been recorded, or when the coordination has been closed.
    */
   close(): Promise<void> {
     const { closed } = this.#context;

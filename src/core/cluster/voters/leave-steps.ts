@@ -29,7 +29,7 @@ export interface LeaveInput {
    * still has a leader.
    */
   readonly mustReleaseFirst: boolean;
-  /** Whether this node's shards are reserved for its return, and it has no other leader to report that to yet. */
+  /** Whether this node's shards are reserved for its return, but no other node leads yet. */
   readonly mustTransferFirst?: boolean;
   /** Whether the stop must pause once the node no longer serves shards, so that the application can use the store. */
   readonly mustPause?: boolean;
