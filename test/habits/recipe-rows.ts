@@ -245,12 +245,19 @@ const JOB_ROWS: readonly Row<Subject>[] = [
     preserves: ['thrown'],
   },
   {
-    methods: ['Coordination.schedule', 'Schedule.stop', 'Schedule.failed', 'FailedRun.retry', 'FailedRun.remove'],
+    methods: [
+      'Coordination.schedule',
+      'Schedule.close',
+      'Schedule.stop',
+      'Schedule.failed',
+      'FailedRun.retry',
+      'FailedRun.remove',
+    ],
     use: ({ shared }, name, _, index) =>
       background((onError) => {
         const schedule = shared.schedule(name + index, runNow(), () => Promise.reject(new Error('no')), { onError });
         return async () => {
-          await schedule.stop();
+          await schedule.close();
           const [failed] = await schedule.failed();
           assert.equal(failed?.error, 'no');
           await Promise.all([failed.retry(), failed.remove()]);

@@ -190,6 +190,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   'HttpRouting.handler': handlers,
   'HttpRouting.upgrade': handlers,
   'HttpRouting.fetch': handlers,
+  'HttpRouting.shutDown': [['server', {}, '']],
   'HttpRouting.close': [],
   'HttpRouting.bring': [['head', {}, '']],
   'GrpcRouting.service': [
