@@ -19,6 +19,8 @@ export class ProcessClock extends SystemClock implements Timers {
   #deferred: (() => void)[] | undefined;
   #wakeUp: { readonly at: MonotonicMs; readonly timer: Timer } | undefined;
   #lateMs = 0;
+  /** The pending timers that would not keep a real process alive. */
+  readonly #background: Set<Timer> = new Set();
 
   constructor(cluster: ClusterClock) {
     super();
@@ -37,6 +39,11 @@ export class ProcessClock extends SystemClock implements Timers {
     const deferred = this.#deferred ?? [];
     this.#deferred = undefined;
     for (const callback of deferred) this.soon(callback);
+  }
+
+  /** Cancels the timers that must not keep the test's process alive once the cluster has stopped. */
+  cancelBackground(): void {
+    for (const timer of this.#background) timer.cancel();
   }
 
   /** Calls `callback` now, or when the process resumes. */
@@ -84,18 +91,25 @@ export class ProcessClock extends SystemClock implements Timers {
   }
 
   #createTimer(schedule: (fire: () => void) => () => void, callback: () => void): Timer {
-    let isCancelled = false;
+    let isOver = false;
     const fire = (): void => {
-      if (!isCancelled) callback();
+      if (isOver) return;
+      isOver = true;
+      this.#background.delete(timer);
+      callback();
     };
     const unschedule = schedule(() => this.run(fire));
-    return {
+    const timer: Timer = {
       cancel: () => {
-        isCancelled = true;
+        isOver = true;
+        this.#background.delete(timer);
         unschedule();
       },
-      // This is a no-op, because a running cluster always keeps the process alive, and a stopped one has no timers.
-      keepAlive: () => undefined,
+      keepAlive: (isKept) => {
+        if (isKept || isOver) this.#background.delete(timer);
+        else this.#background.add(timer);
+      },
     };
+    return timer;
   }
 }

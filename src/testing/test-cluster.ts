@@ -226,6 +226,7 @@ export class TestCluster implements AsyncDisposable {
     for (const node of this.#nodes) node.end('the test cluster was stopped', 0);
     // Advance the clock, so that calls that are waiting to retry fail now.
     await this.#clock.skip(this.#clock.sleep(1_000));
+    for (const { environment } of [...this.#nodes, ...this.#replaced]) environment.clock.cancelBackground();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -106,6 +106,19 @@ describe('a routed application', { timeout: 120_000 }, () => {
       assert.match(body, /"reason":"no-owner".*node-0 has no leader: the cluster has lost its quorum/);
   });
 
+  it('lets the process exit once the cluster has stopped, although a release has left timers', async (t) => {
+    const countPorts = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'MessagePort').length;
+    const before = countPorts();
+    const cluster = await startCluster({
+      nodeOptions: { ...NODE_OPTIONS, releaseTimeout: '10m' },
+      setup: (node) => void serve(t, node),
+    });
+    await cluster.leader.stop();
+    assert.ok(countPorts() > before);
+    await cluster.stop();
+    await until('the clock has closed its ports', () => countPorts() <= before, 10_000);
+  });
+
   it('is told which part of its endpoint is invalid', async () => {
     const node = new FunkNode({ interface: '127.0.0.1' });
     for (const [endpoint, message] of [
