@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, it, type TestContext } from 'node:test';
+import { timersOf } from '../../src/api/timers-of.ts';
 import { Entity, entities } from '../../src/entities.ts';
 import { FunkNode } from '../../src/index.ts';
 import { HttpRouting, ShardRouter } from '../../src/routing.ts';
@@ -106,17 +107,18 @@ describe('a routed application', { timeout: 120_000 }, () => {
       assert.match(body, /"reason":"no-owner".*node-0 has no leader: the cluster has lost its quorum/);
   });
 
-  it('lets the process exit once the cluster has stopped, although a release has left timers', async (t) => {
-    const countPorts = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'MessagePort').length;
-    const before = countPorts();
-    const cluster = await startCluster({
-      nodeOptions: { ...NODE_OPTIONS, releaseTimeout: '10m' },
-      setup: (node) => void serve(t, node),
+  it('is not kept alive by background timers, such as those of a release, once the cluster has stopped', async () => {
+    const cluster = await startCluster({ size: 1 });
+    const timers = timersOf(cluster.leader.handle);
+    let hasFired = false;
+    const background = timers.after(1_100, () => {
+      hasFired = true;
     });
-    await cluster.leader.stop();
-    assert.ok(countPorts() > before);
+    background.keepAlive(false);
+    const later = new Promise<void>((resolve) => timers.after(1_200, resolve));
     await cluster.stop();
-    await until('the clock has closed its ports', () => countPorts() <= before, 10_000);
+    await later;
+    assert.equal(hasFired, false);
   });
 
   it('is told which part of its endpoint is invalid', async () => {
