@@ -1,4 +1,5 @@
 /** Tests that version 0.6.0 and this one can use the same schedules, `once` records and entities. */
+// Runs in its own process, because it shifts the clock.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import * as entitiesApi from '../../src/entities.ts';
@@ -9,10 +10,14 @@ import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { importEntry } from './build.ts';
 import { releasedBuildOrSkip } from './released-build.ts';
-import { setClock } from './shifted-clock.ts';
 
-const OPTIONS = { interface: '127.0.0.1', bootstrap: true, thread: 'caller', shards: 8 } as const;
+const OPTIONS = { interface: '127.0.0.1', bootstrap: true, thread: 'caller', shards: 7 } as const;
 const MINUTE = 60_000;
+
+// A packaged build keeps the clock that it finds when it is loaded.
+const clock = { aheadMs: 0 };
+const realNow = Date.now;
+Date.now = () => realNow() + clock.aheadMs;
 
 it('a timetable is changed, rolled back and changed again while both versions run', async (test) => {
   const build = releasedBuildOrSkip(test, '0.6.0');
@@ -98,7 +103,7 @@ it('version 0.6.0 keeps an entity whose results are due to be dropped, and its o
   assert.ok(await first.isDue());
   await first.node.stop();
 
-  setClock(Date.now() + 10 * MINUTE);
+  clock.aheadMs += 10 * MINUTE;
   const second = await open(older);
   await until('the older version has woken the entity', async () => !(await second.isDue()));
   assert.equal(await second.cart.replace('pen'), 'book');
@@ -109,7 +114,7 @@ it('version 0.6.0 keeps an entity whose results are due to be dropped, and its o
   assert.match(await third.row(), /book/);
   await third.node.stop();
 
-  setClock(Date.now() + 10 * MINUTE);
+  clock.aheadMs += 10 * MINUTE;
   const fourth = await open(newer);
   await until('the result is dropped', async () => !(await fourth.row()).includes('book'));
   assert.deepEqual([await fourth.cart.read(), errors], ['pen', []]);
