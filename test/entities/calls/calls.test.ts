@@ -252,6 +252,7 @@ describe('entity alarms', () => {
     const get = (key: string) => on(cluster.leader).get(Timer, key);
     const keys = ['near', 'far', 'flaky', 'twice', 'canceled', 'later'];
     const rings = () => Promise.all(keys.map((key) => get(key).rings()));
+    const setAt = Number(await get('later').set(3_600_000)) - 3_600_000;
     for (const key of keys) assert.ok((await get(key).set(key === 'near' ? 200 : 25_000)) instanceof Date);
     await get('canceled').set(undefined);
     await get('later').set(3_600_000);
@@ -266,6 +267,9 @@ describe('entity alarms', () => {
     );
     assert.deepEqual(await rings(), [1, 1, 1, 2, 0, 0]);
     assert.deepEqual(errors, new Array(2).fill('the alarm of Timer/flaky: Error: not yet'));
-    assert.equal((await keysIn(cluster.leader)).filter((key) => key.includes('/due/')).length, 1);
+    // Each row is due once more, to drop its results, but not within the next minutes.
+    const dueTimes = (await keysIn(cluster.leader)).flatMap((key) => /\/due\/(\d+)/.exec(key)?.[1] ?? []).map(Number);
+    assert.equal(dueTimes.length, keys.length);
+    assert.ok(Math.min(...dueTimes) > setAt + 300_000);
   });
 });
