@@ -108,8 +108,9 @@ describe("an embedded node's log", () => {
 
   it('does not repeat the lines of the funknode program', async () => {
     const flags = ['--bootstrap', '--in-memory', '--interface', '127.0.0.1', '--log-format', 'json'];
-    const program = new PeerProcess(process.execPath, [openBuild(ROOT).funknode, ...flags]);
-    await until(() => program.output.includes('"shardMapChanged"')).finally(() => program.stop('SIGTERM'));
+    await using program = new PeerProcess(process.execPath, [openBuild(ROOT).funknode, ...flags]);
+    await until(() => program.output.includes('"shardMapChanged"'));
+    await program.stop('SIGTERM');
     for (const event of ['started', 'clusterFounded', 'stopping', 'stopped'])
       assert.equal(program.output.split(`"event":"${event}"`).length - 1, 1, event);
   });
