@@ -20,3 +20,10 @@ test("a non-member with a voter's certificate does not lend it to its callers", 
   assert.throws(() => seenAs(VOTER), /cannot forward/);
   assert.throws(() => seenAs({ kind: 'user', domain: VOTER.domain, user: 'ada' }, undefined, true), /cannot forward/);
 });
+
+test('a service node does not forward even a read for another node, which may have been removed', () => {
+  const caller = { address: '', identity: VOTER, token: undefined };
+  assert.throws(() => callerMetadata(caller, 'funk.v1.Node/GetShardMap', true), /does not know whether/);
+  assert.doesNotThrow(() => callerMetadata(caller, 'funk.v1.Node/GetShardMap', false));
+  assert.doesNotThrow(() => callerMetadata({ ...caller, isOwn: true }, 'funk.v1.Node/GetShardMap', true));
+});

@@ -17,12 +17,19 @@ import { abortable } from '../../../api/abortable.ts';
 
 export type Definition = ServiceDefinition[string];
 
+/** A service node does not learn of removals, so it cannot tell whether another node's certificate is still valid. */
+export function mayBeRemovedNode({ identity, token, isOwn }: Caller, isServiceNode: boolean): boolean {
+  return isServiceNode && identity?.kind === 'node' && token === undefined && isOwn !== true;
+}
+
 /**
  * Returns the metadata that makes the other node authorize the caller again. This node may hold a voter's certificate,
  * which must not stand in for a credential that it cannot check, or for a missing one.
  * @throws {ForbiddenError} if the caller's certificate cannot be forwarded.
  */
 export function callerMetadata(caller: Caller, method: string, isServiceNode: boolean): Metadata {
+  if (mayBeRemovedNode(caller, isServiceNode))
+    throw new ForbiddenError("a service node does not know whether a node's certificate is revoked: use another node");
   const { identity, token, isOwn } = caller;
   const permission = findPolicy(method)?.permission;
   const isOpenToNodes = permission === 'read' || permission === 'anybody';
