@@ -3,12 +3,13 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import * as grpc from '@grpc/grpc-js';
+import type { Client, sendUnaryData } from '@grpc/grpc-js';
 import { importEntry } from '../compat/build.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { SerfAgent } from '../peers/serf-agent.ts';
@@ -19,6 +20,8 @@ import { E2E_TIMEOUT_MS } from './node-process.ts';
 
 const library = await importEntry<typeof import('../../src/index.ts')>(BUILD, '.');
 const clients = await importEntry<typeof import('../../src/client.ts')>(BUILD, './client');
+/** Before version 0.7.0, the clients work only with the build's own copy. */
+const grpc = createRequire(BUILD.funknode)('@grpc/grpc-js') as typeof import('@grpc/grpc-js');
 const METHOD = '/test.Shop/Who';
 const STEADY = ['--raft-profile', 'steady'];
 const toBytes = (text: string): Buffer => Buffer.from(text);
@@ -32,7 +35,7 @@ async function startApplication(t: TestContext, name: string, isHealthy: () => b
   const rpc = new grpc.Server();
   rpc.register(
     METHOD,
-    (_call: unknown, respond: grpc.sendUnaryData<string>) => respond(null, name),
+    (_call: unknown, respond: sendUnaryData<string>) => respond(null, name),
     toBytes,
     String,
     'unary',
@@ -53,7 +56,7 @@ async function startApplication(t: TestContext, name: string, isHealthy: () => b
   ];
 }
 
-function callWho(client: grpc.Client): Promise<string> {
+function callWho(client: Client): Promise<string> {
   return new Promise((resolve, reject) => {
     client.makeUnaryRequest(METHOD, toBytes, String, 'who', (error, name) =>
       error ? reject(error) : resolve(name ?? ''),
