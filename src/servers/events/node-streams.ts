@@ -29,7 +29,10 @@ export interface NodeStreams {
   readonly events: Observable<NodeEvent>;
   /** Emits the current state, and then every new state. */
   readonly states: Observable<NodeState>;
-  /** Emits the current leader, and then every change of leader. The value is undefined while there is no leader. */
+  /**
+   * Emits the current leader, and then every change of leader. The value is undefined while no leader is known. On a
+   * non-member, use `openReader` for the leader and the shard map.
+   */
   readonly leaders: Observable<NodeId | undefined>;
   /** Emits the current shard map as soon as there is one, and then every new map. */
   readonly shardMaps: Observable<ShardMap>;
@@ -40,7 +43,7 @@ export interface NodeStreams {
   readonly members: Observable<readonly MemberView[]>;
   /** Emits an `added` change for every current endpoint, and then every later change. */
   readonly endpoints: Observable<EndpointChange>;
-  /** Emits each Serf user event once, including the events that this node sends. */
+  /** Emits each Serf user event at most once, including the events that this node sends. */
   readonly userEvents: Observable<NodeEvent & { readonly kind: 'userEvent' }>;
   /** Emits the Serf queries addressed to this node. Call `respond` to reply to one. */
   readonly queries: Observable<IncomingQuery>;
