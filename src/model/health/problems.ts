@@ -122,6 +122,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     advice: `Restart it. If it will not return: funkctl node rm ${SUBJECT}`,
     alertPer: 'node',
     causes: STOPPED,
+    localCauses: ['NodeFlapping'],
   },
   MemberDown: {
     severity: 'warning',
@@ -132,6 +133,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     alertPer: 'node',
     // A removed voter stays a failed member, and the same replacement fixes both problems.
     causes: [...STOPPED, 'NextLossStopsCluster'],
+    localCauses: ['NodeFlapping'],
   },
   NodeFlapping: {
     severity: 'warning',

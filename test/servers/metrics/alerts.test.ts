@@ -131,6 +131,11 @@ describe('the alerts', { skip: skipWithout('promtool') }, () => {
     );
   });
 
+  it('report a crash loop with long delays between restarts in two alerts', async () => {
+    const frames = [await frame({ n1: { tags: { 'fn.health': 'flapping=n3' } }, n2: {}, n3: { status: 'failed' } })];
+    await expectPhases({ grade: 'warning', alerts: ['NodeFlapping', 'NextLossStopsCluster'], frames });
+  });
+
   it('ignore one bad sample', async () => {
     const bad = await frame({ n1: {}, n2: {}, n3: { status: 'failed' } }, ['n3']);
     await expectPhases({ ...OK, frames: [bad, { ...healthy, at: 55 }] });
