@@ -56,18 +56,22 @@ function awaitVoters(cluster: MonitoredCluster, count: number): Promise<void> {
   });
 }
 
-/** Connects the recipes to a store that also has many other keys and queues. */
-async function crowdedRecipes(cluster: MonitoredCluster): Promise<Coordination> {
+function connectRecipes(cluster: MonitoredCluster): Coordination {
   const load = createRequire(join(PACKAGE, 'package.json'));
   const { coordination } = load('funknode/recipes') as typeof import('../../../src/recipes.ts');
   const shared = coordination([`${addressOf(1)}:2379`], { namespace: 'shop' });
   cluster.cleanups.push(() => shared.close());
+  return shared;
+}
+
+/** Adds many other keys and queues, which must not hide a problem. */
+async function crowdStore(cluster: MonitoredCluster): Promise<void> {
+  const shared = connectRecipes(cluster);
   await cluster.withKv(1, async (kv) => {
     for (let from = 0; from < 20_000; from += 500)
       await Promise.all(Array.from({ length: 500 }, (_, at) => kv.put(`key${from + at}`, '')));
   });
   for (let at = 0; at < 120; at++) await shared.queue(`idle-${at}`).put('later', { delayMs: 3_600_000 });
-  return shared;
 }
 
 async function slowDownDisks(cluster: MonitoredCluster): Promise<void> {
@@ -317,22 +321,24 @@ const WORKLOADS: readonly Scenario[] = [
   },
   {
     name: '501 stuck jobs',
+    before: crowdStore,
     grade: 'warning',
     alerts: ['QueueStalled'],
     says: /without progress in queue shop mail/,
     summary: /queue shop mail/,
     cause: async (cluster) => {
-      const queue = (await crowdedRecipes(cluster)).queue('mail');
+      const queue = connectRecipes(cluster).queue('mail');
       await Promise.all(Array.from({ length: 501 }, () => queue.put('letter')));
     },
   },
   {
     name: 'seven dead letters',
+    before: crowdStore,
     grade: 'warning',
     alerts: ['DeadLetters'],
     says: /new dead letters in queue shop "new mail"/,
     cause: async (cluster) => {
-      const queue = (await crowdedRecipes(cluster)).queue('new mail', QUIET);
+      const queue = connectRecipes(cluster).queue('new mail', QUIET);
       for (let count = 0; count < 7; count++) {
         await queue.put('letter');
         await (await queue.take()).fail('no');
@@ -343,22 +349,24 @@ const WORKLOADS: readonly Scenario[] = [
   },
   {
     name: 'a failing schedule that recovers',
+    before: crowdStore,
     grade: 'warning',
     alerts: ['ScheduleFailing'],
     says: /latest run has failed for shop\/.schedule\/report/,
-    cause: async (cluster) => {
+    cause: (cluster) => {
       const job = (): void => assert.ok(existsSync(join(cluster.folder, 'fixed')));
-      (await crowdedRecipes(cluster)).schedule('report', EVERY_FIVE_SECONDS, job, QUIET);
+      connectRecipes(cluster).schedule('report', EVERY_FIVE_SECONDS, job, QUIET);
     },
     later: [{ ...OK, cause: ({ folder }) => writeFileSync(join(folder, 'fixed'), '') }],
   },
   {
     name: 'a hung and a stopped schedule',
+    before: crowdStore,
     grade: 'warning',
     alerts: ['ScheduleOverdue'],
     says: /overdue for \S+hung, \S+stopped/,
     cause: async (cluster) => {
-      const shared = await crowdedRecipes(cluster);
+      const shared = connectRecipes(cluster);
       shared.schedule('hung', EVERY_FIVE_SECONDS, () => new Promise(() => undefined), QUIET);
       await using _stopped = shared.schedule('stopped', EVERY_FIVE_SECONDS, () => undefined, QUIET);
       await sleep(6_000);

@@ -28,6 +28,8 @@ export interface Step extends Expectation {
 export interface State extends Step {
   readonly name: string;
   readonly only?: 'program' | 'embedded';
+  /** Runs on the healthy cluster, and does not count toward the time in which the alerts must fire. */
+  readonly before?: (cluster: MonitoredCluster) => unknown;
   readonly undo?: (cluster: MonitoredCluster) => unknown;
   readonly later?: readonly Step[];
 }

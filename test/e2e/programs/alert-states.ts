@@ -83,6 +83,7 @@ async function recover(site: Site): Promise<void> {
 
 async function verify(site: Site, state: State): Promise<string> {
   await recover(site);
+  await state.before?.(site.cluster);
   using recorder = new Recorder(site.cluster);
   const healthy = await recorder.start();
   const phases: Phase[] = [];
