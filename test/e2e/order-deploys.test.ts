@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { budget } from '../budget.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { SpawnedProcess } from '../support/spawned-process.ts';
@@ -56,7 +57,7 @@ class Customers {
 
   async #shop(): Promise<void> {
     while (!this.#isStopped) {
-      await this.order().catch((error: unknown) => this.failures.push(`${new Date().toISOString()} ${String(error)}`));
+      await this.order().catch((error: unknown) => this.failures.push(`${new Date().toISOString()} ${inspect(error)}`));
       await sleep(200);
     }
   }

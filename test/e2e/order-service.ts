@@ -113,7 +113,10 @@ export class OrderService extends ShopProcesses {
     symlinkSync(join(ROOT, 'node_modules/fastify'), join(this.folder, 'node_modules/fastify'));
   }
 
-  /** haproxy does not retry, so that it cannot hide a failure. */
+  /**
+   * haproxy does not retry, so that it cannot hide a failure. It closes its idle connections before Node.js does, which
+   * could otherwise close one just as a request is sent.
+   */
   async #startProxy(): Promise<void> {
     const address = `127.0.0.1:${await freePort()}`;
     const tls = this.isSecured ? 'ssl verify none' : '';
@@ -136,7 +139,7 @@ export class OrderService extends ShopProcesses {
         option forwardfor
         option httpchk GET /health
         stats uri /haproxy
-        default-server check inter 1s downinter 500ms fall 1 rise 1 ${tls}
+        default-server check inter 1s downinter 500ms fall 1 rise 1 pool-purge-delay 500ms ${tls}
         ${servers.join('\n')}\n`,
     );
     this.processes.push(new SpawnedProcess(programPath('haproxy') ?? 'haproxy', ['-db', '-f', file]));
