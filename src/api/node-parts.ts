@@ -8,6 +8,8 @@ export interface NodePart {
   onStopAwaited(stack: string): void;
   /** Resolves when the running work has finished or has been aborted. The node still serves its shards. */
   finishWork(): Promise<void>;
+  /** Resolves when no other stopping node needs this one for its own work. All parts have finished theirs by now. */
+  awaitOtherNodes(): Promise<void>;
   /** Releases what the part holds in the store. The node no longer serves shards, but is still a member. */
   release(): Promise<void>;
   /** Frees everything else, after the node has stopped. */

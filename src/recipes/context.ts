@@ -72,7 +72,7 @@ export class Context {
   constructor(parts: ContextDependencies) {
     this.#deps = parts;
     this.store = parts.store;
-    this.#work = new RunningWork(parts.namespace);
+    this.#work = new RunningWork();
     this.store.onReplaced = () => this.#session?.onStoreReplaced();
   }
 
@@ -249,9 +249,10 @@ export class Context {
     };
   }
 
-  /** Resolves when the running work has finished, or after `limitMs`. */
+  /** Resolves when the running work has finished or `close` has given up on it, or after `limitMs`. */
   awaitWork(limitMs: number): Promise<void> {
-    return this.awaitAll([this.work.whenIdle()], limitMs);
+    const closed = new Promise<void>((resolve) => void onAbort(this.closed, resolve));
+    return this.awaitAll([Promise.race([this.work.whenIdle(), closed])], limitMs);
   }
 
   /** Revokes the lease. Calls that need a new one wait until `close` rejects them. */

@@ -1,4 +1,5 @@
 /** Tracks the jobs, scheduled runs and services of one `Coordination`, so that a stopping node can wait for them. */
+import { randomBytes } from 'node:crypto';
 import { WorkFailedError } from './errors.ts';
 import { manyListeners } from './session.ts';
 
@@ -20,8 +21,9 @@ export class RunningWork {
   #blockedCount = 0;
   #onIdle: (() => void) | undefined;
 
-  constructor(namespace: string) {
-    const name = `funknode work (${namespace})`;
+  constructor() {
+    // Several coordinations, even from different copies of this package, can share a node and a namespace.
+    const name = `funknode work (${randomBytes(4).toString('hex')})`;
     const named: Record<string, Call> = { [name]: async (work, argument) => await work(argument) };
     this.#frameName = name;
     this.call = named[name] as Call;

@@ -53,11 +53,16 @@ class CoordinationPart implements NodePart {
     const { work, timers } = context;
     this.stopTakingWork();
     await context.awaitWork(Math.max(0, this.#deadline - timers.now()));
-    if (!work.isIdle) {
+    if (!work.isIdle && !context.closed.aborted) {
       work.abortAll(`the node is stopping, and stopTimeoutMs (${this.#timeoutMs}) has passed`);
       await context.awaitAll([work.whenIdle()], ABORTED_WAIT_MS);
     }
-    await this.#quorum.awaitOthers(this.#deadline + ABORTED_WAIT_MS);
+  }
+
+  awaitOtherNodes(): Promise<void> {
+    // A coordination that was created during the stop has no deadline.
+    this.stopTakingWork();
+    return this.#quorum.awaitOthers(this.#deadline + ABORTED_WAIT_MS);
   }
 
   async release(): Promise<void> {

@@ -213,6 +213,52 @@ describe('node.stop() with recipes', () => {
     assert.deepEqual(await on(restarted).queue('emails').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
   });
 
+  it('keeps the quorum for a job when all nodes stop, and each has a second, idle coordination', async (t) => {
+    const { cluster, on, nodeAt } = await start(t);
+    for (const node of cluster.nodes) coordination(node, { namespace: 'shop' });
+    const busy = nodeAt(1);
+    await on(busy).queue('emails').put('hello');
+    const item = await on(busy).queue('emails').take();
+    const stops = cluster.nodes.map((node) => node.stop());
+    const finishAt = busy.now() + 1_500;
+    await until(() => busy.now() >= finishAt);
+    assert.ok(busy.members.filter(({ status }) => status === 'alive').length >= 2);
+    await item.done();
+    await Promise.all(stops);
+    await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
+    assert.deepEqual(await on(nodeAt(0)).queue('emails').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
+  });
+
+  it("waits for a job although another coordination's job awaits the stop", async (t) => {
+    const { on, nodeAt } = await start(t, { stopTimeoutMs: 60_000 });
+    const node = nodeAt(1);
+    await on(node).queue('emails').put('hello');
+    const item = await on(node).queue('emails').take();
+    let hasStopped = false;
+    coordination(node, { namespace: 'shop' }).singleton(
+      'stop',
+      async () => {
+        await node.stop();
+        hasStopped = true;
+      },
+      { onError: () => undefined },
+    );
+    await sleep(500);
+    assert.equal(item.signal.aborted, false);
+    await item.done();
+    await until('the node has stopped', () => hasStopped, 20_000);
+  });
+
+  it('no longer waits for the work of a coordination that is closed during the stop', async (t) => {
+    const { on, nodeAt } = await start(t, { stopTimeoutMs: 60_000 });
+    const singleton = on(nodeAt(1)).singleton('deaf', () => new Promise(() => undefined), { onError: () => undefined });
+    await until(() => singleton.held());
+    const stopping = timeStop(nodeAt(1));
+    await sleep(20);
+    await on(nodeAt(1)).close();
+    assert.ok((await stopping) < 10_000);
+  });
+
   it('closes the recipes of a node that was never started', async () => {
     const node = new FunkNode({ interface: '127.0.0.1', inMemory: true });
     const shared = coordination(node, { namespace: 'shop' });

@@ -32,6 +32,7 @@ export class OwnParts {
 
   async finishWork(): Promise<void> {
     await Promise.all([...this.#parts].map((part) => part.finishWork()));
+    await Promise.all([...this.#parts].map((part) => part.awaitOtherNodes()));
   }
 
   async release(): Promise<void> {
