@@ -69,7 +69,8 @@ class Callers {
 
   /** Describes the load that the distribution puts on these owners, without the noise of a sample. */
   expected(owners: Owners): string {
-    const [byNode, byShard] = [new Map<string, number>(), new Map<number, number>()];
+    const byNode = new Map<string, number>();
+    const byShard = new Map<number, number>();
     for (const [rank, key] of this.#keys.entries()) {
       const shard = shardOfString(key, flags.shards);
       add(byShard, shard, this.#weights[rank] ?? 0);
@@ -165,7 +166,9 @@ async function readOwners(client: ManagementClient): Promise<Owners> {
 /** Prints each new map for `ms`, and returns the number of moves. */
 async function watchMoves(client: ManagementClient, callers: Callers, ms: number): Promise<number> {
   const start = performance.now();
-  let [owners, version, moves] = [await readOwners(client), 0, 0];
+  let owners = await readOwners(client);
+  let version = 0;
+  let moves = 0;
   for (; performance.now() < start + ms; await sleep(1_000)) {
     // A stall can break the connection. The next poll then finds any map that this one has missed.
     const latest = (await client.shardMap({ ownersOnly: true }).catch(() => undefined))?.map?.version;
@@ -174,7 +177,9 @@ async function watchMoves(client: ManagementClient, callers: Callers, ms: number
     const moved = next.filter((node, shard) => node !== owners[shard]).length;
     const seconds = ((performance.now() - start) / 1_000).toFixed(0);
     if (moved > 0) print(`  at ${seconds} s, ${moved} shards moved: ${callers.expected(next)}`);
-    [owners, version, moves] = [next, latest, moves + moved];
+    owners = next;
+    version = latest;
+    moves = moves + moved;
   }
   return moves;
 }

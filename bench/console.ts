@@ -41,7 +41,8 @@ const COSTS: readonly (readonly [name: string, unit: string, value: (cost: Cost)
 ];
 
 async function measureCost(node: Funknode): Promise<Cost> {
-  const [from, at] = [node.use(), performance.now()];
+  const from = node.use();
+  const at = performance.now();
   await sleep(flags.seconds * 1_000);
   const to = node.use();
   return { percent: ((to.cpuMs - from.cpuMs) / (performance.now() - at)) * 100, rssMiB: to.rssMiB };
@@ -58,7 +59,8 @@ async function main(): Promise<void> {
   if (formed === undefined || node === undefined) throw new Error(`did not form\n${formatLastStates(nodes)}`);
   const browser = await startChromium();
   await sleep(QUIET_MS);
-  const [without, withPage]: [Cost[], Cost[]] = [[], []];
+  const without: Cost[] = [];
+  const withPage: Cost[] = [];
   for (let round = 0; round < flags.rounds; round++) {
     without.push(await measureCost(node));
     const pages: Page[] = [];

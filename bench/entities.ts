@@ -75,7 +75,8 @@ async function alternate(what: string, ours: () => Promise<number>, theirs: () =
   for (let round = 0; round < options.warm + options.rounds; round++) rounds.push([await ours(), await theirs()]);
   const median = (pick: (round: readonly [number, number]) => number): number =>
     computeSpread(rounds.slice(options.warm).map(pick)).median;
-  const [a, b] = [median(([one]) => one).toFixed(0), median(([, other]) => other).toFixed(0)];
+  const a = median(([one]) => one).toFixed(0);
+  const b = median(([, other]) => other).toFixed(0);
   print(`${what}: ${a}/s against ${b}/s, x ${median(([one, other]) => one / other).toFixed(2)}`);
 }
 
@@ -97,7 +98,8 @@ async function measureKills(folder: string): Promise<void> {
     const kind = trial % 2 === 0 ? 'follower' : 'leader';
     await ask('n1', 'keys');
     await sleep(1_000);
-    const [keys, leader] = [await ask('n1', 'keys'), await ask('n1', 'leader')];
+    const keys = await ask('n1', 'keys');
+    const leader = await ask('n1', 'leader');
     const victim = NAMES.find((name) => (name === leader) === (kind === 'leader')) as string;
     const killedAt = performance.now();
     children.get(victim)?.kill('SIGKILL');

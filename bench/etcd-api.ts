@@ -78,7 +78,10 @@ async function measure(
     return new LeanClient(host, Number(port), op.path, server.secured);
   });
   const latencies: number[] = [];
-  let [errors, next, isMeasured, isOver] = [0, 0, false, false];
+  let errors = 0;
+  let next = 0;
+  let isMeasured = false;
+  let isOver = false;
   const ask = (client: LeanClient): void => {
     const at = performance.now();
     client.call(op.messages[next++ % KEYS] as Buffer, (isOk) => {
@@ -92,11 +95,13 @@ async function measure(
   for (let i = 0; i < clients; i++) ask(opened[i % connections] as LeanClient);
   await sleep(WARM_MS);
   const cpuMs = (): number => server.programs.reduce((sum, program) => sum + program.use().cpuMs, 0);
-  const [from, before] = [performance.now(), cpuMs()];
+  const from = performance.now();
+  const before = cpuMs();
   isMeasured = true;
   await sleep(forSeconds * 1_000);
   isOver = true;
-  const [seconds, used] = [(performance.now() - from) / 1_000, cpuMs() - before];
+  const seconds = (performance.now() - from) / 1_000;
+  const used = cpuMs() - before;
   for (const client of opened) client.close();
   latencies.sort((a, b) => a - b);
   const quantile = (part: number): number => latencies[Math.floor(latencies.length * part)] ?? Number.NaN;

@@ -293,7 +293,8 @@ await inOwnNetwork(async () => {
     const digits = figure === 'cpu' || figure === 'packets' ? 2 : 0;
     printSpread(`funknode  ${name}`, ours, '', digits);
     printSpread(`serf      ${name}`, theirs, '', digits);
-    const [a, b] = [computeSpread(ours).median, computeSpread(theirs).median];
+    const a = computeSpread(ours).median;
+    const b = computeSpread(theirs).median;
     print(`          ratio of medians ${b === 0 ? `${a} to 0` : (a / b).toFixed(3)}`);
   }
   print(`false alarms while all members were alive: funknode ${falseAlarms.funknode}, serf ${falseAlarms.serf}`);

@@ -62,7 +62,8 @@ function readCpuMs({ pids }: StoreCluster): number {
 }
 
 async function measureRound(side: Side, { calls, clients, call }: Workload, totals: Totals): Promise<void> {
-  const [startedAt, cpuBefore] = [performance.now(), readCpuMs(side.store)];
+  const startedAt = performance.now();
+  const cpuBefore = readCpuMs(side.store);
   await inParallel(calls, clients, async () => {
     const sentAt = performance.now();
     await call(side);

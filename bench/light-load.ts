@@ -87,7 +87,8 @@ function report(name: string, targets: readonly Target[]): void {
   let etcd = { median: Number.NaN, p99: Number.NaN };
   for (const target of targets) {
     const sorted = target.latencies.splice(0).sort((a, b) => a - b);
-    const [median, p99] = [medianOf(sorted), sorted[Math.ceil(sorted.length * 0.99) - 1] ?? Number.NaN];
+    const median = medianOf(sorted);
+    const p99 = sorted[Math.ceil(sorted.length * 0.99) - 1] ?? Number.NaN;
     const isEtcd = target.server.name === 'etcd';
     if (isEtcd) etcd = { median, p99 };
     const ratios = isEtcd ? '' : `  x ${(median / etcd.median).toFixed(2)}, x ${(p99 / etcd.p99).toFixed(2)}`;

@@ -82,10 +82,8 @@ async function measure(nodes: readonly Funknode[], voters: readonly Funknode[]):
   print(`${mapOwners} of ${nodes.length} nodes own shards, and ${operational} are Operational`);
   for (const { at, event, fields } of (voters[0] as Funknode).lines)
     if (event === 'timingChanged') print(`at ${((at - before.at) / 1_000).toFixed(0)} s: ${String(fields['msg'])}`);
-  const [losses, elections] = [
-    countEvents(nodes, 'leaseLost', before.at),
-    countEvents(voters, 'leaderChanged', before.at),
-  ];
+  const losses = countEvents(nodes, 'leaseLost', before.at);
+  const elections = countEvents(voters, 'leaderChanged', before.at);
   print(`in ${flags.seconds} s: ${losses} leases lost, ${elections} leader changes seen by the voters`);
   const cpu = after.cpuMs.map((cpuMs, index) => (cpuMs - (before.cpuMs[index] as number)) / seconds / 10);
   let voterPackets = 0;

@@ -56,7 +56,8 @@ function readMiB({ pid }: Funknode, field: 'VmHWM' | 'VmRSS'): number {
 }
 
 function longestStallMs({ lines }: Funknode, from: number): number {
-  let [cpuMs, longestMs] = [0, 0];
+  let cpuMs = 0;
+  let longestMs = 0;
   for (const { event, at, fields } of lines) {
     if (event !== 'stallProbe') continue;
     if (at >= from && cpuMs >= START_CPU_MS) longestMs = Math.max(longestMs, Number(fields['longestMs']));

@@ -57,7 +57,8 @@ async function run(main: string | undefined): Promise<void> {
 
 async function describeCluster(name: string, voters: readonly Funknode[], isOld: boolean): Promise<OwnersCluster> {
   using client = await connectManagement((voters[0] as Funknode).endpoint('ep.clusterfunk.management'));
-  const [{ status }, { members }] = [await client.status(), await client.members()];
+  const { status } = await client.status();
+  const { members } = await client.members();
   const endpoints = voters.map((voter) => {
     const dataId = members.find((member) => member.name === voter.id)?.tags[TAG_DATA_ID] as DataId;
     return [memberId(voter.id as NodeId, dataId), endpointOf(voter, 'ep.raft')] as const;

@@ -74,7 +74,8 @@ class Cell {
 
   /** Waits until `count` more operations have completed, but at least `leastMs` and at most `mostMs`. */
   async waitFor(count: number, leastMs: number, mostMs: number): Promise<void> {
-    const [target, startedAt] = [this.completed + count, performance.now()];
+    const target = this.completed + count;
+    const startedAt = performance.now();
     while (performance.now() - startedAt < (this.completed < target ? mostMs : leastMs)) await sleep(10);
   }
 }
@@ -166,13 +167,17 @@ async function measure(
   const cell = new Cell(source);
   const canary = await cell.shared.lock('canary');
   await row.prepare?.(cell, size);
-  const [heapBefore, ms, round] = [liveMiB(), flags.seconds * 1_000, row.round ?? size];
+  const heapBefore = liveMiB();
+  const ms = flags.seconds * 1_000;
+  const round = row.round ?? size;
   const begunAt = performance.now();
   await row.start(cell, size);
   const start = ((performance.now() - begunAt) / 1_000).toFixed(1).padStart(4);
   if (row.total === undefined) await cell.waitFor(round, ms / 2, STRETCH_MAX * ms);
   const slowestLock = probeLock(cell);
-  const [before, startedAt, stopMeter] = [cell.completed, performance.now(), startMeter(server)];
+  const before = cell.completed;
+  const startedAt = performance.now();
+  const stopMeter = startMeter(server);
   await cell.waitFor(row.total ?? 2 * round, row.total === undefined ? ms : 0, STRETCH_MAX * ms);
   const rate = ((cell.completed - before) * (row.isSize === true ? size : 1) * 1_000) / (performance.now() - startedAt);
   const cost = stopMeter(cell.completed - before);
@@ -211,7 +216,8 @@ function liveMiB(): number {
 
 async function sweep(server: KvServer, source: StoreSource, row: Row): Promise<void> {
   const store = connectStore(source);
-  const [key, rangeEnd] = [Buffer.from('bench/'), Buffer.from('bench0')];
+  const key = Buffer.from('bench/');
+  const rangeEnd = Buffer.from('bench0');
   let peak = 0;
   for (const size of row.loads) {
     const { rate, details } = await measure(server, source, row, size);

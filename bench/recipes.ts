@@ -99,7 +99,9 @@ async function onClients(
 
 function repeat(clients: number, operate: (connection: Connection, client: number) => Promise<unknown>): Row['run'] {
   return async (system, seconds) => {
-    let [operations, slowestMs, isOver] = [0, 0, false];
+    let operations = 0;
+    let slowestMs = 0;
+    let isOver = false;
     const running = onClients(system, clients, async (connection, client) => {
       while (!isOver) {
         const at = performance.now();
@@ -127,7 +129,8 @@ async function drain(
   { waiting, taken, consumers, jobMs = 0 }: { waiting: number; taken: number; consumers: number; jobMs?: number },
 ): Promise<Figures> {
   const queue = `jobs-${Math.round(performance.now())}`;
-  let [unsent, finished] = [waiting, 0];
+  let unsent = waiting;
+  let finished = 0;
   await onClients(system, 400, async (connection) => {
     while (unsent-- > 0) await connection.put(queue);
   });

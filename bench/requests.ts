@@ -195,7 +195,9 @@ async function compareCosts(reader: ClusterReader, services: Map<string, Service
     [...reader.endpoints(name).values()].map(
       ({ host, port }) => new Echo(`${host}:${port}`, credentials.createInsecure()) as unknown as EchoClient,
     );
-  const [plain, routers, sender] = [clientsOf(PLAIN_ENDPOINT), clientsOf(ECHO_ENDPOINT), new Sender(reader)];
+  const plain = clientsOf(PLAIN_ENDPOINT);
+  const routers = clientsOf(ECHO_ENDPOINT);
+  const sender = new Sender(reader);
   const toAny =
     (clients: readonly EchoClient[]): Say =>
     (shard, done) =>
@@ -212,12 +214,14 @@ async function compareCosts(reader: ClusterReader, services: Map<string, Service
     return [(user + system) / 1_000, [...services.values()].reduce((sum, service) => sum + service.use().cpuMs, 0)];
   };
   const measure = async (say: Say, seconds: number): Promise<[client: number, nodes: number, median: number]> => {
-    const [before, samples] = [cpuMs(), [] as Sample[]];
+    const before = cpuMs();
+    const samples = [] as Sample[];
     const count = seconds * flags.rate;
     const begunAt = performance.now();
     for (let sent = 0; samples.length < count; await sleep(TICK_MS))
       for (const due = Math.min(count, ((performance.now() - begunAt) * flags.rate) / 1_000); sent < due; sent++) {
-        const [shard, at] = [(sent * 7_919) % 10_000, performance.now()];
+        const shard = (sent * 7_919) % 10_000;
+        const at = performance.now();
         say(shard, (error) => samples.push({ shard, at, tookMs: performance.now() - at, error }));
       }
     if (samples.some(({ error }) => error !== undefined)) printFailures(samples);
@@ -260,10 +264,8 @@ async function killLeader(reader: ClusterReader, services: Map<string, Service>,
   await ended;
   const { samples } = requests;
   const met = samples.filter(({ at, tookMs }) => at + tookMs >= killedAt && at < killedAt + AFTERMATH_MS);
-  const [staying, moving] = [
-    met.filter(({ shard }) => !isOfVictim(shard)),
-    met.filter(({ shard }) => isOfVictim(shard)),
-  ];
+  const staying = met.filter(({ shard }) => !isOfVictim(shard));
+  const moving = met.filter(({ shard }) => isOfVictim(shard));
   print(
     `${victim} is the leader and owns ${moving.length} of the ${met.length} requests around its failure; new map after ${(agreedAt - killedAt).toFixed(0)} ms`,
   );

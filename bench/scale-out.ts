@@ -72,7 +72,8 @@ async function start(nodeId: string, others: readonly Application[]): Promise<Ap
 /** Waits for the map to stop changing. It does not wait for balance, because that is what the benchmark measures. */
 async function waitUntilSettled({ management }: Application): Promise<void> {
   using client = await connectManagement(management, { timeoutMs: TIMEOUT_MS });
-  let [version, changedAt]: [number | undefined, number] = [undefined, performance.now()];
+  let version: number | undefined;
+  let changedAt = performance.now();
   await waitUntil('the shard map has settled', async () => {
     const { map } = await client.shardMap({ ownersOnly: true });
     if (map?.version !== version) [version, changedAt] = [map?.version, performance.now()];
@@ -114,7 +115,8 @@ async function measure(title: string, cluster: readonly Application[], single?: 
   for (const [workload, name] of WORKLOADS) {
     // The warm-up opens the connections.
     await callKeys(cluster, agent, workload, IN_FLIGHT);
-    const [cpuBefore, startedAt] = [cpuMs(), performance.now()];
+    const cpuBefore = cpuMs();
+    const startedAt = performance.now();
     const servedBy = await callKeys(cluster, agent, workload, flags.keys);
     const elapsedMs = performance.now() - startedAt;
     const rate = (1_000 * flags.keys) / elapsedMs;

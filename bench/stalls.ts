@@ -24,7 +24,8 @@ const PUTS_PER_TXN = 128;
 const FILLERS = 8;
 const LEASE = 7;
 const ATTEMPTS = 20;
-const [PREFIX, PREFIX_END] = [Buffer.from('key/'), Buffer.from('key0')];
+const PREFIX = Buffer.from('key/');
+const PREFIX_END = Buffer.from('key0');
 
 interface Store {
   readonly cluster: StallCluster;
@@ -116,7 +117,8 @@ async function inParallel(count: number, width: number, act: (at: number) => Pro
 
 /** Encodes a transaction that puts `count` keys, starting with key number `first`. */
 function putsOf(first: number, count: number, leaseOf: (at: number) => number): Buffer {
-  const [key, value] = [Buffer.from('key/00000000'), Buffer.alloc(VALUE_BYTES, 0x61)];
+  const key = Buffer.from('key/00000000');
+  const value = Buffer.alloc(VALUE_BYTES, 0x61);
   const puts: Buffer[] = [];
   let template: { readonly lease: number; readonly bytes: Buffer } = { lease: -1, bytes: key };
   for (let at = first; at < first + count; at++) {
@@ -221,7 +223,8 @@ async function expireLeases({ cluster }: Store): Promise<string> {
 }
 
 async function report(name: string, { cluster }: Store, run: () => Promise<Received | string>): Promise<void> {
-  let [note, seconds] = ['', 0];
+  let note = '';
+  let seconds = 0;
   const { longestMs, longestGapMs, elections, lostLeases } = await cluster.observe(async () => {
     const from = performance.now();
     const result = await run().catch((error: Error) => `failed: ${error.message}`);

@@ -44,13 +44,16 @@ async function measure(endpoints: readonly string[], keys: number): Promise<Resu
   stalls.enable();
   await sleep(500);
 
-  const [key, rangeEnd] = [Buffer.from('bench/keys/'), Buffer.from('bench/keys0')];
+  const key = Buffer.from('bench/keys/');
+  const rangeEnd = Buffer.from('bench/keys0');
   const success = [{ kind: 'delete', key, rangeEnd, prevKv: false } as const];
-  const [startedAt, cpuBefore] = [performance.now(), process.cpuUsage()];
+  const startedAt = performance.now();
+  const cpuBefore = process.cpuUsage();
   const deleted = store.txn({ kind: 'txn', compares: [], success, failure: [] }, TIMEOUT_MS);
   for await (const entries of mirror.changes({ signal: AbortSignal.timeout(TIMEOUT_MS) }))
     if (entries.length === 0) break;
-  const [time, { user, system }] = [performance.now() - startedAt, process.cpuUsage(cpuBefore)];
+  const time = performance.now() - startedAt;
+  const { user, system } = process.cpuUsage(cpuBefore);
   await Promise.all([deleted, sleep(50)]);
   stalls.disable();
   store.close();

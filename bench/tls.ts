@@ -50,7 +50,9 @@ async function started(name: string): Promise<FunkNode> {
  */
 function callAll(client: LeanClient, messages: readonly Buffer[], clients: number, calls: number): Promise<number> {
   return new Promise((resolve) => {
-    let [sent, answered, refused] = [0, 0, 0];
+    let sent = 0;
+    let answered = 0;
+    let refused = 0;
     const next = (): void => {
       if (sent === calls) return;
       client.call(messages[sent++ % KEYS] as Buffer, (isOk) => {

@@ -100,7 +100,8 @@ async function measure(network: ShapedNetwork, cluster: WanCluster): Promise<boo
   await fill(cluster, voters[0]);
   await sleep(WATCH_MS);
   network.shape({ rttMs: flags.rtt, mbit: flags.mbit });
-  const [from, term] = [performance.now(), await raftTerm(cluster, voters[0])];
+  const from = performance.now();
+  const term = await raftTerm(cluster, voters[0]);
   const client = cluster.connect(voters[0]);
   let failures = 0;
   const writer = setInterval(

@@ -64,7 +64,8 @@ async function account(server: KvServer): Promise<string[]> {
   const caller = await connectPut(server, server.leader);
   const countAll = (): Promise<Counts[]> => Promise.all(server.programs.map(count));
   await write(caller, flags.skip);
-  const [busy, idle]: [Counts[][], Counts[][]] = [[], []];
+  const busy: Counts[][] = [];
+  const idle: Counts[][] = [];
   for (let i = 0; i < flags.seconds; i++)
     busy.push((await Promise.all([countAll(), write(caller, WRITES_PER_SECOND)]))[0]);
   for (let i = 0; i < IDLE_SECONDS; i++) idle.push(await countAll());

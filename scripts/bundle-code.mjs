@@ -127,7 +127,8 @@ async function assignParts(esbuild, dist, entries) {
     for (const name of found) for (const next of importsOf(name)) found.add(next);
     return found;
   };
-  const [client, node] = [reachable(CLIENT_ENTRIES), reachable(roots)];
+  const client = reachable(CLIENT_ENTRIES);
+  const node = reachable(roots);
   const partOf = (name) => (client.has(name) ? 'client' : node.has(name) ? 'node' : undefined);
   const crossing = Object.keys(metafile.inputs).flatMap((name) =>
     importsOf(name).filter((next) => partOf(next) !== undefined && partOf(next) !== partOf(name)),

@@ -159,7 +159,8 @@ function none(findings: readonly string[], advice: string): void {
 /** Returns the reason why a file in `src/` may not import `to`, or undefined if it may. */
 function refusal(path: string, to: string): string | undefined {
   if (!to.startsWith('src/')) return 'src/ imports nothing outside src/';
-  const [mine, other] = [folderOf(path), folderOf(to)];
+  const mine = folderOf(path);
+  const other = folderOf(to);
   if (mine === undefined || mine === other) return undefined;
   if (other === undefined) return 'nothing inside imports a public entry';
   const may = MAY_IMPORT[mine] ?? '';

@@ -53,7 +53,9 @@ export class Etcd {
   #start(at: number): Program {
     const { authority, launcher = [], args = [] } = this.#options;
     const scheme = authority ? 'https' : 'http';
-    const [name, client, peer] = [`e${at + 1}`, `${scheme}://${this.address(at)}`, `${scheme}://${HOSTS[at]}:2380`];
+    const name = `e${at + 1}`;
+    const client = `${scheme}://${this.address(at)}`;
+    const peer = `${scheme}://${HOSTS[at]}:2380`;
     const all = HOSTS.map((host, other) => `e${other + 1}=${scheme}://${host}:2380`).join();
     const words = [...launcher, 'etcd', '--name', name, '--data-dir', join(this.#directory, name), ...args];
     words.push('--listen-client-urls', client, '--advertise-client-urls', client);
@@ -94,7 +96,8 @@ async function isLeader(address: string, tls: ConnectionOptions | undefined): Pr
     [...new ProtobufReader(message as Buffer)].find(({ field }) => field === wanted)?.value;
   try {
     const status = await client.call('/etcdserverpb.Maintenance/Status', Buffer.alloc(0));
-    const [memberId, leaderId] = [fieldOf(fieldOf(status, 1), 2), fieldOf(status, 4)];
+    const memberId = fieldOf(fieldOf(status, 1), 2);
+    const leaderId = fieldOf(status, 4);
     return memberId === leaderId;
   } catch {
     return undefined;

@@ -67,5 +67,6 @@ await node.setEndpoint('work', { port });
 await node.ready();
 process.once('SIGTERM', () => void node.stop().then(() => process.exit(0)));
 const { endpoints } = node.view();
-const [management, gossip] = [endpoints.get('ep.clusterfunk.management'), endpoints.get('ep.serf')];
+const management = endpoints.get('ep.clusterfunk.management');
+const gossip = endpoints.get('ep.serf');
 process.stdout.write(`${JSON.stringify({ port, management, gossip })}\n`);

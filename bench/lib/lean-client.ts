@@ -98,7 +98,8 @@ export class LeanClient {
   }
 
   #onFrame(bytes: Buffer, at: number, end: number): void {
-    const [type, flags] = [bytes[at + 3] as number, bytes[at + 4] as number];
+    const type = bytes[at + 3] as number;
+    const flags = bytes[at + 4] as number;
     if (type === GOAWAY) this.#socket.destroy();
     if (type === SETTINGS && flags === 0) this.#socket.write(frame(SETTINGS, 1, 0));
     if (type === PING && flags === 0)

@@ -22,11 +22,9 @@ export class LightGossip {
 
   constructor(name: string, at: Endpoint, tags: ReadonlyMap<string, string>) {
     this.#at = at;
-    const [address, meta, versions] = [
-      parseIpAddress(at.host),
-      encodeTags(tags),
-      Uint8Array.from([...OUR_VERSIONS, 4]),
-    ];
+    const address = parseIpAddress(at.host);
+    const meta = encodeTags(tags);
+    const versions = Uint8Array.from([...OUR_VERSIONS, 4]);
     this.#record = { name, address, port: at.port, meta, versions, incarnation: 1, state: 'alive' };
   }
 

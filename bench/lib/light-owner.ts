@@ -187,7 +187,8 @@ export class LightOwner {
     const now = this.#clock.monotonic();
     if (!this.#client.onHeard(from, now)) return;
     const { log } = this.#cluster;
-    const [appliedBefore, releasedBefore] = [this.#appliedIndex, this.#releasedVersion];
+    const appliedBefore = this.#appliedIndex;
+    const releasedBefore = this.#releasedVersion;
     for (const entry of entriesAfterApplied(message.entries, this.#appliedIndex)) {
       log.apply(entry);
       this.#appliedIndex = entry.index;

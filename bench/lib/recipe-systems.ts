@@ -147,7 +147,8 @@ function connectRecipes(source: StoreSource): Connection {
       return () => worker.close();
     },
     clear: (queue) => {
-      const [key, rangeEnd] = [Buffer.from(`bench/.queue/${queue}/`), Buffer.from(`bench/.queue/${queue}0`)];
+      const key = Buffer.from(`bench/.queue/${queue}/`);
+      const rangeEnd = Buffer.from(`bench/.queue/${queue}0`);
       return store.txn({ ...plain, success: [{ kind: 'delete', key, rangeEnd, prevKv: false }] });
     },
   };

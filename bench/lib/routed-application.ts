@@ -24,5 +24,6 @@ const { port } = server.address() as AddressInfo;
 await node.setEndpoint('tenants', { port });
 await node.ready();
 const { endpoints } = node.view();
-const [management, gossip] = [endpoints.get('ep.clusterfunk.management'), endpoints.get('ep.serf')];
+const management = endpoints.get('ep.clusterfunk.management');
+const gossip = endpoints.get('ep.serf');
 process.stdout.write(`${JSON.stringify({ port, management, gossip })}\n`);

@@ -60,7 +60,8 @@ export class ShapedNetwork implements Disposable {
   /** Adds a host, which exists until `killAll` is called. */
   async addHost(): Promise<Host> {
     this.#count += 1;
-    const [address, port] = [`10.93.0.${this.#count}`, `port${this.#count}`];
+    const address = `10.93.0.${this.#count}`;
+    const port = `port${this.#count}`;
     const pid = await new Promise<number>((resolve) => {
       const holder: Program = new Program(['unshare', '--net', 'sh', '-c', 'echo; exec sleep 1d'], () =>
         resolve(holder.pid),

@@ -29,7 +29,10 @@ function startProbe(): void {
     lastAt = now;
     if (now < reportAt) return;
     writeSync(2, `${JSON.stringify({ event: 'stallProbe', longestMs, longestGapMs, cpuMs: cpuMs - reported })}\n`);
-    [longestMs, longestGapMs, reported, reportAt] = [0, 0, cpuMs, now + REPORT_INTERVAL_MS];
+    longestMs = 0;
+    longestGapMs = 0;
+    reported = cpuMs;
+    reportAt = now + REPORT_INTERVAL_MS;
   }, 1).unref();
 }
 

@@ -165,7 +165,8 @@ export class EtcdCluster implements WanCluster {
   }
 
   #run(host: Host, state: 'new' | 'existing'): Program {
-    const [peer, client] = [this.#url(host), `http://${host.address}:2379`];
+    const peer = this.#url(host);
+    const client = `http://${host.address}:2379`;
     const words = [...host.launcher, 'etcd', '--name', host.address, '--data-dir', join(scratch, host.address)];
     words.push('--listen-client-urls', client, '--advertise-client-urls', client, `--peer-auto-tls=${this.#isSecured}`);
     words.push('--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster-state', state);

@@ -274,7 +274,8 @@ function checkDisks(members: readonly MemberFacts[]): CheckResult {
 
 function checkClocks(nodes: readonly NodeReading[], limits: Limits): CheckResult {
   const ahead = nodes.toSorted((a, b) => a.aheadMs - b.aheadMs);
-  const [slow, fast] = [ahead[0], ahead.at(-1)];
+  const slow = ahead[0];
+  const fast = ahead.at(-1);
   if (slow === undefined || fast === undefined || slow === fast)
     return { name: 'clocks', grade: 'ok', text: 'there is no other node to compare with', value: 0 };
   // Subtract the part of the difference that network latency could account for.

@@ -53,7 +53,8 @@ export async function manageObjects(node: KvNode, log: Say, task: ObjectTask): P
         await writeDump(folder, path, text);
         for (const warning of warnings) log.say('warn', 'object', `${path}: ${warning}`);
       }
-      [written, reported] = [text, ''];
+      written = text;
+      reported = '';
     } catch (error) {
       signal.throwIfAborted();
       const problem = `failed to write ${path}, retrying at the next interval: ${errorMessage(error)}`;

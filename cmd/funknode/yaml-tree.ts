@@ -171,7 +171,9 @@ class TreeBuilder {
     const offset = (node as Node).range?.[0];
     const place = offset === undefined ? near : this.#placeAt(offset);
     if (this.#yaml.isAlias(node)) return this.#alias(node.source, place, depth);
-    const [sizeBefore, deepestBefore, { anchor }] = [this.#size, this.#deepest, node];
+    const sizeBefore = this.#size;
+    const deepestBefore = this.#deepest;
+    const { anchor } = node;
     this.#deepest = 0;
     this.#grow(1, depth, place);
     if (anchor !== undefined) this.#anchors.set(anchor, undefined);

@@ -88,7 +88,8 @@ async function waitForMap(reader: ClusterReader, owners: readonly string[]): Pro
 function movedShards(before: ShardMap, after: ShardMap): Set<number> {
   const shards = new Set<number>();
   for (let shard = 0; shard < before.shardCount; shard++) {
-    const [a, b] = [before.owners[before.ownerOf[shard] ?? 0], after.owners[after.ownerOf[shard] ?? 0]];
+    const a = before.owners[before.ownerOf[shard] ?? 0];
+    const b = after.owners[after.ownerOf[shard] ?? 0];
     if (a?.boot !== b?.boot) shards.add(shard);
   }
   return shards;

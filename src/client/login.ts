@@ -65,7 +65,8 @@ export function credentialExpiry({ certificate }: Pick<Credential, 'certificate'
   readonly isHalfOver: boolean;
 } {
   const { validFrom, validTo } = new X509Certificate(certificate);
-  const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];
+  const from = Date.parse(validFrom);
+  const to = Date.parse(validTo);
   return { endsAt: to, isHalfOver: new SystemClock().wall() > (from + to) / 2 };
 }
 

@@ -71,7 +71,8 @@ async function fromStatus(
   credentials: ClusterCredentials | undefined,
   name: string | undefined,
 ): Promise<NodeIdentity | undefined> {
-  const [deadline, metadata] = [deadlineIn(STATUS_TIMEOUT_MS), authorizationMetadata(credentials)];
+  const deadline = deadlineIn(STATUS_TIMEOUT_MS);
+  const metadata = authorizationMetadata(credentials);
   const options = { deadline, signal, metadata, errorOf: (error: Error) => error };
   const node = (await callUnary(client, loadProtos().node.GetStatus, {}, options)).status;
   if (node === null) return undefined;

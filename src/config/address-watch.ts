@@ -147,7 +147,8 @@ export class AddressWatch implements AsyncDisposable {
    */
   async #checkAddresses(): Promise<void> {
     const { host, listed = host === undefined ? networkInterfaces : () => host().interfaces } = this.#host;
-    const [seen, now] = [JSON.stringify(listed()), this.#host.now()];
+    const seen = JSON.stringify(listed());
+    const now = this.#host.now();
     if (seen !== this.#seen) this.#changedAt = now;
     this.#seen = seen;
     const isSettling = !this.#isSettled && now - this.#startedAt < SETTLING_MS;

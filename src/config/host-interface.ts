@@ -49,7 +49,10 @@ export interface Candidate extends HostInterface {
 const RANK = { routed: 0, routed6: 1, card: 2, card6: 3, tunnel: 4, linkLocal: 5, loopback: 6 } as const;
 
 /** The flags of an IPv6 address on Linux. */
-const [TEMPORARY, DUPLICATE, DEPRECATED, TENTATIVE] = [0x01, 0x08, 0x20, 0x40];
+const TEMPORARY = 0x01;
+const DUPLICATE = 0x08;
+const DEPRECATED = 0x20;
+const TENTATIVE = 0x40;
 
 export function thisHost(): Host {
   const routes = readKernelFile('/proc/net/route');
@@ -92,7 +95,8 @@ export function candidates(host: Host): readonly Candidate[] {
     const routeIndex = routes.indexOf(name);
     const kind = interfaceKindOf(host, name);
     // Skip link-local IPv6 addresses, because they need a zone ID, which differs from machine to machine.
-    if (entry.internal || isZoned(entry.address) || (kind === 'virtual' && routeIndex === -1)) return [];
+    const isUnrouted = kind === 'virtual' && routeIndex === -1;
+    if (entry.internal || isZoned(entry.address) || isUnrouted) return [];
     const chosenBy = routeIndex === -1 ? 'first address' : 'default route';
     const [routedRank, physicalRank] = isV6 ? [RANK.routed6, RANK.card6] : [RANK.routed, RANK.card];
     let rank: number = routeIndex === -1 ? physicalRank : routedRank;
@@ -249,6 +253,7 @@ function parseAddressFlags(inet6: string): (entry: NetworkInterfaceInfo) => numb
 function toHexAddress(address: string): string {
   const [head = '', tail] = address.split('::');
   const groups = (text: string): string[] => (text === '' ? [] : text.split(':').map((part) => part.padStart(4, '0')));
-  const [first, last] = [groups(head), groups(tail ?? '')];
+  const first = groups(head);
+  const last = groups(tail ?? '');
   return [...first, ...new Array<string>(Math.max(0, 8 - first.length - last.length)).fill('0000'), ...last].join('');
 }

@@ -48,7 +48,8 @@ function countInSubnet(own: string, peers: readonly string[], { interfaces }: Ho
     .find((each) => each?.address === own);
   const bits = Number(entry?.cidr?.split('/')[1]);
   if (!Number.isInteger(bits)) return 0;
-  const [subnet, family] = [new BlockList(), isIP(own) === 6 ? 'ipv6' : 'ipv4'] as const;
+  const subnet = new BlockList();
+  const family = isIP(own) === 6 ? 'ipv6' : 'ipv4';
   subnet.addSubnet(own, bits, family);
   return peers.filter((peer) => isIP(peer) === isIP(own) && subnet.check(peer, family)).length;
 }

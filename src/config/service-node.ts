@@ -62,7 +62,8 @@ export function openEndpoints({ serviceName }: OptionValues, kind: NodeKind): Re
 
 export function serviceProblems(config: NodeConfig, placeOf: (key: OptionKey) => string): string[] {
   if (config.serviceName === undefined || config.kind === 'non-member') return [];
-  const [service, role] = [placeOf('serviceName'), placeOf('role')];
+  const service = placeOf('serviceName');
+  const role = placeOf('role');
   return [`${service}: only a non-member can have a service name, but ${role} is ${config.kind}`];
 }
 

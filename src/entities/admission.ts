@@ -74,7 +74,8 @@ export class Admission {
 
   async #check(): Promise<void> {
     const runtime = this.#runtime;
-    const [cluster, { state, isAdmitted, refusal }] = [this.#cluster, this];
+    const cluster = this.#cluster;
+    const { state, isAdmitted, refusal } = this;
     this.close();
     this.#isChecking = true;
     let failure: unknown;
@@ -88,8 +89,10 @@ export class Admission {
     if (runtime.isClosed) return;
     this.problem = failure === undefined ? undefined : errorMessage(failure);
     this.refusal = !isAdmitted && failure instanceof EntityError ? failure : undefined;
-    if (this.isAdmitted && !isAdmitted) [this.#isDown, this.#streak] = [false, 0];
-    else if (this.refusal === undefined) this.#count(failure);
+    if (this.isAdmitted && !isAdmitted) {
+      this.#isDown = false;
+      this.#streak = 0;
+    } else if (this.refusal === undefined) this.#count(failure);
     else if (refusal === undefined) runtime.report(failure, 'starting to host entities');
     if (this.state !== state || this.isAdmitted !== isAdmitted || this.refusal?.message !== refusal?.message)
       runtime.onAdmissionChanged();
@@ -101,7 +104,8 @@ export class Admission {
   #count(failure: unknown): void {
     this.#streak = (failure !== undefined) === this.#isDown ? 0 : this.#streak + 1;
     if (this.#streak < CHECKS_NEEDED) return;
-    [this.#isDown, this.#streak] = [!this.#isDown, 0];
+    this.#isDown = !this.#isDown;
+    this.#streak = 0;
     if (this.#isDown) this.#runtime.report(failure, 'checking the store');
   }
 

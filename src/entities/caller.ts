@@ -105,7 +105,9 @@ export class Caller {
   }
 
   #start(target: Target, options: CallOptions, chain: readonly string[], nested?: Nested): Promise<Reply> {
-    const [{ signal }, run, inherited] = [options, nested?.run, nested?.id];
+    const { signal } = options;
+    const run = nested?.run;
+    const inherited = nested?.id;
     const { timers, wall, counts, pacer } = this.#runtime;
     // The owner adds to the timeout, and the sum must still fit in a timer.
     const timeoutMs = Math.min(options.timeoutMs ?? TIMEOUT_MS, TIMER_MS_MAX / 2);

@@ -22,7 +22,8 @@ export class Pacer {
 
   /** Calls `settle` now, or in the next turn of the event loop if this one has been long. The order is preserved. */
   pass(settle: () => void): void {
-    if (++this.#calls === UNWATCHED_CALLS) {
+    this.#calls += 1;
+    if (this.#calls === UNWATCHED_CALLS) {
       this.#since = this.#timers.now();
       this.#timers.soon(() => this.flush());
     }

@@ -95,7 +95,8 @@ export class EntityRuntime implements EntityService {
     this.isHost = node.config.wantsShards;
     this.#options = options;
     this.settings = toSettings(options);
-    const [{ name }, { postgres, port }] = [this.settings, options];
+    const { name } = this.settings;
+    const { postgres, port } = options;
     this.clusterStore = new ClusterStore(node.kv, name);
     this.database = postgres === undefined || !this.isHost ? undefined : new PostgresStore(postgres, name);
     this.store = wrapStore(this.database ?? this.clusterStore);
@@ -126,7 +127,8 @@ export class EntityRuntime implements EntityService {
   /** Applies a repeated call to `entities()`. */
   update(classes: Readonly<Record<string, EntityClass>>, options: EntitiesOptions): void {
     for (const option of ['postgres', 'port'] as const) {
-      const [before, now] = [this.#options[option], options[option]];
+      const before = this.#options[option];
+      const now = options[option];
       // A reloaded module creates a new pool for the same database.
       if (now !== before && !(typeof now === 'object' && typeof before === 'object'))
         throw new InvalidArgumentError(
@@ -199,7 +201,8 @@ export class EntityRuntime implements EntityService {
       this.#endpoint = undefined;
       this.#retry(() => this.#listen());
     }
-    const [version, view] = [placement.map?.version, node.view()];
+    const version = placement.map?.version;
+    const view = node.view();
     placement.refresh(view, this.#mapSource?.picture() ?? view);
     if (this.isHost) this.#seekAdmission(view.leader !== undefined);
     this.host.dropLost();

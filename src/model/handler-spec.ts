@@ -28,7 +28,8 @@ export function parseHandlerSpec(text: string): HandlerSpec | string {
   const filters: HandlerFilter[] = [];
   for (const word of text.slice(0, at).split(',')) {
     const [event = '', name] = word.trim().split(/:(.*)/s);
-    if (!EVENTS.includes(event) || (name !== undefined && event !== 'user' && event !== 'query'))
+    const hasUnexpectedName = name !== undefined && event !== 'user' && event !== 'query';
+    if (!EVENTS.includes(event) || hasUnexpectedName)
       return `"${word}" is not an event; expected ${EVENTS.join(', ')}, user:NAME or query:NAME`;
     filters.push({ event: event as HandlerFilter['event'], name });
   }

@@ -58,7 +58,9 @@ function findCrowded(samples: readonly (readonly string[])[], shardCount: number
 
 function measureFill(keys: readonly string[], shardCount: number): Fill {
   const sizes = new Uint16Array(shardCount);
-  let [sumOfSquares, usedShards, largestShard] = [0, 0, 0];
+  let sumOfSquares = 0;
+  let usedShards = 0;
+  let largestShard = 0;
   for (const key of keys) {
     const shard = shardOfString(key, shardCount);
     const size = (sizes[shard] as number) + 1;

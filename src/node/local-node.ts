@@ -161,7 +161,9 @@ export class LocalNode implements NodeRunner {
   }
 
   async reload(next: NodeConfig, problems: readonly string[]): Promise<ReloadReport> {
-    const [handle, loop, secured] = [this.#handle, this.#loop, this.#secured];
+    const handle = this.#handle;
+    const loop = this.#loop;
+    const secured = this.#secured;
     if (handle === undefined || loop === undefined) throw new NotRunningError('the node has not been started');
     const onHandlers = (config: NodeConfig): void =>
       this.#serfAgent.handleEvents(
@@ -320,7 +322,9 @@ export class LocalNode implements NodeRunner {
   }
 
   #applyRootPassword(): void {
-    const [store, logins, { dataDir }] = [this.#store, this.#access, this];
+    const store = this.#store;
+    const logins = this.#access;
+    const { dataDir } = this;
     if (dataDir === undefined || store === undefined || logins === undefined) return;
     const end = applyPendingRootPassword(dataDir, { store, logins, logger: this.#logger('access') });
     this.#closers.push(async () => end());
@@ -514,13 +518,12 @@ export class LocalNode implements NodeRunner {
 
   /** Starts the server for etcd clients. */
   async #serveClients(handle: LocalNodeHandle): Promise<EtcdServer> {
-    const [store, access] = [
-      present(this.#store, 'a running node must have a store'),
-      present(this.#access, 'a running node must have an access controller'),
-    ];
+    const store = present(this.#store, 'a running node must have a store');
+    const access = present(this.#access, 'a running node must have an access controller');
     const source = this.#metrics;
     const metrics = source && (() => source.render('text'));
-    const [identity, admit] = [this.#secured?.identity, this.#connections.gate('etcd')];
+    const identity = this.#secured?.identity;
+    const admit = this.#connections.gate('etcd');
     const dependencies = { handle, store, access, metrics, identity, failures: this.#failures, admit };
     return await openEtcdApi(this.#config, dependencies, this.#closers);
   }
@@ -596,14 +599,13 @@ export class LocalNode implements NodeRunner {
   }
 
   async #moveTo(to: HostInterface, handle: LocalNodeHandle, loop: NodeLoop): Promise<void> {
-    const [config, listening] = [
-      withInterface(this.#config, to),
-      present(this.#endpoints, 'a running node must have listeners'),
-    ];
+    const config = withInterface(this.#config, to);
+    const listening = present(this.#endpoints, 'a running node must have listeners');
     await listening.moveTo(config);
     this.#config = config;
     this.#hooks.onMoved?.(to);
-    const [gossip, endpoints] = [listening.gossip(config), listening.published(config)];
+    const gossip = listening.gossip(config);
+    const endpoints = listening.published(config);
     await new Promise((resolve) => loop.request({ kind: 'readdress', gossip, endpoints }, resolve));
     await this.#discovery?.moveTo(to, announced(endpoints));
     await this.#serfAgent.discover(handle, gossip, this.#logger('discovery'), to);

@@ -84,7 +84,8 @@ export class NodeEndpoints {
     const names = (Object.keys(TAGS) as EndpointName[]).filter((name) => this.#listeners.has(name));
     return new Map(
       names.flatMap((name) => {
-        const [{ advertise }, bound] = [endpoints[name], this.#listeners.get(name)?.local()];
+        const { advertise } = endpoints[name];
+        const bound = this.#listeners.get(name)?.local();
         if (bound === undefined) return [];
         return [[TAGS[name], { host: advertise.host, port: advertise.port === 0 ? bound.port : advertise.port }]];
       }),
@@ -98,7 +99,8 @@ export class NodeEndpoints {
     if (host !== advertisedHost && !isWildcard(host) && !isLoopback(advertisedHost) && isOnMachine(advertisedHost))
       return [`this node advertises ${advertisedHost}, but listens on ${host}: use --interface ${advertisedHost}`];
     return [...this.#listeners].flatMap(([name, { local }]) => {
-      const [wanted, port] = [endpoints[name].bind.port, local()?.port];
+      const wanted = endpoints[name].bind.port;
+      const port = local()?.port;
       if (wanted === 0 || port === undefined || port === wanted) return [];
       return `port ${wanted} is in use, so the ${name} endpoint has port ${port}, which ${advertisedHost} may not forward: set --${name}-endpoint`;
     });
@@ -113,7 +115,8 @@ export class NodeEndpoints {
     const { endpoints } = config;
     this.secondary.close();
     for (const [name, { local, moveTo }] of this.#listeners) {
-      const [{ bind, isPortSet }, from] = [endpoints[name], local()];
+      const { bind, isPortSet } = endpoints[name];
+      const from = local();
       if (from === undefined || from.host === bind.host) continue;
       await moveTo({ bind: { host: bind.host, port: from.port }, isPortSet });
     }
@@ -123,7 +126,8 @@ export class NodeEndpoints {
 
 /** Selects the endpoints that mDNS announces. */
 export function announced(endpoints: ReadonlyMap<string, Endpoint>): AnnouncedEndpoints {
-  const [serf, mgmt] = [endpoints.get(TAG_EP_SERF), endpoints.get(TAG_EP_MANAGEMENT)];
+  const serf = endpoints.get(TAG_EP_SERF);
+  const mgmt = endpoints.get(TAG_EP_MANAGEMENT);
   return { ...(serf && { serf }), ...(mgmt && { mgmt }) };
 }
 

@@ -139,7 +139,8 @@ class StandIns {
   #poll(): void {
     this.#timer = undefined;
     const { handle } = this.#host;
-    const [view, now] = [handle.view(), handle.now()];
+    const view = handle.view();
+    const now = handle.now();
     if (this.#hasLeader !== (view.leader !== undefined)) {
       this.#hasLeader = !this.#hasLeader;
       this.#since = now;

@@ -421,7 +421,8 @@ class SessionAudit {
   }
 
   async hasLostWrites(store: Store): Promise<boolean> {
-    const [written, deleted] = [this.#written, this.#deleted];
+    const written = this.#written;
+    const deleted = this.#deleted;
     const find = async (write: AuditedWrite | undefined) =>
       write && (await store.read(reading(write.key, { keysOnly: true }))).kvs[0];
     const [lane, returned] = await Promise.all([find(written), find(deleted)]);

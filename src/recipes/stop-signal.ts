@@ -61,7 +61,8 @@ export class StopSignal {
   abort(reason: Error): void {
     this.reason ??= reason;
     if (this.#created === undefined) return;
-    const [{ controller, scope }, wasUsed] = [this.#created, this.isUsed];
+    const { controller, scope } = this.#created;
+    const wasUsed = this.isUsed;
     scope.runInAsyncScope(() => controller.abort(reason));
     if (!wasUsed) USED.delete(controller.signal);
   }

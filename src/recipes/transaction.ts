@@ -238,7 +238,8 @@ class RetryTurns {
     this.#last = new Promise<void>((resolve) => {
       passOn = resolve;
     }).then(() => {
-      if (--this.#users === 0) this.#onUnused();
+      this.#users -= 1;
+      if (this.#users === 0) this.#onUnused();
     });
     await previous;
     const { store, timers } = this.#context;

@@ -56,10 +56,14 @@ interface Survey {
 export async function settle(cluster: SettlingCluster): Promise<void> {
   const { clock, stopped } = cluster;
   const startedAt = clock.now;
-  let [changedAt, last] = [clock.now, ''];
+  let changedAt = clock.now;
+  let last = '';
   while (!stopped.aborted) {
     const { majority, problem, isComplete, fingerprint } = survey(cluster);
-    if (fingerprint !== last) [changedAt, last] = [clock.now, fingerprint];
+    if (fingerprint !== last) {
+      changedAt = clock.now;
+      last = fingerprint;
+    }
     const isOver = clock.now - changedAt >= QUIET_MS || clock.now - startedAt >= TIMEOUT_MS;
     if (isOver && problem !== undefined) throw new NotReadyError(`the test cluster did not settle: ${problem}`);
     if (isComplete || isOver) return await expireLeases(cluster, majority);

@@ -312,7 +312,10 @@ export class TestCluster implements AsyncDisposable {
   }
 
   get #state(): SettlingCluster {
-    const [clock, network, nodes, replaced] = [this.#clock, this.#network, this.#nodes, this.#replaced];
+    const clock = this.#clock;
+    const network = this.#network;
+    const nodes = this.#nodes;
+    const replaced = this.#replaced;
     return { clock, network, nodes, replaced, stopped: this.#stopped.signal };
   }
 

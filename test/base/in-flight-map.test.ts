@@ -7,7 +7,8 @@ import { randomBelow, SeededRandom } from '../../src/base/random.ts';
 describe('InFlightMap', () => {
   it('has the same entries in the same order as a Map', () => {
     const random = new SeededRandom(1);
-    const [ours, plain] = [new InFlightMap<number, string>(), new Map<number, string>()];
+    const ours = new InFlightMap<number, string>();
+    const plain = new Map<number, string>();
     for (let id = 0; id < 20_000; id++) {
       const gone = id - randomBelow(random, 50);
       for (const map of [ours, plain]) {

@@ -20,7 +20,9 @@ import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 
-const [A, B, C] = ['127.0.0.2', '127.0.0.3', '127.0.0.4'];
+const A = '127.0.0.2';
+const B = '127.0.0.3';
+const C = '127.0.0.4';
 /** A client that is stuck on an address that has vanished would wait for much longer. */
 const WAIT_MS = 25_000;
 const PATIENT = { timeoutMs: WAIT_MS, connectTimeoutMs: WAIT_MS };

@@ -20,7 +20,8 @@ describe('three killed nodes on one machine', () => {
     it(`are recovered by one node if they ran version ${release}`, async (t) => {
       const released = releasedBuildOrSkip(t, release);
       if (released === undefined) return;
-      const [dataRoot, clusterName] = [tempDir('local'), freshClusterName()];
+      const dataRoot = tempDir('local');
+      const clusterName = freshClusterName();
       const args = ['--zeroconf', '--interface', '127.0.0.1', '--cluster-name', clusterName, '--log-format', 'json'];
       const env = { ...process.env, XDG_STATE_HOME: dataRoot };
       const old = [1, 2, 3].map(() => new SpawnedProcess(process.execPath, [released.funknode, ...args], { env }));

@@ -12,7 +12,8 @@ const WAIT_MS = 120_000;
 const SWITCH_ON = ['shards', 'set', '--balance', 'load', '--move-cap', '7'];
 
 it('placement by load requires every node to be upgraded, and older tools then leave it on', async (t) => {
-  const [released, current] = [releasedBuildOrSkip(t, '0.4.0'), openBuild(ROOT)];
+  const released = releasedBuildOrSkip(t, '0.4.0');
+  const current = openBuild(ROOT);
   if (released === undefined) return;
   const folder = scratchFolder();
   const common = ['--cluster-name', `load-${process.pid}`, '--shards', '16', '--raft-profile', 'steady'];

@@ -50,7 +50,8 @@ async function writeEveryKind(gateway: EtcdGateway, prefix: string): Promise<voi
   const all = { key: key(''), range_end: key('~') };
   const grant = async (): Promise<string> =>
     (await gateway.call<{ readonly ID: string }>('lease/grant', { TTL: 3_600 })).ID;
-  const [kept, revoked] = [await grant(), await grant()];
+  const kept = await grant();
+  const revoked = await grant();
   const first = [put('a'), put('b', { lease: kept }), put('c', { lease: revoked }), put('d/1'), put('d/2')];
   const { header } = await gateway.call<Response>('kv/txn', { success: first });
   await gateway.call('kv/txn', {

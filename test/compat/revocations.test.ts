@@ -45,11 +45,9 @@ for (const hasOwnCa of [false, true])
   it(`rejects the nodes that 0.5.0 has removed, with ${hasOwnCa ? "the operator's" : 'the built-in'} CA`, async (t) => {
     const released = releasedBuildOrSkip(t, '0.5.0');
     if (released === undefined) return;
-    const [folder, cluster, gossipKey] = [
-      scratchFolder(),
-      `revoked-${process.pid}`,
-      randomBytes(32).toString('base64'),
-    ];
+    const folder = scratchFolder();
+    const cluster = `revoked-${process.pid}`;
+    const gossipKey = randomBytes(32).toString('base64');
     const ca = hasOwnCa ? issue(folder, 'ca', { extensions: CA }) : undefined;
     const start = async (name: string, extra: readonly string[]): Promise<[NodeRun, Certificate]> => {
       const identity = join(folder, name, 'tls', 'node.pem');

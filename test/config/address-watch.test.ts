@@ -18,7 +18,8 @@ async function live(
   refusals = 0,
   { peers = [], discovered }: { readonly peers?: readonly string[]; readonly discovered?: string } = {},
 ): Promise<{ readonly moves: readonly string[]; readonly told: readonly string[]; readonly cuts: readonly string[] }> {
-  let [host, second] = [fakeHost((phases[0] as Phase)[0]), 0];
+  let host = fakeHost((phases[0] as Phase)[0]);
+  let second = 0;
   let listed = host.interfaces;
   const [moves, told, cuts]: [string[], string[], string[]] = [[], [], []];
   await using watch = new AddressWatch(resolveNodeConfig(options, { host }), {

@@ -7,7 +7,9 @@ import { withInterface } from '../../src/config/options/endpoints.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { OwnServices } from '../../src/node/library/own-services.ts';
 
-const [OWN, SECOND, PUBLIC] = ['172.17.0.2', '192.168.56.11', '203.0.113.5'];
+const OWN = '172.17.0.2';
+const SECOND = '192.168.56.11';
+const PUBLIC = '203.0.113.5';
 
 function resolve(options: NodeOptions): NodeConfig {
   const entry = (address: string, internal = false): NetworkInterfaceInfo[] => [

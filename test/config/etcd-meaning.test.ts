@@ -155,7 +155,8 @@ describe('URLs', () => {
   });
 
   it('the advertised peer URL is one on which the node listens', () => {
-    const [one, other] = ['http://10.0.0.1:2380', 'http://10.1.0.1:2380'];
+    const one = 'http://10.0.0.1:2380';
+    const other = 'http://10.1.0.1:2380';
     const sources = flags(`--listen-peer-urls ${one},${other} --initial-advertise-peer-urls ${other},${one}`);
     const { bind, advertise } = configOf(sources).endpoints.raft;
     assert.deepEqual(advertise, bind);

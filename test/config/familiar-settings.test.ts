@@ -11,7 +11,9 @@ import { configText } from '../../cmd/funknode/commands/config.ts';
 import { configWarnings, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { configOf, problemsOf, loadTestSettings } from './given-settings.ts';
 
-const [H1, H2, H3] = ['127.0.0.1', '127.0.0.2', '127.0.0.3'] as const;
+const H1 = '127.0.0.1';
+const H2 = '127.0.0.2';
+const H3 = '127.0.0.3';
 const CLUSTER = `machine-1=http://${H1}:2380,machine-2=http://${H2}:2380,machine-3=http://${H3}:2380`;
 const FLAGS = `--cluster-name multi-node-cluster --cluster-role primary --name machine-2 --api-addr ${H2}:2381
   --initial-advertise-peer-urls http://${H2}:2380 --listen-peer-urls http://${H2}:2380 --listen-client-urls http://${H2}:2379

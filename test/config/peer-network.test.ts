@@ -4,7 +4,8 @@ import { describe, it } from 'node:test';
 import { type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { alternativeAddresses, onPeersNetwork } from '../../src/config/peer-network.ts';
 
-const [OWN, SECOND] = ['10.0.2.15', '192.168.56.11'];
+const OWN = '10.0.2.15';
+const SECOND = '192.168.56.11';
 const entry = (address: string): NetworkInterfaceInfo[] => [
   { address, internal: false, family: 'IPv4', netmask: '255.255.255.0', mac: '', cidr: `${address}/24` },
 ];

@@ -60,7 +60,8 @@ const results: string[] = [];
 for (const { name, ...limits } of ENVIRONMENTS) {
   const scenarios = selected.get(name);
   if (scenarios === undefined || signal.aborted) continue;
-  const [input, logs] = [join(OUTPUT, name, 'input'), join(OUTPUT, name, 'logs')];
+  const input = join(OUTPUT, name, 'input');
+  const logs = join(OUTPUT, name, 'logs');
   rmSync(join(OUTPUT, name), { recursive: true, force: true });
   pack(input);
   const tests = [

@@ -152,7 +152,8 @@ describe('backup and recovery of three voters and a non-voter', () => {
     }
     // Without this flag, the leader would immediately demote one of the two, because a two-node cluster has one voter.
     const ofTwo = (at: 0 | 1): NodeProcess => start(`n${at + 1}`, folders[at], ['--zeroconf', '--auto-join=false']);
-    const [n1, n2] = [ofTwo(0), ofTwo(1)];
+    const n1 = ofTwo(0);
+    const n2 = ofTwo(1);
     const { clusterId } = await settled([n1, n2], { voters: 2 });
     assert.match((await funkctlInProcess(n1, 'status')).stdout, /Voters: +2: no failure can be tolerated/);
     assert.equal((await funkctlInProcess(n1, 'backup', '--require-leader', fileOf('led'))).code, 0);

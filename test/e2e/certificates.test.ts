@@ -121,7 +121,8 @@ describe('an unusable certificate', { skip }, () => {
   it('is reported in the log with a suggested fix', async () => {
     await using scratch = new Scratch();
     const { folder } = scratch;
-    const [by, other] = [issue(folder, 'ours', { extensions: CA }), issue(folder, 'theirs', { extensions: CA })];
+    const by = issue(folder, 'ours', { extensions: CA });
+    const other = issue(folder, 'theirs', { extensions: CA });
     const cluster = freshClusterName();
     const first = scratch.start({
       id: 'n1',

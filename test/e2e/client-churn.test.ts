@@ -204,7 +204,8 @@ describe('clients of nodes that are killed and restarted', { timeout: DURATION_M
 function checkFlat(samples: readonly Sample[]): void {
   if (samples.length < 6) return;
   const third = Math.floor(samples.length / 3);
-  const [early, late] = [samples.slice(1, 1 + third), samples.slice(-third)];
+  const early = samples.slice(1, 1 + third);
+  const late = samples.slice(-third);
   const heaps = [early, late].map((part) => median(part.map(({ heapKb }) => heapKb)));
   assert.ok((heaps[1] ?? 0) < (heaps[0] ?? 0) * 1.1 + 2_048, `the heap grew from ${heaps[0]} to ${heaps[1]} kB`);
   for (const kind of ['TCPSocketWrap', 'Timeout']) {

@@ -227,7 +227,8 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     });
     await securedStart(scratch, node);
     const created = await funkctlAsAdmin(scratch, node, 'token', 'create', 'ann', '--permission', 'read');
-    const [password, url] = [created.out.trim(), `https://${await node.endpoint('ep.http')}`];
+    const password = created.out.trim();
+    const url = `https://${await node.endpoint('ep.http')}`;
     assert.ok(created.err.includes(url), created.err);
     const context = await browser.newContext({
       viewport: { width: 1000, height: 700 },

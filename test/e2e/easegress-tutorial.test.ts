@@ -42,7 +42,9 @@ test('the Easegress tutorial cluster forms from two of three primaries, and the 
   skip: skipWithoutLoopback('127.0.0.2', '127.0.0.3'),
 }, async () => {
   const folder = tempDir('tutorial');
-  const [peer, client, api] = [await freePort(), await freePort(), await freePort()];
+  const peer = await freePort();
+  const client = await freePort();
+  const api = await freePort();
   const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'] as const;
   const cluster = hosts.map((host, at) => `machine-${at + 1}=http://${host}:${peer}`).join();
   const environment = {

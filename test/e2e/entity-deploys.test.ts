@@ -18,7 +18,8 @@ describe('rolling deploys of entities', () => {
     const [slow = '', ...others] = await shop.ask('n1', 'keysOn', 'n2');
     await shop.ask('n1', 'call', 'Trouble', slow, 'later', 'slow');
     await until(() => shop.output.includes('causing slow'));
-    const [stopped, start] = [shop.stop('n2'), performance.now()];
+    const stopped = shop.stop('n2');
+    const start = performance.now();
     await until('the other shards have moved', async () => (await shop.ask('n1', 'keysOn', 'n2')).length <= 1);
     await Promise.all(others.map((key) => shop.ask('n1', 'call', 'Wallet', key, 'add', 1)));
     t.diagnostic(`${others.length} entities answered ${(performance.now() - start).toFixed(0)} ms after SIGTERM`);

@@ -23,7 +23,8 @@ export function impatientOptions(
   ms: number,
   after: (callback: () => void, ms: number) => unknown = setTimeout,
 ): CallOptions {
-  const [dice, delayMs] = [random(), 1 + Math.floor(random() * ms)];
+  const dice = random();
+  const delayMs = 1 + Math.floor(random() * ms);
   if (dice >= 1 / 3) return dice < 1 / 2 ? { timeoutMs: delayMs } : {};
   const controller = new AbortController();
   after(() => controller.abort(), delayMs);
@@ -83,7 +84,8 @@ function* checkNested(operations: readonly Operation[]): Generator<string> {
 function* checkOrder(operations: readonly Operation[]): Generator<string> {
   const calls = operations.filter((operation) => 'length' in operation);
   const byEnd = calls.toSorted((a, b) => a.end - b.end);
-  let [ended, seen] = [0, 0];
+  let ended = 0;
+  let seen = 0;
   for (const call of calls.toSorted((a, b) => a.start - b.start)) {
     for (let next = byEnd[ended]; next !== undefined && next.end < call.start; next = byEnd[++ended])
       seen = Math.max(seen, next.length);

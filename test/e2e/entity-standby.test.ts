@@ -48,7 +48,8 @@ describe('entities without their synchronous standby', { skip: skipWithoutPostgr
       await add('first', 1);
       await standby.stop();
       const calls: Promise<unknown>[] = [];
-      let [most, ended] = [0, 0];
+      let most = 0;
+      let ended = 0;
       // The outage must outlast the client's timeout of 10 s twice.
       for (let at = 0; at < 110; at++, await sleep(200)) {
         calls.push(

@@ -37,7 +37,8 @@ function isProgress({ created, events }: WatchResponse): boolean {
 it('requests up to the configured limits are forwarded and replicated', async () => {
   using caller = new EtcdCaller(follower);
   using other = new EtcdCaller(leader);
-  const [key, value] = [utf8('large'), randomBytes(10 * MIB - 100)];
+  const key = utf8('large');
+  const value = randomBytes(10 * MIB - 100);
   const isWritten = async (): Promise<boolean> => {
     // On a busy machine, the call can time out even though the write takes effect.
     await caller.call(PUT, { key, value }).catch((error: unknown) => assert.match(String(error), /UNAVAILABLE/));
@@ -61,7 +62,8 @@ it('requests up to the configured limits are forwarded and replicated', async ()
 it('a progress notification never overtakes an event, and arrives while writes continue', async () => {
   using writer = new EtcdCaller(leader);
   using watcher = new EtcdCaller(follower);
-  const [busy, idle] = [utf8('busy'), utf8('idle')];
+  const busy = utf8('busy');
+  const idle = utf8('idle');
   const write = async (): Promise<number> =>
     (await writer.callUntilDone(PUT, { key: busy, value: new Uint8Array(2_000) })).header?.revision ?? 0;
   const writeMany = async (): Promise<number> => Math.max(...(await Promise.all(Array.from({ length: 50 }, write))));

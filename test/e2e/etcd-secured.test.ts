@@ -51,7 +51,8 @@ async function restore({ folder }: Scratch, clusterName: string, users: StoreCon
   const changes = [{ kind: 'put', ...kv } as const];
   const buckets = encodeBuckets({ revision: 2, compacted: 1, changes, leases: [], users, roles, isAuthEnabled: false });
   const database = concatBytes(encodeBolt(buckets));
-  const [file, dataDir] = [join(folder, 'etcd.db'), join(folder, 'n1')];
+  const file = join(folder, 'etcd.db');
+  const dataDir = join(folder, 'n1');
   writeFileSync(file, concatBytes([database, createHash('sha256').update(database).digest()]));
   await restoreBackup(dataDir, readEtcdSnapshot(file, { clusterName }), { nodeId: 'n1' as NodeId });
   return dataDir;
@@ -66,7 +67,8 @@ it('probes are public, but metrics and alarms require permissions, and bcrypt pa
   const { credentials } = await securedStart(scratch, node);
   const endpoint = await node.endpoint('ep.client');
   const { cert: _cert, key: _key, ...anonymous } = clusterTls(credentials);
-  const [root, stranger] = [sender(endpoint, clusterTls(credentials)), sender(endpoint, anonymous)];
+  const root = sender(endpoint, clusterTls(credentials));
+  const stranger = sender(endpoint, anonymous);
   const ann = await logIn(endpoint, anonymous, 'ann');
 
   for (const path of ['/version', '/health', '/livez', '/readyz', '/readyz/linearizable_read'])

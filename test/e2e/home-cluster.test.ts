@@ -38,7 +38,8 @@ syncBuiltinESMExports();
 const warnings: string[] = [];
 mock.method(process, 'emitWarning', (text: unknown) => void warnings.push(String(text)));
 const logger: Logger = { log: (_level, _event, { text }) => void warnings.push(String(text)), child: () => logger };
-const [managementPort, clientPort] = [await freePort(), await freePort()];
+const managementPort = await freePort();
+const clientPort = await freePort();
 
 /** A host name, and clusters that can run at the numbered addresses of a subnet. */
 class Site implements AsyncDisposable {
@@ -77,7 +78,8 @@ class Site implements AsyncDisposable {
 
   /** Backs the first cluster up, restores the backup into a new directory, and stops the cluster. */
   async stopHome(): Promise<void> {
-    const [home, { folder }] = [this.nodes.get('home') as NodeProcess, this.#scratch];
+    const home = this.nodes.get('home') as NodeProcess;
+    const { folder } = this.#scratch;
     const backup = await storeBackup(join(folder, 'backup'), (await home.client()).backup());
     await restoreBackup(join(folder, 'restored'), backup, { nodeId: 'restored' as NodeId });
     await kill(home);

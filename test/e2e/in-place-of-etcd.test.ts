@@ -55,8 +55,11 @@ it("a user's certificate that is also valid for servers has only the user's perm
   await using scratch = new Scratch();
   const by = issue(scratch.folder, 'ca', { extensions: CA });
   const named = (name: string): Issued => issue(scratch.folder, name, { by, extensions: ANY_USE });
-  const [root, ann, two] = [named('root'), named('ann'), named('host-2')];
-  const [cluster, ca] = [freshClusterName(), `--ca-file=${by.certFile}`];
+  const root = named('root');
+  const ann = named('ann');
+  const two = named('host-2');
+  const cluster = freshClusterName();
+  const ca = `--ca-file=${by.certFile}`;
   const start = (id: string, own: Issued, how: string): NodeProcess =>
     scratch.start({ id, cluster, args: [how, ca, ...filesOf(own), ...COMMON] });
   const first = start('n1', named('host-1'), '--bootstrap');
@@ -84,7 +87,8 @@ it("a user's certificate that is also valid for servers has only the user's perm
 it("kubeadm's command line starts a cluster, here with a separate peer CA", { skip }, async () => {
   await using scratch = new Scratch();
   const { folder } = scratch;
-  const [by, peerCa] = [issue(folder, 'ca', { extensions: CA }), issue(folder, 'peer-ca', { extensions: CA })];
+  const by = issue(folder, 'ca', { extensions: CA });
+  const peerCa = issue(folder, 'peer-ca', { extensions: CA });
   const server = issue(folder, 'server', { by });
   const client = issue(folder, 'kube-apiserver-etcd-client', { by, extensions: leafFor('clientAuth') });
   const address = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
@@ -97,7 +101,8 @@ it("kubeadm's command line starts a cluster, here with a separate peer CA", { sk
       extra: await address(),
       metrics: await address(),
     });
-  const [cluster, initial] = [freshClusterName(), members.map(({ id, peer }) => `${id}=https://${peer}`).join()];
+  const cluster = freshClusterName();
+  const initial = members.map(({ id, peer }) => `${id}=https://${peer}`).join();
   const nodes = members.map(({ id, peer, main, extra, metrics }) => {
     const args = [
       `--advertise-client-urls=https://${main}`,
@@ -181,7 +186,8 @@ it("etcd's file starts a cluster whose members list two peer URLs in different o
 
 it("a node refuses etcd's data directory, unless it already has a cluster there", async () => {
   await using scratch = new Scratch();
-  const [etcdDir, cluster] = [join(scratch.folder, 'etcd'), freshClusterName()];
+  const etcdDir = join(scratch.folder, 'etcd');
+  const cluster = freshClusterName();
   mkdirSync(join(etcdDir, 'member/snap'), { recursive: true });
   const { code, stderr } = await funknode('--interface=127.0.0.1', '--bootstrap', `--data-dir=${etcdDir}`);
   assert.equal(code, 78);

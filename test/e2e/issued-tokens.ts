@@ -26,6 +26,7 @@ export async function issueTokens(node: NodeProcess): Promise<IssuedTokens> {
 export function assertAbove(later: IssuedTokens, earlier: IssuedTokens): void {
   assert.ok(later.lock > earlier.lock, `lock token ${later.lock} after ${earlier.lock}`);
   assert.ok(later.epochs.length > 0 && earlier.epochs.length > 0);
-  const [lowest, highest] = [Math.min(...later.epochs), Math.max(...earlier.epochs)];
+  const lowest = Math.min(...later.epochs);
+  const highest = Math.max(...earlier.epochs);
   assert.ok(lowest > highest, `shard epoch ${lowest} after ${highest}`);
 }

@@ -48,7 +48,8 @@ function removeIPv6({ prefix }: Namespaces): void {
 describe('mDNS on a real link', { skip: skipWithoutNamespaces() || skipWithout('nft') }, () => {
   it('accepts multicast from another subnet, but not unicast', async () => {
     using namespaces = new Namespaces(2);
-    const [one, two] = [addressOf(1), '10.93.0.2'];
+    const one = addressOf(1);
+    const two = '10.93.0.2';
     namespaces.readdress(2, addressOf(2), two);
     removeIPv6(namespaces);
     for (const at of [1, 2])

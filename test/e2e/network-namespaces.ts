@@ -155,7 +155,8 @@ export function addOtherNetwork(prefix: string, at: number): void {
  * restarts.
  */
 export function remakeInterface(prefix: string, at: number): void {
-  const [middle, namespace] = [namespaceOf(prefix, 'm'), namespaceOf(prefix, at)];
+  const middle = namespaceOf(prefix, 'm');
+  const namespace = namespaceOf(prefix, at);
   ip('-n', namespace, 'link', 'delete', 'eth0');
   connect(middle, namespace, at);
 }

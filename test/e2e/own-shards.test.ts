@@ -136,7 +136,8 @@ describe('an application beside the program', () => {
     await using site = new Site();
     const n1 = site.start('n1', '--bootstrap', '--lease', '3s');
     const n2 = await site.join('n2', n1);
-    const [first, second] = [new Map<number, number>(), new Map<number, number>()];
+    const first = new Map<number, number>();
+    const second = new Map<number, number>();
     const a = await site.attach(n1, counting(first));
     await untilOwned([a, SHARDS]);
     await until('a warning', async () => /No application is attached to n2/u.test(await site.funkctl(n1, 'check')));

@@ -33,8 +33,10 @@ describe('the Python examples', { skip: skipWithout('protoc') }, () => {
   for (const isSecured of [false, true])
     it(`forward requests to their owner, and fail none when it stops (${isSecured ? 'secured' : 'plain'})`, async (t) => {
       await using scratch = new Scratch();
-      const [cluster, env] = [freshClusterName(), adminEnvironment(scratch)];
-      const [one, two] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+      const cluster = freshClusterName();
+      const env = adminEnvironment(scratch);
+      const one = `127.0.0.1:${await freePort()}`;
+      const two = `127.0.0.1:${await freePort()}`;
       const common = [...NODE_ARGS, '--lease', '3s', '--tag'];
       const n1 = scratch.start({
         id: 'n1',

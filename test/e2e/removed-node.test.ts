@@ -34,7 +34,9 @@ it('a removed node rejects stale reads, whether it was connected, unreachable or
       E2E_TIMEOUT_MS,
     );
 
-  const [connected, unreachable, down] = [start('connected'), start('unreachable'), start('down')];
+  const connected = start('connected');
+  const unreachable = start('unreachable');
+  const down = start('down');
   await using kv = await connect(first);
   await kv.put('secret', 'served', { timeoutMs: E2E_TIMEOUT_MS });
   for (const node of [connected, unreachable, down]) {

@@ -86,7 +86,8 @@ it('a cluster goes from 256 to 251 shards without a failed request or a lost upd
   const owners = (): Set<unknown> => new Set(KEYS.map((key) => first.node.ownerOf(key)));
   const leader = (): FunkNode => all.find(({ node }) => node.leader === node.id)?.node ?? assert.fail('no leader');
   const counts = new Map<string, number>();
-  let [requests, isOver] = [0, false];
+  let requests = 0;
+  let isOver = false;
   const clients = Array.from({ length: CLIENTS }, async (_, client) => {
     for (let i = client; !isOver; i += CLIENTS) {
       const key = KEYS[i % KEYS.length] as string;

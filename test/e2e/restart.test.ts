@@ -218,7 +218,8 @@ describe('three voters with persistent data', () => {
       assert.deepEqual(existsSync(segment) ? readFileSync(segment) : undefined, before);
       return refused.output;
     };
-    const [log, gone] = [join(folder, 'wal'), join(folder, 'gone')];
+    const log = join(folder, 'wal');
+    const gone = join(folder, 'gone');
     renameSync(log, gone);
     for (let time = 0; time < 2; time++)
       await refusal(/contains neither a log nor a snapshot.*funknode recover rejoin/);
@@ -272,7 +273,8 @@ describe('three voters with persistent data', () => {
   });
 
   it('R-3: promote a node with a new name to third voter as soon as the lost node is removed', async () => {
-    const [n1, n2] = [three.node('n1'), three.node('n2')];
+    const n1 = three.node('n1');
+    const n2 = three.node('n2');
     await kill(three.node('n3'));
     rmSync(three.dataDir('n3'), { recursive: true });
     const n4 = three.start('n4', ['--zeroconf=false', '--join', await n1.endpoint('ep.serf')]);

@@ -52,7 +52,8 @@ it('I-29: a cluster issues higher tokens after each restore of the same backup, 
   assert.match(await together('n3'), /it will wait for n1, .*first leader/);
   assert.match(await together('n1'), /log starts at index \d{13,} .*revisions start at \d{14,}/);
   await together('n2');
-  const [n2, n3] = [start('n2', 'n2', '--zeroconf'), start('n3', 'n3', '--zeroconf')];
+  const n2 = start('n2', 'n2', '--zeroconf');
+  const n3 = start('n3', 'n3', '--zeroconf');
   await n2.waitFor('that it waits for a leader', ({ event }) => event === 'waiting');
   await expectHigherTokens(n2, n3, start('n1', 'n1', '--zeroconf'));
 

@@ -42,7 +42,8 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
         cluster.start('web', n1, { role: 'non-member' }),
         cluster.join('n2', n1),
       ]);
-      const [admin, certificate] = [await cluster.admin(n1), certificateOf(first)];
+      const admin = await cluster.admin(n1);
+      const certificate = certificateOf(first);
       await admin.removeNode('n2');
       await assert.rejects(first.kv.put('k', 'v', { timeoutMs: 1_000 }));
       await untilServedBy([], web, certificate);
@@ -98,7 +99,8 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
       const [n2, n3] = await Promise.all([cluster.join('n2', n1, voter), cluster.join('n3', n1, voter)]);
       await until(() => n1.members.filter(({ raft }) => raft === 'Voter').length === 3);
       const n4 = await cluster.join('n4', n1, voter);
-      const [admin, certificate] = [await cluster.admin(n1), certificateOf(n4)];
+      const admin = await cluster.admin(n1);
+      const certificate = certificateOf(n4);
       await admin.removeNode('n4');
       await untilServedBy([], n2, certificate);
       await Promise.all([n1, n2, n3].map((node) => node.stop()));
@@ -174,7 +176,8 @@ describe('with an own CA', OPTIONS, () => {
 
   it('nodes with the same name keep their access, and the removed one loses it, also after a renewal', async () => {
     await using cluster = new SecuredCluster('an own CA');
-    const [files1, files2] = [cluster.newFiles('peer'), cluster.newFiles('peer')];
+    const files1 = cluster.newFiles('peer');
+    const files2 = cluster.newFiles('peer');
     const n1 = await cluster.create(files1);
     const n2 = await cluster.join('n2', n1, files2);
     const n3 = await cluster.join('n3', n1, cluster.newFiles('peer'));

@@ -29,7 +29,8 @@ class Service implements AsyncDisposable {
   constructor(isAttached: boolean, isSecured: boolean) {
     this.#isAttached = isAttached;
     const args = [isSecured ? '--secure' : '--bootstrap', '--no-shards', '--shards', String(SHARDS)];
-    const [cluster, env] = [this.#cluster, adminEnvironment(this.#scratch)];
+    const cluster = this.#cluster;
+    const env = adminEnvironment(this.#scratch);
     this.#seed = this.#scratch.start({ id: 'seed', cluster, env, args: [...args, '--raft-profile', 'steady'] });
   }
 
@@ -50,7 +51,8 @@ class Service implements AsyncDisposable {
   }
 
   async #settings(id: string): Promise<CounterSettings> {
-    const [seed, cluster] = [await this.#seed.endpoint('ep.serf'), this.#cluster];
+    const seed = await this.#seed.endpoint('ep.serf');
+    const cluster = this.#cluster;
     const { token, credentials } = this.#security ?? {};
     const dataDir = join(this.#scratch.folder, id);
     if (!this.#isAttached)
@@ -74,7 +76,8 @@ class Service implements AsyncDisposable {
 
   /** Signals an application and, as in a pod, optionally its node at the same time. */
   async stop(id: string, withNode: boolean): Promise<void> {
-    const [application, node] = [this.#applications.get(id) as ChildProcess, withNode && this.#nodes.get(id)];
+    const application = this.#applications.get(id) as ChildProcess;
+    const node = withNode && this.#nodes.get(id);
     application.kill('SIGTERM');
     if (node) node.signal('SIGTERM');
     assert.deepEqual(await once(application, 'exit', { signal: AbortSignal.timeout(E2E_TIMEOUT_MS) }), [0, null]);

@@ -47,7 +47,8 @@ class Site {
     { certFile, keyFile }: Issued = this.issue(name),
     extra: readonly string[] = [],
   ): Promise<NodeRun> {
-    const [[first], port] = [this.#clientPorts.keys(), await freePort()];
+    const [first] = this.#clientPorts.keys();
+    const port = await freePort();
     const node = await NodeRun.create(this.build, name, [
       ...this.#common,
       ...[
@@ -156,11 +157,13 @@ for (const order of ['before', 'after'])
   );
 
 it('removals from before and during an upgrade lock out only the removed nodes', OPTIONS, async (t) => {
-  const [site, released] = [new Site(t), releasedBuildOrSkip(t, '0.5.0')];
+  const site = new Site(t);
+  const released = releasedBuildOrSkip(t, '0.5.0');
   if (released === undefined) return;
   site.build = released;
   const voters = await site.voters(site.issue('servers', 'peer'));
-  const [[n1], shared] = [voters, site.issue('workers', 'peer')];
+  const [n1] = voters;
+  const shared = site.issue('workers', 'peer');
   const [w1, w2] = await Promise.all([site.join('w1', shared, WORKER), site.join('w2', shared, WORKER)]);
   await w1.stop();
   await site.funkctl(n1, 'node', 'rm', 'w1');
@@ -214,7 +217,8 @@ it('listeners and memory stay level for a month', OPTIONS, async (t) => {
   const today = (): number => usage(n1).at(-1)?.[0] ?? 0;
   const operate = async (days: number): Promise<{ listeners: number; bytes: number }[]> => {
     for (const end = today() + days; today() < end; ) {
-      const [worker, tomorrow] = [await site.join('w', undefined, WORKER), today() + 1];
+      const worker = await site.join('w', undefined, WORKER);
+      const tomorrow = today() + 1;
       site.issue('n2');
       await site.funkctl(n2, 'reload');
       await site.funkctl(n1, 'node', 'rm', 'w');
@@ -225,7 +229,8 @@ it('listeners and memory stay level for a month', OPTIONS, async (t) => {
     await untilLogged(n1, `day ${today() + 4}:`);
     return voters.map((node) => ({ listeners: lowest(node, 1), bytes: lowest(node, 2) }));
   };
-  const [before, after] = [await operate(20), await operate(30)];
+  const before = await operate(20);
+  const after = await operate(30);
   t.diagnostic(JSON.stringify({ before, after }));
   for (const [at, { listeners, bytes }] of before.entries()) {
     // The margins allow for a few more open connections, and for compiled code.

@@ -63,7 +63,8 @@ describe('the first process of a container', { skip: skipWithoutNamespaces() }, 
 describe('a token file', { skip: process.platform === 'win32' }, () => {
   it('causes a warning if every user can read it, and is not needed after the first start', async () => {
     await using scratch = new Scratch();
-    const [cluster, env] = [freshClusterName(), { XDG_CONFIG_HOME: scratch.folder }];
+    const cluster = freshClusterName();
+    const env = { XDG_CONFIG_HOME: scratch.folder };
     const first = scratch.start({ id: 'n1', cluster, env, args: ['--secure'] });
     await first.waitFor('secured', ({ event, fields }) => event === 'secured' && 'credential' in fields);
     const endpoint = await first.endpoint('ep.clusterfunk.management');

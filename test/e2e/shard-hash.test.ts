@@ -114,7 +114,9 @@ it('a routed request that arrives before the first map waits for the hash', asyn
 });
 
 it('murmur3 survives a restart, a recovery, a restore and a snapshot transfer, without the option', async (t) => {
-  const [dataDir, restoredDir, importedDir] = [scratchFolder(), scratchFolder(), scratchFolder()];
+  const dataDir = scratchFolder();
+  const restoredDir = scratchFolder();
+  const importedDir = scratchFolder();
   const backup = join(scratchFolder(), 'backup');
   const node = await startNode(t, 'a', ['--bootstrap', ...MURMUR], dataDir);
   await node.json(['backup', backup]);

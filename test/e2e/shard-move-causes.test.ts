@@ -54,7 +54,8 @@ async function exercise(isSecured: boolean): Promise<void> {
   const history = async (node: NodeProcess): Promise<readonly HistoryEvent[]> =>
     JSON.parse(await funkctl(node, 'events', '--json')).events;
   const expectCause = async (cause: string, what: string, act: () => unknown): Promise<void> => {
-    const [leaderFrom, followerFrom] = [n1.lines.length, n2.lines.length];
+    const leaderFrom = n1.lines.length;
+    const followerFrom = n2.lines.length;
     const startedAt = Date.now();
     await act();
     for (const node of [n1, n2]) {

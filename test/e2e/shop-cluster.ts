@@ -51,7 +51,8 @@ export class Shop extends ShopProcesses {
     id: string,
     ...command: [Name, ...Parameters<ShopCommands[Name]>]
   ): Promise<Awaited<ReturnType<ShopCommands[Name]>>> {
-    const [spawned, request] = [this.process(id), ++this.#lastRequest];
+    const spawned = this.process(id);
+    const request = ++this.#lastRequest;
     return new Promise((resolve, reject) => {
       this.#requests.set(request, ({ value, error }) => (error ? reject(new Error(error)) : resolve(value as never)));
       void spawned.ended.then(() => reject(new Error(`${id} has ended: ${spawned.err}`)));

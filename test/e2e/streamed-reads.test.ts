@@ -68,7 +68,8 @@ it('every API returns all keys of a large range', async () => {
   const cluster = freshClusterName();
   const voter = scratch.start({ id: 'n1', cluster, args: ['--bootstrap', '--client-endpoint', '127.0.0.1:0'] });
   await voter.waitForState('Operational');
-  const [etcd, management] = [await voter.endpoint('ep.client'), await voter.endpoint('ep.clusterfunk.management')];
+  const etcd = await voter.endpoint('ep.client');
+  const management = await voter.endpoint('ep.clusterfunk.management');
   await using kv = connectKv(management);
   await fill(kv);
 

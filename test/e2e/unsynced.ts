@@ -93,7 +93,8 @@ export class UnsyncedFolder {
     const records = this.#records();
     const syncedAfter = (at: number, kind: 'S' | 'D', inode: number): boolean =>
       records.findLastIndex((record) => record.kind === kind && record.inode === inode) > at;
-    let [writes, names] = [0, 0];
+    let writes = 0;
+    let names = 0;
     for (let at = records.length - 1; at >= 0; at--) {
       const record = records[at] as JournalRecord;
       const isName = record.kind === 'C' || record.kind === 'N' || record.kind === 'U';
@@ -115,7 +116,8 @@ export class UnsyncedFolder {
 
   /** Deletes the journal, so that the next process starts a new one. */
   forget(): void {
-    const [folder, name] = [join(this.#journal, '..'), this.#journal.slice(this.#journal.lastIndexOf('/') + 1)];
+    const folder = join(this.#journal, '..');
+    const name = this.#journal.slice(this.#journal.lastIndexOf('/') + 1);
     for (const each of readdirSync(folder)) if (each.startsWith(name)) rmSync(join(folder, each));
   }
 

@@ -63,7 +63,8 @@ function keysOn(node: FunkNode): [string, string, string, ...string[]] {
 describe('entities in a graceful move', () => {
   for (const move of ['a follower stops', 'the leader stops', 'a node joins'])
     it(`finish their nested calls, in any shard, when ${move}`, async (t) => {
-      const [resumed, runs] = [gate(), [] as string[]];
+      const resumed = gate();
+      const runs = [] as string[];
       class Order extends Entity {
         state = 'new';
         async pay(wallets: string[]): Promise<void> {
@@ -87,7 +88,8 @@ describe('entities in a graceful move', () => {
     });
 
   it('do not wait for a slow alarm in another shard', async (t) => {
-    const [reached, resumed] = [gate(), gate()];
+    const reached = gate();
+    const resumed = gate();
     class Report extends Entity {
       start(): void {
         this.setAlarm(0);
@@ -140,7 +142,8 @@ describe('entities in a graceful move', () => {
 
 describe('nested calls', () => {
   it('return their first results and errors when the outer method runs again', async (t) => {
-    const [reached, seen] = [gate(), [] as unknown[]];
+    const reached = gate();
+    const seen = [] as unknown[];
     class Order extends Entity {
       async pay(): Promise<string> {
         const wallet = this.entities.get(Wallet, 'ann');
@@ -205,7 +208,8 @@ describe('two versions of an application', () => {
   it('keep an alarm until a node can run it, and wait for a new method', async (t) => {
     const site = await start(t, 1, { Wallet: NewWallet });
     const { cluster, on } = site;
-    const [first, keys] = [cluster.leader, KEYS.slice(0, 10)];
+    const first = cluster.leader;
+    const keys = KEYS.slice(0, 10);
     for (const key of keys) await on().get(NewWallet, key).remind();
     site.classes = { Wallet };
     const old = await cluster.add({ role: 'non-voter' });

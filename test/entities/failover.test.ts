@@ -45,7 +45,8 @@ describe('entities in a failover', () => {
 
   it('stay reachable on an owner that is wrongly reported to be leaving', async (t) => {
     const { cluster, on, awayFrom } = await startEntities(t, { Counter });
-    const [owner, caller] = [cluster.ownerOf('a'), awayFrom('a')];
+    const owner = cluster.ownerOf('a');
+    const caller = awayFrom('a');
     // The new endpoint makes the caller reread the members before the owner has refuted the leave.
     await Promise.all([caller.gossip.forceLeave(owner.id), caller.setEndpoint('other', { host: 'a', port: 1 })]);
     assert.equal(await on(caller).get(Counter, 'a').add(), 1);
@@ -53,8 +54,11 @@ describe('entities in a failover', () => {
 
   it('reject the delayed save of a previous owner, even if the new owner has only read', async (t) => {
     const { cluster, on, awayFrom, interceptSave } = await startEntities(t, { Counter });
-    const [old, other] = [cluster.ownerOf('a'), awayFrom('a')];
-    const [reached, resumed, landed] = [gate(), gate(), gate()];
+    const old = cluster.ownerOf('a');
+    const other = awayFrom('a');
+    const reached = gate();
+    const resumed = gate();
+    const landed = gate();
     let versions: unknown;
     interceptSave(async (write) => {
       reached.open();
@@ -92,7 +96,8 @@ describe('entities in a failover', () => {
   });
 
   it('release no result, error or nested call that depends on an unsaved change', async (t) => {
-    const [held, ran] = [gate(), gate()];
+    const held = gate();
+    const ran = gate();
     class Source extends Counter {
       fail(): void {
         throw new Error(`failed at ${this.state}`);
@@ -133,7 +138,8 @@ describe('entities in a failover', () => {
   });
 
   it('give way when a nested call waits for the end of a resize', async (t) => {
-    const [reached, resumed] = [gate(), gate()];
+    const reached = gate();
+    const resumed = gate();
     class Order extends Entity {
       async place(): Promise<number> {
         reached.open();
@@ -177,7 +183,8 @@ describe('entities in a failover', () => {
 
   it('finish a running method before a graceful move, and abort it when the lease is lost', async (t) => {
     const signals: AbortSignal[] = [];
-    let [reached, resumed] = [gate(), gate()];
+    let reached = gate();
+    let resumed = gate();
     class Slow extends Counter {
       async slowAdd(): Promise<number> {
         signals.push(this.signal);

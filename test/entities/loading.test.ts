@@ -41,7 +41,8 @@ describe('an alarm that onActivate sets', () => {
     }
     const warnings = recordWarnings(t);
     const { cluster, on, errors } = await startEntities(t, { Ticker }, EVICTING);
-    const [app, keys] = [on(cluster.leader), ['kept', 'set', 'canceled']];
+    const app = on(cluster.leader);
+    const keys = ['kept', 'set', 'canceled'];
     await Promise.all(keys.map((key) => app.get(Ticker, key).rings()));
     await cluster.advance(3_500);
     const states = await Promise.all(keys.map(async (key) => (await app.inspect(Ticker, key))?.state));
@@ -74,7 +75,8 @@ describe('an alarm that onActivate sets', () => {
   });
 
   it('is saved with the state, although the due alarm fails and the entity moves', async (t) => {
-    let [loads, isFailing] = [0, true];
+    let loads = 0;
+    let isFailing = true;
     class Migrating extends Bell {
       onActivate(): void {
         if (++loads === 2) this.setAlarm(20_000);

@@ -125,7 +125,8 @@ describe('entities on real nodes', () => {
     const postgres = await startPostgres();
     t.after(postgres.stop);
     const options = { postgres: postgres.url, onError: () => undefined };
-    const [key, value] = [`'); DROP TABLE x; --\\ "{é},`, ['\0', '\ud800', 'NULL', new Map([[1, 2n]])]];
+    const key = `'); DROP TABLE x; --\\ "{é},`;
+    const value = ['\0', '\ud800', 'NULL', new Map([[1, 2n]])];
     const old = await start(t, { bootstrap: true }, options);
     await old.app.get(Note, key, PATIENT).write(value);
     await old.node.stop();

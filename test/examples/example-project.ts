@@ -54,7 +54,8 @@ function entryPoint(name: string): string {
 /** Links a third-party package that an example uses, and its types, from the checkout. */
 function linkPackage(project: string, name: string): void {
   for (const one of [name, `@types/${name}`]) {
-    const [from, to] = [join(ROOT, 'node_modules', one), join(project, 'node_modules', one)];
+    const from = join(ROOT, 'node_modules', one);
+    const to = join(project, 'node_modules', one);
     if (existsSync(to) || !existsSync(from)) continue;
     mkdirSync(dirname(to), { recursive: true });
     symlinkSync(from, to);

@@ -252,7 +252,8 @@ const repeatEntry: Mutator = (random, seed) => {
   const items = scanItems(seed, 1);
   const map = items.findIndex((item) => item.isMap);
   const key = map + 1 + 2 * randomBelow(random, Math.max(1, (items.length - map) >> 1));
-  const [from, to] = [items[key], items[key + 1]];
+  const from = items[key];
+  const to = items[key + 1];
   if (map < 0 || from === undefined || to === undefined) return seed;
   const doubled = replace(seed, to.end, to.end, seed.slice(from.at, to.end));
   const at = (items[map] as Item).at;

@@ -107,7 +107,8 @@ it('a node starts, or exits with 78 and a message', async () => {
 
 it('a reload accepts or rejects a file, and the node counts each rejection', async () => {
   await using scratch = new Scratch();
-  const [settings, keyring] = [join(scratch.folder, 'node.yaml'), join(scratch.folder, 'keyring.json')];
+  const settings = join(scratch.folder, 'node.yaml');
+  const keyring = join(scratch.folder, 'keyring.json');
   writeFileSync(settings, '');
   writeFileSync(keyring, KEYRING);
   const args = ['--bootstrap', '--config', settings, '--keyring-file', keyring];

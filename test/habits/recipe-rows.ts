@@ -131,7 +131,8 @@ const QUEUE_ROWS: readonly Row<Subject>[] = [
   {
     methods: ['Queue.remove'],
     use: async ({ shared }, name, _, index) => {
-      const [queue, id] = [shared.queue(name), `${index}`];
+      const queue = shared.queue(name);
+      const id = `${index}`;
       const calls = [queue.add('a', { id }), queue.add('b', { id }), queue.remove(id), queue.remove(id)];
       assert.deepEqual(await Promise.all(calls), [{ id, added: true }, { id, added: false }, true, false]);
     },
@@ -274,7 +275,8 @@ const JOB_ROWS: readonly Row<Subject>[] = [
   {
     methods: ['Coordination.nodeCron', 'RunCoordinator.shouldRun', 'RunCoordinator.onComplete'],
     use: async ({ shared }, name, _, index) => {
-      const [coordinator, key] = [shared.nodeCron(), `${name}${index}:${new Date().toISOString()}`];
+      const coordinator = shared.nodeCron();
+      const key = `${name}${index}:${new Date().toISOString()}`;
       assert.ok(await coordinator.shouldRun(key));
       await coordinator.onComplete(key);
     },
@@ -365,7 +367,8 @@ export const RECIPES: Table<Subject> = {
     const source = store.kind === 'embedded' ? store.node : store.client;
     const connect = (): Coordination => coordination(source, { namespace: 'habits' });
     // Jest's copy of `process` does not emit `warning` events.
-    const [warnings, emitWarning] = [[] as string[], process.emitWarning];
+    const warnings = [] as string[];
+    const emitWarning = process.emitWarning;
     process.emitWarning = (warning): void => void warnings.push(String(warning));
     return { shared: connect(), connect, warnings, restore: () => void Object.assign(process, { emitWarning }) };
   },

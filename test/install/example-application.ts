@@ -41,10 +41,8 @@ export function writeFiles(directory: string, files: Readonly<Record<string, str
 export function exampleSource(end = 'void example();'): string {
   const readme = /```ts\n(import .*)\n([^`]*(?:`[^`][^`]*)*)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'));
   const [, imports = '', body = ''] = readme ?? [];
-  const [options, stop] = [
-    "{ clusterName: 'shop', shardHash: 'murmur3', zeroconf: true, interface: '127.0.0.1' }",
-    'await node.stop();',
-  ];
+  const options = "{ clusterName: 'shop', shardHash: 'murmur3', zeroconf: true, interface: '127.0.0.1' }";
+  const stop = 'await node.stop();';
   assert.ok(body.includes(options) && body.includes(stop), `the README has another example:\n${body}`);
   assert.equal(imports, "import { FunkNode } from 'funknode';", 'checks.ts has the only import of the example');
   const steps = body

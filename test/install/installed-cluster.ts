@@ -89,10 +89,8 @@ export async function assertClusterWorks(
   await programs.funkctl(leader, 'kv', 'put', 'color', 'green');
   for (const node of [...followers, leader]) {
     const { leaderId, term, voterCount } = await programs.status(node);
-    const [actual, expected] = [
-      { leaderId, term, voterCount },
-      { leaderId: leader.id, term: elected['term'], voterCount: 3 },
-    ];
+    const actual = { leaderId, term, voterCount };
+    const expected = { leaderId: leader.id, term: elected['term'], voterCount: 3 };
     const message = `${node.id} reports ${JSON.stringify(actual)} after the first call at ${calledAt}:\n${leader.output}`;
     assert.deepEqual(actual, expected, message);
   }

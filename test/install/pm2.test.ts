@@ -75,7 +75,8 @@ describe('several processes of the installed package', { skip: skipWithoutNamesp
       const running = await pids();
       assert.equal(running.length, workers);
       await application.settled(running);
-      const [gapMs, load] = [application.check(since), Math.max(1, (loadavg()[0] ?? 0) / availableParallelism())];
+      const gapMs = application.check(since);
+      const load = Math.max(1, (loadavg()[0] ?? 0) / availableParallelism());
       const result = `pm2 ${args.join(' ')}: at most ${gapMs} ms between ticks, at a load of ${load.toFixed(1)} per core`;
       t.diagnostic(result);
       assert.ok(gapMs <= GAP_MS_MAX * load, result);

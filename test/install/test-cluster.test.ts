@@ -138,7 +138,8 @@ test('a shop survives faults', async () => {
 const scratch: string = tempDir('test-cluster');
 
 async function run(name: string, { packages, extension, head, args, summary }: Runner): Promise<void> {
-  const [project, home] = [join(scratch, name), join(scratch, `${name}-home`)];
+  const project = join(scratch, name);
+  const home = join(scratch, `${name}-home`);
   createPackedProject(project, packages);
   mkdirSync(home);
   for (const moment of MOMENTS)

@@ -160,10 +160,8 @@ it('certificates that are valid for only seconds are renewed under load without 
   const loads = await Promise.all(
     nodes.map(async (node, i) => {
       const at = endpointOf(node, 'ep.clusterfunk.management');
-      const [client, kv] = [
-        await connectManagement(at, { credentials, ...LONG_TIMEOUTS }),
-        connectKv(at, { credentials }),
-      ];
+      const client = await connectManagement(at, { credentials, ...LONG_TIMEOUTS });
+      const kv = connectKv(at, { credentials });
       const agent = new Agent({ keepAlive: true, maxSockets: 1, ...rootTls(ours) });
       clients.push(client, { [Symbol.dispose]: () => void kv.close() }, { [Symbol.dispose]: () => agent.destroy() });
       return [

@@ -106,7 +106,8 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
   });
 
   it('gets a new response from a peer that it asks to confirm its records', async () => {
-    const [one, two] = [new Watched('one'), new Watched('t.wo')];
+    const one = new Watched('one');
+    const two = new Watched('t.wo');
     await using _one = one.discovery;
     await using _two = two.discovery;
     two.discovery.announce(at(4151));
@@ -126,7 +127,9 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
   });
 
   it('detects a port change immediately and a goodbye within a second, and keeps clusters separate', async () => {
-    const [one, two, other] = [new Watched('one'), new Watched('two'), new Watched('one', `${CLUSTER}_serf`)];
+    const one = new Watched('one');
+    const two = new Watched('two');
+    const other = new Watched('one', `${CLUSTER}_serf`);
     const all = [one, two, other];
     try {
       for (const [index, { discovery }] of all.entries()) {
@@ -152,7 +155,8 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
   it('moves to another local address, is found there, and searches again', {
     skip: skipWithoutLoopback('127.0.0.2'),
   }, async () => {
-    const [stays, moves] = [new Watched('stays'), new Watched('moves')];
+    const stays = new Watched('stays');
+    const moves = new Watched('moves');
     try {
       stays.discovery.announce(at(4151));
       moves.discovery.announce(at(4152));
@@ -173,7 +177,8 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
   });
 
   it('treats a record with its own node ID at another address as another process', async () => {
-    const [first, second] = [new Watched('same'), new Watched('same')];
+    const first = new Watched('same');
+    const second = new Watched('same');
     const all = [first, second];
     try {
       for (const [index, { discovery }] of all.entries()) {
@@ -193,7 +198,9 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
   });
 
   it('makes a node known again after another process with the same node ID has sent a goodbye', async () => {
-    const [node, same, watcher] = [new Watched('twice'), new Watched('twice'), new Watched('other')];
+    const node = new Watched('twice');
+    const same = new Watched('twice');
+    const watcher = new Watched('other');
     const all = [node, same, watcher];
     try {
       for (const { discovery } of all) await discovery.start();
@@ -283,7 +290,8 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
         const isAnswer = (bytes.readUInt16BE(2) & 0x8000) !== 0 && bytes.readUInt16BE(6) === 1;
         if (isAnswer && bytes.indexOf(name) === 12) answers += 1;
       });
-      const [txt, ttl] = [Buffer.from('00100001', 'hex'), Buffer.from('00001194', 'hex')];
+      const txt = Buffer.from('00100001', 'hex');
+      const ttl = Buffer.from('00001194', 'hex');
       const question = Buffer.concat([Buffer.from('000002000001000000000000', 'hex'), name, txt]);
       const data = lengthAndText('txtv=0', 'name=clusterfunk cluster node', `cluster=${CLUSTER}`);
       const known = Buffer.concat([name, txt, ttl, Buffer.of(0, data.length), data]);

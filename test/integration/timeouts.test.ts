@@ -66,7 +66,8 @@ describe('waiting for a node', { timeout: 120_000 }, () => {
     const reason = new Error('enough');
     await assert.rejects(node.ready({ signal: AbortSignal.abort(reason) }), reason);
     const controller = new AbortController();
-    const [aborted, stopped] = [node.ready({ signal: controller.signal }), node.ready()];
+    const aborted = node.ready({ signal: controller.signal });
+    const stopped = node.ready();
     controller.abort(reason);
     await assert.rejects(aborted, reason);
     await Promise.all([assert.rejects(stopped, StoppedError), node.stop()]);

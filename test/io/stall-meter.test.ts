@@ -11,7 +11,8 @@ interface Rig extends Disposable {
 
 function rig(): Rig {
   const stats = { stallMaxMs: 0, stalls: 0 };
-  let [now, idle] = [0, 0];
+  let now = 0;
+  let idle = 0;
   const meter = new StallMeter(stats, { now: () => now, idle: () => idle });
   meter.sample(0);
   const pass = (idleMs: number, busyMs: number, latenessMs = 0): void => {

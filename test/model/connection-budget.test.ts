@@ -72,7 +72,8 @@ describe('the connection budget', () => {
 
   it('evicts the oldest connection that has sent nothing but never an idle client, and admits new ones after a close', () => {
     const rig = new Rig(256);
-    const [oldest, newer] = [rig.connect('etcd', 0), rig.connect('etcd', 0)];
+    const oldest = rig.connect('etcd', 0);
+    const newer = rig.connect('etcd', 0);
     while (rig.usage('etcd')?.evicted === 0) rig.connect('etcd', 1);
     assert.deepEqual([oldest.destroyed, newer.destroyed], [true, false]);
     newer.bytesRead = 1;

@@ -40,10 +40,8 @@ class Follower {
   }
 }
 
-const [TWO, THREE] = [
-  ['n1', 'n2'],
-  ['n1', 'n2', 'n3'],
-];
+const TWO = ['n1', 'n2'];
+const THREE = ['n1', 'n2', 'n3'];
 
 describe('the cause of a shard move', () => {
   const cases: readonly [string, string, Omit<FakeMember, 'name'>][] = [

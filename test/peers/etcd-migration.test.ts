@@ -120,7 +120,9 @@ async function readHistory(store: StoreCluster, from: number, to: number): Promi
 
 it('moves keys, history, leases, users and roles from etcd and back', { skip: skipWithout('etcd') }, async () => {
   const folder = tempDir('migration');
-  const [snapshot, backup, back] = [join(folder, 'etcd.db'), join(folder, 'funknode.backup'), join(folder, 'back.db')];
+  const snapshot = join(folder, 'etcd.db');
+  const backup = join(folder, 'funknode.backup');
+  const back = join(folder, 'back.db');
   const flags = ['--max-request-bytes', '4000000'];
   await using source = await StoreCluster.start('etcd', { members: 1, flags });
   const { compacted, revision } = await fill(source);

@@ -58,7 +58,8 @@ it("Prometheus finds the metrics of etcd's alerts and dashboard on the client po
   await using scratch = new Scratch();
   const nodes = await startVoters(scratch, 3, []);
   const targets = await Promise.all(nodes.map((node) => node.endpoint('ep.client')));
-  const [file, port] = [join(scratch.folder, 'prometheus.yml'), await freePort()];
+  const file = join(scratch.folder, 'prometheus.yml');
+  const port = await freePort();
   const job = { job_name: 'etcd', scrape_interval: '1s', static_configs: [{ targets }] };
   writeFileSync(file, JSON.stringify({ scrape_configs: [job] }));
   const storage = `--storage.tsdb.path=${join(scratch.folder, 'prometheus')}`;
@@ -71,7 +72,8 @@ it("Prometheus finds the metrics of etcd's alerts and dashboard on the client po
   try {
     using caller = new EtcdCaller(targets[0] as string);
     const key = Uint8Array.of(1);
-    const [open, canceled] = [caller.watch({ key }), caller.watch({ key })];
+    const open = caller.watch({ key });
+    const canceled = caller.watch({ key });
     await until('both watches', () => open.responses.length > 0 && canceled.responses.length > 0, E2E_TIMEOUT_MS);
     canceled.cancel();
     await assert.rejects(caller.call('/etcdserverpb.Maintenance/Downgrade', { action: 'CANCEL' }), { code: 9 });

@@ -16,7 +16,8 @@ it('R-9: --force-new-cluster keeps the keys of a restored etcd, and raises the t
   const cluster = freshClusterName();
   const start = (id: string, ...more: string[]): NodeProcess =>
     scratch.start({ id, cluster, args: ['--etcd-lease=2s', '--etcd-endpoints', etcd.urls.join(), ...more] });
-  const [data, saved] = [join(scratch.folder, 'e1'), join(scratch.folder, 'saved')];
+  const data = join(scratch.folder, 'e1');
+  const saved = join(scratch.folder, 'saved');
   const copyEtcd = async (from: string, to: string): Promise<void> => {
     await etcd.stop(0);
     rmSync(to, { recursive: true, force: true });

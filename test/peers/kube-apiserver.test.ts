@@ -79,7 +79,8 @@ describe('kube-apiserver', { skip: skipUnlessAvailable({ conda: 'kube-apiserver'
     assert.equal(watch.events.indexOf('END'), acknowledged.size);
     const cacheStarts = await kube.metric(CACHE_STARTS);
     assert.ok(cacheStarts > 20);
-    const [page, listedAt] = [await kube.json<KubeList>('GET', `${CONFIG_MAPS}?limit=10`), performance.now()];
+    const page = await kube.json<KubeList>('GET', `${CONFIG_MAPS}?limit=10`);
+    const listedAt = performance.now();
     const listed = new Map(acknowledged);
 
     await createMany('large', LARGE_CREATES, 900_000);

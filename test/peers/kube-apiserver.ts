@@ -53,7 +53,8 @@ export class KubeApiserver implements AsyncDisposable {
   }
 
   private constructor(port: number, flags: readonly string[]) {
-    const [key, tokens] = [join(this.#folder, 'accounts.key'), join(this.#folder, 'tokens.csv')];
+    const key = join(this.#folder, 'accounts.key');
+    const tokens = join(this.#folder, 'tokens.csv');
     writeFileSync(
       key,
       generateKeyPairSync('ec', { namedCurve: 'prime256v1' }).privateKey.export({ type: 'sec1', format: 'pem' }),

@@ -56,7 +56,8 @@ async function compare(
   args: readonly string[],
   normalise: Normalize,
 ): Promise<readonly [agent: CliResult, node: CliResult]> {
-  const [agent, funknode] = [await serfCli(rpcs[0], args), await serfCli(rpcs[1], args)];
+  const agent = await serfCli(rpcs[0], args);
+  const funknode = await serfCli(rpcs[1], args);
   const shown = `serf ${args.map((arg) => arg.replace(/x{100,}/, ({ length }) => `x*${length}`)).join(' ')}`;
   assert.deepEqual(normalise(funknode.text), normalise(agent.text), shown);
   assert.equal(funknode.exitCode, agent.exitCode, shown);
@@ -252,7 +253,8 @@ describe('the serf CLI against a funknode', { skip: skipWithout('serf'), timeout
   it('matches an agent for leave', async (t) => {
     // Use a cluster in which all members are alive. A leave is also gossiped to members that have just died, and could
     // then miss a live one.
-    const [l1, l2] = [await SerfAgent.start('l1'), await SerfAgent.start('l2')];
+    const l1 = await SerfAgent.start('l1');
+    const l2 = await SerfAgent.start('l2');
     const started = await node('l3', ['--join', formatEndpoint(l1.address), '--join', formatEndpoint(l2.address)]);
     running.push(l1, l2, started.node);
     await seeEachOther([l1, l2, started.node], 'l1:alive l2:alive l3:alive');

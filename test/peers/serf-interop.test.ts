@@ -223,7 +223,8 @@ describe('a cluster of real Serf agents and funknode’s Serf implementation', {
   });
 
   it('stops a second agent with the same name, and keeps the first', async () => {
-    const [bind, rpc] = [await freePort(), await freePort()];
+    const bind = await freePort();
+    const rpc = await freePort();
     const { host, port } = node('f1').address;
     const args = [
       'agent',

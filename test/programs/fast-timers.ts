@@ -20,7 +20,8 @@ function accelerate(): void {
 }
 
 function reportDaily(): void {
-  const [seen, emitters] = [new WeakSet<EventEmitter>(), new Set<WeakRef<EventEmitter>>()];
+  const seen = new WeakSet<EventEmitter>();
+  const emitters = new Set<WeakRef<EventEmitter>>();
   const { on } = EventEmitter.prototype;
   EventEmitter.prototype.on = function (this: EventEmitter, ...args: Parameters<typeof on>) {
     if (!seen.has(this)) emitters.add(new WeakRef(this));

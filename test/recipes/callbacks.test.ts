@@ -125,7 +125,8 @@ it('fails the calls that wait for each other together during an outage', async (
 it('warns once when a consumer downloads many large items that others take', async (t) => {
   await using world = new FakeWorld();
   const warnings = recordWarnings(t);
-  const [busy, other] = [world.start().shared.queue('q'), world.start().shared.queue('q')];
+  const busy = world.start().shared.queue('q');
+  const other = world.start().shared.queue('q');
   await busy.put('');
   await busy.take();
   for (let at = 0; at < 80; at++) {
@@ -151,7 +152,8 @@ it('does not fail a waiter because a single attempt before it has given up', asy
 it('aborts the work that earlier runs of a service or a schedule have left behind', async () => {
   await using world = new FakeWorld();
   const { shared } = world.start();
-  let [started, stopped] = [0, 0];
+  let started = 0;
+  let stopped = 0;
   const run = ({ signal }: { readonly signal: AbortSignal }): void => {
     started += 1;
     signal.addEventListener('abort', () => stopped++);

@@ -237,7 +237,8 @@ describe('a queue', () => {
 
   it('skips a waiting process that has stopped responding', async () => {
     await using world = new FakeWorld();
-    const [silent, queue] = [world.start(), world.start().shared.queue('q')];
+    const silent = world.start();
+    const queue = world.start().shared.queue('q');
     await queue.put('first');
     await queue.take();
     silent.shared.queue('q').work(() => undefined);

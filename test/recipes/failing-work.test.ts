@@ -31,7 +31,8 @@ describe('an item that always fails', () => {
     await using world = new FakeWorld();
     const reports: string[] = [];
     const options = { maxAttempts: 5, onError: (error: unknown) => void reports.push(String(error)) };
-    const [a, b] = [world.start().shared.queue('q', options), world.start().shared.queue('q', options)];
+    const a = world.start().shared.queue('q', options);
+    const b = world.start().shared.queue('q', options);
     for (const text of ['bad', 'good']) await a.put(text);
     const start = Date.now();
     const seen: string[] = [];

@@ -79,7 +79,10 @@ export class FakeStore {
    */
   backup(): () => void {
     const { revision, compacted } = this;
-    const [keys, leases, events, base] = [[...this.keys], [...this.leases], [...this.#events], this.#base];
+    const keys = [...this.keys];
+    const leases = [...this.leases];
+    const events = [...this.#events];
+    const base = this.#base;
     return () => {
       Object.assign(this, { revision, compacted });
       [this.#events, this.#base] = [[...events], base];

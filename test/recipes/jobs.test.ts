@@ -165,7 +165,8 @@ describe('schedule', () => {
 
   it('decides for node-cron whether each run should proceed', async () => {
     await using world = new FakeWorld();
-    const [a, b] = [world.start().shared.nodeCron(), world.start().shared.nodeCron()];
+    const a = world.start().shared.nodeCron();
+    const b = world.start().shared.nodeCron();
     const key = 'nightly:backup:2030-01-01T03:00:00.000Z';
     assert.deepEqual([await a.shouldRun(key), await b.shouldRun(key)], [true, false]);
     await a.onComplete(key);

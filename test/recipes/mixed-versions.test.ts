@@ -61,7 +61,8 @@ async function repeatAborted(older: Coordination, newer: Coordination): Promise<
 }
 
 async function shareQueue(older: Coordination, newer: Coordination): Promise<void> {
-  const [oldQueue, newQueue] = [older.queue('q'), newer.queue('q', { retryDelayMs: 3_600_000 })];
+  const oldQueue = older.queue('q');
+  const newQueue = newer.queue('q', { retryDelayMs: 3_600_000 });
   await oldQueue.put('failing');
   await newQueue.put('good');
   const failing = await newQueue.take();

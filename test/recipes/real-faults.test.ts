@@ -61,7 +61,9 @@ const local = (port: number): string => `127.0.0.1:${port}`;
 async function startStore(kind: 'funknode' | 'etcd', folder: string): Promise<{ ports: number[]; members: Victim[] }> {
   const places = [];
   for (const name of ['m1', 'm2', 'm3']) {
-    const [client, peer, gossip] = [await freePort(), await freePort(), await freePort()];
+    const client = await freePort();
+    const peer = await freePort();
+    const gossip = await freePort();
     places.push({ name, client, peer, gossip, proxy: await SeverableProxy.to(peer) });
   }
   const cluster = freshClusterName();

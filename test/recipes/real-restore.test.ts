@@ -60,8 +60,10 @@ async function runThroughRestore(store: RestorableStore): Promise<readonly [numb
 describe('recipes', { concurrency: true }, () => {
   it('continue with higher tokens after a funknode is restored', async () => {
     await using scratch = new Scratch();
-    const [cluster, endpoint] = [freshClusterName(), `127.0.0.1:${await freePort()}`];
-    const [file, dataDir] = [join(scratch.folder, 'backup'), join(scratch.folder, 'restored')];
+    const cluster = freshClusterName();
+    const endpoint = `127.0.0.1:${await freePort()}`;
+    const file = join(scratch.folder, 'backup');
+    const dataDir = join(scratch.folder, 'restored');
     const args = ['--bootstrap', '--client-endpoint', endpoint];
     const node = scratch.start({ id: 'n1', cluster, args });
     await node.waitForState('Operational');
@@ -81,7 +83,8 @@ describe('recipes', { concurrency: true }, () => {
     skip: skipWithout('etcd') || skipWithout('etcdctl'),
   }, async () => {
     await using scratch = new Scratch();
-    const [endpoint, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+    const endpoint = `http://127.0.0.1:${await freePort()}`;
+    const peer = `http://127.0.0.1:${await freePort()}`;
     const file = join(scratch.folder, 'backup');
     const member = (folder: string): string[] => [
       ...['--name', 'e1', '--data-dir', join(scratch.folder, folder)],

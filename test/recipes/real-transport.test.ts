@@ -83,7 +83,8 @@ describe('requests to the store', { concurrency: true, timeout: 2 * WAIT_MS }, (
   it('fail together in an outage, although conflicting transactions take turns', async () => {
     await using link = await SlowLink.to(portOf(plain), 1_000);
     await using shared = coordination(link.address, { namespace: 'turns' });
-    let [committed, failed] = [0, 0];
+    let committed = 0;
+    let failed = 0;
     for (let count = 0; count < 100; count++)
       shared
         .transaction(async (tx) => tx.put('contested', `${(await tx.get('contested'))?.version}`))

@@ -9,7 +9,9 @@ import { skipWithout } from '../peers/peer.ts';
 import { until } from '../support/until.ts';
 
 const TRANSACTIONS = 100;
-const [DATA, SERVICE, ELECTION] = ['data/', '.service/s/', '.election/e/'];
+const DATA = 'data/';
+const SERVICE = '.service/s/';
+const ELECTION = '.election/e/';
 const TEXT_NAMES = ['a', 'b', 'c', 'd', 'e'];
 /** Keys are written in Latin-1, so the last two are not valid UTF-8. */
 const NAMES = [...TEXT_NAMES, '\xfe', '\xff'];
@@ -35,7 +37,9 @@ async function writeAtRandom(url: string, namespace: string): Promise<State[]> {
     const success: object[] = [];
     for (const name of [DATA, SERVICE, ELECTION].flatMap((prefix) => NAMES.map((one) => prefix + one))) {
       if (random(2) === 0) continue;
-      const [key, value, isPut] = [base64(`${namespace}/${name}`), `${step}.${success.length}`, random(2) === 0];
+      const key = base64(`${namespace}/${name}`);
+      const value = `${step}.${success.length}`;
+      const isPut = random(2) === 0;
       // A candidate never changes its value.
       if (isPut && name.startsWith(ELECTION) && state.has(name)) continue;
       if (isPut) state.set(name, value);

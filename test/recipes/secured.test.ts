@@ -98,7 +98,8 @@ describe('recipes in a secured cluster', () => {
       return join(folder, name);
     };
     const caFile = file('ca.crt', ann.authorities.join(''));
-    const [certFile, keyFile] = [file('tls.crt', ann.certificate), file('tls.key', ann.key)];
+    const certFile = file('tls.crt', ann.certificate);
+    const keyFile = file('tls.key', ann.key);
     await exercise(coordination({ endpoints, caFile, certFile, keyFile }, { namespace: 'shop' }));
   });
 

@@ -61,7 +61,8 @@ describe('transactions', () => {
 
   it('read from one revision if a write lands between concurrent reads', async (t) => {
     await using world = new FakeWorld();
-    const [{ shared, connection }, writer] = [world.start(), world.start()];
+    const { shared, connection } = world.start();
+    const writer = world.start();
     const write = (value: string): Promise<void> =>
       writer.shared.transaction((tx) => {
         for (const key of ['x', 'y']) tx.put(key, value);
@@ -89,7 +90,8 @@ describe('transactions', () => {
       { holding: lock },
     );
     const sum = await shared.transaction(async (tx) => {
-      const [x, y] = [await tx.get('x'), await tx.get('y')];
+      const x = await tx.get('x');
+      const y = await tx.get('y');
       tx.delete('x');
       return `${x?.text}${y?.text}${(await tx.get('z'))?.text}`;
     });
@@ -126,7 +128,8 @@ describe('observe and sync', () => {
 
   it('report all keys and then every change in order, and signal when changes were missed', async () => {
     await using world = new FakeWorld();
-    const [writer, reader] = [world.start(), world.start()];
+    const writer = world.start();
+    const reader = world.start();
     const put = (key: string, value: string): Promise<void> => writer.shared.transaction((tx) => tx.put(key, value));
     await put('c/a', '1');
     const copy = await reader.shared.sync('c/');
@@ -185,7 +188,9 @@ describe('ephemeral keys and services', () => {
 
   it('show which instances are present, and which one is the leader', async () => {
     await using world = new FakeWorld();
-    const [a, b, c] = [world.start(), world.start(), world.start()];
+    const a = world.start();
+    const b = world.start();
+    const c = world.start();
     await a.shared.announce('search', 'a:1');
     await b.shared.announce('search', 'b:1');
     const first = await a.shared.lead('shop', { value: 'a' });
@@ -209,10 +214,13 @@ describe('ephemeral keys and services', () => {
 describe('queue', () => {
   it('delivers each item to one consumer, and to another if that consumer fails before finishing', async () => {
     await using world = new FakeWorld();
-    const [a, b] = [world.start(), world.start()];
-    const [mine, theirs] = [a.shared.queue('q'), b.shared.queue('q')];
+    const a = world.start();
+    const b = world.start();
+    const mine = a.shared.queue('q');
+    const theirs = b.shared.queue('q');
     for (const text of ['1', '2', '3']) await mine.put(text);
-    const [first, second] = [await mine.take(), await theirs.take()];
+    const first = await mine.take();
+    const second = await theirs.take();
     assert.deepEqual([first.text, second.text], ['1', '2']);
     await second.done();
     a.connection.isCut = true;

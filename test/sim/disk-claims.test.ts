@@ -49,7 +49,9 @@ function asked(...effects: readonly DiskEffect[]): Operation[] {
 }
 
 describe('the state recovered after a crash', () => {
-  const [one, two, three] = [persist(1, 3, 1), persist(4, 2, 1), persist(4, 1, 2, 4)];
+  const one = persist(1, 3, 1);
+  const two = persist(4, 2, 1);
+  const three = persist(4, 1, 2, 4);
 
   it('consists of the acknowledged writes plus any prefix of the writes in progress', () => {
     const underWay = asked(two, three);
@@ -84,8 +86,10 @@ describe('the state recovered after a crash', () => {
   });
 
   it('may fall back to an older snapshot only after corruption, and only with the entries that follow it', () => {
-    const [first, second] = [save(1, 1, 2), save(3, 1, 2)];
-    const [older, newer] = [after(one, first), after(one, first, second)];
+    const first = save(1, 1, 2);
+    const second = save(3, 1, 2);
+    const older = after(one, first);
+    const newer = after(one, first, second);
     assert.ok(!isValidRecovery(older, newer, [], WHOLE));
     assert.ok(isValidRecovery(older, newer, [], { mayFallBack: true }));
     const short = after(one, first, second);

@@ -55,7 +55,8 @@ function isUnused({ clusterId, hardState, entries, snapshot }: LogImage): boolea
 function isSnapshotOf(found: LogImage, claimed: LogImage, mayFallBack: boolean): boolean {
   const mine = found.snapshot;
   const theirs = claimed.snapshot;
-  const [index, claimedIndex] = [mine?.meta.lastLog.index ?? 0, theirs?.meta.lastLog.index ?? 0];
+  const index = mine?.meta.lastLog.index ?? 0;
+  const claimedIndex = theirs?.meta.lastLog.index ?? 0;
   if (index !== claimedIndex) return mayFallBack && index < claimedIndex;
   return mine === theirs || (mine !== undefined && theirs !== undefined && equalBytes(mine.bytes, theirs.bytes));
 }
@@ -68,7 +69,8 @@ function areEntriesOf(found: LogImage, claimed: LogImage): boolean {
   if (found.lastIndex !== claimed.lastIndex) return false;
   if (found.firstIndex > (found.snapshot?.meta.lastLog.index ?? 0) + 1) return false;
   for (let index = Math.max(found.firstIndex, claimed.firstIndex); index <= found.lastIndex; index++) {
-    const [mine, theirs] = [found.entryAt(index), claimed.entryAt(index)];
+    const mine = found.entryAt(index);
+    const theirs = claimed.entryAt(index);
     const isEqual = mine?.term === theirs?.term && mine?.kind === theirs?.kind;
     if (!isEqual || mine === undefined || theirs === undefined || !equalBytes(mine.data, theirs.data)) return false;
   }

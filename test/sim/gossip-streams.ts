@@ -74,7 +74,8 @@ export class GossipStreams {
   close(process: SimulatedProcess, stream: StreamId): void {
     const pipe = this.#pipes.get(process)?.get(stream);
     if (pipe === undefined) return;
-    const [own, other] = [this.#endOf(process, stream), this.#otherEnd(process, stream)];
+    const own = this.#endOf(process, stream);
+    const other = this.#otherEnd(process, stream);
     if (own !== undefined) own.isOver = true;
     this.#pipes.get(process)?.delete(stream);
     if (other !== undefined) this.#transmit(process, other, () => closed(other.stream, undefined));

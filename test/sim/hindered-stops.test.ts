@@ -81,7 +81,8 @@ describe('a stopping voter is replaced', () => {
   });
 
   story('if it is the only node that the leader reaches', THREE, (simulation) => {
-    const [leader, other] = [leaderOf(simulation), followerOf(simulation)];
+    const leader = leaderOf(simulation);
+    const other = followerOf(simulation);
     const voter = simulation.machines.find((one) => one !== leader && one !== other) as Machine;
     cut(simulation, leader, other);
     replace(simulation, voter, addSpare(simulation, [leader]));
@@ -96,7 +97,8 @@ describe('a stopping voter is replaced', () => {
   for (const direction of ['to', 'from', 'to and from'])
     story(`if its messages ${direction} the leader are lost`, THREE, (simulation) => {
       const spare = addSpare(simulation);
-      const [leader, voter] = [leaderOf(simulation), followerOf(simulation)];
+      const leader = leaderOf(simulation);
+      const voter = followerOf(simulation);
       if (direction !== 'from') simulation.network.cut(voter.number, leader.number, ['peer']);
       if (direction !== 'to') simulation.network.cut(leader.number, voter.number, ['peer']);
       replace(simulation, voter, spare);
@@ -117,7 +119,8 @@ describe('a stopping voter is replaced', () => {
       simulation.run(60_000);
       simulation.crash(followerOf(simulation), 'killed');
       simulation.run(30_000);
-      const [leader, voter] = [leaderOf(simulation), followerOf(simulation)];
+      const leader = leaderOf(simulation);
+      const voter = followerOf(simulation);
       simulation.request(leader, { kind: 'stepDown', to: voter.nodeId });
       // The seeds spread the stop over the whole transfer and the election.
       simulation.run((2_500 * simulation.options.seed) % 10_300);

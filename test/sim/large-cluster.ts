@@ -213,7 +213,8 @@ export class LargeNode {
 
   #turn(): void {
     const { now } = this.#world;
-    const [inputs, startedAt] = [this.#inbox, performance.now()];
+    const inputs = this.#inbox;
+    const startedAt = performance.now();
     const effects: ClusterEffect[] = [];
     this.#turnAt = Number.POSITIVE_INFINITY;
     if (now < this.#pausedUntil) return this.#turnBy(this.#pausedUntil);

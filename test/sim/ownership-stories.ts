@@ -209,7 +209,8 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
     options: { voters: 3, nonVoters: 4 },
     play: (simulation) => {
       form(simulation);
-      const [leader, cutOff] = [leaderOf(simulation), followerOf(simulation)];
+      const leader = leaderOf(simulation);
+      const cutOff = followerOf(simulation);
       simulation.network.cut(leader.number, cutOff.number, ['gossip', 'peer']);
       simulation.network.cut(cutOff.number, leader.number, ['gossip', 'peer']);
       const others = simulation.machines.filter((machine) => machine !== cutOff);

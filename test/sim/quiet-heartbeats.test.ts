@@ -28,7 +28,8 @@ describe('an idle adaptive cluster', () => {
   it('exchanges ten unconfirmed messages per second with each voter, and hardly wakes up otherwise', () => {
     const { world, leader, voter } = formIdle();
     const works = measureWork(world, 10_000);
-    const [ofLeader, ofVoter] = [works.get(leader) as Work, works.get(voter) as Work];
+    const ofLeader = works.get(leader) as Work;
+    const ofVoter = works.get(voter) as Work;
     assert.deepEqual([ofLeader.peerMessages, ofVoter.peerMessages], [20, 10]);
     assert.deepEqual([ofLeader.confirmedMessages, ofVoter.confirmedMessages], [0, 0]);
     assert.ok(ofVoter.turns < 15, `a voter has ${ofVoter.turns} turns per second`);

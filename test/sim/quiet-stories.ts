@@ -81,7 +81,8 @@ export const QUIET_STORIES: readonly Scenario[] = [
     options: { voters: 3 },
     play: (simulation) => {
       form(simulation);
-      const [lost, old] = [followerOf(simulation), leaderOf(simulation)];
+      const lost = followerOf(simulation);
+      const old = leaderOf(simulation);
       const term = termOf(simulation, old);
       split(simulation, [lost]);
       simulation.run(20_000);
@@ -171,7 +172,8 @@ export const QUIET_STORIES: readonly Scenario[] = [
     options: { voters: 3, nonVoters: 1 },
     play: (simulation) => {
       form(simulation);
-      const [dies, sleeps] = [simulation.machines[3] as Machine, followerOf(simulation)];
+      const dies = simulation.machines[3] as Machine;
+      const sleeps = followerOf(simulation);
       broadcastEvents(simulation, 5, simulation.now + 20_000);
       simulation.run(2_000);
       const failures = watch(simulation, ['memberFailed']);

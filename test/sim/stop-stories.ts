@@ -259,7 +259,8 @@ export const STOP_STORIES: readonly Scenario[] = [
     'a spare node that was caught up and is now stuck does not keep another from replacing a voter',
     { voters: 3, votersWanted: 3, votersMin: 3 },
     (simulation) => {
-      const [stuck, healthy] = [simulation.addMachine('voter'), simulation.addMachine('voter')];
+      const stuck = simulation.addMachine('voter');
+      const healthy = simulation.addMachine('voter');
       for (const spare of [stuck, healthy]) {
         simulation.start(spare);
         simulation.run(3_000);

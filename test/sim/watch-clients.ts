@@ -90,7 +90,8 @@ export class WatchClients {
     for (const { range, stretches } of this.#clients) {
       for (const { from, through, events } of stretches) {
         const expected = model.eventsOf(range, from).filter(({ kv }) => kv.modRevision <= through);
-        const [seen, wanted] = [events.map(formatKvEvent), expected.map(formatKvEvent)];
+        const seen = events.map(formatKvEvent);
+        const wanted = expected.map(formatKvEvent);
         const at = wanted.findIndex((event, i) => event !== seen[i]);
         if (at >= 0 || seen.length !== wanted.length)
           throw new Violation(

@@ -41,7 +41,8 @@ it('a long advance fires each alarm at its time, and moves no shard', async () =
 it('a long advance runs schedules, delayed items and retries in order, and keeps locks', async () => {
   await using cluster = await startCluster();
   const shared = coordination(cluster.leader, { namespace: 'shop' });
-  const [lock, seen] = [await shared.lock('kept'), [] as string[]];
+  const lock = await shared.lock('kept');
+  const seen = [] as string[];
   shared.schedule('report', '0 */6 * * *', () => void seen.push('report'), { timezone: 'UTC' });
   const queue = shared.queue('mail', { retryDelayMs: 3 * HOUR_MS, onError: () => undefined });
   queue.work(({ attempt }) => {

@@ -79,7 +79,8 @@ describe("an ownership's signal", () => {
     const node = cluster.leader;
     await node.handle.configureShards({ resize: { kind: 'begin', to: 4 } });
     await until(() => listOwned(node, 4).length === 4);
-    const [older, newer] = [listOwned(node), listOwned(node, 4)];
+    const older = listOwned(node);
+    const newer = listOwned(node, 4);
     assert.equal(node.owns(SHARDS), undefined, 'the new set needs its shard count');
     await node.handle.configureShards({ resize: { kind: 'done' } });
     await until(() => node.shards.count === 4);

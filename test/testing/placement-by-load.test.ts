@@ -76,7 +76,8 @@ it('balances the load of voters and non-voters, and keeps the result when the le
   assert.notEqual(cluster.leader, former);
   assert.equal(await load.run(30), 0, 'a new leader has no reason to move shards');
 
-  const [victim, before] = [cluster.leader.id, ownersOf(cluster.leader)];
+  const victim = cluster.leader.id;
+  const before = ownersOf(cluster.leader);
   await cluster.kill(cluster.leader);
   const after = ownersOf(cluster.leader);
   assert(before.every((owner, shard) => (owner === victim) === (owner !== after[shard])));

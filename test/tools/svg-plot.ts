@@ -31,7 +31,8 @@ export function plotToSvg(plot: Plot): string {
   const { xScale = 'linear' } = plot;
   const points = plot.series.flatMap((series) => series.points);
   const xs = points.map(([x]) => x);
-  const [xLow, xHigh] = [Math.min(...xs), Math.max(...xs)];
+  const xLow = Math.min(...xs);
+  const xHigh = Math.max(...xs);
   const yHigh = plot.yMax ?? niceCeiling(Math.max(...points.map(([, y]) => y)));
   const place = (x: number): number => (xScale === 'log' ? Math.log(x) : x);
   const right = WIDTH - MARGIN.right - LEGEND_WIDTH;

@@ -77,7 +77,9 @@ function toRpcBody(captured: Readonly<Record<string, unknown>>): RpcBody | undef
   if ('Coord' in captured) {
     const coord = captured['Coord'] as Readonly<Record<string, number>> & { readonly Vec: readonly number[] | null };
     if (captured['Ok'] !== true) return { kind: 'coordinate', coordinate: undefined };
-    const [error, adjustment, height] = [coord['Error'] ?? 0, coord['Adjustment'] ?? 0, coord['Height'] ?? 0];
+    const error = coord['Error'] ?? 0;
+    const adjustment = coord['Adjustment'] ?? 0;
+    const height = coord['Height'] ?? 0;
     return { kind: 'coordinate', coordinate: { vec: coord.Vec ?? [], error, adjustment, height } };
   }
   if ('NumNodes' in captured) {

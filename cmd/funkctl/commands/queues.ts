@@ -80,8 +80,8 @@ export async function listFailed(queue: JobName, flags: FailedFlags, options: Gl
 /** Exits with code 1 if one of the IDs is not a dead letter, after it has changed the others. */
 export async function changeFailed(queue: JobName, change: FailedChange, options: GlobalOptions): Promise<void> {
   const { action, isAll } = change;
-  if (isAll === change.ids.length > 0)
-    throw new ExitError(EXIT_USAGE, 'specify either the IDs of dead letters, or --all');
+  const hasIds = change.ids.length > 0;
+  if (isAll === hasIds) throw new ExitError(EXIT_USAGE, 'specify either the IDs of dead letters, or --all');
   const prefix = prefixOf(queue);
   const changed: string[] = [];
   const missing: string[] = [];

@@ -31,7 +31,8 @@ export async function runWithProgramTasks(
     const { forceOnce } = await import('./forced-start.ts');
     await forceOnce(config, programOption(settings, 'tokenFloor'));
   }
-  const [processor, memory] = [programOption(settings, 'cpuProfileFile'), programOption(settings, 'memoryProfileFile')];
+  const processor = programOption(settings, 'cpuProfileFile');
+  const memory = programOption(settings, 'memoryProfileFile');
   const files = { processor, memory };
   const hasProfile = processor !== undefined || memory !== undefined;
   const profiles = hasProfile ? await (await import('../profiles.ts')).startProfiling(files) : undefined;

@@ -18,7 +18,8 @@ encodeColumnsDirectly(root.lookupType('funk.v1.ShardStandbys'), ['ownerOf']);
 export function serviceDefinition<Definition extends ServiceDefinition>(name: string): Definition {
   const service = root.lookupService(name);
   const methods = service.methodsArray.map((method): [string, MethodDefinition<object, object>] => {
-    const [requestCodec, responseCodec] = [codecOf(service, method.requestType), codecOf(service, method.responseType)];
+    const requestCodec = codecOf(service, method.requestType);
+    const responseCodec = codecOf(service, method.responseType);
     return [
       method.name,
       {

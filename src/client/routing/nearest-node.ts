@@ -51,11 +51,17 @@ export class NearestNode {
   choose<Node extends NearNode>(nodes: readonly Node[], now: number): Node | undefined {
     // This bounds the entries of nodes that have left.
     if (this.#lastTurnByNode.size > 2 * nodes.length) this.#lastTurnByNode.clear();
-    let [best, least, earliest]: [Node | undefined, number, number] = [undefined, Number.POSITIVE_INFINITY, 0];
+    let best: Node | undefined;
+    let least = Number.POSITIVE_INFINITY;
+    let earliest = 0;
     for (const node of nodes) {
       const cost = this.#costOf(node, now);
       const lastTurn = this.#lastTurnByNode.get(node.node) ?? 0;
-      if (cost < least || (cost === least && lastTurn < earliest)) [best, least, earliest] = [node, cost, lastTurn];
+      if (cost < least || (cost === least && lastTurn < earliest)) {
+        best = node;
+        least = cost;
+        earliest = lastTurn;
+      }
     }
     if (best !== undefined) this.#lastTurnByNode.set(best.node, ++this.#turn);
     return best;

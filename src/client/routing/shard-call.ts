@@ -336,7 +336,8 @@ export class ShardCall implements Call {
 
   /** Sends the next message of the current attempt. grpc-js requires messages to be sent one at a time. */
   #sendNext(): void {
-    const [inner, message] = [this.#inner, this.#messages?.[this.#sentCount]];
+    const inner = this.#inner;
+    const message = this.#messages?.[this.#sentCount];
     if (inner === undefined || this.#isSending) return;
     if (message === undefined) return this.#sendEnd();
     this.#sentCount += 1;

@@ -137,7 +137,8 @@ export class ShardCalls implements Disposable {
 
   counts(): ShardCallCounts {
     const { calls, refused, retries } = this.#host.counts;
-    const [waiting, channels] = [this.#host.queue.size, this.#channels.size];
+    const waiting = this.#host.queue.size;
+    const channels = this.#channels.size;
     return { calls, refused, retries: Object.fromEntries(retries), waiting, channels };
   }
 

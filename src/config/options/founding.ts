@@ -251,7 +251,8 @@ export function foundingProblems(
   placeOf: (key: OptionKey) => string,
 ): string[] {
   const problems: string[] = [];
-  const [founders, state] = [placeOf('initialCluster'), placeOf('initialClusterState')];
+  const founders = placeOf('initialCluster');
+  const state = placeOf('initialClusterState');
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
     problems.push(`${placeOf('useStandaloneEtcd')}: requires the etcd URLs: set ${placeOf('etcdEndpoints')}`);
   if (values.raiseTokens && values.zeroconf)

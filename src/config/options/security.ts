@@ -199,11 +199,13 @@ export function securityProblems(
   placeOf: (key: OptionKey) => string,
 ): string[] {
   const { secure, token, caFile, certFile, keyFile } = config;
-  const [first, second] = [placeOf('secure'), placeOf('token')];
+  const first = placeOf('secure');
+  const second = placeOf('token');
   const problems: string[] = [];
   const given = [caFile, certFile, keyFile].filter((path) => path !== undefined).length;
   const isForManagement = config.tls && caFile === undefined;
-  const [own, key] = [placeOf('certFile'), placeOf('keyFile')];
+  const own = placeOf('certFile');
+  const key = placeOf('keyFile');
   if (isForManagement && given !== 2) problems.push(`${placeOf('tls')}: requires ${own} and ${key}`);
   else if (!isForManagement && given % 3 !== 0)
     problems.push(

@@ -122,7 +122,9 @@ export function serfRpcProblems(
     return rpcOnlyOptions.map((key) => `${placeOf(key)}: requires ${placeOf('serfRpcAddr')}`);
   }
   if (isLoopback(serfRpc.bind.host) || serfRpc.authKey !== undefined || values.serfRpcOpen) return [];
-  const [addr, auth, open] = [placeOf('serfRpcAddr'), placeOf('serfRpcAuth'), placeOf('serfRpcOpen')];
+  const addr = placeOf('serfRpcAddr');
+  const auth = placeOf('serfRpcAuth');
+  const open = placeOf('serfRpcOpen');
   return [
     `${addr}: anyone on the network could control the node through ${formatEndpoint(serfRpc.bind)}: ` +
       `set ${auth}, or set ${open} to accept the risk`,

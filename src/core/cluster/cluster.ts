@@ -627,12 +627,8 @@ export class Cluster {
   #isFollowing(): boolean {
     const { config, gracefulLeave, startCheck, nodeState, ownMember } = this.#context;
     const { replica, self } = ownMember;
-    if (
-      (config.kind === 'non-member' && !ownMember.watches.hasOpenedWatch) ||
-      gracefulLeave.hasReleased ||
-      startCheck.isWaiting
-    )
-      return false;
+    const isIdleNonMember = config.kind === 'non-member' && !ownMember.watches.hasOpenedWatch;
+    if (isIdleNonMember || gracefulLeave.hasReleased || startCheck.isWaiting) return false;
     return replica.clusterId !== undefined && (!replica.isInGroup(self) || nodeState.isLost);
   }
 

@@ -154,7 +154,9 @@ export class Auth {
     auth.#revision = reader.varint();
     auth.#isEnabled = reader.u8() === 1;
     for (let left = reader.varint(); left > 0; left--) {
-      const [name, passwordHash, since] = [reader.text(), reader.text(), reader.varint()];
+      const name = reader.text();
+      const passwordHash = reader.text();
+      const since = reader.varint();
       auth.#users.set(name, { name, passwordHash, since, roles: readList(reader, () => reader.text()) });
     }
     for (let left = reader.varint(); left > 0; left--) {

@@ -251,7 +251,9 @@ function writeExtension(out: ByteWriter, keys: Keyspace, from: Revision, { limit
 function readExtension(
   reader: ByteReader,
 ): Record<'compacted' | 'from' | 'written', number> & { retention: Retention } {
-  const [compacted, from, written] = [reader.varint(), reader.varint(), reader.varint()];
+  const compacted = reader.varint();
+  const from = reader.varint();
+  const written = reader.varint();
   const limits = readLimits(reader);
   const markCount = reader.varint();
   if (markCount > MARKS_MAX) throw new DecodeError(`too many history marks in an image: ${markCount}`);

@@ -101,7 +101,8 @@ export class PackedList<Item> implements SizedList<Item> {
   read(from: number, countMax: number, bytesMax: number): Item[] {
     const items: Item[] = [];
     const end = Math.min(this.length, from + countMax);
-    for (let [at, bytes] = [from, 0]; at < end && bytes < bytesMax; at++) {
+    let bytes = 0;
+    for (let at = from; at < end && bytes < bytesMax; at++) {
       const item = this.at(at);
       items.push(item);
       bytes += this.#packing.sizeOf(item);
@@ -120,7 +121,8 @@ export class PackedList<Item> implements SizedList<Item> {
 
   #decodeChunkOf(position: number): { readonly from: number; readonly items: readonly Item[] } {
     const chunks = this.#chunks ?? [];
-    let [low, high] = [0, chunks.length - 1];
+    let low = 0;
+    let high = chunks.length - 1;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
       if ((chunks[middle] as Chunk).from <= position) low = middle;

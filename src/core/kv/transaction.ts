@@ -300,7 +300,8 @@ export function holdsFor(kv: KeyValue | undefined, compare: StoreCompare): boole
   const { target, operand, relation } = compare;
   if (target === 'value') return kv !== undefined && satisfiesRelation(compareBytes(kv.value, operand), relation);
   if (target !== 'lease') return satisfiesRelation((kv?.[target] ?? 0) - operand, relation);
-  const [lease, wanted] = [BigInt(kv?.lease ?? NO_LEASE), BigInt(operand)];
+  const lease = BigInt(kv?.lease ?? NO_LEASE);
+  const wanted = BigInt(operand);
   return satisfiesRelation(Number(lease > wanted) - Number(lease < wanted), relation);
 }
 

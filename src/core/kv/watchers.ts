@@ -286,7 +286,8 @@ export class Watchers {
    */
   #startOfStep(keys: Keyspace): Revision | undefined {
     const kept = Math.max(keys.compacted, keys.eventsFrom);
-    let [first, further] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
+    let first = Number.POSITIVE_INFINITY;
+    let further = Number.POSITIVE_INFINITY;
     const lost: WatchId[] = [];
     for (const { id, next } of this.#behind) {
       if (next < kept) lost.push(id);
@@ -305,7 +306,9 @@ export class Watchers {
     const keys = this.#keys();
     const collected = new Map<WatchGroup, PackedList<KvEvent>>();
     const overflowed = new Map<WatchGroup, Revision>();
-    let [built, cost, current] = [0, 0, from];
+    let built = 0;
+    let cost = 0;
+    let current = from;
     const add = (group: WatchGroup, event: StoredEvent, copies: EventCopies): void => {
       if (!isWanted(group) || group.without.includes(event.kind)) return;
       const events = collected.get(group);
@@ -407,7 +410,8 @@ export class Watchers {
 /** Returns the position of the first event at or after `revision`. */
 function positionOf(events: PackedList<KvEvent>, revision: Revision): number {
   if (events.at(0).kv.modRevision >= revision) return 0;
-  let [low, high] = [1, events.length];
+  let low = 1;
+  let high = events.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (events.at(middle).kv.modRevision < revision) low = middle + 1;

@@ -200,11 +200,14 @@ export class OwnShards {
     let drainedCount = 0;
     let isLost = false;
     // The shards that the pending map takes, and those of a slow release that it does not.
-    let [takenCount, heldCount] = [0, 0];
-    let [isWider, hasMoved] = [false, false];
+    let takenCount = 0;
+    let heldCount = 0;
+    let isWider = false;
+    let hasMoved = false;
     this.#servingCount = 0;
     this.#loadingCount = 0;
-    const [status, ownerOf] = [this.#status, active?.ownerOf];
+    const status = this.#status;
+    const ownerOf = active?.ownerOf;
     const mayServeOthers = [undefined, false, true].some((byPending) => this.#rules.mayServe(false, byPending));
     const [first, end] = this.#hasNeverOwned && !mayServeOthers ? findSpan(ownerOf, mine) : [0, slots];
     this.#hasNeverOwned &&= first === end;
@@ -295,7 +298,8 @@ export class OwnShards {
       if (status !== NOT_MINE && status !== DRAINED && isOutdated(slot)) shards.push(slot as ShardId);
     }
     if (shards.length === 0) return;
-    const [to, deadline] = [shards.map(() => undefined), now + releaseTimeMs(this.#config)];
+    const to = shards.map(() => undefined);
+    const deadline = now + releaseTimeMs(this.#config);
     effects.push({ kind: 'release', ...this.#describe(shards), to, version: NO_INDEX, deadline });
   }
 
@@ -507,7 +511,8 @@ export class OwnShards {
   #renumber(numbering: Numbering): void {
     const { shardCount, nextShardCount } = numbering;
     if (shardCount === this.#numbering.shardCount && nextShardCount === this.#numbering.nextShardCount) return;
-    const [status, epochs] = [this.#status, this.#epochs];
+    const status = this.#status;
+    const epochs = this.#epochs;
     this.#status = new Uint8Array(slotCount(numbering));
     this.#epochs = new Float64Array(slotCount(numbering));
     if (shardCount === this.#numbering.shardCount) {

@@ -181,7 +181,9 @@ function changedNodes(before: readonly NodeId[], { exclude = [], include = [] }:
 }
 
 function changedAvoided(before: readonly ShardRule[], { avoid = [], unavoid = [] }: ShardSettingsChange): ShardRule[] {
-  const [kept, added, removed] = [groupByNode(before), groupByNode(avoid), groupByNode(unavoid)];
+  const kept = groupByNode(before);
+  const added = groupByNode(avoid);
+  const removed = groupByNode(unavoid);
   const nodes = [...new Set([...kept.keys(), ...added.keys()])].sort();
   return nodes.flatMap((node) =>
     overlaid(without(kept.get(node) ?? [], removed.get(node) ?? []), added.get(node) ?? [], isSameNode),
@@ -238,7 +240,8 @@ function cutOut<T extends ShardRange>(ranges: T[], { from, to }: ShardRange): nu
   let end = first;
   while (end < ranges.length && (ranges[end] as T).from <= to) end += 1;
   if (end === first) return first;
-  const [head, tail] = [ranges[first] as T, ranges[end - 1] as T];
+  const head = ranges[first] as T;
+  const tail = ranges[end - 1] as T;
   const left = head.from < from ? [{ ...head, to: from - 1 }] : [];
   const right = tail.to > to ? [{ ...tail, from: to + 1 }] : [];
   ranges.splice(first, end - first, ...left, ...right);

@@ -45,7 +45,8 @@ export function afterInterruption(before: AlarmAttempts | undefined, now: number
 /** Returns when to consider the alarm again, or undefined if it may run now. */
 export function nextAttemptAt({ node, wall }: EntityRuntime, attempts: AlarmAttempts | undefined): number | undefined {
   if (attempts?.interrupted === undefined) return undefined;
-  const [[count, at], now] = [attempts.interrupted, wall()];
+  const [count, at] = attempts.interrupted;
+  const now = wall();
   const retryAt = count === 1 ? 0 : at + backoffMs(count - 2, RETRY_MS_MIN, RETRY_MS_MAX);
   if (now < retryAt) return retryAt;
   const hasWaited = count === 1 && now >= at + VOTER_WAIT_MS;

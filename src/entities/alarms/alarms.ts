@@ -47,7 +47,8 @@ export class Alarms {
     const at = Math.max(dueAt, this.#failures.get(entity)?.retryAt ?? 0);
     const delayMs = at - this.#runtime.wall();
     const known = this.#scheduled.get(entity);
-    if (this.#scan === 'closed' || delayMs > HORIZON_MS || (known !== undefined && known.at <= at)) return;
+    const hasEarlierAlarm = known !== undefined && known.at <= at;
+    if (this.#scan === 'closed' || delayMs > HORIZON_MS || hasEarlierAlarm) return;
     if (known === undefined && this.#scheduled.size >= SCHEDULED_MAX) return;
     known?.timer.cancel();
     const timer = this.#runtime.timers.after(Math.max(0, Math.ceil(delayMs)), () => {

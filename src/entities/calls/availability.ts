@@ -18,7 +18,8 @@ export function whenAvailable(
 ): Promise<void> {
   const { timers, placement } = runtime;
   return abortable(signal, (resolve, reject) => {
-    let [isOver, reason] = [false, 'the owners have not responded'];
+    let isOver = false;
+    let reason = 'the owners have not responded';
     const end = (): void => {
       isOver = true;
       limit?.cancel();

@@ -103,7 +103,8 @@ export class Links {
 
   accept(channel: Channel): ChannelListener {
     const { host, placement } = this.#runtime;
-    const [jobs, broken] = [new InFlightMap<number, Job>(), new BrokenLanes()];
+    const jobs = new InFlightMap<number, Job>();
+    const broken = new BrokenLanes();
     const receive = (id: number, request: Request, isOld: boolean): void => {
       if (request.kind === 'cancel') {
         const reason = request.method === 'withdrawn' || request.method === 'retrying' ? request.method : 'gone';

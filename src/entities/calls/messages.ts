@@ -148,7 +148,9 @@ export function decodeRequest(line: string): [id: number, request: Request, isOl
   const [header, payload] = split(line);
   const [id, oldKind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace] = header;
   const { 13: lane = 0, 14: round = 0, 15: lastFailure, 16: kind = oldKind } = header;
-  const [root, hasStarted, waitMs] = [header[17] ?? undefined, header[18] ?? undefined, header[19] ?? undefined];
+  const root = header[17] ?? undefined;
+  const hasStarted = header[18] ?? undefined;
+  const waitMs = header[19] ?? undefined;
   const isValid =
     REQUEST_KINDS.includes(kind) &&
     Array.isArray(chain) &&

@@ -197,7 +197,8 @@ export class OutgoingCall {
   }
 
   #onReply(reply: Reply, place: Place, lane: number): void {
-    const [{ kind, payload, isSaved, hasEffects }, { run }] = [reply, this.#spec];
+    const { kind, payload, isSaved, hasEffects } = reply;
+    const { run } = this.#spec;
     this.#hasEffects ||= hasEffects === true;
     if (kind === 'started') this.#hasStarted = this.#hasNestedCalls = true;
     else if (kind === 'postponed') this.#hasStarted = this.#hasEffects;

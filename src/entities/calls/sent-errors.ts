@@ -43,8 +43,11 @@ function isError(value: unknown): boolean {
 function toSent(thrown: unknown, outer: readonly unknown[], budget: { length: number }): SentError {
   const isRecord = typeof thrown === 'object' && thrown !== null && (isError(thrown) || !(Symbol.iterator in thrown));
   const fields = (isRecord ? thrown : {}) as Readonly<Record<string, unknown>>;
-  const [keys, path, omitted] = [Object.keys(fields), [...outer, thrown], [] as string[]];
-  const [properties, extras]: [SentError[3], NonNullable<SentError[4]>] = [[], []];
+  const keys = Object.keys(fields);
+  const path = [...outer, thrown];
+  const omitted = [] as string[];
+  const properties: SentError[3] = [];
+  const extras: NonNullable<SentError[4]> = [];
   const add = (key: string, value: unknown, isEnumerable: boolean): void => {
     if (!Array.isArray(value) || !value.some(isError)) {
       const member =
@@ -68,16 +71,18 @@ function toSent(thrown: unknown, outer: readonly unknown[], budget: { length: nu
       omitted.push(key);
     }
   }
-  const [name, message] = [cut(fields['name'] ?? 'Error'), cut(isError(thrown) ? fields['message'] : describe(thrown))];
-  const [stack, names] = [cut(fields['stack']), cut([...omitted, ...keys.slice(PROPERTIES_MAX)].join(', '))];
+  const name = cut(fields['name'] ?? 'Error');
+  const message = cut(isError(thrown) ? fields['message'] : describe(thrown));
+  const stack = cut(fields['stack']);
+  const names = cut([...omitted, ...keys.slice(PROPERTIES_MAX)].join(', '));
   const noted = `${stack || `${name}: ${message}`}\n    (properties that could not be copied: ${names})`;
   return [name, message, names === '' ? stack : noted, properties, extras];
 }
 
 function toMember(value: unknown, outer: readonly unknown[], budget: { length: number }): Member {
   const { length } = budget;
-  if (length <= 0 || outer.length > DEPTH_MAX || (isError(value) && outer.includes(value)))
-    throw new RangeError('the errors are too many, or circular');
+  const isCycle = isError(value) && outer.includes(value);
+  if (length <= 0 || outer.length > DEPTH_MAX || isCycle) throw new RangeError('the errors are too many, or circular');
   const member = isError(value) ? { error: toSent(value, outer, budget) } : encodeValue(value, 'value', TEXT_MAX);
   budget.length = length - JSON.stringify(member).length;
   // The last member may exceed the budget, so that an error is not lost because its own inner errors have used it up.

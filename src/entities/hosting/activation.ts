@@ -274,9 +274,12 @@ export class Activation {
 
   /** Loading an entity must not cost it a due alarm, so a later time from `onActivate` applies after that alarm. */
   #afterActivate(run: MethodRun): void {
-    const [{ gate, isDestroyed }, { warnings, wall }] = [run, this.#runtime];
+    const { gate, isDestroyed } = run;
+    const { warnings, wall } = this.#runtime;
     if (!isDestroyed) warnings.checkFields(this.entity, run.instance as Entity, run.missingFields);
-    const [savedAt, wantedAt, now] = [gate.alarm?.[0], isDestroyed ? undefined : run.alarmAt, wall()];
+    const savedAt = gate.alarm?.[0];
+    const wantedAt = isDestroyed ? undefined : run.alarmAt;
+    const now = wall();
     if (savedAt === undefined) return;
     if (savedAt > now) {
       if (wantedAt !== undefined && wantedAt > savedAt + ALARM_DRIFT_MS)
@@ -304,7 +307,8 @@ export class Activation {
 
   /** Passes the changes of a successful run to the gate. Returns false if there are none. */
   #commit(step: Step, run: MethodRun, result: string): boolean {
-    const [{ gate, isDestroyed }, { settings, wall, counts }] = [run, this.#runtime];
+    const { gate, isDestroyed } = run;
+    const { settings, wall, counts } = this.#runtime;
     const state = isDestroyed ? '' : encodeState(run.instance as Entity);
     const stateDigest = fingerprint(state);
     const alarmAt = isDestroyed ? undefined : run.alarmAt;

@@ -76,7 +76,8 @@ export class Job {
 
   constructor(request: Request, runtime: EntityRuntime, broken: BrokenLanes, send: (reply: Reply) => void) {
     const { timeoutMs, waitMs = timeoutMs } = request;
-    const [now, awaitedMs] = [runtime.timers.now(), Math.min(timeoutMs, waitMs)];
+    const now = runtime.timers.now();
+    const awaitedMs = Math.min(timeoutMs, waitMs);
     this.request = request;
     this.until = now + timeoutMs;
     this.awaitedUntil = now + awaitedMs;
@@ -128,7 +129,8 @@ export class Job {
   reply(reply: Reply, isReported = false): void {
     if (this.hasEnded) return;
     this.hasEnded = true;
-    const [{ lane, timeoutMs }, now] = [this.request, this.#runtime.timers.now()];
+    const { lane, timeoutMs } = this.request;
+    const now = this.#runtime.timers.now();
     const isRetried = (reply.kind === 'retry' || reply.kind === 'unknown') && reply !== EXPIRED;
     if (!isRetried && reply !== WITHDRAWN) this.durations?.observe((now - this.until + timeoutMs) / 1_000);
     const isUnheard = this.#isUnheardFailure(reply);

@@ -129,7 +129,8 @@ export class MethodRun {
    * together, as at the end of a resize. This method then gives way, and runs again on the next owner.
    */
   onCalleeMoving(): void {
-    const [version, now] = [this.runtime.placement.map?.version, this.runtime.timers.now()];
+    const version = this.runtime.placement.map?.version;
+    const now = this.runtime.timers.now();
     if (this.#stall === undefined || this.#stall.version !== version || this.tenure.isValid())
       this.#stall = { version, since: now };
     else if (now - this.#stall.since > STALLED_MOVE_MS) this.job.endHold?.();
@@ -145,7 +146,9 @@ export class MethodRun {
   get signal(): AbortSignal {
     if (this.#controller !== undefined) return this.#controller.signal;
     const controller = new AbortController();
-    const [{ timers }, { until }, { ownership }] = [this.runtime, this.job, this.tenure];
+    const { timers } = this.runtime;
+    const { until } = this.job;
+    const { ownership } = this.tenure;
     this.#controller = controller;
     // The listeners are the method's code, so their errors must be contained like its other errors (containment.ts).
     const abort = (reason: unknown): void => withoutContext(() => RUNS.run(this, () => controller.abort(reason)));

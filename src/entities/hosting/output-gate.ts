@@ -113,7 +113,8 @@ export class OutputGate {
 
   async #write(): Promise<void> {
     for (let batch = this.#next; batch !== undefined; batch = this.#next) {
-      [this.#inFlight, this.#next] = [batch, undefined];
+      this.#inFlight = batch;
+      this.#next = undefined;
       const { state, alarm, attempts, receipts, stored } = this;
       try {
         if (this.failure === undefined)

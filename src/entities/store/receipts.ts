@@ -104,9 +104,11 @@ function withText([slot, seq, , ...extras]: Receipt, text: string | null): Recei
 
 function withinLimits(receipts: Receipts): Receipts {
   let count = 0;
-  let [length, journalsLength] = [0, 0];
+  let length = 0;
+  let journalsLength = 0;
   const limit = (receipt: Receipt): Receipt => {
-    if (++count > RECEIPTS_MAX)
+    count += 1;
+    if (count > RECEIPTS_MAX)
       throw new EntityError('FUNK_BUSY', `the entity already tracks ${RECEIPTS_MAX} recent calls; try again later`);
     const size = receipt[2]?.length ?? 0;
     if (receipt[0][0] === JOURNAL) {

@@ -49,7 +49,8 @@ export class EtcdLeader {
   /** Counts a write, and starts a search if one is due. */
   onWritten(members: EtcdMembers, token: string | undefined): void {
     this.#writtenAt = performance.now();
-    if (++this.#writes < WRITES_BEFORE_SEARCH || this.#isSearching || members.all.length === 1) return;
+    this.#writes += 1;
+    if (this.#writes < WRITES_BEFORE_SEARCH || this.#isSearching || members.all.length === 1) return;
     if (this.#member === undefined && this.#writtenAt >= this.#searchAt) void this.#search(members, token);
   }
 

@@ -153,10 +153,8 @@ export class EtcdLink {
     deadline: number,
     onEnd: (answer: EtcdAnswer) => void,
   ): void {
-    const [brief, bulk] = [
-      { member, client: member.brief },
-      { member, client: member.bulk },
-    ];
+    const brief = { member, client: member.brief };
+    const bulk = { member, client: member.bulk };
     switch (etcdRequest.kind) {
       case 'grant': {
         const request = { TTL: etcdRequest.ttlSeconds, ID: String(etcdRequest.lease) };

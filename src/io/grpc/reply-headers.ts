@@ -132,7 +132,8 @@ export class ReplyHeaders {
 }
 
 function field(kind: number, name: string, value: string): Buffer {
-  const [nameBytes, valueBytes] = [Buffer.from(name, 'latin1'), Buffer.from(value, 'latin1')];
+  const nameBytes = Buffer.from(name, 'latin1');
+  const valueBytes = Buffer.from(value, 'latin1');
   const sizes = [integer(0, 7, nameBytes.length), integer(0, 7, valueBytes.length)] as const;
   return Buffer.concat([Buffer.from([kind]), sizes[0], nameBytes, sizes[1], valueBytes]);
 }

@@ -41,7 +41,8 @@ export function settleConversion(path: string): Promise<'retry'> {
 }
 
 async function exclusively<T>(path: string, work: (saved: string) => T): Promise<T | 'retry'> {
-  const [guardPath, saved] = [`${path}.guard`, `${path}.saved`];
+  const guardPath = `${path}.guard`;
+  const saved = `${path}.saved`;
   const guard = (await clearSocketLock(guardPath)) ? await lockWithSocket(guardPath) : 'retry';
   if (guard === 'retry') return sleep(WAIT_MS, guard);
   const restore = (): void => {

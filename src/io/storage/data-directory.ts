@@ -172,7 +172,8 @@ export function readMembership(
 ): { readonly member: MemberId; readonly clusterId: ClusterId } | undefined {
   try {
     const disk = new SystemDisk();
-    const [identity, clusterId] = [readIdentity(disk, folder), readCluster(disk, folder)];
+    const identity = readIdentity(disk, folder);
+    const clusterId = readCluster(disk, folder);
     return identity && clusterId && { member: memberId(identity.nodeId, identity.dataId), clusterId };
   } catch (error) {
     if (error instanceof StorageError) return undefined;
@@ -415,7 +416,8 @@ function examine(
 /** Throws if the log has content but there is no CLUSTER file, which means that the file was lost. */
 function requireClusterFile(folder: string, clusterId: ClusterId | undefined, log: RecoveredLog): void {
   const { hardState, entries, snapshot } = log;
-  if (clusterId !== undefined || (hardState.term === 0 && entries.length === 0 && snapshot === undefined)) return;
+  const isLogEmpty = hardState.term === 0 && entries.length === 0 && snapshot === undefined;
+  if (clusterId !== undefined || isLogEmpty) return;
   throw new DamagedLogError(`${folder}/CLUSTER`, 0, 'it is missing, although the log belongs to a cluster member');
 }
 

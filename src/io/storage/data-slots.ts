@@ -73,7 +73,8 @@ export async function chooseSlot(base: string, clusterName: string, nodeId?: Nod
  */
 export async function acquireChoosingLock(folder: string): Promise<DirectoryLock> {
   const path = join(folder, CHOOSING_LOCK);
-  let [holder, heldSince] = ['', performance.now()];
+  let holder = '';
+  let heldSince = performance.now();
   for (let retries = 0; ; retries++) {
     const lock = await DirectoryLock.take(path);
     if (lock !== undefined) return lock;

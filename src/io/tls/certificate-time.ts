@@ -17,7 +17,8 @@ export interface CertificateTime {
 /** Computes a certificate's expiry time and remaining lifetime. `now` is in Unix milliseconds. */
 export function certificateTime({ certificate }: Pick<TlsMaterial, 'certificate'>, now: number): CertificateTime {
   const { validFrom, validTo } = new X509Certificate(certificate);
-  const [startsAt, endsAt] = [Date.parse(validFrom), Date.parse(validTo)];
+  const startsAt = Date.parse(validFrom);
+  const endsAt = Date.parse(validTo);
   const leftMs = endsAt - now;
   return { endsAt, leftMs, isOverdue: leftMs < (endsAt - startsAt) / 4 };
 }

@@ -80,7 +80,8 @@ export class IdentityFolder {
     const authorities = this.#text(AUTHORITIES).match(CERTIFICATE);
     if (authorities === null) throw this.#damaged(AUTHORITIES);
     const { domain } = identity;
-    const [authority, nextAuthority] = [this.#authority(AUTHORITY), this.#authority(NEXT_AUTHORITY)];
+    const authority = this.#authority(AUTHORITY);
+    const nextAuthority = this.#authority(NEXT_AUTHORITY);
     return { identity, material: { certificate, key, authorities, domain }, authority, nextAuthority };
   }
 
@@ -248,7 +249,8 @@ export function serializeAuthority({ certificate, bridge = '', key }: Authority)
 
 /** Parses a serialized CA. Returns undefined if the text does not contain one. */
 export function parseAuthority(text: string): Authority | undefined {
-  const [certificates, key] = [certificatesIn(text), KEY.exec(text)?.[0]];
+  const certificates = certificatesIn(text);
+  const key = KEY.exec(text)?.[0];
   const certificate = certificates.at(-1);
   if (certificate === undefined || key === undefined) return undefined;
   const bridge = certificates.slice(0, -1).join('');

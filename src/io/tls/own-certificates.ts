@@ -151,7 +151,8 @@ function load(
     contents.set(path, certificates);
     return certificates;
   };
-  const [userCas, peerCas] = [read(caFile), read(peerTrustedCaFile)];
+  const userCas = read(caFile);
+  const peerCas = read(peerTrustedCaFile);
   const own = withKey(read(peerCertFile).join(''), { certFile: peerCertFile, keyFile: peerKeyFile }, now(), reading);
   const issuers = isDeepStrictEqual(userCas, peerCas) ? undefined : peerIssuers(userCas, peerCas, read(peerCertFile));
   const peerRules = { peerCertAllowedCn: [], peerCertAllowedHostname: [], ...names, ...(issuers && { issuers }) };
@@ -172,7 +173,8 @@ function peerIssuers(
 ): PeerRules['issuers'] {
   const extended = (cas: readonly string[]): readonly string[] =>
     chain.slice(1).reduceRight((known, one) => (isIssuedBy(one, known) ? known.concat(one) : known), cas);
-  const [nodes, users] = [extended(peerCas), extended(userCas)];
+  const nodes = extended(peerCas);
+  const users = extended(userCas);
   return { nodes, nodesOnly: nodes.filter((one) => !users.includes(one) && !isIssuedBy(one, users)) };
 }
 

@@ -110,7 +110,8 @@ export async function fetchPresentedAuthority(
  * message if the certificate is not currently valid, and undefined otherwise.
  */
 export function clockProblem(own: X509Certificate, where: string, now: number): string | undefined {
-  const [from, to] = [Date.parse(own.validFrom), Date.parse(own.validTo)];
+  const from = Date.parse(own.validFrom);
+  const to = Date.parse(own.validTo);
   if (now >= from && now <= to) return undefined;
   const why = now < from ? 'not valid yet' : 'no longer valid';
   return (

@@ -37,7 +37,8 @@ export class SecureDatagrams {
   open(received: Uint8Array): Uint8Array {
     const end = received.length - CHECKSUM_BYTES;
     if (end > 0) {
-      const [bytes, checksum] = [received.slice(0, end), received.subarray(end)];
+      const bytes = received.slice(0, end);
+      const checksum = received.subarray(end);
       if (this.#keys().some((key) => timingSafeEqual(computeChecksum(key, bytes), checksum))) return bytes;
     }
     return this.#identity.plain === 'refused' ? NOTHING : received;

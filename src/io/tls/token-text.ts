@@ -81,7 +81,8 @@ export function hashOfSecret(secret: Uint8Array): string {
 
 /** Checks a secret against its hash in constant time. */
 export function verifySecret(secret: Uint8Array, secretHash: string): boolean {
-  const [given, kept] = [Buffer.from(hashOfSecret(secret)), Buffer.from(secretHash)];
+  const given = Buffer.from(hashOfSecret(secret));
+  const kept = Buffer.from(secretHash);
   return given.length === kept.length && timingSafeEqual(given, kept);
 }
 

@@ -134,7 +134,8 @@ export class PeerLinks implements AsyncDisposable {
       if (isSecured !== wasSecured) this.#dropAll();
       // Peers close a link when its certificate expires, and reconnecting only then would delay Raft.
       else if (identity.material.certificate !== certificate) this.#renewAll();
-      [wasSecured, certificate] = [isSecured, identity.material.certificate];
+      wasSecured = isSecured;
+      certificate = identity.material.certificate;
     });
     this.#server = new GrpcServer({
       methods: new Map<string, GrpcMethod>([

@@ -41,7 +41,8 @@ export class UdpSocket implements DatagramPort {
 
   /** Binds to another address. If it rejects with a system error, nothing has changed. */
   async moveTo(at: Endpoint): Promise<void> {
-    const [socket, before] = [await boundSocket(at), this.#socket];
+    const socket = await boundSocket(at);
+    const before = this.#socket;
     if (this.#isClosed) {
       socket.close();
       return;

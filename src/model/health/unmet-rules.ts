@@ -43,7 +43,8 @@ export function unmetRules({ settings: { pins, avoided, replicas }, placed, node
     for (const rule of rules) if (problem === 'noOwner' || !found.has(rule)) found.set(rule, problem);
   };
   const indexOf = new Map<NodeId | undefined, number>(nodes.map(({ node }, at) => [node, at]));
-  const [owners, standbys] = [new AllowedNodes(nodes, 'owner'), new AllowedNodes(nodes, 'standby')];
+  const owners = new AllowedNodes(nodes, 'owner');
+  const standbys = new AllowedNodes(nodes, 'standby');
   // A cluster that is too small for its standbys is not the fault of a rule.
   const wanted = Math.min(replicas, nodes.length - 1);
   // The same rules apply to all shards between two bounds.

@@ -50,7 +50,8 @@ export class DiscoveredPeers {
   unreachable(view: NodeView, now: number): DiscoveredNode[] {
     const previous = this.#suspicions;
     this.#suspicions = new Map();
-    const [found, queried]: [DiscoveredNode[], DiscoveredPeer[]] = [[], []];
+    const found: DiscoveredNode[] = [];
+    const queried: DiscoveredPeer[] = [];
     for (const peer of outsiders(this.#discovery.peers(), view)) {
       if (!peer.isStranded && !this.#isClosed(peer, now)) continue;
       const node = { node: peer.nodeId, address: formatEndpoint(peer.endpoint) };

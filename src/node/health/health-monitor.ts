@@ -76,7 +76,8 @@ export class HealthMonitor implements Disposable {
   #sample(isRequested: boolean): void {
     if (this.#stop.signal.aborted) return;
     const { handle, contactWith, logger, jobs, reportFailure } = this.#options;
-    const [view, now] = [handle.view(), handle.now()];
+    const view = handle.view();
+    const now = handle.now();
     jobs.poll().catch((error: unknown) => reportFailure(error, 'observing queues and schedules'));
     const report = this.#observer.observe({
       view,

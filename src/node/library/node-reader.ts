@@ -56,7 +56,8 @@ class NonMemberSource implements ClusterSource {
   }
 
   picture(): ClusterState {
-    const [own, seen] = [this.#own.picture(), this.#watch.picture()];
+    const own = this.#own.picture();
+    const seen = this.#watch.picture();
     if (this.#combinedState === undefined || this.#parts?.[0] !== own || this.#parts[1] !== seen) {
       const { clusterId, leader, shardMap } = seen ?? own;
       this.#combinedState = reuseUnchanged(this.#combinedState, { ...own, clusterId, leader, shardMap });

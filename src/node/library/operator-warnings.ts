@@ -30,7 +30,8 @@ export function processWarningLogger(stopping?: AbortSignal): Logger {
       if ((level !== 'warn' && level !== 'error') || ROUTINE_EVENTS.includes(event)) return;
       if (stopping?.aborted === true && level === 'warn' && event !== 'stopped') return;
       const message = printable(String(text ?? `${event}: ${String(error)}`));
-      const [seen, condition] = [emitted.get(event) ?? new Set<string>(), message.replace(AMOUNTS, '#')];
+      const seen = emitted.get(event) ?? new Set<string>();
+      const condition = message.replace(AMOUNTS, '#');
       if (seen.has(condition) || seen.size >= WARNINGS_MAX) return;
       emitted.set(event, seen.add(condition));
       process.emitWarning(message, 'FunknodeWarning');

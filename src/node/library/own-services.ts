@@ -20,7 +20,8 @@ export class OwnServices {
   }
 
   async publish(tag: string, { host, port }: ServiceEndpoint, config: NodeConfig): Promise<void> {
-    const [before, endpoint] = [this.#endpoints.get(tag), { host, port }];
+    const before = this.#endpoints.get(tag);
+    const endpoint = { host, port };
     // Record it first, because the node may move before the call completes.
     this.#endpoints.set(tag, endpoint);
     try {

@@ -259,9 +259,12 @@ export class ShardOwner implements OwnedShards {
   /** Attaches again whenever a stream has ended. It rejects only if the first attachment fails. */
   async #run(onAttached: () => void): Promise<void> {
     const { signal: given, timeoutMs = 10_000 } = this.#options;
-    let [hasAttached, failures, failingSince] = [false, 0, this.now()];
+    let hasAttached = false;
+    let failures = 0;
+    let failingSince = this.now();
     const onLease = (): void => {
-      [hasAttached, failures] = [true, 0];
+      hasAttached = true;
+      failures = 0;
       onAttached();
     };
     while (!this.#closing.signal.aborted) {
@@ -315,7 +318,8 @@ export class ShardOwner implements OwnedShards {
       };
       const renew = (): void => {
         awaitResponse();
-        const [loadingShards, failingShards] = [this.#held.count(LOADING), this.#failingCount];
+        const loadingShards = this.#held.count(LOADING);
+        const failingShards = this.#failingCount;
         stream.write({ renew: { sentAtMs: this.#leaseClock(), loadingShards, failingShards } });
       };
       stream.on('data', (response: OwnResponse__Output) => {
@@ -368,7 +372,8 @@ export class ShardOwner implements OwnedShards {
     const acquired = groups.flatMap(({ shardCount, shards, epoch, states, other, resumed }) => {
       const from = other ? { ...toOwner(other), epoch: other.epoch as LogIndex } : undefined;
       return shards.map((shard) => {
-        const [slot, state] = [slotOf(held.layout, shard, shardCount) as ShardId, states[shard]];
+        const slot = slotOf(held.layout, shard, shardCount) as ShardId;
+        const state = states[shard];
         held.set(slot, this.#startsLoading ? LOADING : SERVING, epoch as LogIndex);
         if (state !== undefined) held.states.set(slot, state);
         return { slot, from, isResumed: resumed };
@@ -380,7 +385,8 @@ export class ShardOwner implements OwnedShards {
 
   /** Announces shards, in one event for each epoch. */
   #start(shards: readonly { slot: ShardId; from: FormerOwner | undefined; isResumed: boolean }[]): void {
-    const [events, { layout }] = [new Map<number, Started>(), this.#held];
+    const events = new Map<number, Started>();
+    const { layout } = this.#held;
     for (const { slot, from, isResumed } of shards) {
       const epoch = this.#held.epochOf(slot);
       const key = 2 * epoch + Number(isResumed);
@@ -399,7 +405,8 @@ export class ShardOwner implements OwnedShards {
       return (slots[i] ?? []).map(() => owner);
     });
     const shards = slots.flat();
-    const [epochs, deadline] = [shards.map((slot) => this.#held.epochOf(slot)), this.now() + timeoutMs];
+    const epochs = shards.map((slot) => this.#held.epochOf(slot));
+    const deadline = this.now() + timeoutMs;
     const { layout } = this.#held;
     const release = {
       kind: 'shardsReleasing',
@@ -443,7 +450,8 @@ export class ShardOwner implements OwnedShards {
   }
 
   #sendReleased(slots: readonly ShardId[], states: readonly ShardState[]): void {
-    const [stream, released] = [this.#stream, new GroupedShards(this.#held)];
+    const stream = this.#stream;
+    const released = new GroupedShards(this.#held);
     const stateOf = new Map(states.map(({ shard, bytes }) => [shard, bytes]));
     for (const slot of slots) released.add(slot, undefined, stateOf.get(slot));
     this.#forget(slots);

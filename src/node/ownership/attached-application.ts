@@ -298,7 +298,8 @@ class Attachment implements ApplicationListener {
 
   /** Tells the node what it would see for itself in an embedded application. */
   #reportRenewal({ loadingShards, failingShards: failing }: OwnRenew__Output, now: number): void {
-    const [{ loop }, last] = [this.#options, this.#renewal];
+    const { loop } = this.#options;
+    const last = this.#renewal;
     if (last === undefined) return;
     if (now - last.nextAt >= STALL_MS_MIN) loop.post({ kind: 'applicationStalled', ms: now - last.nextAt });
     if (loadingShards !== last.loadingShards || failing !== last.failingShards)
@@ -358,7 +359,8 @@ class Attachment implements ApplicationListener {
     const { loop, handle, keepsShards } = this.#options;
     if (this.#leaving !== undefined || !this.isOpen) return;
     if (this.#boot === undefined) return this.end(status);
-    const [since, { handover, releaseTimeMs }] = [handle.now(), loop.cluster];
+    const since = handle.now();
+    const { handover, releaseTimeMs } = loop.cluster;
     this.#leaving = { since, deadline: new HandoverDeadline(since, handover.ackTimeoutMs, releaseTimeMs), status };
     if (!keepsShards) loop.post({ kind: 'attachment', state: 'leaving' });
     this.#sync();
@@ -388,7 +390,8 @@ class Attachment implements ApplicationListener {
   /** The application stays attached until its shards have moved, because their state belongs to its boot ID. */
   #continueLeaving({ since, deadline, status }: Leaving): void {
     const { loop, handle, keepsShards } = this.#options;
-    const [now, { isMoving, hasHandedOver }] = [handle.now(), loop.cluster.handover];
+    const now = handle.now();
+    const { isMoving, hasHandedOver } = loop.cluster.handover;
     if (isMoving || this.#held.count(RELEASING) > 0) deadline.onMoving(now);
     const isProposalLate = now >= since + PROPOSAL_MS;
     if (keepsShards || isProposalLate) this.#sendRelease(this.#held.list(SERVING));
@@ -419,7 +422,8 @@ class Attachment implements ApplicationListener {
   }
 
   #sendRelease(slots: readonly ShardId[], call?: ReleaseCall): void {
-    const [held, { loop, handle }] = [this.#held, this.#options];
+    const held = this.#held;
+    const { loop, handle } = this.#options;
     if (slots.length === 0) return;
     const now = handle.now();
     const { version = 0, deadlineMs = now + loop.cluster.releaseTimeMs, shards = [] } = call ?? {};
@@ -436,11 +440,14 @@ class Attachment implements ApplicationListener {
 
   /** Sends the next message with shards that the node serves and the application does not hold yet. */
   #sendAcquisitions(): void {
-    const [held, { cluster }] = [this.#held, this.#options.loop];
-    const [acquired, slots] = [new GroupedShards(held), slotCount(held.layout)];
+    const held = this.#held;
+    const { cluster } = this.#options.loop;
+    const acquired = new GroupedShards(held);
+    const slots = slotCount(held.layout);
     while (this.#nextSlot < slots && !acquired.isFull) {
       const slot = this.#nextSlot++ as ShardId;
-      const [epoch, status] = [cluster.serving(slot), held.statusOf(slot)];
+      const epoch = cluster.serving(slot);
+      const status = held.statusOf(slot);
       if (epoch === undefined || status === SERVING || status === RELEASING) continue;
       const started = this.#startedUnder(slot, epoch);
       held.set(slot, SERVING, epoch);

@@ -75,7 +75,8 @@ export class HeldShards {
 
   /** Switches to another layout. The slots that it lacks, or uses for other shards, must no longer be held. */
   renumber(layout: ShardLayout): void {
-    const [status, epochs] = [this.#status, this.#epochs];
+    const status = this.#status;
+    const epochs = this.#epochs;
     this.#status = new Uint8Array(slotCount(layout));
     this.#epochs = new Float64Array(slotCount(layout));
     this.#status.set(status.subarray(0, slotCount(layout)));
@@ -111,7 +112,8 @@ export class GroupedShards {
       this.#bytes = 0;
     }
     const { shardCount, nextShardCount = 0 } = this.#held.layout;
-    const [epoch, isNext] = [this.#held.epochOf(slot), slot >= shardCount];
+    const epoch = this.#held.epochOf(slot);
+    const isNext = slot >= shardCount;
     const byKey = this.#groups.get(other) ?? new Map<number, Group>();
     const key = 4 * epoch + 2 * Number(isNext) + Number(resumed);
     let group = byKey.get(key);

@@ -76,8 +76,10 @@ class Tenure {
       let isHeld = true;
       this.#holds += 1;
       return () => {
-        if (isHeld && --this.#holds === 0) this.#onFree?.();
+        if (!isHeld) return;
         isHeld = false;
+        this.#holds -= 1;
+        if (this.#holds === 0) this.#onFree?.();
       };
     };
     // These are not enumerable, so an ownership can still be compared, logged and cloned as plain data.

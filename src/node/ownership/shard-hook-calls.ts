@@ -162,7 +162,8 @@ export class ShardHookCalls {
 
   #release(event: ReleasingEvent): void {
     if (this.#hooks.onRelease === undefined) return;
-    const [controller, isStale] = [new AbortController(), event.isCleanUp === true];
+    const controller = new AbortController();
+    const isStale = event.isCleanUp === true;
     const release: Release = { ...event, controller, isStale, served: new Set(), settled: Promise.resolve() };
     const { version } = event;
     release.settled = this.#callRelease(event, release).then(
@@ -251,11 +252,10 @@ export class ShardHookCalls {
     }
     // During a resize, neither set waits for the other.
     const shards = event.shards.map((shard, i) => ({ shard, from: event.from[i] }));
-    for (const isNext of [false, true])
-      this.#startAcquisition(
-        event,
-        shards.filter(({ shard }) => shard >= layout.shardCount === isNext),
-      );
+    const current = shards.filter(({ shard }) => shard < layout.shardCount);
+    const next = shards.filter(({ shard }) => shard >= layout.shardCount);
+    this.#startAcquisition(event, current);
+    this.#startAcquisition(event, next);
   }
 
   #startAcquisition(event: StartedEvent, shards: Acquisition['shards']): void {
@@ -346,7 +346,8 @@ export class ShardHookCalls {
 
 /** Returns a release that nobody waits for. It lets the application discard shards that it no longer has. */
 export function cleanUpEvent(slots: Slots, epochOf: (slot: ShardId) => LogIndex, now: number): ReleasingEvent {
-  const [epochs, to] = [slots.shards.map(epochOf), slots.shards.map(() => undefined)];
+  const epochs = slots.shards.map(epochOf);
+  const to = slots.shards.map(() => undefined);
   return {
     kind: 'shardsReleasing',
     ...slots,

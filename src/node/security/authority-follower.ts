@@ -136,7 +136,8 @@ export class AuthorityFollower implements Disposable {
     onRefused?.(undefined);
     onRead?.(auth);
     if (renewal === undefined) return;
-    const [{ identity }, { exchange }] = [security, auth];
+    const { identity } = security;
+    const { exchange } = auth;
     const { certificate, authorities } = identity.material;
     const signer = signerOf(certificate, exchange === undefined ? authorities : [exchange.former, exchange.next]);
     // The store may have been restored from a backup of a cluster with different CAs.

@@ -111,7 +111,8 @@ export class CertificateRenewal implements Disposable {
     const { security, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#deps;
     const { certificate } = security.identity.material;
     const { validFrom, validTo } = new X509Certificate(certificate);
-    const [issuedAt, endsAt] = [Date.parse(validFrom) + BACKDATE_MS, Date.parse(validTo)];
+    const issuedAt = Date.parse(validFrom) + BACKDATE_MS;
+    const endsAt = Date.parse(validTo);
     // A certificate that is not valid yet was issued while the clock was ahead, and other nodes reject it. However, if
     // the CA is not valid yet either, then the current clock is behind.
     const { signing } = security.keys;
@@ -138,7 +139,8 @@ export class CertificateRenewal implements Disposable {
   async #obtainCertificate(): Promise<Pick<TlsMaterial, 'certificate' | 'key'>> {
     const { security, config, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#deps;
     const identity = parseCertificateIdentity(security.identity.material.certificate);
-    const [authority, signer] = [security.keys.signing, this.#signer];
+    const authority = security.keys.signing;
+    const signer = this.#signer;
     if (authority !== undefined && identity !== undefined)
       return ownCertificate(authority, identity, { config: config(), now: now(), lifeMs });
     const isWanted = ({ material }: IssuedCertificate): boolean =>

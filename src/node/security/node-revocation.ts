@@ -60,7 +60,8 @@ export class NodeRevocation implements MembershipChanges {
       const { handle, store, isExcluded } = this.#deps;
       const { auth } = store;
       const member = handle.view().members.find(({ name, memberId }) => name === node && memberId !== undefined);
-      const [plans, holder] = [this.#plans(auth), member && this.#holder(member)];
+      const plans = this.#plans(auth);
+      const holder = member && this.#holder(member);
       const steps = plans.revokeKey?.(namedKey(node) ?? '', by) ?? [];
       // A retry completes a removal that was interrupted before the revocation.
       const records = this.#isBuiltInCa ? auth.shutOut : storedRevocations(auth.shutOut);

@@ -87,7 +87,8 @@ export class RevocationList {
   }
 
   #save(next: Saved): void {
-    const [path, text] = [this.#path, JSON.stringify(next)];
+    const path = this.#path;
+    const text = JSON.stringify(next);
     if (isDeepStrictEqual(next, this.#saved)) return;
     this.#saved = next;
     if (path === undefined) return;

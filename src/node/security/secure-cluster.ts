@@ -47,7 +47,8 @@ export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
     const { leader, id } = handle.view();
     // With user-supplied certificates, every voter runs this code, so restrict the work to the leader.
     const isWanted = cluster.security.isUnfinished ? leader !== undefined : leader === id;
-    if (isInProgress || isStopped || !isWanted || (isPrepared && identity.plain !== 'refused')) return;
+    const awaitsOtherNodes = isPrepared && identity.plain !== 'refused';
+    if (isInProgress || isStopped || !isWanted || awaitsOtherNodes) return;
     isInProgress = true;
     const isLast = identity.plain === 'refused';
     const work = async (): Promise<void> => {
@@ -61,8 +62,9 @@ export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
     work().catch((error: unknown) => {
       isInProgress = false;
       if (isStopped) return;
+      failures += 1;
       // An election or a stop interrupts one attempt, which needs no operator.
-      logger.log(++failures === 1 ? 'info' : 'warn', 'security', {
+      logger.log(failures === 1 ? 'info' : 'warn', 'security', {
         text: `the cluster is not secured yet: ${String(error)}`,
       });
       timer = setTimeout(check, RETRY_MS).unref();

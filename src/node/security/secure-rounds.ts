@@ -98,7 +98,8 @@ export class SecureRounds implements Securing, Disposable {
       for (const done of this.#waiting) done();
       this.#waiting.clear();
     }
-    const [node, { identity }] = [this.#node, this.#options];
+    const node = this.#node;
+    const { identity } = this.#options;
     const { plain } = identity;
     if (node === undefined || this.#isAdvancing || plain === 'refused') return;
     const view = node.handle.view();

@@ -249,7 +249,8 @@ export class SecuredNode implements AsyncDisposable {
   #announceCertificate(handle: Pick<NodeHandle, 'setTags'>): void {
     let announced: readonly [TlsMaterial, number] | undefined;
     this.#announce = () => {
-      const [{ material }, { validAt }] = [this.identity, this.#revoked];
+      const { material } = this.identity;
+      const { validAt } = this.#revoked;
       if (material === announced?.[0] && validAt === announced[1]) return;
       announced = [material, validAt];
       handle.setTags(certificateTags(material, validAt)).catch((error: unknown) => {

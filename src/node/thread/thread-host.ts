@@ -75,7 +75,8 @@ export class ThreadHost {
     this.#handle = handle;
     this.#node = node;
     serveSyncCalls(this.#ports.questions, this.#ports.memory.words, (syncRequest) => this.#answer(handle, syncRequest));
-    const [{ dataDir, identity }, words] = [node, new Int32Array(this.#ports.memory.words)];
+    const { dataDir, identity } = node;
+    const words = new Int32Array(this.#ports.memory.words);
     Atomics.store(words, WORD_IDENTITY, identity?.version ?? 0);
     identity?.onChange(() => {
       Atomics.store(words, WORD_IDENTITY, identity.version);

@@ -58,11 +58,9 @@ export async function claimItems(
   const reads: StoreOperation[] = [];
   const writes: StoreOperation[] = [];
   const planned = chosen.map(({ item: { id, createRevision }, previous, maxAttempts, seat }): PlannedClaim => {
-    const [item, taken, logKey] = [
-      encodeText(keys.items + id),
-      encodeText(keys.taken + id),
-      encodeText(keys.attempts + id),
-    ];
+    const item = encodeText(keys.items + id);
+    const taken = encodeText(keys.taken + id);
+    const logKey = encodeText(keys.attempts + id);
     const finalError = finalErrorOf(previous.log, maxAttempts);
     const log = finalError === undefined ? claimedLog(previous.log) : previous.log;
     compares.push(created(taken, 0), created(item, createRevision), unchanged(logKey, previous.kv?.modRevision ?? 0));
@@ -105,7 +103,8 @@ export async function undoClaim(
   keys: QueueKeys,
   { id, token, session, previous: { kv } }: Pick<Claim, 'id' | 'token' | 'session' | 'previous'>,
 ): Promise<Revision> {
-  const [taken, log] = [keys.taken + id, keys.attempts + id];
+  const taken = keys.taken + id;
+  const log = keys.attempts + id;
   const operations = [deleting(taken), kv === undefined ? deleting(log) : putting(log, kv.value)];
   const write = { compares: isLatestClaim(keys, id, token), operations, subject: taken };
   // If the store rejects the write, the attempt remains counted.

@@ -315,7 +315,8 @@ export class QueueDispatcher {
     const count = Math.min(free.length, this.#claimsMax);
     for (const consumer of from) if (consumers.push(consumer) >= count) break;
     const items = free.slice(0, consumers.length);
-    const [chosenAt, sentAt] = [view.revision, this.#context.clocks.monotonic()];
+    const chosenAt = view.revision;
+    const sentAt = this.#context.clocks.monotonic();
     const expectsLogs = this.#sizes.bytes > LARGE_ITEM_BYTES && this.#sizes.isMeasured;
     const readsLogs = items.some(({ hasLog, log }) => log === undefined && (hasLog || expectsLogs));
     if (readsLogs) await readLogs(this.#context, this.#keys, items);
@@ -340,7 +341,8 @@ export class QueueDispatcher {
       this.#await(claimed.revision);
       // With a current view, the next claim can share a transaction with these items' acknowledgements.
       if (looksAhead) await this.#catchUp(view);
-      const [writeMs, unserved] = [this.#context.clocks.monotonic() - sentAt, this.#consumers.size - chosen.length];
+      const writeMs = this.#context.clocks.monotonic() - sentAt;
+      const unserved = this.#consumers.size - chosen.length;
       const starts = claimed.claims.map((claim, at) => claim && this.#deliver(claim, consumers[at] as Consumer));
       // The additional turn lets the last job ask for its next item, if it is short.
       await Promise.all([...starts, this.#pacer.turn()]);

@@ -164,7 +164,9 @@ export class QueueProducer {
   #batchOf(candidates: readonly Pending[]): Batch {
     const { operations, starts }: Batch = { operations: [], starts: [] };
     const ids = new Set<string>();
-    let [bytes, rank, lastId] = [0, 0, ''];
+    let bytes = 0;
+    let rank = 0;
+    let lastId = '';
     for (const { item, turn } of candidates) {
       if (!turn.isFirst || starts.length >= this.#batchItemsMax) break;
       if (ids.has(item.id)) {

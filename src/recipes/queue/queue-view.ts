@@ -148,10 +148,13 @@ export class QueueView {
 
   /** Appends the items of one write, whose events are in the order of its operations. */
   #append(kvs: readonly KeyValue[]): void {
-    let [hasRank, lastId] = [false, ''];
+    let hasRank = false;
+    let lastId = '';
     for (const kv of kvs) {
-      const [id, bytes] = [itemIdFromKey(kv, this.#keys.items), kv.value.length];
-      [hasRank, lastId] = [hasRank || id < lastId, id];
+      const id = itemIdFromKey(kv, this.#keys.items);
+      const bytes = kv.value.length;
+      hasRank = hasRank || id < lastId;
+      lastId = id;
       const hasLog = hasRank || bytes > LARGE_ITEM_BYTES;
       this.#items.set(id, { id, createRevision: kv.createRevision, bytes, hasLog, log: undefined });
     }

@@ -304,7 +304,8 @@ export class ScheduleKeys {
 
   #parseFailed(at: number, text: string): FailedRun {
     const { state, attempts, error } = parseDetails(text);
-    const [failedKey, requestKey] = [this.#failedKey(at), this.#requestKey(at)];
+    const failedKey = this.#failedKey(at);
+    const requestKey = this.#requestKey(at);
     return {
       at: new Date(at),
       state: state === 'aborted' ? state : 'failed',

@@ -165,7 +165,8 @@ export class EtcdProgress {
     if (attempt.leftBehindMs !== undefined)
       attempt.leftBehindMs = isArriving || this.#answered.has(member) ? undefined : attempt.leftBehindMs + passedMs;
     const isLeftBehind = (attempt.leftBehindMs ?? 0) >= LEFT_BEHIND_MS;
-    if (isMoving || (attempt.uploadMs > 0 && member.failure === undefined && !isLeftBehind)) {
+    const mayBeUploading = attempt.uploadMs > 0 && member.failure === undefined && !isLeftBehind;
+    if (isMoving || mayBeUploading) {
       if (!isMoving && this.#silentMs >= PROBE_AFTER_MS) call.onSilentUpload?.();
       attempt.stalledMs = 0;
       attempt.hasProgressed = true;

@@ -145,7 +145,8 @@ export class FlowControl<T extends Call> {
       // The limits apply when a request is started. It is then filled, because a larger batch is more efficient.
       const isAllowed = charges.length === 0 ? allows(charge) : charge.window.isOpen;
       if (!isAllowed || combine?.(call, charge.bytes) === false) {
-        if (charges.length > 0 && ++misfits === MISFITS_MAX) break;
+        if (charges.length > 0) misfits += 1;
+        if (misfits === MISFITS_MAX) break;
         continue;
       }
       charges.push(apply(charge));

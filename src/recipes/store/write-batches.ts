@@ -161,7 +161,8 @@ export class WriteBatches {
 /** Returns a function that adds a write to a new batch, or returns false if it does not fit. */
 function newBatch(): Combine<Pending> {
   const subjects = new Set<string | undefined>();
-  let [allParts, allBytes] = [0, 0];
+  let allParts = 0;
+  let allBytes = 0;
   return ({ write: { subject, compares, operations } }, bytes) => {
     const parts = Math.max(compares.length, operations.length);
     const mayShare = subject !== undefined && !subjects.has(undefined) && !subjects.has(subject);

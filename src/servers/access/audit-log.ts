@@ -68,7 +68,10 @@ export class AuditLog {
   #write({ at, ...record }: AuditRecord): void {
     const { file, logger } = this.#options;
     const second = Math.floor(at / 1_000);
-    if (second !== this.#second) [this.#second, this.#linesInSecond] = [second, 0];
+    if (second !== this.#second) {
+      this.#second = second;
+      this.#linesInSecond = 0;
+    }
     this.#linesInSecond += 1;
     if (this.#linesInSecond > LINES_PER_SECOND) {
       this.#unwritten += 1;

@@ -67,7 +67,8 @@ class Coverage {
   includes(range: KeyRange): boolean {
     const requested = toSpan(range);
     // Find the last span that starts at or before the key.
-    let [low, high] = [0, this.#spans.length];
+    let low = 0;
+    let high = this.#spans.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (compareBytes((this.#spans[middle] as Span).from, requested.from) <= 0) low = middle + 1;

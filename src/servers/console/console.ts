@@ -219,7 +219,8 @@ export class Console {
    */
   async #events(request: IncomingMessage): Promise<object> {
     const query = parseQuery(request);
-    const [since, limit] = [parseNumberParam(query, 'since'), parseNumberParam(query, 'limit')];
+    const since = parseNumberParam(query, 'since');
+    const limit = parseNumberParam(query, 'limit');
     const asker = { access: this.#access, caller: this.#callerOf(request) };
     const from = since === 0 ? 0 : this.#options.wall() - since;
     return { events: await queryEventHistory(this.#options.history, asker, { from, kinds: [], limit }) };
@@ -243,7 +244,8 @@ export class Console {
   /** Long-polls until a key with the given prefix changes, for example `?under=shop/&after=17`. */
   async #changed(request: IncomingMessage, response: ServerResponse): Promise<{ readonly changed: boolean }> {
     const query = parseQuery(request);
-    const [prefix, after] = [query.get('under') ?? '', parseNumberParam(query, 'after')];
+    const prefix = query.get('under') ?? '';
+    const after = parseNumberParam(query, 'after');
     const gone = new AbortController();
     onClientDisconnect(response, () => gone.abort());
     const store = this.#options.storeFor(this.#callerOf(request));

@@ -151,7 +151,8 @@ export class Discovery implements AsyncDisposable {
     const links = this.#links === undefined ? undefined : await this.#open(on);
     // `stop` may have been called in the meantime.
     if (this.#isStopping()) return await links?.close();
-    const [left, before] = [this.#links, this.#announcement];
+    const left = this.#links;
+    const before = this.#announcement;
     this.#links = links;
     this.#on = on;
     this.#schedule = undefined;
@@ -473,7 +474,9 @@ export class Discovery implements AsyncDisposable {
   /** Moves the node if its peers are on another network. Otherwise, it ends the first search. */
   async #chooseNetwork(): Promise<void> {
     if (this.#isMoving || this.#isStopping()) return;
-    const [{ nodeId, goTo }, current, now] = [this.#options, this.#on.address, performance.now()];
+    const { nodeId, goTo } = this.#options;
+    const current = this.#on.address;
+    const now = performance.now();
     const alternatives = this.#others.isEmpty ? [] : (this.#options.alternatives?.() ?? []);
     const isRelevant = alternatives.length > 0 || !(this.#searched || this.#others.isEmpty);
     const sightings = isRelevant ? this.#others.sightings(this.#on, this.#table, now) : [];

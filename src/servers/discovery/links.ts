@@ -153,7 +153,8 @@ export function isOwnAddress(address: string, { interfaces }: MachineInterfaces)
  * prefix length, scope and flags in hexadecimal, followed by the name.
  */
 export function parseTentativeAddresses(table: string): Set<string> {
-  const [TENTATIVE, FAILED] = [0x40, 0x08];
+  const TENTATIVE = 0x40;
+  const FAILED = 0x08;
   const unsettled = table
     .split('\n')
     .map((line) => line.trim().split(/\s+/))

@@ -222,7 +222,8 @@ export class MdnsSocket implements AsyncDisposable {
   /** Sends a unicast response to a legacy query, echoing its ID and questions. */
   respondTo(from: RemoteInfo, id: number, questions: readonly Question[], reply: Reply): void {
     this.#noteLabels(questions, [...reply.answers, ...reply.additionals]);
-    const [answers, additionals] = [reply.answers.map(toPacket), reply.additionals.map(toPacket)];
+    const answers = reply.answers.map(toPacket);
+    const additionals = reply.additionals.map(toPacket);
     const packet = { id, questions, answers, additionals } as unknown as makeMdns.ResponseOutgoingPacket;
     this.#mdns.respond(packet, from);
   }

@@ -117,7 +117,8 @@ export function offerName({ clusterName, nodeId }: Identity): string {
 
 /** Returns the node that a question offers, if it belongs to this cluster. */
 export function parseOffer(name: string, clusterName: string): string | undefined {
-  const [label, prefix] = [labelOf(name), `${clusterName}_move_`];
+  const label = labelOf(name);
+  const prefix = `${clusterName}_move_`;
   return label?.startsWith(prefix) === true ? label.slice(prefix.length) : undefined;
 }
 

@@ -114,7 +114,8 @@ export class SerfDiscover implements AsyncDisposable {
   #sendQuery(): void {
     if (this.#stopping !== undefined) return;
     this.#querier?.query([{ name: serfService(this.#options.name), type: 'PTR' }]);
-    const [at, next] = [POLLS_MS[this.#polls], POLLS_MS[this.#polls + 1]];
+    const at = POLLS_MS[this.#polls];
+    const next = POLLS_MS[this.#polls + 1];
     this.#polls += 1;
     this.#poll = setTimeout(() => this.#sendQuery(), at === undefined || next === undefined ? POLL_MS : next - at);
   }

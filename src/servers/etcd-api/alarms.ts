@@ -8,7 +8,8 @@ import { isShortOfSpace } from '../../model/health/store-problem.ts';
 import { etcdIdOf } from './reply-header.ts';
 
 export function activeAlarms(handle: NodeHandle): readonly Alarm[] {
-  const [{ id, room }, { kv }] = [handle.view(), handle.stats()];
+  const { id, room } = handle.view();
+  const { kv } = handle.stats();
   const { alarms: raised = [] } = kv;
   if (room !== 'full' && !isShortOfSpace(kv)) return raised;
   const own: Alarm = { type: 'NOSPACE', memberId: etcdIdOf(id) };

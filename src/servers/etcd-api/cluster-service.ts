@@ -63,7 +63,8 @@ export function clusterService(context: ServiceContext): Service {
         return refuse(`no known node has the address ${peerURLs.join(', ')}: ${advice}`);
       }
       await handle.addNode(node);
-      const [ID, current] = [etcdIdOf(node), reply()];
+      const ID = etcdIdOf(node);
+      const current = reply();
       const added = current.members.find((member) => member.ID === ID);
       if (added !== undefined) return { ...current, member: added };
       // As in etcd, a member that has not started yet has no name.

@@ -70,7 +70,8 @@ function* encodeParts(batch: Batch, partBytes: number, parts: ChunkedPart[]): St
     const next = from < list.length ? list.read(from, 1, 1)[0] : undefined;
     if (next === undefined || (partSize >= partBytes && next.kv.modRevision !== last)) {
       parts.push({ revision: next === undefined ? batch.revision : last, chunks });
-      [chunks, partSize] = [[], 0];
+      chunks = [];
+      partSize = 0;
     }
     yield;
   }

@@ -123,7 +123,8 @@ export class WatchReplies {
       // skip any unsent events.
       const last = next === undefined ? revision : event.kv.modRevision;
       parts.push({ revision: last, size, events: encoded, reply: undefined });
-      [encoded, size] = [[], 0];
+      encoded = [];
+      size = 0;
     }
     return parts;
   }

@@ -51,7 +51,8 @@ export class CallServer implements Disposable {
     const { handle, logger, store, access = OPEN_ACCESS, identity, issuer, attachApplication } = options;
     const { history, reload, manageEntities, probePeers, securing, reportFailure } = options;
     const protos = loadProtos();
-    const [forwarder, counts] = [new LeaderForwarder(handle, identity), this.#counts];
+    const forwarder = new LeaderForwarder(handle, identity);
+    const counts = this.#counts;
     const parts = {
       handle,
       forwarder,

@@ -186,7 +186,8 @@ export function explainUnreachable(
   tags: ReadonlyMap<string, string> | undefined,
 ): string | undefined {
   const management = tags && managementEndpoint(tags);
-  const [theirs, ours] = [parseEndpoint(tags?.get(TAG_EP_SERF) ?? ''), endpoints.get(TAG_EP_SERF)];
+  const theirs = parseEndpoint(tags?.get(TAG_EP_SERF) ?? '');
+  const ours = endpoints.get(TAG_EP_SERF);
   if (management === undefined || !isLoopback(management.host)) return undefined;
   if (theirs === undefined || isLoopback(theirs.host) || theirs.host === ours?.host) return undefined;
   return (

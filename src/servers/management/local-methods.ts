@@ -50,7 +50,8 @@ export class LocalMethods {
 
   async #call({ method, request: fields, node, asker }: LocalCall): Promise<LocalAnswer> {
     const context = this.#context;
-    const [definition, handler] = [this.#definitions.get(method), this.#handlers.get(method)];
+    const definition = this.#definitions.get(method);
+    const handler = this.#handlers.get(method);
     if (definition === undefined || typeof handler !== 'function')
       return refused(status.UNIMPLEMENTED, `unknown method ${method}`);
     // HTTP allows more characters in a header than gRPC does in metadata.

@@ -186,7 +186,8 @@ class OwnerExchange {
       this.#refusal('not-forwardable', 'the body does not match its Content-Length');
     let unflushed = 0;
     const onFlushed = (): void => {
-      if (--unflushed > 0 || request.writableEnded || request.destroyed) return;
+      unflushed -= 1;
+      if (unflushed > 0 || request.writableEnded || request.destroyed) return;
       clearTimeout(this.#timer);
       stream.resume();
     };

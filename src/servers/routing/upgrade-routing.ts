@@ -134,7 +134,8 @@ function openTunnel(
     from.once('close', () => {
       to.unpipe(from);
       closeAfterSending(to);
-      if (--open > 0) return;
+      open -= 1;
+      if (open > 0) return;
       host.upgraded.delete(end);
       unsubscribe();
       clearTimeout(limit);

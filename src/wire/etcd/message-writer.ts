@@ -114,7 +114,8 @@ export class MessageWriter {
   #varint64(low: number, high: number): void {
     if (high < 0x20_0000) return this.#varint(high * TWO_32 + low);
     const parts: number[] = [];
-    let [lower, upper] = [low, high];
+    let lower = low;
+    let upper = high;
     while (upper > 0 || lower >= 0x80) {
       parts.push((lower & 0x7f) | 0x80);
       lower = ((lower >>> 7) | (upper << 25)) >>> 0;

@@ -67,8 +67,12 @@ function decodeRevision(bytes: Uint8Array): Revision {
 function* decodeChanges(bolt: BoltReader): Generator<StoreChange, void> {
   for (const entry of bolt.entries('key')) {
     const revision = decodeRevision(entry.key);
-    let [key, value, lease] = [EMPTY_BYTES, EMPTY_BYTES, NO_LEASE];
-    let [createRevision, modRevision, version] = [0, 0, 0];
+    let key = EMPTY_BYTES;
+    let value = EMPTY_BYTES;
+    let lease = NO_LEASE;
+    let createRevision = 0;
+    let modRevision = 0;
+    let version = 0;
     for (const reader = new FieldReader(entry.value); reader.next(); )
       if (reader.field === 1) key = reader.bytes();
       else if (reader.field === 2) createRevision = reader.int64();
@@ -88,7 +92,9 @@ function* decodeChanges(bolt: BoltReader): Generator<StoreChange, void> {
 }
 
 function decodeLease(bytes: Uint8Array): Lease {
-  let [id, ttlSeconds, remainingSeconds] = [NO_LEASE, 0, 0];
+  let id = NO_LEASE;
+  let ttlSeconds = 0;
+  let remainingSeconds = 0;
   for (const reader = new FieldReader(bytes); reader.next(); )
     if (reader.field === 1) id = reader.int64Text();
     else if (reader.field === 2) ttlSeconds = reader.int64();
@@ -118,7 +124,9 @@ function decodeRole(bytes: Uint8Array): AuthRole {
 }
 
 function decodePermission(bytes: Uint8Array): KeyPermission {
-  let [type, key, rangeEnd] = [0, EMPTY_BYTES, EMPTY_BYTES];
+  let type = 0;
+  let key = EMPTY_BYTES;
+  let rangeEnd = EMPTY_BYTES;
   for (const reader = new FieldReader(bytes); reader.next(); )
     if (reader.field === 1) type = reader.uint32();
     else if (reader.field === 2) key = reader.bytes();
@@ -180,7 +188,8 @@ function encodeRevision(main: Revision, sub: number, isDeletion = false): Uint8A
 
 function* encodeChanges(changes: Iterable<StoreChange>): Generator<BoltEntry, void> {
   const out = new MessageWriter();
-  let [main, sub] = [0, 0];
+  let main = 0;
+  let sub = 0;
   for (const change of changes) {
     sub = change.modRevision === main ? sub + 1 : 0;
     main = change.modRevision;

@@ -12,7 +12,8 @@ export function writeAlarm(out: ByteWriter, { type, memberId }: Alarm): void {
 
 /** Throws {@link DecodeError} if the data is malformed. */
 export function readAlarm(reader: ByteReader): Alarm {
-  const [type, memberId] = [ALARM_TYPES[reader.u8()], reader.text(MEMBER_ID_BYTES_MAX)];
+  const type = ALARM_TYPES[reader.u8()];
+  const memberId = reader.text(MEMBER_ID_BYTES_MAX);
   if (type === undefined || !/^\d+$/.test(memberId)) throw new DecodeError('an alarm is malformed');
   return { type, memberId };
 }

@@ -147,7 +147,8 @@ class SegmentList<Item> implements SizedList<Item> {
   read(from: number, countMax: number, bytesMax: number): Item[] {
     const items: Item[] = [];
     const end = Math.min(this.length, from + countMax);
-    for (let [at, bytes] = [from, 0]; at < end && bytes < bytesMax; at++) {
+    let bytes = 0;
+    for (let at = from; at < end && bytes < bytesMax; at++) {
       const item = this.#at(at);
       items.push(item);
       bytes += this.#codec.sizeOf(item);

@@ -169,11 +169,15 @@ export function writeToken(
 }
 
 export function readToken(reader: ByteReader): AccessToken {
-  const [id, secretHash, number] = [reader.text(), reader.text(), reader.u8()];
+  const id = reader.text();
+  const secretHash = reader.text();
+  const number = reader.u8();
   const role = NODE_KINDS[number - 1];
   if (number !== 0 && role === undefined) throw new DecodeError('unknown token purpose');
   const use: AccessToken['use'] = role === undefined ? { kind: 'login', user: reader.text() } : { kind: 'join', role };
-  const [endsAt, isForOneUse, authority] = [reader.varint(), reader.u8() === 1, reader.text()];
+  const endsAt = reader.varint();
+  const isForOneUse = reader.u8() === 1;
+  const authority = reader.text();
   return { id, secretHash, use, endsAt, isForOneUse, authority };
 }
 

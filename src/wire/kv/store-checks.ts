@@ -95,7 +95,8 @@ function collectWrites(branch: readonly StoreOperation[]): Writes | undefined {
   const puts = new Set<string>();
   for (const operation of branch) {
     if (operation.kind !== 'txn') continue;
-    const [success, failure] = [collectWrites(operation.success), collectWrites(operation.failure)];
+    const success = collectWrites(operation.success);
+    const failure = collectWrites(operation.failure);
     if (success === undefined || failure === undefined) return undefined;
     // Both branches may put the same key, because only one of them is executed.
     const inside = new Set([...success.puts, ...failure.puts]);
@@ -135,7 +136,8 @@ function merge(ranges: TextRange[]): TextRange[] {
 
 /** Returns whether the key is in one of the ranges, which must come from {@link merge}. */
 function isInRanges(ranges: readonly TextRange[], key: string): boolean {
-  let [low, high] = [0, ranges.length];
+  let low = 0;
+  let high = ranges.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if ((ranges[middle] as TextRange).from <= key) low = middle + 1;

@@ -61,7 +61,9 @@ export function readStoreOperation(reader: ByteReader, depth = 0, partsMax: numb
   switch (kind) {
     case PUT: {
       const flags = readFlags(reader, 3);
-      const [prevKv, ignoreValue, ignoreLease] = [(flags & 1) !== 0, (flags & 2) !== 0, (flags & 4) !== 0];
+      const prevKv = (flags & 1) !== 0;
+      const ignoreValue = (flags & 2) !== 0;
+      const ignoreLease = (flags & 4) !== 0;
       const lease = readLease(reader);
       return { kind: 'put', lease, key: reader.blob(), value: reader.blob(), prevKv, ignoreValue, ignoreLease };
     }
@@ -109,7 +111,8 @@ function readRange(reader: ByteReader): Extract<StoreOperation, { kind: 'range' 
   const rangeEnd = reader.blob();
   const limit = reader.varint();
   const flags = readFlags(reader, 2);
-  const [order, target] = [reader.u8(), TARGETS[reader.u8()]];
+  const order = reader.u8();
+  const target = TARGETS[reader.u8()];
   if (order >= ORDERS.length || target === undefined) throw new DecodeError('unknown sort order in a range request');
   return {
     kind: 'range',
@@ -154,7 +157,8 @@ function writeCompare(out: ByteWriter, compare: StoreCompare): void {
 }
 
 function readCompare(reader: ByteReader): StoreCompare {
-  const [target, relation] = [COMPARE_TARGETS[reader.u8()], RELATIONS[reader.u8()]];
+  const target = COMPARE_TARGETS[reader.u8()];
+  const relation = RELATIONS[reader.u8()];
   if (target === undefined || relation === undefined) throw new DecodeError('unknown key comparison');
   const key = reader.blob();
   const rangeEnd = reader.blob();

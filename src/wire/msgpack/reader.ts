@@ -297,7 +297,9 @@ export class MsgpackReader {
 
 /** The total size of each fixed-size value including its tag, indexed by tag. Other tags map to undefined. */
 const FIXED_SIZES: readonly (number | undefined)[] = Array.from({ length: 256 }, (_, tag) => {
-  if (tag < 0x80 || tag >= 0xe0 || tag === 0xc0 || tag === 0xc2 || tag === 0xc3) return 1;
+  const isFixint = tag < 0x80 || tag >= 0xe0;
+  const isNilOrBoolean = tag === 0xc0 || tag === 0xc2 || tag === 0xc3;
+  if (isFixint || isNilOrBoolean) return 1;
   if (tag === 0xca) return 5;
   if (tag === 0xcb) return 9;
   if (tag >= 0xcc && tag <= 0xcf) return 1 + 2 ** (tag - 0xcc);

@@ -459,12 +459,16 @@ function writeLoadReport(out: ByteWriter, { shardCount, spanMs, shards, loads }:
 }
 
 function readLoadReport(reader: ByteReader): LoadReport {
-  const [shardCount, spanMs, count] = [reader.varint(), reader.varint(), reader.varint()];
+  const shardCount = reader.varint();
+  const spanMs = reader.varint();
+  const count = reader.varint();
   if (shardCount > SHARD_COUNT_MAX || count > shardCount || spanMs < LOAD_SPAN_MS || spanMs > LOAD_SPAN_MS_MAX)
     throw new DecodeError('the size or the duration of a load report is out of bounds');
-  const [shards, loads] = [new Uint16Array(count), new Float64Array(count)];
+  const shards = new Uint16Array(count);
+  const loads = new Float64Array(count);
   for (let i = 0; i < count; i++) {
-    const [shard, load] = [reader.u16(), reader.f64()];
+    const shard = reader.u16();
+    const load = reader.f64();
     if (shard >= shardCount || !(load >= 0 && load <= LOAD_MAX))
       throw new DecodeError('a shard or its load is out of bounds');
     shards[i] = shard;

@@ -84,7 +84,9 @@ test('writes that are not awaited give the same results as sequential ones, desp
         const deleted = [...model.keys()].filter((one) => one.startsWith(target) && model.delete(one));
         return assert.equal((await client.delete({ prefix: target })).deleted, deleted.length);
       }
-      const [previous, isMissing, value] = [model.get(target), !model.has(other), `${at}`];
+      const previous = model.get(target);
+      const isMissing = !model.has(other);
+      const value = `${at}`;
       if (kind === 'put' || isMissing) model.set(target, value);
       if (kind === 'put') return assert.equal((await client.put(target, value)).prev?.text, previous);
       const missing = { key: other, target: 'version', relation: 'equal', operand: 0 } as const;

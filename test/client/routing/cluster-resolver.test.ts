@@ -303,7 +303,8 @@ describe('cluster:///ep.name', () => {
   });
 
   it('rejects a second source for the same authority until the first is unregistered', async () => {
-    const [first, second] = [new FakeSource(), new FakeSource()];
+    const first = new FakeSource();
+    const second = new FakeSource();
     const end = serveClusterScheme(first, { authority: 'taken' });
     open.push(end);
     assert.throws(() => serveClusterScheme(second, { authority: 'taken' }), SchemeTakenError);

@@ -320,7 +320,8 @@ describe('an owner that dies', () => {
   });
 
   it('causes an in-flight call to be retried only if its method is declared idempotent', async () => {
-    const [none, wait] = [[], ['/test.Echo/Wait']];
+    const none: string[] = [];
+    const wait = ['/test.Echo/Wait'];
     for (const [idempotent, headersFirst] of [
       [none, false],
       [wait, false],

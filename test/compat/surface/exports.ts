@@ -234,7 +234,8 @@ const typeIn = (name: string): string => name.split('.')[0] ?? '';
 export function findIncompatibility(name: string, before: string, after: string): string | undefined {
   // A class can replace an interface when it is used as a type.
   if (before === after || (before === 'interface' && after === 'class')) return undefined;
-  const [old, now] = [parseCall(before), parseCall(after)];
+  const old = parseCall(before);
+  const now = parseCall(after);
   if (old !== undefined && now !== undefined) return brokenCall(old, now);
   if (before.startsWith('?') && !after.startsWith('?')) return 'it must be given now';
   const isOutput = name.includes('.') && !INPUT.test(typeIn(name));

@@ -10,7 +10,9 @@ import type { NodeId } from '../../../src/model/ids.ts';
 import { decodeKvItem, encodeKvItem } from '../../../src/wire/kv/batch.ts';
 import { DrivenStore } from './driven-store.ts';
 
-const [reader, ann, passwordHash] = ['reader', 'ann', 'scrypt$salt$hash'];
+const reader = 'reader';
+const ann = 'ann';
+const passwordHash = 'scrypt$salt$hash';
 
 /** Applies a change, and returns `done` or the error message without etcd's prefix. */
 function change(store: DrivenStore, asked: AuthChange): string {

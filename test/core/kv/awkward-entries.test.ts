@@ -24,7 +24,9 @@ const SNAPSHOTS_OF_0_2_0: readonly number[] = [2394691818, 928434116];
 function applySeed(seed: number, replies: Set<string>): number {
   const random = new SeededRandom(seed);
   const entries = new AwkwardEntries(random);
-  const [leader, smallLeader, follower] = [new ReplicatedState(), new ReplicatedState(), new ReplicatedState()];
+  const leader = new ReplicatedState();
+  const smallLeader = new ReplicatedState();
+  const follower = new ReplicatedState();
   let restarted = new ReplicatedState();
   for (let at = 1; at <= ENTRIES; at++) {
     const entry = entries.next(leader.kv.revision);
@@ -35,7 +37,8 @@ function applySeed(seed: number, replies: Set<string>): number {
     follower.apply(entry);
     restarted.apply(entry);
     if (at % 25 === 0) {
-      const [meta, image] = [restarted.metaFor('c' as ClusterId), restarted.image(NO_SHARDS)];
+      const meta = restarted.metaFor('c' as ClusterId);
+      const image = restarted.image(NO_SHARDS);
       restarted = new ReplicatedState();
       restarted.restore(meta, image);
     }

@@ -55,8 +55,10 @@ export class AwkwardEntries {
   #command(): Command {
     // The leader enables the feature before it writes a pause.
     if (this.#index === 1) return { kind: 'feature', number: 2 };
-    const [holder, reason] = [this.#pick(NAMES).slice(0, 32), this.#pick(NAMES).slice(0, 32)];
-    const [timeMs, endsAt] = [this.#pick(INTEGERS), this.#pick(INTEGERS)];
+    const holder = this.#pick(NAMES).slice(0, 32);
+    const reason = this.#pick(NAMES).slice(0, 32);
+    const timeMs = this.#pick(INTEGERS);
+    const endsAt = this.#pick(INTEGERS);
     const member = `n${randomBelow(this.#random, 3)}@${'0'.repeat(16)}` as MemberId;
     return this.#pick<Command>([
       { kind: 'create', clusterName: holder, createdMs: timeMs, shardCount: endsAt },
@@ -84,7 +86,9 @@ export class AwkwardEntries {
       return { kind: 'openSession' };
     }
     if (kind < 84) return { kind: 'auth', change: this.#authChange() };
-    const [id, number, term] = [this.#pick(LEASES), this.#pick(INTEGERS), this.#pick([TERM, TERM, 2])];
+    const id = this.#pick(LEASES);
+    const number = this.#pick(INTEGERS);
+    const term = this.#pick([TERM, TERM, 2]);
     const limits = { revisions: this.#pick(INTEGERS), ageMs: this.#pick(INTEGERS), bytes: this.#pick(INTEGERS) };
     return this.#pick<KvItem>([
       { kind: 'grantLease', id, ttlSeconds: number },
@@ -98,7 +102,9 @@ export class AwkwardEntries {
   }
 
   #authChange(): AuthChange {
-    const [user, role, endsAt] = [this.#pick(NAMES), this.#pick(NAMES), this.#pick(INTEGERS)];
+    const user = this.#pick(NAMES);
+    const role = this.#pick(NAMES);
+    const endsAt = this.#pick(INTEGERS);
     const use = { kind: 'login', user } as const;
     return this.#pick<AuthChange>([
       { kind: this.#pick(['addUser', 'setPassword'] as const), user, passwordHash: role },

@@ -87,7 +87,8 @@ export class DrivenStore {
 }
 
 function seeEvents(watch: SeenWatch, { events, revision }: Extract<WatchOutcome, { kind: 'events' }>): void {
-  const [first, last] = [events.at(0), events.at(-1)];
+  const first = events.at(0);
+  const last = events.at(-1);
   assert(first !== undefined && last !== undefined, 'an output has events');
   assert(first.kv.modRevision > (watch.revisions.at(-1) ?? 0), 'no revision is split, repeated or out of order');
   assert(last.kv.modRevision <= revision);

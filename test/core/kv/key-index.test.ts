@@ -49,7 +49,8 @@ test('keys are found, counted and listed in order, regardless of their common pr
     const sorted = [...addresses.keys()].sort();
     assert.equal(index.live, sorted.length);
     for (let i = 0; i < 50; i++) {
-      const [from, end] = [randomKey(random), i % 5 === 0 ? undefined : randomKey(random)];
+      const from = randomKey(random);
+      const end = i % 5 === 0 ? undefined : randomKey(random);
       const expected = sorted.filter((name) => name >= from && (end === undefined || name < end));
       const found: number[] = [];
       index.visit(

@@ -87,8 +87,10 @@ function randomItem(below: (limit: number) => number, revision: number): KvItem 
 describe('a write in steps', () => {
   it('has the same replies, events and state as a write in one step, and is invisible until it is complete', () => {
     const random = new SeededRandom(30);
-    const [whole, sliced] = [new Kv(), new Kv()];
-    const [expected, seen] = [new Map<number, KvEvent[]>(), new Map<number, KvEvent[]>()];
+    const whole = new Kv();
+    const sliced = new Kv();
+    const expected = new Map<number, KvEvent[]>();
+    const seen = new Map<number, KvEvent[]>();
     for (const kv of [whole, sliced]) {
       apply(kv, HISTORY);
       kv.watchers.open(1, { ...ALL, startRevision: 0, prevKv: true });

@@ -216,7 +216,8 @@ function within(keys: Keys, range: KeyRange): KeyValue[] {
 }
 
 function isIn({ key, rangeEnd }: KeyRange, name: string): boolean {
-  const [from, end] = [binaryText(key), binaryText(rangeEnd)];
+  const from = binaryText(key);
+  const end = binaryText(rangeEnd);
   return end === '' ? name === from : name >= from && (end === '\0' || name < end);
 }
 

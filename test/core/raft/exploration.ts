@@ -124,7 +124,8 @@ class Exploration {
       level = next;
     }
     const states = this.#parents.length;
-    const [led, committed] = [this.#led, this.#committed];
+    const led = this.#led;
+    const committed = this.#committed;
     return { states, lives: this.#lives.size, depth, isExhausted: !this.#isCut, led, committed };
   }
 
@@ -332,7 +333,8 @@ function committedOf(text: string): { readonly entry: string; readonly term: num
 function mismatch(one: readonly string[], other: readonly string[]): string | undefined {
   let isEqual = false;
   for (let i = Math.min(one.length, other.length) - 1; i >= 0; i--) {
-    const [a, b] = [one[i] as string, other[i] as string];
+    const a = one[i] as string;
+    const b = other[i] as string;
     const isSameTerm = a.slice(0, a.indexOf('.')) === b.slice(0, b.indexOf('.'));
     if (a !== b && (isEqual || isSameTerm)) return `hold different entries at ${i + 1}`;
     isEqual ||= a === b;

@@ -135,7 +135,8 @@ describe('I-24: read limits', () => {
     core.receive(N3, { kind: 'readIndexReq', term: 2 as Term, id: 7 });
     assert.equal(core.takeKind('readIndexResp')[0]?.message.ok, false);
     const leader = leading();
-    const [local, waiting] = [read(leader), leader.propose('a')];
+    const local = read(leader);
+    const waiting = leader.propose('a');
     leader.heartbeat(N3, 3);
     assert.deepEqual([codeOf(leader, local), codeOf(leader, waiting)], ['NOT_LEADER', 'unknown']);
   });

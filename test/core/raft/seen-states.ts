@@ -19,7 +19,8 @@ export class SeenStates {
     const [a, b] = hashOf(numbers);
     const slots = this.#slots;
     for (let slot = a & this.#mask; ; slot = (slot + 1) & this.#mask) {
-      const [x, y] = [slots[2 * slot], slots[2 * slot + 1]];
+      const x = slots[2 * slot];
+      const y = slots[2 * slot + 1];
       if (x === a && y === b) return false;
       if (x !== 0 || y !== 0) continue;
       slots[2 * slot] = a;
@@ -31,7 +32,8 @@ export class SeenStates {
 
 /** Computes two hashes with MurmurHash3's mixing function (Appleby) and different seeds. They are never both 0. */
 function hashOf(numbers: readonly number[]): [number, number] {
-  let [a, b] = [0x2f0b4a47, 0x1b873593];
+  let a = 0x2f0b4a47;
+  let b = 0x1b873593;
   for (const number of numbers) {
     a = mixed(a, Math.imul(number, 0xcc9e2d51 | 0));
     b = mixed(b, Math.imul(number ^ 0x5bd1e995, 0x85ebca6b | 0));

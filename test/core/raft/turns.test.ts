@@ -163,7 +163,8 @@ describe('a node that steps down or stops', () => {
 
   it('11.6: completes pending requests and stops writing after a failed write', () => {
     const core = leading();
-    const [proposed, asked] = [core.propose('a'), read(core)];
+    const proposed = core.propose('a');
+    const asked = read(core);
     core.input({ kind: 'persistFailed', reason: 'EIO' });
     assert.deepEqual(
       [codeOf(core, proposed), codeOf(core, asked), core.raft.role],

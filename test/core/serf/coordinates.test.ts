@@ -106,7 +106,8 @@ describe('network coordinates', () => {
   });
 
   it('use the median of the last three round trips, so that a single slow one has no effect', () => {
-    const [calm, shaken] = [fresh(), fresh()];
+    const calm = fresh();
+    const shaken = fresh();
     for (const one of [calm, shaken]) for (let i = 0; i < 30; i++) one.learn('peer', at(0.01), 0.01);
     calm.learn('peer', at(0.01), 0.01);
     shaken.learn('peer', at(0.01), 5);

@@ -13,7 +13,8 @@ import { SerfWorld, type SerfNode } from './world.ts';
 const K1 = new Uint8Array(16).fill(1);
 const K2 = new Uint8Array(32).fill(2);
 const K3 = new Uint8Array(24).fill(3);
-const [B1, B2] = [encodeBase64(K1), encodeBase64(K2)];
+const B1 = encodeBase64(K1);
+const B2 = encodeBase64(K2);
 
 function outcomeOf(net: SerfWorld, node: SerfNode, operation: KeyOperation, key?: string): unknown {
   const request = { kind: 'keys', operation, ...(key === undefined ? {} : { key }) } as const;

@@ -293,12 +293,14 @@ describe('a leave (G-7)', () => {
     network.grow(5);
     for (const one of network.nodes) network.join(one, node(network, 1));
     network.run(5 * SECOND);
-    const [helper, leaver] = [node(network, 4), node(network, 5)];
+    const helper = node(network, 4);
+    const leaver = node(network, 5);
     const request = network.leave(leaver);
     assert.ok(network.runUntil(() => leaver.replies.has(request), { limitMs: 6 * SECOND }) !== undefined);
     for (const one of [leaver, helper]) network.kill(one);
     network.run(3 * SECOND);
-    const [helperAgain, again] = [network.start(4), network.start(5)];
+    const helperAgain = network.start(4);
+    const again = network.start(5);
     network.join(again, helperAgain);
     network.run(SECOND);
     network.join(helperAgain, node(network, 1));

@@ -12,7 +12,7 @@ function networks(...texts: readonly string[]): NonNullable<ReturnType<typeof pa
 
 describe('a network', () => {
   it('contains the addresses that share its prefix', () => {
-    const [tens] = [networks('10.0.0.0/8')];
+    const tens = networks('10.0.0.0/8');
     assert.ok(isHostIn('10.255.1.2', tens) && !isHostIn('11.0.0.1', tens));
     const part = networks('192.168.4.0/22');
     assert.ok(isHostIn('192.168.7.255', part) && !isHostIn('192.168.8.0', part) && !isHostIn('192.168.3.255', part));

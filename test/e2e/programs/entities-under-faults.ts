@@ -80,7 +80,8 @@ function start(at: number): void {
     ...(trial.isSecured === true && security),
   };
   const { postgres, isUnfenced = false } = trial;
-  const [isOld, skewMs] = [at === oldNode, (at - 1) * SKEW_STEP_MS];
+  const isOld = at === oldNode;
+  const skewMs = (at - 1) * SKEW_STEP_MS;
   const settings: ClientSettings = { node, history: historyFile(at), postgres, isUnfenced, isOld, skewMs };
   const words = ['netns', 'exec', namespaceOf(trial.prefix, at), process.execPath, PROGRAM, JSON.stringify(settings)];
   const env = { ...process.env, XDG_CONFIG_HOME: folder };

@@ -140,7 +140,9 @@ let keys: readonly string[] = [];
 let calls = 0;
 
 async function callOnce(key: string): Promise<void> {
-  const [id, start, dice] = [`${process.pid}.${calls++}`, now(), random.next()];
+  const id = `${process.pid}.${calls++}`;
+  const start = now();
+  const dice = random.next();
   const options = impatientOptions(() => random.next(), 150);
   const isPatient = Object.keys(options).length === 0;
   const ledger = app.get(Ledger, key, options);

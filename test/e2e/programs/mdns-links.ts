@@ -35,10 +35,8 @@ if (command === 'node') {
   await once(socket, 'listening');
   socket.on('message', () => finish(true));
   const labels = SERVICE_TYPE.split('.').flatMap((label) => [label.length, ...Buffer.from(label)]);
-  const [header, typeAndClass] = [
-    [0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0],
-    [0, 12, 0, 1],
-  ];
+  const header = [0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+  const typeAndClass = [0, 12, 0, 1];
   const query = Buffer.from([...header, ...labels, 0, ...typeAndClass]);
   setInterval(() => socket.send(query, 5353, second), 200);
   setTimeout(() => finish(false), Number(forMs));

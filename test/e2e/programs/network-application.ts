@@ -14,7 +14,8 @@ import type * as routingLibrary from '../../../src/routing.ts';
 import { importEntry, openBuild } from '../../compat/build.ts';
 
 const [root = '', options = '{}', worker = '0'] = process.argv.slice(2);
-const [servicePort, checkPort] = [8080 + Number(worker), 8000 + Number(worker)];
+const servicePort = 8080 + Number(worker);
+const checkPort = 8000 + Number(worker);
 const build = openBuild(root);
 const { FunkNode, shardOfString } = await importEntry<typeof library>(build, '.');
 const { HttpRouting, ShardRouter } = await importEntry<typeof routingLibrary>(build, './routing');

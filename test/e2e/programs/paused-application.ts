@@ -368,7 +368,8 @@ function useOwnRecipes(shared: recipesLibrary.Coordination): void {
   });
 }
 
-const [httpPort, grpcPort] = [await serveHttp(), await serveGrpc()];
+const httpPort = await serveHttp();
+const grpcPort = await serveGrpc();
 await node.ready({ timeoutMs: 150_000 });
 
 function startActivities(): void {

@@ -93,7 +93,8 @@ async function checkShutdown(): Promise<void> {
   const [stopping = assert.fail()] = servers;
   const failures: string[] = [];
   let backends = HOSTS;
-  let [connections, user] = [0, 0];
+  let connections = 0;
+  let user = 0;
   const hasExited = (): boolean => stopping.exitCode !== null || stopping.signalCode !== null;
   const keepCalling = async (pauseMs: number): Promise<void> => {
     const nextBackend = (): string => addressOf(backends[connections++ % backends.length] ?? 0);
@@ -129,7 +130,8 @@ async function checkWs(): Promise<void> {
  */
 async function tryWsExchange(): Promise<boolean> {
   const owner = await ownerOf('/lobby');
-  const [local, remote] = [await connect(owner, '/lobby'), await connect((owner % 3) + 1, '/lobby')];
+  const local = await connect(owner, '/lobby');
+  const remote = await connect((owner % 3) + 1, '/lobby');
   const members = [local, remote];
   const isDisconnected = (): boolean => members.some(({ socket }) => socket.readyState !== WebSocket.OPEN);
   const hasMessage = (): boolean => members.every(({ received }) => received.join() === 'hello');

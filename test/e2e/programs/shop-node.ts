@@ -119,7 +119,9 @@ const app = entities(node, classes, {
 });
 const report = { failures: [] as string[], paid: 0, declined: 0, reminders: [] as string[], idleMsMax: 0 };
 let loops: Promise<unknown> | undefined;
-let [isLoading, orders, sent] = [false, 0, 0];
+let isLoading = false;
+let orders = 0;
+let sent = 0;
 
 async function placeOrder(): Promise<void> {
   const number = orders++;
@@ -143,7 +145,8 @@ async function callIdle(): Promise<void> {
 async function checkOrder(): Promise<void> {
   const calls: Promise<unknown>[] = [];
   for (let step = 0; step < 50; step++, await sleep(10)) {
-    const [key, expected] = [`sequence-${sent % 3}`, Math.floor(sent++ / 3) + 1];
+    const key = `sequence-${sent % 3}`;
+    const expected = Math.floor(sent++ / 3) + 1;
     const compare = (found: unknown): unknown =>
       found === expected || report.failures.push(`${key}: ${expected} gave ${found}`);
     calls.push(app.get(Wallet, key).add(1).then(compare, compare));
@@ -176,7 +179,8 @@ const commands = {
   list: (name: string): Promise<unknown> => app.list(name),
   /** Adds 1 to each of `count` wallets, with the default timeout, and resolves with the sum of their balances. */
   async addToAll(count: number): Promise<number> {
-    let [next, sum] = [0, 0];
+    let next = 0;
+    let sum = 0;
     const addInTurn = async (): Promise<void> => {
       while (next < count) {
         const balance = await app.get(Wallet, `many-${next++}`).add(1);
@@ -188,7 +192,8 @@ const commands = {
   },
   /** Places orders, of which half are aborted or get a short timeout. Resolves with the outcomes by name. */
   async orderImpatiently(count: number): Promise<Record<string, number>> {
-    const [random, outcomes] = [testRandom(`orders of ${node.id}`), {} as Record<string, number>];
+    const random = testRandom(`orders of ${node.id}`);
+    const outcomes = {} as Record<string, number>;
     const orderInTurn = async (): Promise<void> => {
       while (orders < count) {
         const options = impatientOptions(() => random.next(), 60);

@@ -155,7 +155,8 @@ function startNode(at: number, first?: readonly string[]): void {
   // The faults follow each other far faster than the defaults expect.
   const timing = ['--flap-hold', '0s', '--lease', '900ms'];
   const args = [...(first ?? joining), '--shards', String(SHARDS), '--wait-for-app', ...timing];
-  const [netns, env] = [namespaceOf(prefix, at), adminEnvironment(scratch)];
+  const netns = namespaceOf(prefix, at);
+  const env = adminEnvironment(scratch);
   nodes.set(at, scratch.start({ id: `n${at}`, cluster, interface: addressOf(at), netns, args, env }));
 }
 

@@ -67,7 +67,8 @@ describe('entity calls', () => {
   it('wait for a condition without blocking other calls, and continue before their deadline', async (t) => {
     const { cluster, on, awayFrom } = await startEntities(t, { Counter });
     const counter = on(awayFrom('a')).get(Counter, 'a');
-    const [one, never] = [counter.above(1), counter.above(100)];
+    const one = counter.above(1);
+    const never = counter.above(100);
     await counter.add(1);
     await counter.add(1);
     assert.equal(await one, 2);

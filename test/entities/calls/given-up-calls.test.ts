@@ -53,7 +53,9 @@ class CountedQueue extends Queue {
 
 /** Starts a bank whose transfers from `ann` to `bob` stop halfway, until the test resumes them. */
 async function startBank(t: TestContext) {
-  const [halfway, resumed, returned] = [gate(), gate(), gate()];
+  const halfway = gate();
+  const resumed = gate();
+  const returned = gate();
   class Transfer extends Entity {
     state = 0;
     async run(): Promise<void> {
@@ -179,7 +181,8 @@ describe('an aborted long poll takes nothing', () => {
   for (const [when, Class, via] of cases)
     it(when, async (t) => {
       const { cluster, on, caller, owner, key, errors } = await startBank(t);
-      const [queue, controller] = [on(caller).get(Class, key), new AbortController()];
+      const queue = on(caller).get(Class, key);
+      const controller = new AbortController();
       const code = codeOf(on(caller).get(Class, key, { signal: controller.signal, timeoutMs: 60_000 }).take(via));
       await cluster.advance(200);
       if (when === 'after a graceful move') await owner.stop();
@@ -280,7 +283,8 @@ describe('a method whose caller has stopped', () => {
   async function abortAndFailOver(t: TestContext) {
     const bank = await startBank(t);
     const web = await bank.cluster.add({ role: 'non-member' });
-    const [controller, loaded] = [new AbortController(), gate()];
+    const controller = new AbortController();
+    const loaded = gate();
     const code = codeOf(bank.transfer(controller, web).run());
     await bank.halfway;
     await bank.cluster.advance(20);

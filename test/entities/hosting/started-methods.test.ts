@@ -27,7 +27,8 @@ class Wallet extends Entity {
 
 /** Starts a bank whose transfers from `ann` to `bob` stop halfway, until the test resumes them. */
 async function startBank(t: TestContext) {
-  const [halfway, resumed] = [gate(), gate()];
+  const halfway = gate();
+  const resumed = gate();
   class Transfer extends Entity {
     state = 0;
     async run(amount: number): Promise<void> {
@@ -250,10 +251,12 @@ async function runShop(t: TestContext, seed: number, hasFailovers: boolean): Pro
   const { cluster, on, sleep, errors } = site;
   const web = await cluster.add({ role: 'non-member' });
   const customers = KEYS.slice(0, 5);
-  let [orders, givenUp] = [0, 0];
+  let orders = 0;
+  let givenUp = 0;
   const placeOrders = async (caller: FunkNode): Promise<void> => {
     for (let step = 0; step < 12; step++) {
-      const [id, from] = [`order-${orders++}`, customers[pick(customers.length)] as string];
+      const id = `order-${orders++}`;
+      const from = customers[pick(customers.length)] as string;
       const options = impatientOptions(
         () => random.next(),
         60,

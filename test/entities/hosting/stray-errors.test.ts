@@ -85,7 +85,8 @@ describe('entities', () => {
   });
 
   it("attribute a listener of this.signal to its method, so that the listener's errors are contained", async (t) => {
-    const [reached, aborted] = [gate(), gate()];
+    const reached = gate();
+    const aborted = gate();
     let name: string | undefined;
     class Listener extends Entity {
       async listen(): Promise<void> {
@@ -114,7 +115,8 @@ describe('entities', () => {
 
   for (const event of ['its deadline', 'close'])
     it(`do not start a method whose entity is activated only after ${event}`, async (t) => {
-      const [reached, resumed] = [gate(), gate()];
+      const reached = gate();
+      const resumed = gate();
       let runs = 0;
       class Slow extends Entity {
         async onActivate(): Promise<void> {

@@ -127,7 +127,8 @@ class GossipMessages {
     const values = this.#values;
     if (values.chance(0.1)) return this.#datagram();
     if (values.chance(0.3)) return encodeStreamUser(this.#serfMessage());
-    const [time, name] = [this.#time, this.#name()];
+    const time = this.#time;
+    const name = this.#name();
     const events = [{ lamportTime: time, events: [{ name: 'deploy', payload: HOME }] }];
     const times = { memberTime: time, eventTime: time, queryTime: time, statusTimes: new Map([[name, time]]) };
     const userState = this.#encode(
@@ -144,7 +145,9 @@ class GossipMessages {
 
   #datagram(): Uint8Array {
     if (this.#values.chance(0.5)) return encodeUser(this.#serfMessage());
-    const [node, from, sequence] = [this.#name(), this.#name(), this.#values.below(40)];
+    const node = this.#name();
+    const from = this.#name();
+    const sequence = this.#values.below(40);
     const source = { sourceAddress: HOME, sourcePort: PORTS.gossip, sourceNode: from };
     const alive = this.#alive();
     const message = this.#values.pick<DatagramMessage>([
@@ -197,7 +200,9 @@ class GossipMessages {
 
   #serfMessage(): Uint8Array {
     const values = this.#values;
-    const [node, lamportTime, id] = [this.#name(), this.#time++, values.below(1_000)];
+    const node = this.#name();
+    const lamportTime = this.#time++;
+    const id = values.below(1_000);
     const at = { address: HOME, port: PORTS.gossip };
     if (values.chance(0.1))
       return this.#encode({ kind: 'tagSetRequest' as const, node, digest: '1:1:a' }, encodeTagSetMessage, ['n1']);

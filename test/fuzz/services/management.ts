@@ -121,7 +121,8 @@ async function compareNodes(
     const changesState = direct.status === '0' && !/Range$|PlanShards$/.test(call.name);
     if (changesState) return true;
     const forwarded = await callGrpc(sessions.to(target.follower, 'root'), call, E2E_TIMEOUT_MS);
-    const [first, second] = [JSON.stringify(direct), JSON.stringify(forwarded)];
+    const first = JSON.stringify(direct);
+    const second = JSON.stringify(forwarded);
     if (direct.status === undefined) await target.assertHealthy();
     return (direct.status !== undefined && first === second) || `leader ${first}, follower ${second}`;
   };

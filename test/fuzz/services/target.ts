@@ -128,7 +128,8 @@ function connectTo({ host }: TargetNode, credentials: Credential | undefined): P
 }
 
 function startNode(scratch: Scratch, number: number, args: readonly string[]): TargetNode {
-  const [id, host] = [`n${number}`, `127.0.0.${number}`];
+  const id = `n${number}`;
+  const host = `127.0.0.${number}`;
   const services = ['--zeroconf', '--serf-discover', CLUSTER_NAME, '--shards', '64', '--log-level', 'debug'];
   const rpc = ['--serf-rpc-addr', `${host}:${PORTS.serfRpc}`, '--serf-rpc-auth', RPC_KEY];
   const node = scratch.start({

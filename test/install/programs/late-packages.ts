@@ -8,7 +8,8 @@ import { Server } from 'node:net';
 
 const STDOUT = 1;
 const modules = Module.prototype as unknown as { load: (file: string) => void };
-const [{ load }, { listen }] = [modules, Server.prototype];
+const { load } = modules;
+const { listen } = Server.prototype;
 
 Server.prototype.listen = function (this: Server, ...args: unknown[]): Server {
   Server.prototype.listen = listen;

@@ -8,7 +8,10 @@ import type { Connection } from '../../../src/io/grpc/connection.ts';
 import { block, type Frame, frame, head, numbers, paddedFrame } from './frame-client.ts';
 import { PeerModel, pick, WINDOW_MAX } from './peer-model.ts';
 
-const [END_STREAM, ACK, END_HEADERS, PRIORITY] = [1, 1, 4, 0x20];
+const END_STREAM = 1;
+const ACK = 1;
+const END_HEADERS = 4;
+const PRIORITY = 0x20;
 const INCREMENTS = [1, 300, 16_384, 70_000, 1_000_000, WINDOW_MAX];
 
 export interface PlannedCall {

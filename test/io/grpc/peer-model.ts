@@ -8,7 +8,9 @@ import { type Frame, frame, numbers } from './frame-client.ts';
 
 export const WINDOW_MAX: number = 2 ** 31 - 1;
 const TYPES = 'data headers priority rstStream settings pushPromise ping goaway windowUpdate continuation'.split(' ');
-const [HEADER_TABLE_SIZE, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE] = [1, 4, 5];
+const HEADER_TABLE_SIZE = 1;
+const INITIAL_WINDOW_SIZE = 4;
+const MAX_FRAME_SIZE = 5;
 const WINDOWS = [0, 1, 100, 16_384, 65_535, 65_536, 300_000, 4 * 2 ** 20, WINDOW_MAX];
 /** Valid values for each setting, apart from the initial window size. The last identifier is not assigned. */
 const SETTING_VALUES: readonly (readonly [number, readonly number[]])[] = [

@@ -208,10 +208,12 @@ describe('building a store', () => {
 describe('restoring an etcd snapshot', () => {
   it('continues at the revision of the snapshot, unless revisions are raised', async () => {
     const snapshot = readEtcdSnapshot(writeSnapshot(), { clusterName: 'moved' });
-    const [kept, raised] = [newPath(), newPath()];
+    const kept = newPath();
+    const raised = newPath();
     await restoreBackup(kept, snapshot);
     await restoreBackup(raised, snapshot, { raiseRevisions: true });
-    const [first, second] = [await copyDirectory(kept), await copyDirectory(raised)];
+    const first = await copyDirectory(kept);
+    const second = await copyDirectory(raised);
     assert.equal(first.clusterName, 'moved');
     assert.equal(exportStore(first.image).revision, 5);
     assert.ok(exportStore(second.image).revision > 1e13);
@@ -223,7 +225,8 @@ describe('restoring an etcd snapshot', () => {
   });
 
   it('derives the same cluster on every peer', async () => {
-    const [path, peers] = [writeSnapshot(), ['n1', 'n2'] as NodeId[]];
+    const path = writeSnapshot();
+    const peers = ['n1', 'n2'] as NodeId[];
     const clusterIds = new Set<string | undefined>();
     for (const nodeId of peers) {
       const outcome = await restoreBackup(newPath(), readEtcdSnapshot(path), { nodeId, peers });

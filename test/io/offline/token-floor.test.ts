@@ -108,7 +108,8 @@ describe('the counters of a restored cluster', () => {
 
   it('increase on the first of several peers, whose vote every other peer needs to be elected', async (t) => {
     const setClock = mockClock(t);
-    const [backup, peers] = [backupWith([PUT]), ['n2', 'n1', 'n3'] as NodeId[]];
+    const backup = backupWith([PUT]);
+    const peers = ['n2', 'n1', 'n3'] as NodeId[];
     setClock(TAKEN_AT);
     const lost = stateIn(await restored(backup, { nodeId: N1, peers }));
     setClock(TAKEN_AT + HOUR_MS);

@@ -138,7 +138,8 @@ describe('a restore', () => {
       { kind: 'store', operation: { ...write, lease: '7' } },
       { kind: 'auth', change: { kind: 'addUser', user: 'ann', passwordHash: '' } },
     ]);
-    const [path, folder] = [newPath(), newPath()];
+    const path = newPath();
+    const folder = newPath();
     await restoreBackup(folder, await storeBackup(path, encodePaddedBackup(wanted).pieces));
     const { snapshot } = readDirectory(folder).log;
     assert.ok(snapshot !== undefined);

@@ -48,7 +48,8 @@ class BusyLink extends RecordingLink {
 
 describe('the disk thread', () => {
   it('reports a failure once, even if no call is pending, and does not report a requested shutdown', async () => {
-    const [told, link] = [[] as string[], new RecordingLink()];
+    const told = [] as string[];
+    const link = new RecordingLink();
     const log = await DiskLog.openWith(link, undefined);
     log.onFailure(({ message }) => told.push(message));
     link.say({ kind: 'failed', failure: { kind: 'disk', operation: 'sync', path: '/wal/1', errno: 'EIO' } });

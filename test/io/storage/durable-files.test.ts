@@ -22,7 +22,9 @@ const NOBODY = 65_534;
 const root = tempDir('durable');
 
 function newIdentity(): StoredIdentity {
-  const [domain, now, { privateKey: key, publicKey }] = [newDomain(), Date.now(), newKeyPair()];
+  const domain = newDomain();
+  const now = Date.now();
+  const { privateKey: key, publicKey } = newKeyPair();
   const authority = createAuthority(domain, now);
   const identity = { kind: 'node', domain, role: 'voter', nodeId: 'n1' as NodeId } as const;
   const certificate = issueCertificate(authority, { identity, publicKey, now });
@@ -111,7 +113,8 @@ describe('a power failure preserves', () => {
 describe('replacing tls/', () => {
   it('leaves a complete identity when the process is killed before the last rename', () => {
     const folder = new IdentityFolder(tempDir('case', root));
-    const [before, next] = [newIdentity(), newIdentity()];
+    const before = newIdentity();
+    const next = newIdentity();
     folder.create(before, []);
     const { renameSync } = fs;
     const killed = (from: fs.PathLike, to: fs.PathLike): void => {

@@ -19,7 +19,8 @@ async function recorded(lock: 'file' | 'socket'): Promise<string> {
 describe("O-13: the record of a lock's holder", { skip: process.platform !== 'linux' && 'needs Linux' }, () => {
   for (const lock of ['file', 'socket'] as const)
     it(`is valid in its directory, but not in a copy, with a ${lock} lock`, async () => {
-      const [directory, copy] = [await recorded(lock), tempDir('copy')];
+      const directory = await recorded(lock);
+      const copy = tempDir('copy');
       cpSync(directory, copy, { recursive: true, preserveTimestamps: true });
       assert.equal(await readPreviousLockHolder(directory), BOOT);
       assert.equal(await readPreviousLockHolder(copy), undefined);

@@ -12,7 +12,8 @@ test('a new node keeps its log in the --wal-dir directory, and detects when that
   skip: skipUnderWine('junctions'),
 }, async () => {
   const root = tempDir('wal');
-  const [folder, walDir] = [join(root, 'data'), join(root, 'fast')];
+  const folder = join(root, 'data');
+  const walDir = join(root, 'fast');
   const first = await openDataDirectory(folder, { walDir });
   await first.log.identify('A'.repeat(22) as ClusterId);
   await first.release();

@@ -106,7 +106,8 @@ describe('R-7: the log on a small device', () => {
       const steps: string[] = [];
       for (let step = 0; step < 40; step++) {
         const count = Math.floor(random.next() * 60);
-        const [isFilled, isKilled] = [random.next() < 0.5, random.next() < 0.5];
+        const isFilled = random.next() < 0.5;
+        const isKilled = random.next() < 0.5;
         steps.push(`${count}${isFilled ? ' filled' : ''}${isKilled ? ' killed' : ''}`);
         const about = `run ${run}: ${steps.join(', ')}`;
         node.write(count);

@@ -4,8 +4,10 @@
  */
 import type { Change } from '../../sim/planting.ts';
 
-const [WAL, SEGMENTS] = ['src/io/storage/disk-log-wal.js', 'src/io/storage/disk-log-segments.js'];
-const [SCAN, SNAPSHOTS] = ['src/io/storage/disk-log-scan.js', 'src/io/storage/disk-snapshots.js'];
+const WAL = 'src/io/storage/disk-log-wal.js';
+const SEGMENTS = 'src/io/storage/disk-log-segments.js';
+const SCAN = 'src/io/storage/disk-log-scan.js';
+const SNAPSHOTS = 'src/io/storage/disk-snapshots.js';
 
 export const STORAGE_BUGS: readonly (readonly [name: string, tests: string, change: Change])[] = [
   [

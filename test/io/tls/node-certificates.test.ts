@@ -37,7 +37,8 @@ async function kindOf(
 it('a node is recognized by an announced or a listed name', { skip: skipWithout('openssl') }, async () => {
   const folder = tempDir('names');
   const by = issue(folder, 'ca', { extensions: CA });
-  const [n1, ann] = [issue(folder, 'n1', { by }), issue(folder, 'ann', { by, extensions: ['subjectAltName=DNS:ann'] })];
+  const n1 = issue(folder, 'n1', { by });
+  const ann = issue(folder, 'ann', { by, extensions: ['subjectAltName=DNS:ann'] });
   const files = { caFile: by.certFile, ...issue(folder, 'own', { by }) };
   const tags = new Map<string, string>([[TAG_PLAIN, 'refused']]);
   const old = { name: 'n1', status: 'alive', raft: '', memberId: undefined, tags } as const;

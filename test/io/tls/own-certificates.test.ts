@@ -33,7 +33,8 @@ async function refused(text: RegExp): Promise<void> {
 
 describe('certificates from an external CA', () => {
   it('are reloaded when their files change', async () => {
-    const [first, second] = [ours.node('n1').material, ours.node('n1').material];
+    const first = ours.node('n1').material;
+    const second = ours.node('n1').material;
     write(first);
     using certificates = await OwnCertificates.open(files, options);
     const { identity } = certificates;

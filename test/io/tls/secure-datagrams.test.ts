@@ -3,7 +3,8 @@ import { describe, it } from 'node:test';
 import { SecureDatagrams } from '../../../src/io/tls/secure-datagrams.ts';
 import type { PlainConnections } from '../../../src/io/tls/tls-identity.ts';
 
-const [OLD, NEW] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
+const OLD = new Uint8Array(32).fill(1);
+const NEW = new Uint8Array(32).fill(2);
 const PROBE: Uint8Array = Uint8Array.from({ length: 16 }, (_, i) => i);
 
 function by(plain: PlainConnections, ...keys: readonly Uint8Array[]): SecureDatagrams {

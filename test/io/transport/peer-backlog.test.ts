@@ -22,7 +22,10 @@ async function eventually(holds: () => boolean): Promise<void> {
 async function openLink(t: TestContext, { isSecured = false, refusesExpress = false } = {}) {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const authority = isSecured ? new TestAuthority() : undefined;
-  const [sizes, events, held, sockets] = [[] as number[], [] as string[], [] as Buffer[], [] as Socket[]];
+  const sizes = [] as number[];
+  const events = [] as string[];
+  const held = [] as Buffer[];
+  const sockets = [] as Socket[];
   let now = 0;
   const receiver = new PeerLinks(
     { frame: ({ length }) => void sizes.push(length), unreachable: () => undefined },

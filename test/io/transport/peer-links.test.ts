@@ -61,7 +61,8 @@ describe('links between secured nodes', () => {
   });
 
   it('work in both directions while a plain cluster is being secured', async () => {
-    const [sending, accepting] = [ours.node('n1'), ours.node('n2')];
+    const sending = ours.node('n1');
+    const accepting = ours.node('n2');
     sending.setPlaintextMode('sent');
     accepting.setPlaintextMode('accepted');
     assert.equal(await sent(accepting, undefined), undefined);
@@ -70,11 +71,13 @@ describe('links between secured nodes', () => {
   });
 
   it('switch to TLS while open, and close when plain connections are disallowed', async () => {
-    const [n1, n2] = [ours.node('n1'), ours.node('n2')];
+    const n1 = ours.node('n1');
+    const n2 = ours.node('n2');
     for (const node of [n1, n2]) node.setPlaintextMode('sent');
     const heard = new EventEmitter();
     const next = async (): Promise<unknown> => (await once(heard, 'told'))[0];
-    const [now, quiet] = [(): number => performance.now(), { frame: () => undefined, unreachable: () => undefined }];
+    const now = (): number => performance.now();
+    const quiet = { frame: () => undefined, unreachable: () => undefined };
     const told = { ...quiet, frame: (_: Uint8Array, proof?: NodeProof) => void heard.emit('told', proof?.nodeId) };
     await using receiver = new PeerLinks(told, now, n1);
     const at = await receiver.listen({ host: '127.0.0.1', port: 0 });

@@ -8,7 +8,11 @@ const MEGABYTE: Uint8Array = new Uint8Array(1e6);
 /** Returns a function that sends some megabytes over one link after a pause, at the given bandwidth. */
 function link(returnAt: (sentAt: number) => number) {
   const returns: number[] = [];
-  let [now, freeAt, longestQueueMs, marks, bandwidth] = [0, 0, 0, 0, 0];
+  let now = 0;
+  let freeAt = 0;
+  let longestQueueMs = 0;
+  let marks = 0;
+  let bandwidth = 0;
   const write = (_message: Uint8Array, from: number, to: number): void => {
     freeAt = Math.max(freeAt, now) + (to - from) / (125 * bandwidth);
     longestQueueMs = Math.max(longestQueueMs, freeAt - now);

@@ -78,7 +78,8 @@ describe('TcpListener', () => {
 
   it('closes connections that have sent nothing when it is closed, and waits for the others', async (t) => {
     const listener = await listen(t, { requiresHttp2: true });
-    const [silent, active] = [await dial(listener), await dial(listener)];
+    const silent = await dial(listener);
+    const active = await dial(listener);
     await assertEchoes(active, PREFACE);
     await until('both are accepted', () => listener.connections === 2 || 'not yet', TIMEOUT_MS);
     const closed = listener.close();

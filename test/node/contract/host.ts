@@ -56,7 +56,8 @@ export class Host {
 
   constructor(world: World, options: HostOptions) {
     const { index, isAttached, data = new NodeData(world.random) } = options;
-    const [isVoter, isFounder] = [index < VOTERS, index === 0 && options.data === undefined];
+    const isVoter = index < VOTERS;
+    const isFounder = index === 0 && options.data === undefined;
     this.#world = world;
     this.id = `n${index}` as NodeId;
     this.options = { ...options, data: isVoter ? data : undefined };

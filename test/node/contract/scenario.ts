@@ -58,7 +58,8 @@ export class Scenario {
 
   async #step(): Promise<void> {
     const { site } = this;
-    const [before, slots] = [site.proposals.size, site.map.epochs.length];
+    const before = site.proposals.size;
+    const slots = site.map.epochs.length;
     const graceful = [this.#join, this.#stop, this.#restart, this.#restart, this.#drain];
     const onLeader = [this.#resize, this.#resize, this.#resize, this.#stepDown, this.#pauseMoves];
     this.#busy.clear();

@@ -106,7 +106,8 @@ export class Site {
     const { hosts, leader } = this;
     const idle = hosts.map((host) => this.shardsOf(host).filter((shard) => host.owns(shard) === undefined).length);
     const unserved = idle.reduce((sum, count) => sum + count);
-    const [view, now] = [leader.handle.view(), leader.handle.now()];
+    const view = leader.handle.view();
+    const now = leader.handle.now();
     const reading = {
       nodeId: leader.id,
       members: view.members.map((one) => ({ ...memberMessage(view, one, now), tags: Object.fromEntries(one.tags) })),
@@ -152,7 +153,8 @@ export class Site {
         .sort()
         .join();
     const expected = host.isFailing ? [] : this.shardsOf(host);
-    const [owned, working] = [describe(expected), describe([...host.counters.jobs.values()])];
+    const owned = describe(expected);
+    const working = describe([...host.counters.jobs.values()]);
     if (owned !== working) return `${host.id} works on [${working}], but owns [${owned}]`;
     if (host.counters.values.size !== expected.length) return `${host.id} has the data of other shards`;
     return expected.every((job) => host.owns(job) === job.epoch) ? undefined : `${host.id} does not serve its shards`;
@@ -169,7 +171,8 @@ export class Site {
           problems.push(`${clock.now | 0} ms, ${host.id}, shard ${name}: ${problem}`);
         if (served.has(name)) report('it has two owners');
         served.add(name);
-        const [value, expected] = [host.counters.increment(job), (this.#counts.get(name) ?? 0) + 1];
+        const value = host.counters.increment(job);
+        const expected = (this.#counts.get(name) ?? 0) + 1;
         if (value !== expected && !(this.hasFailure && value === 1)) report(`the counter is ${value}, not ${expected}`);
         this.#counts.set(name, value);
         for (let key = job.shard; key < KEYS && !job.isNext; key += job.shardCount) {

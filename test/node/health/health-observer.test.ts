@@ -48,7 +48,8 @@ class Leader {
     let text = '';
     for (let second = 0; second < seconds; second++) {
       this.#now += 1_000;
-      const [zero, now] = [zeroStats(), this.#now];
+      const zero = zeroStats();
+      const now = this.#now;
       const raft = zero.raft && {
         ...zero.raft,
         commitIndex: now / 100,

@@ -293,7 +293,8 @@ describe('overlapping calls', () => {
   });
 
   it('with servesBeforeAcquired, a shard that is loaded after its release is released again', async () => {
-    const [{ open, opened }, loaded] = [gate(), new Set<number>()];
+    const { open, opened } = gate();
+    const loaded = new Set<number>();
     const { calls } = rig({
       servesBeforeAcquired: true,
       onAcquire: async ({ shards }) => {

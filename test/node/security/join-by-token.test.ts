@@ -36,13 +36,15 @@ function tokenJoinFor(token: string, join: readonly string[], change: Partial<To
 
 describe('a node with a token', () => {
   it('gets its certificate from the first responding node of the token’s cluster', async () => {
-    const [wanted, other] = [await cluster(), await cluster()];
+    const wanted = await cluster();
+    const other = await cluster();
     const { clusterName, authority } = await joinByToken(tokenJoinFor(wanted.token, [other.address, wanted.address]));
     assert.deepEqual([clusterName, authority !== undefined], ['clusterfunk', true]);
   });
 
   it('fails to start if it is rejected, or if all known nodes belong to another cluster', async () => {
-    const [wanted, other] = [await cluster(), await cluster()];
+    const wanted = await cluster();
+    const other = await cluster();
     const refused = (join: TokenJoin, text: RegExp): Promise<void> =>
       assert.rejects(joinByToken(join), (error) => error instanceof ConfigError && text.test(error.message));
     await refused(tokenJoinFor(wanted.token, [other.address]), /a different cluster than the token/);
@@ -55,7 +57,7 @@ describe('a node with a token', () => {
     const logger = new RecordingLogger();
     logger.log = (_level, _event, fields) => stop.abort(new Error(String(fields['text'])));
     const { token } = await cluster();
-    const [gone] = [await cluster()];
+    const gone = await cluster();
     await open.pop()?.server.close();
     await assert.rejects(
       joinByToken(tokenJoinFor(token, [gone.address], { signal: stop.signal, logger })),

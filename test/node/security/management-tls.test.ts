@@ -12,7 +12,8 @@ test('with --tls, a certificate and a key, only the management port uses TLS', a
   const folder = tempDir('tls');
   const ours = new TestAuthority();
   const { certificate, key } = ours.node('n1').material;
-  const [certFile, keyFile] = [join(folder, 'tls.crt'), join(folder, 'tls.key')];
+  const certFile = join(folder, 'tls.crt');
+  const keyFile = join(folder, 'tls.key');
   writeFileSync(certFile, certificate + ours.authority.certificate);
   writeFileSync(keyFile, key);
   const options = { interface: '127.0.0.1', inMemory: true, bootstrap: true, thread: 'caller' } as const;

@@ -73,7 +73,8 @@ export class RevocationWorld {
     const identity = { kind: 'node', domain: DOMAIN, role, nodeId: name as NodeId, since } as const;
     const certificate = issueCertificate(this.#ca, { identity, publicKey: keys.publicKey, now: this.now });
     const material = { certificate, key: keys.privateKey, authorities: [this.#ca.certificate], domain: this.#domain };
-    const [tags, presented] = [certificateTags(material, 0).set('fn.plain', 'refused'), parseCertificate(certificate)];
+    const tags = certificateTags(material, 0).set('fn.plain', 'refused');
+    const presented = parseCertificate(certificate);
     return { name, role, since, keys, expiresAt: this.now + 90 * DAY_MS, material, presented, tags };
   }
 
@@ -157,7 +158,8 @@ export class RevocationWorld {
 
   /** Every operation gets a new instance, as if the leader had just been elected. */
   #revocation(): NodeRevocation {
-    const [{ auth }, { id, certificate }] = [this, this.#leader];
+    const { auth } = this;
+    const { id, certificate } = this.#leader;
     const logger: Logger = {
       log: (_level, _event, fields) => void this.logged.push(String(fields?.['text'])),
       child: () => logger,

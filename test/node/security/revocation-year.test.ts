@@ -60,7 +60,8 @@ class Operator {
   }
 
   async #remove(machine: Machine): Promise<void> {
-    const [{ world }, { id, certificate }] = [this, machine];
+    const { world } = this;
+    const { id, certificate } = machine;
     if (this.#pick([true, false])) machine.stoppedAt = world.now;
     world.logged.length = 0;
     // A change of leader can interrupt the removal before the revocation.

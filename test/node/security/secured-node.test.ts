@@ -138,7 +138,8 @@ describe('a secured node', () => {
 
     it('exposes no keys, values, users or peer messages on the wire', async () => {
       const credentials = ours.user('root').material;
-      const [secretKey, secret] = ['key-of-wolf-and-goat', 'Rumpelstilzchen'];
+      const secretKey = 'key-of-wolf-and-goat';
+      const secret = 'Rumpelstilzchen';
       const tagged = ['ep.clusterfunk.management', 'ep.client', 'ep.http', 'ep.raft'] as const;
       const [management, etcd, http, raft] = await Promise.all(tagged.map((tag) => RecordingRelay.to(at(tag))));
       assert(management && etcd && http && raft);

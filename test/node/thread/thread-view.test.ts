@@ -54,7 +54,8 @@ function after(view: NodeView, one: Change): NodeView {
 describe('a view that is sent to another thread', () => {
   for (const fields of [{ isRemoved: true }, { tagsComplete: false }])
     it(`carries a change that affects only ${Object.keys(fields).join()}`, () => {
-      const [sender, receiver] = [new ViewSender(), new ViewReceiver()];
+      const sender = new ViewSender();
+      const receiver = new ViewReceiver();
       const before = fakeView({ id: 'n1' });
       receiver.take(sender.answer(before, 0));
       const changed = { ...before, members: before.members.map((member) => ({ ...member, ...fields })) };

@@ -190,7 +190,8 @@ describe('semaphores and read-write locks', () => {
   it('admit holders up to the limit, and the next one when a holder leaves', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
-    const [a, b] = [await shared.semaphore('s', 2), await shared.semaphore('s', 2)];
+    const a = await shared.semaphore('s', 2);
+    const b = await shared.semaphore('s', 2);
     const third = shared.semaphore('s', 2);
     await assert.rejects(shared.semaphore('s', 2, { timeoutMs: 0 }), { code: 'FUNK_TIMED_OUT' });
     await a?.release();

@@ -43,7 +43,8 @@ function repeat(times: number, operate: () => Promise<unknown>): void {
 }
 
 async function handle(item: Recipes.QueueItem): Promise<void> {
-  const [at, text] = [now(), item.text.trimEnd()];
+  const at = now();
+  const text = item.text.trimEnd();
   record('delivered', text, item.token, item.held() ? at : 0);
   await sleep(randomInt(10));
   if (randomInt(10) === 0) return await (randomInt(2) === 0 ? item.fail('by chance') : item.release());

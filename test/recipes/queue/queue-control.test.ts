@@ -28,7 +28,8 @@ function open(world: FakeWorld, options?: QueueOptions) {
 
 /** Runs the job for each delivery, and returns the seconds at which the deliveries started. */
 async function deliveryTimes(world: FakeWorld, queue: Queue, job: (item: QueueItem) => unknown): Promise<number[]> {
-  const [start, times] = [Date.now(), [] as number[]];
+  const start = Date.now();
+  const times = [] as number[];
   await queue.put('x', { id: 'a' });
   queue.work((item) => times.push((Date.now() - start) / SECOND) && job(item));
   await world.pass(40 * SECOND, SECOND);

@@ -28,7 +28,8 @@ describe('CPU-bound jobs', () => {
     it(`that start ${when} run once, and their process keeps its lock`, async () => {
       await using world = new FakeWorld();
       const { shared } = world.start();
-      const [queue, lock] = [shared.queue('q', QUIET), await shared.lock('kept')];
+      const queue = shared.queue('q', QUIET);
+      const lock = await shared.lock('kept');
       await fill(queue, upTo(96));
       let runs = 0;
       const job = async (): Promise<void> => {
@@ -82,7 +83,8 @@ describe('CPU-bound jobs', () => {
 
   it('are not recorded as done if another process has claimed the item since', async () => {
     await using world = new FakeWorld();
-    const [slow, other] = [world.start(), world.start().shared.queue('q', { retryDelayMs: 60 * SECOND })];
+    const slow = world.start();
+    const other = world.start().shared.queue('q', { retryDelayMs: 60 * SECOND });
     await other.put('1');
     const item = await slow.shared.queue('q').take();
     slow.connection.isCut = true;
@@ -97,7 +99,8 @@ describe('CPU-bound jobs', () => {
 describe('large jobs', () => {
   /** Returns a function that reports the largest total size of the values in one response. */
   function measureResponses(connection: FakeClient): () => number {
-    const [txn, read] = [connection.txn.bind(connection), connection.read.bind(connection)];
+    const txn = connection.txn.bind(connection);
+    const read = connection.read.bind(connection);
     let largest = 0;
     const note = (kvs: readonly { readonly value: Uint8Array }[]): void => {
       largest = Math.max(
@@ -203,7 +206,8 @@ describe('a job that kills its process', () => {
   /** Restarts a worker process after each crash, until the queues are empty. Returns the number of crashes. */
   async function supervise(world: FakeWorld, { options, names = ['q'], jobMs = 300 }: Trial): Promise<number> {
     const observer = world.start().shared;
-    let [crashes, isAlive] = [0, false];
+    let crashes = 0;
+    let isAlive = false;
     const start = (): void => {
       const { shared, connection } = world.start();
       const job = async (item: QueueItem): Promise<void> => {
@@ -323,7 +327,8 @@ describe('items that crashes have interrupted', () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const reports: unknown[] = [];
-    const [parent, child] = [shared.queue('parent'), shared.queue('child', { onError: (e) => reports.push(e) })];
+    const parent = shared.queue('parent');
+    const child = shared.queue('child', { onError: (e) => reports.push(e) });
     await Promise.all([parent.put('1'), child.put('2')]);
     await crash(world, 3, ['parent', 'child']);
     parent.work(() => new Promise((resolve) => child.work(resolve)));
@@ -335,7 +340,8 @@ describe('items that crashes have interrupted', () => {
   it('get their last attempt while other jobs keep the process busy', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
-    const [queue, polled] = [shared.queue('q', { maxAttempts: 3 }), shared.queue('polled')];
+    const queue = shared.queue('q', { maxAttempts: 3 });
+    const polled = shared.queue('polled');
     await Promise.all([queue.put('1'), polled.put('2')]);
     await crash(world, 2);
     const item = await polled.take({ timeoutMs: 0 });
@@ -387,7 +393,8 @@ describe('a job that is always released', () => {
     await using world = new FakeWorld();
     const queue = world.start().shared.queue('q', { ...QUIET, maxAttempts: 1, retryDelayMs: 0 });
     await fill(queue, ['new kind', ...upTo(20)]);
-    let [releases, done] = [0, 0];
+    let releases = 0;
+    let done = 0;
     const old = queue.work((item) => (item.text === 'new kind' && releases++ < 1_000 ? item.release() : done++));
     await settled();
     assert.deepEqual([releases, done], [4, 20]);

@@ -127,7 +127,8 @@ describe('put', () => {
     await using world = new FakeWorld();
     const queue = world.start().shared.queue('q');
     await Promise.all(Array.from({ length: 50 }, () => queue.put('3000', { delayMs: 3_000 })));
-    const [start, seen] = [Date.now(), [] as string[]];
+    const start = Date.now();
+    const seen = [] as string[];
     for (const { shared } of [world.start(), world.start()])
       shared.queue('q').work(({ text }) => seen.push(`${text} at ${Date.now() - start}`), { concurrency: 5 });
     await settled();

@@ -30,7 +30,8 @@ function fieldBetween(min: number, max: number, names: readonly string[] = []): 
   const value = fc.integer({ min, max });
   const step = fc.integer({ min: 1, max: max === 7 ? 7 : max - min + 1 });
   const part = fc.tuple(value, value, step, fc.nat(5), fc.boolean()).map(([a, b, by, shape, isNamed]): Field => {
-    const [low, high] = [Math.min(a, b), Math.max(a, b)];
+    const low = Math.min(a, b);
+    const high = Math.max(a, b);
     const show = (one: number): string => (isNamed ? names[one - min] : undefined) ?? `${one}`;
     const shapes = [
       ['*', min, max, 1],

@@ -333,7 +333,8 @@ describe('a clock', () => {
   it('that is wrong does not stop node-cron tasks', async (t) => {
     await using world = new FakeWorld();
     const warn = t.mock.method(process, 'emitWarning', () => undefined);
-    const [wrong, right] = [world.start(DAY).shared.nodeCron(), world.start().shared.nodeCron()];
+    const wrong = world.start(DAY).shared.nodeCron();
+    const right = world.start().shared.nodeCron();
     assert.equal(await wrong.shouldRun('task:2030-01-02T00:00:00.000Z'), true);
     await wrong.onComplete('task:2030-01-02T00:00:00.000Z');
     assert.equal(await right.shouldRun('task:2030-01-01T00:00:00.000Z'), true);

@@ -57,7 +57,8 @@ function canceled(reason: string): number[] {
 
 it('completes a read that moves to another endpoint during a new login', { timeout: 60_000 }, async (t) => {
   const events = new EventEmitter();
-  const [stalled, repeated] = [once(events, 'attempt 1'), once(events, 'attempt 2')];
+  const stalled = once(events, 'attempt 1');
+  const repeated = once(events, 'attempt 2');
   let attempts = 0;
   const serve: Handler = async (stream, headers, body) => {
     const { ':path': path = '', token } = headers;

@@ -100,7 +100,8 @@ test('an idle node that does not follow the store rejects the first request of a
 
 test('a login token is valid on every node until it expires, the password changes or all tokens are revoked', async () => {
   const users = new Users();
-  const [first, second] = [users.node({ tokenMs: 1_000 }), users.node({ tokenMs: 1_000 })];
+  const first = users.node({ tokenMs: 1_000 });
+  const second = users.node({ tokenMs: 1_000 });
   await users.add('ann', 'read a');
   await users.enforce();
   await users.setPassword('ann', 'secret');
@@ -155,7 +156,8 @@ test('with --client-cert-auth, any certificate has full access only while authen
 });
 
 test('a node that is catching up does not return to a state without authentication', async () => {
-  const [leader, follower] = [new Users(), new Users()];
+  const leader = new Users();
+  const follower = new Users();
   await leader.enforce();
   const askLocally = follower.store.ask.bind(follower.store);
   follower.store.ask = (request, answered) =>

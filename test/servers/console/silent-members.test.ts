@@ -6,7 +6,8 @@ import type { NodeView } from '../../../src/model/node-view.ts';
 import { SilentMembers } from '../../../src/servers/console/silent-members.ts';
 import { fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 
-const [before, after] = [fakeView({ id: 'n1', leader: 'n2' }), fakeView({ id: 'n1', leader: 'n3' })];
+const before = fakeView({ id: 'n1', leader: 'n2' });
+const after = fakeView({ id: 'n1', leader: 'n3' });
 
 /** Returns the silent members after each view. The probes consume `answers` in order, starting with the probe of n3. */
 async function silentAfter(views: readonly NodeView[], answers: boolean[]): Promise<string[]> {

@@ -47,7 +47,8 @@ interface Served {
 }
 
 async function serve(t: TestContext, users: Users, options: Partial<UserAccessOptions> = {}): Promise<Served> {
-  const [logger, wall] = [new LineLogger(), (): number => users.now];
+  const logger = new LineLogger();
+  const wall = (): number => users.now;
   const audit = new AuditLog({ file: undefined, logger, wall, appliedIndex: () => 0 });
   const access = users.node({ isSecured: true, audit, ...options });
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));

@@ -62,7 +62,8 @@ test('a gossip member can be added by URL, a learner can be promoted, and a memb
 test('operations that work differently in funknode are rejected with a suggested alternative', async () => {
   const cluster = clusterService(createFakeContext(handleOf()));
   const add = '/etcdserverpb.Cluster/MemberAdd';
-  const [known, unknown] = [['http://10.0.0.2:7947'], ['http://10.0.0.9:7947']];
+  const known = ['http://10.0.0.2:7947'];
+  const unknown = ['http://10.0.0.9:7947'];
   assert.equal(await replies(cluster, add, { peerURLs: known }), '9 Peer URLs already exists');
   for (const peerURLs of [[], ['10.0.0.4:7947'], ['http://10.0.0.4']])
     assert.equal(await replies(cluster, add, { peerURLs }), '3 given member URLs are invalid');
@@ -71,7 +72,8 @@ test('operations that work differently in funknode are rejected with a suggested
     /^9 no known node .* start the node with --join/,
   );
   assert.match(String(await replies(cluster, add, { peerURLs: unknown, isLearner: true })), /--role non-voter/);
-  const [update, ID] = ['/etcdserverpb.Cluster/MemberUpdate', idOf('n2')] as const;
+  const update = '/etcdserverpb.Cluster/MemberUpdate';
+  const ID = idOf('n2');
   assert.equal((await reply(cluster, update, { ID, peerURLs: known })).members.length, 3);
   assert.match(String(await replies(cluster, update, { ID, peerURLs: unknown })), /start n2 with a different/);
   assert.equal(
@@ -84,7 +86,8 @@ test('operations that work differently in funknode are rejected with a suggested
 
 test('a follower names the leader if it cannot reach it, and does not forward a request indefinitely', async () => {
   const cluster = clusterService(createFakeContext(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }))));
-  const [path, request] = ['/etcdserverpb.Cluster/MemberRemove', { ID: idOf('n3') }] as const;
+  const path = '/etcdserverpb.Cluster/MemberRemove';
+  const request = { ID: idOf('n3') } as const;
   assert.match(String(await replies(cluster, path, request)), /^14 only the leader n2 can do this/);
   assert.equal(await replies(cluster, path, request, { 'funknode-relayed': '2' }), '14 leader changed');
 });

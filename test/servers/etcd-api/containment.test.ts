@@ -167,7 +167,8 @@ describe('the etcd port', () => {
   });
 
   it('serves pipelined requests one at a time', async () => {
-    let [open, most] = [0, 0];
+    let open = 0;
+    let most = 0;
     const methods = unary('/etcdserverpb.KV/Range', async () => {
       most = Math.max(most, ++open);
       await new Promise((resolve) => setImmediate(resolve));

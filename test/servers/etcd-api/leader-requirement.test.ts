@@ -24,7 +24,8 @@ test('calls that require a leader fail only once it has been missing for longer 
     ]),
   );
   const start = (path: string, metadata: Record<string, string> = { hasleader: 'true' }): FakeCall => {
-    const [call, method] = [new FakeCall(metadata), methods.get(path)];
+    const call = new FakeCall(metadata);
+    const method = methods.get(path);
     if (method?.kind === 'stream') method.open(call);
     else method?.handle(call, new Uint8Array(0));
     return call;

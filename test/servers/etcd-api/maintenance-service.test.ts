@@ -143,7 +143,8 @@ test('a client can raise and disarm alarms, which survive a snapshot', async () 
     assert.deepEqual(await request('ACTIVATE', alarm), [`7 ${alarm}`]);
   assert.deepEqual(await request('GET', 'NONE'), ['7 NOSPACE', '7 CORRUPT']);
   assert.deepEqual(await request('GET', 'CORRUPT'), ['7 CORRUPT']);
-  const [image, restored] = [new ByteWriter(), new Kv()];
+  const image = new ByteWriter();
+  const restored = new Kv();
   kv.writeImage(image);
   restored.restore(image.finish());
   assert.deepEqual([restored.alarms, restored.digest()], [kv.alarms, kv.digest()]);

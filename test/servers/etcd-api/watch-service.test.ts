@@ -119,7 +119,8 @@ describe('a watch stream', () => {
   });
 
   it('keeps all 64 bits of a watch ID that the client chooses', async () => {
-    const [first, second] = ['1766745000000000001', '1766745000000000002'];
+    const first = '1766745000000000001';
+    const second = '1766745000000000002';
     const client = new Client().watch('a', { watchId: first }).watch('a', { watchId: second });
     client.ask({ cancelRequest: { watchId: first } });
     assert.deepEqual(await client.heard(), [`${first}@1 created`, `${second}@1 created`, `${first}@1 canceled`]);

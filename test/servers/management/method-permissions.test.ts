@@ -91,7 +91,8 @@ describe('the management API with authentication enabled', () => {
   });
 
   it('grants access to keys according to permissions', async () => {
-    const [ann, root] = [connectKv(node.address, as('ann')), connectKv(node.address, as('root'))];
+    const ann = connectKv(node.address, as('ann'));
+    const root = connectKv(node.address, as('root'));
     const stranger = connectKv(node.address);
     try {
       await root.put('secret', '1');
@@ -107,7 +108,8 @@ describe('the management API with authentication enabled', () => {
   });
 
   it('restricts a session to the user who opened it, even after the gossip keys change', async () => {
-    const [old, fresh] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
+    const old = new Uint8Array(32).fill(1);
+    const fresh = new Uint8Array(32).fill(2);
     const ask = async (user: string, request: KvRequest, gossipKeys = [old]): Promise<number> => {
       const issuer = { gossipKeys } as unknown as CertificateIssuer;
       const { result } = await askKv({ handle: node.handle, access, issuer }, certified(user), request, {});

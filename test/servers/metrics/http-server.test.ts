@@ -141,7 +141,8 @@ describe('http: pages', () => {
       const { body } = await renderPage('/readyz', '', sources);
       return JSON.parse(body) as Record<string, unknown>;
     };
-    const [fresh, overdue] = [await answerWith(90 * 86_400_000), await answerWith(3_600_000)];
+    const fresh = await answerWith(90 * 86_400_000);
+    const overdue = await answerWith(3_600_000);
     assert.deepEqual([Math.round(Number(fresh['certificateEndsInSeconds']) / 86_400), fresh['advice']], [90, null]);
     assert.match(String(overdue['advice']), /expires soon and has not been renewed/);
   });

@@ -24,7 +24,8 @@ describe('a node without a lease', () => {
   it('is unhealthy if it never got one, unless its role gets no lease or there is no limit', () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
     handle.change({ holdsLease: false });
-    const [watch, unlimited] = [new LeaseWatch(handle, 1_000), new LeaseWatch(handle, 0)];
+    const watch = new LeaseWatch(handle, 1_000);
+    const unlimited = new LeaseWatch(handle, 0);
     handle.monotonicMs += 1_000;
     assert.deepEqual([watch.isLost, unlimited.isLost], [true, false]);
     handle.change({ kind: 'non-member' });

@@ -272,7 +272,8 @@ describe('metrics: values derived from events', () => {
   it('a conflict between two clusters with the same name is counted', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const metrics = sampleMetrics(handle);
-    const [ours, theirs] = ['A'.repeat(22) as ClusterId, 'B'.repeat(22) as ClusterId];
+    const ours = 'A'.repeat(22) as ClusterId;
+    const theirs = 'B'.repeat(22) as ClusterId;
     handle.emit({ kind: 'clusterConflict', ours, theirs, node: 'n9' as NodeId });
     const scraped = series((await metrics.render('text')).body);
     assert.equal(scraped.get('funknode_node_events_total{kind="clusterConflict"}'), '1');

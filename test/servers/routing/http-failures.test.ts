@@ -128,7 +128,8 @@ describe('HTTP routing in forwarding edge cases', { timeout: 60_000 }, () => {
     const serve = forwarder.routing.fetch(OWNED, fail);
     const post = (headers: Record<string, string> = {}): Request =>
       new Request('http://shop/', { method: 'POST', body: 'hello', headers });
-    const [read, locked] = [post(), post()];
+    const read = post();
+    const locked = post();
     await read.text();
     locked.body?.getReader();
     for (const [request, message] of [
@@ -178,7 +179,8 @@ describe('HTTP routing in forwarding edge cases', { timeout: 60_000 }, () => {
       },
       { forwardedMax: 2 },
     );
-    const [stream, tunnel] = [forwarder.connect(), forwarder.connect()];
+    const stream = forwarder.connect();
+    const tunnel = forwarder.connect();
     void rawExchange(stream, 'GET /open HTTP/1.1\r\nHost: shop\r\n\r\n');
     void rawExchange(tunnel, `GET / HTTP/1.1\r\nHost: shop\r\n${UPGRADE.join('\r\n')}\r\n\r\n`);
     await Promise.all([once(stream, 'data'), once(tunnel, 'data')]);

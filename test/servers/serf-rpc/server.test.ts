@@ -150,7 +150,8 @@ describe('the Serf agent RPC', { timeout: 60_000 }, () => {
   it('serves pipelined requests in order', async () => {
     const client = new Client(await serve());
     // The last request is split between its header and its body.
-    const [stop, stopHead] = [encode(5, 'stop', { Stop: 9 }), encode(5, 'stop')];
+    const stop = encode(5, 'stop', { Stop: 9 });
+    const stopHead = encode(5, 'stop');
     client.send(HELLO, encode(2, 'members'), encode(3, 'stats'), encode(4, 'event', { Name: 'x' }), stopHead);
     await client.until('six values', (values) => values.length >= 6);
     assert.deepEqual(

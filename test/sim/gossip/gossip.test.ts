@@ -94,7 +94,8 @@ describe('the gossip checkers', () => {
   function show(...events: readonly SwimEvent[]): void {
     let tell: (seen: Observation) => void = () => undefined;
     const world = new GossipWorld({ seed: 1 });
-    const [observer, subject] = [world.start(1), world.start(2)];
+    const observer = world.start(1);
+    const subject = world.start(2);
     const watched: Watched = {
       nodes: world.nodes,
       watch: (watcher) => {

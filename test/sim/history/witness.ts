@@ -57,7 +57,9 @@ export function judgeByLog(log: readonly KvEntry[], asked: readonly RecordedKvCa
   checkClients(asked);
   const model = new KvStoreModel();
   const taken = replay(model, log);
-  let [compared, happened, vanished] = [0, 0, 0];
+  let compared = 0;
+  let happened = 0;
+  let vanished = 0;
   const placed: Placed[] = [];
   for (const one of asked) {
     const { request, reply } = one;

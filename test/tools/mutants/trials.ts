@@ -85,8 +85,12 @@ export class Trials {
     child.stderr.on('data', (text: Buffer) => {
       complaint = (complaint + text.toString()).slice(-2_000);
     });
-    let [open, layer, by] = [undefined as number | undefined, '', ''];
-    let [longestMs, saidAt, isSpoilt] = [0, performance.now(), false];
+    let open = undefined as number | undefined;
+    let layer = '';
+    let by = '';
+    let longestMs = 0;
+    let saidAt = performance.now();
+    let isSpoilt = false;
     let why = 'the process exited';
     const onSilence = (): void => {
       why = 'it hangs';

@@ -197,10 +197,8 @@ describe('encoded entries and configurations', () => {
   });
 
   it('are rejected for configurations that are empty, unsorted or contradictory, or have duplicate or invalid members', () => {
-    const [a, b] = [
-      memberId('a' as NodeId, '0'.repeat(16) as DataId),
-      memberId('b' as NodeId, '0'.repeat(16) as DataId),
-    ];
+    const a = memberId('a' as NodeId, '0'.repeat(16) as DataId);
+    const b = memberId('b' as NodeId, '0'.repeat(16) as DataId);
     const empty: Configuration = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
     const bad: readonly Configuration[] = [
       empty,

@@ -105,7 +105,8 @@ function waitingForElection(input: NodeStateInput, isDown: (member: MemberId) =>
 /** Returns true if this node is a member that should own shards, but the leader has not assigned it any for a while. */
 export function isLeftOut(input: NodeStateInput): boolean {
   const { leader, stateSince, now, hasMap, isInMap, ownsShards } = input;
-  if (isInMap || !ownsShards || !hasMap || leader === undefined || now - stateSince < SHARDS_TIMEOUT_MS) return false;
+  const expectsShards = ownsShards && !isInMap && hasMap && leader !== undefined;
+  if (!expectsShards || now - stateSince < SHARDS_TIMEOUT_MS) return false;
   return deriveNodeState(input) === 'Joining';
 }
 

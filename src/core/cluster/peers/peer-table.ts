@@ -77,7 +77,8 @@ export class PeerTable {
   }
 
   #positionOf(name: string): number {
-    let [low, high] = [0, this.#sorted.length];
+    let low = 0;
+    let high = this.#sorted.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.#sorted[middle] as Peer).node < name) low = middle + 1;

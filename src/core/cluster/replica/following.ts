@@ -113,7 +113,8 @@ export class FollowServer {
       firstNeededIndex = Math.min(firstNeededIndex, appliedIndex + 1);
     let count = 0;
     for (const { index, data } of this.#recent) {
-      const [entries, bytes] = [this.#recent.length - count, this.#recentBytes];
+      const entries = this.#recent.length - count;
+      const bytes = this.#recentBytes;
       const isOver = entries > RECENT_ENTRIES_MAX || bytes > RECENT_BYTES_MAX;
       const isFarOver = entries > factor * NEEDED_ENTRIES_MAX || bytes > factor * NEEDED_BYTES_MAX;
       if (!isFarOver && (!isOver || index >= firstNeededIndex)) break;
@@ -349,12 +350,9 @@ export class FollowClient {
     const seekMs = Math.min(SEEK_INTERVAL_MAX_MS, SEEK_INTERVAL_MS * 2 ** rounds);
     this.#nextPollAt = now + (this.#isSeeking() ? seekMs : this.pace.retryMs);
     this.#polledAt = now;
-    if (
-      this.#followed === undefined ||
-      this.#isSeeking() ||
-      (!toleratesSilence && (this.#isCutOff || this.#isSilent(answeredAt, now, isReceiving))) ||
-      !possible.includes(this.#followed)
-    ) {
+    const hasVoter = this.#followed !== undefined && !this.#isSeeking() && possible.includes(this.#followed);
+    const hasLostContact = !toleratesSilence && (this.#isCutOff || this.#isSilent(answeredAt, now, isReceiving));
+    if (!hasVoter || hasLostContact) {
       this.#misses = this.#heardAt > this.#chosenAt ? 0 : this.#misses + 1;
       if (this.#wasHasty) this.#extraMs = Math.min(EXTRA_MS_MAX, 2 * this.#extraMs + this.pace.retryMs);
       if (now - this.#chosenAt > 2 * EXTRA_MS_MAX) this.#extraMs = 0;

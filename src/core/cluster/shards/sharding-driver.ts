@@ -419,7 +419,8 @@ export class ShardingDriver {
     if (this.#isExcluded(lease.node)) return;
     const isDirect = message.relayFor === undefined;
     const isFollower = !isDirect || !ownMember.replica.isInGroup(from);
-    if (isDirect && isFollower && (lease.kind === 'renew' || lease.kind === 'release')) this.relay.onRequest(lease);
+    const isFromHolder = lease.kind === 'renew' || lease.kind === 'release';
+    if (isDirect && isFollower && isFromHolder) this.relay.onRequest(lease);
     if (this.#election === undefined) {
       // While a map is pending, a renewal may carry an acknowledgement that the leader is waiting for.
       const mayWait = this.sharding.pendingVersion === undefined;

@@ -100,8 +100,9 @@ export class Pauses {
     const endsAt = Math.min(...active.map((pause) => pause.endsAt));
     this.#endAt =
       active.length === 0 ? Number.POSITIVE_INFINITY : now + Math.max(1, endsAt - this.#context.wallMs(now));
-    if (this.#isActive === active.length > 0) return;
-    this.#isActive = active.length > 0;
+    const isActive = active.length > 0;
+    if (this.#isActive === isActive) return;
+    this.#isActive = isActive;
     shardingDriver.step({ kind: 'paused', active: this.#isActive }, now, effects);
   }
 

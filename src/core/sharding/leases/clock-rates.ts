@@ -48,7 +48,8 @@ export class ClockRates {
     this.#heardAt = at;
     const isFull = this.#note({ low: leaderNow - at, high: leaderNow - sentAt, at });
     if (!isFull) return false;
-    const [first, last] = [this.#buckets[0] as Bounds, this.#buckets[BUCKETS] as Bounds];
+    const first = this.#buckets[0] as Bounds;
+    const last = this.#buckets[BUCKETS] as Bounds;
     const passed = last.at - first.at;
     const isFast = passed + last.low - first.high > passed * maxRateRatio;
     const isSlow = passed + last.high - first.low < passed / maxRateRatio;

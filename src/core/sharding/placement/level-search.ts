@@ -93,7 +93,8 @@ export class LevelSearch {
     let left = group.shards.length;
     for (const { count } of holdings.values()) left -= count;
     while (left > 0) {
-      let [best, lowest] = [NONE, Number.POSITIVE_INFINITY];
+      let best = NONE;
+      let lowest = Number.POSITIVE_INFINITY;
       for (let target = 0; target < allowed.length; target++) {
         if (allowed[target] === 0) continue;
         const load = cost > 0 ? (this.loads[target] as number) + cost : (holdings.get(target)?.count ?? 0) + 1;
@@ -148,7 +149,8 @@ export class LevelSearch {
   #survey(targets: readonly number[]): { readonly busiest: number; readonly idlest: number; readonly mean: number } {
     let busiest = targets[0] as number;
     let idlest = busiest;
-    let [load, weight] = [0, 0];
+    let load = 0;
+    let weight = 0;
     for (const target of targets) {
       if (this.#level(target) > this.#level(busiest)) busiest = target;
       if (this.#level(target) < this.#level(idlest)) idlest = target;
@@ -241,11 +243,14 @@ export class LevelSearch {
       const [holding] = (large[from] as Holding[]).sort((a, b) => a.group.cost - b.group.cost);
       if (holding === undefined || (bulk[from] as number) < (1 - CLOSE) * (this.loads[from] as number)) continue;
       const { cost, allowed } = holding.group;
-      let [best, lowest] = [NONE, (1 - 2 * CLOSE) * this.#level(from)];
+      let best = NONE;
+      let lowest = (1 - 2 * CLOSE) * this.#level(from);
       for (const to of this.#open) {
         const level = ((bulk[to] as number) + cost) / this.#weight(to);
-        if (allowed[to] === 1 && level < lowest && this.#level(to) < (1 - 2 * CLOSE) * this.#level(from))
-          [best, lowest] = [to, level];
+        if (allowed[to] === 1 && level < lowest && this.#level(to) < (1 - 2 * CLOSE) * this.#level(from)) {
+          best = to;
+          lowest = level;
+        }
       }
       yield 3 * this.#open.length;
       if (best === NONE) continue;

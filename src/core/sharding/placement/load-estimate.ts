@@ -68,7 +68,9 @@ export function* estimateShares(measurement: Measurement, ownerOf: Uint16Array, 
 }
 
 function poolUpTo(limit: number, { shares, variances }: Measurement): Pool {
-  let [size, sum, noise] = [0, 0, 0];
+  let size = 0;
+  let sum = 0;
+  let noise = 0;
   for (let shard = 0; shard < shares.length; shard++) {
     if ((shares[shard] as number) > limit) continue;
     size += 1;
@@ -97,7 +99,8 @@ export function findQuietOwners(shares: Float64Array, ownerOf: Uint16Array, owne
  * check, so no other plan may rely on its spare capacity (PL-15).
  */
 export function raiseToMedian(shares: Float64Array, ownerOf: Uint16Array, weights: readonly number[]): Float64Array {
-  const [loads, counts] = [sumCosts(ownerOf, shares, weights.length), sumCosts(ownerOf, undefined, weights.length)];
+  const loads = sumCosts(ownerOf, shares, weights.length);
+  const counts = sumCosts(ownerOf, undefined, weights.length);
   const levels = loads.flatMap((load, owner) => (load > 0 && weights[owner] ? [load / weights[owner]] : []));
   levels.sort((a, b) => a - b);
   // The lowest level is the most doubtful one, so it does not count.
@@ -105,7 +108,8 @@ export function raiseToMedian(shares: Float64Array, ownerOf: Uint16Array, weight
   const median = (middle + (levels[(levels.length + 1) >> 1] ?? middle)) / 2;
   return shares.map((share, shard) => {
     const owner = ownerOf[shard] as number;
-    const [load, assumed] = [loads[owner] as number, median * (weights[owner] as number)];
+    const load = loads[owner] as number;
+    const assumed = median * (weights[owner] as number);
     return load === 0 ? assumed / (counts[owner] as number) : share * Math.max(1, assumed / load);
   });
 }
@@ -114,7 +118,8 @@ export function raiseToMedian(shares: Float64Array, ownerOf: Uint16Array, weight
 export function toCosts(shares: Float64Array, { shardCosts }: ShardSettings): Uint32Array {
   const costs = new Uint32Array(shares.length);
   for (const { from, to, cost } of shardCosts) costs.fill(cost * AVERAGE_COST, from, to + 1);
-  let [sum, count] = [0, 0];
+  let sum = 0;
+  let count = 0;
   for (let shard = 0; shard < costs.length; shard++) {
     if (costs[shard] !== 0) continue;
     sum += shares[shard] as number;

@@ -112,7 +112,8 @@ export class LoadMeter {
       this.#squares[shard] = (this.#squares[shard] as number) * (1 - weight) + share * share * weight;
     }
     this.damping = this.damping * (1 - weight) ** 2 + weight ** 2;
-    if (++blocks.samples % BLOCK_SAMPLES !== 0) return;
+    blocks.samples += 1;
+    if (blocks.samples % BLOCK_SAMPLES !== 0) return;
     if (blocks.previous !== undefined) this.#compareBlocks(blocks.previous, blocks.current);
     blocks.previous = blocks.current;
     blocks.current = new Float64Array(map.owners.length);

@@ -63,7 +63,8 @@ export class LoadReceivers {
       return undefined;
     const had = sumCosts(former.ownerOf, before.shares, owners.length);
     const hasFailed = sumCosts(ownerOf, before.shares, owners.length).map((has, owner) => {
-      const [load, rise] = [before.loads[owner] as number, has - (had[owner] as number)];
+      const load = before.loads[owner] as number;
+      const rise = has - (had[owner] as number);
       if (rise < visibleRise(before, owner)) return false;
       // Even a saturated owner's share rises, because the total falls.
       const shortfallIfSaturated = load + rise - load / (1 - rise);

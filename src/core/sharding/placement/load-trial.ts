@@ -57,7 +57,8 @@ export function* tryPlan(
   yield 10 * costs.length;
   moving.sort((a, b) => (costs[b] as number) - (costs[a] as number));
   const weights = owners.map(({ node }) => weightOf(node, request));
-  const [from, to] = [rankNodes(before, costs, weights), rankNodes(wanted, costs, weights)];
+  const from = rankNodes(before, costs, weights);
+  const to = rankNodes(wanted, costs, weights);
   const reliefs = [compareRanks(from, to, () => 1), compareRanks(from, to, ({ weight }) => weight)];
   const probes = unproven.flatMap((node) => {
     const owner = indexOf.get(node) as number;
@@ -111,9 +112,13 @@ function rankNodes(ownerOf: Uint16Array, costs: Uint32Array, weights: readonly n
 function compareRanks(before: RankedNode[], after: RankedNode[], ranksOf: (node: RankedNode) => number): Relief[] {
   const reliefs: Relief[] = [];
   let relieved = 0;
-  // `lead` is the number of ranks by which the node before starts later than the node after.
-  for (let [i, j, lead] = [0, 0, 0]; i < before.length && j < after.length; ) {
-    const [was, is] = [before[i] as RankedNode, after[j] as RankedNode];
+  let i = 0;
+  let j = 0;
+  // The number of ranks by which the node before starts later than the node after.
+  let lead = 0;
+  while (i < before.length && j < after.length) {
+    const was = before[i] as RankedNode;
+    const is = after[j] as RankedNode;
     const ranks = Math.min(lead + ranksOf(was), ranksOf(is)) - Math.max(lead, 0);
     const rise = ranks * (is.level - was.level);
     if (rise > relieved + SETBACK * ranks * was.level) break;

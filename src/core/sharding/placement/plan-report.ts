@@ -73,7 +73,8 @@ function countSteps({ groups }: MoveTally, request: PlanRequest): number {
   const cap = request.settings?.moveCap || SHARD_COUNT_MAX;
   const count = (...reasons: MoveReason[]): number =>
     sum(Array.from(groups.values(), (group) => (reasons.includes(group.reason) ? group.count : 0)));
-  const [leaving, voluntary] = [count('drain', 'excluded'), count('pin', 'avoid', 'balance')];
+  const leaving = count('drain', 'excluded');
+  const voluntary = count('pin', 'avoid', 'balance');
   const later = balancesLater(request) ? voluntary : 0;
   const first = Math.max(leaving + voluntary - later, Math.min(1, count('death', 'new')));
   return Math.ceil(first / cap) + Math.ceil(later / cap);
@@ -242,7 +243,8 @@ function* standbyMoves(
   const { plan, request, active, targetOf } = comparison;
   const counts = { standbysMoved: 0, standbysMovedForZones: 0 };
   const zoneOf = ({ node }: Owner): string => request.traits?.get(node)?.zone ?? '';
-  const [zones, formerZones] = [plan.owners.map(zoneOf), (active?.owners ?? []).map(zoneOf)];
+  const zones = plan.owners.map(zoneOf);
+  const formerZones = (active?.owners ?? []).map(zoneOf);
   const { standbys = [] } = plan;
   yield* forEachIndex(standbys.length === 0 ? 0 : plan.ownerOf.length, (slot) => {
     let fresh = 0;

@@ -132,7 +132,8 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
   const { releasing = NO_OWNERS, stopping = NO_OWNERS, held } = request.restricted ?? {};
   const hasLeavers = settings.moveCap > 0 || releasing.size > 0;
   let ownerOf = wanted;
-  if (request.isFinal !== true && (isPaused || hasLeavers || balancesLater(request))) {
+  const mayDeferMoves = isPaused || hasLeavers || balancesLater(request);
+  if (request.isFinal !== true && mayDeferMoves) {
     const before = formerTargets(previous.ownerOf, { sections, targets, previous });
     const successors = concatColumns(spreads.map((spread) => spread.successors));
     const limits = {

@@ -66,7 +66,8 @@ export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
   for (const { costs, isExact = false, unmeasured, isForNewcomers } of keepsShards
     ? request.stages.slice(-1)
     : request.stages) {
-    const [floors, held] = [sumCosts(fixed, costs, targets.length), sumCosts(ownerOf, costs, targets.length)];
+    const floors = sumCosts(fixed, costs, targets.length);
+    const held = sumCosts(ownerOf, costs, targets.length);
     const total = costs?.reduce((sum, cost) => sum + cost, 0) ?? count;
     const fair = computeShares({ weights: targets.map(({ weight }) => weight), floors, total });
     const usual = keepsShards ? sharesInUpdate(targets, { fair, held }) : fair;
@@ -133,7 +134,10 @@ interface Ruling {
 function* applyRules(request: SpreadRequest, allowedFor: (shard: number) => Uint8Array): Sliced<Ruling> {
   const { targets, before, standbys, goal, rules } = request;
   const empty = (): Uint16Array => new Uint16Array(before.length).fill(NO_STANDBY);
-  const [fixed, kept, promoted, successors] = [empty(), empty(), empty(), empty()];
+  const fixed = empty();
+  const kept = empty();
+  const promoted = empty();
+  const successors = empty();
   const open = new Map(targets.flatMap(({ pair, kind }, i) => (kind === 'candidate' ? [[pair.node, i]] : [])));
   for (const { from, to, node } of rules.pins) fixed.fill(open.get(node) ?? NO_STANDBY, from, to + 1);
   const choices = goal === undefined ? [before] : [goal, before];

@@ -60,7 +60,8 @@ export function* spreadByWeight(spread: WeightedSpread): Sliced<Uint16Array> {
     Math.max(TOLERANCE * (search.loads[i] as number), search.averageCost);
   if (isComplete && spread.isInherited && loads.every(isClose)) return start;
   const ownerOf = before.slice();
-  const [counts, quotas] = [new Int32Array(loads.length), new Int32Array(loads.length)];
+  const counts = new Int32Array(loads.length);
+  const quotas = new Int32Array(loads.length);
   for (const { shards, holdings } of groups) {
     counts.fill(0);
     quotas.fill(0);
@@ -79,7 +80,8 @@ function* groupShards({ movable, costs, allowedFor }: WeightedSpread): Sliced<Gr
   const byRules = new Map<Uint8Array, { readonly choices: number; readonly byCost: Map<number, Group> }>();
   yield* forEachIndex(movable.length, (i) => {
     const shard = movable[i] as number;
-    const [allowed, cost] = [allowedFor(shard), costs?.[shard] ?? 1];
+    const allowed = allowedFor(shard);
+    const cost = costs?.[shard] ?? 1;
     const known = byRules.get(allowed);
     const similar = known ?? { choices: allowed.reduce((sum, bit) => sum + bit), byCost: new Map<number, Group>() };
     if (known === undefined) byRules.set(allowed, similar);

@@ -91,7 +91,8 @@ export function writeFrameHeader(
 export function readSettings(payload: Buffer): (readonly [name: number, value: number])[] {
   if (payload.length % SETTING_BYTES !== 0) throw new Http2Fault(ERROR.frameSize, 'invalid SETTINGS frame size');
   return Array.from({ length: payload.length / SETTING_BYTES }, (_, at) => {
-    const [name, value] = [payload.readUInt16BE(at * SETTING_BYTES), payload.readUInt32BE(at * SETTING_BYTES + 2)];
+    const name = payload.readUInt16BE(at * SETTING_BYTES);
+    const value = payload.readUInt32BE(at * SETTING_BYTES + 2);
     if (name === SETTING.enablePush && value > 1) throw protocolError('ENABLE_PUSH is neither 0 nor 1');
     if (name === SETTING.maxFrameSize && (value < FRAME_BYTES_MAX || value > 0xff_ffff))
       throw protocolError('MAX_FRAME_SIZE is out of range');

@@ -39,7 +39,8 @@ const TITLES: readonly (readonly [column: Column, title: string])[] = [
 export function MembersView(): JSX.Element | null {
   const { picture } = usePageState();
   const { query } = useRoute();
-  const [find, by] = [query.get('find') ?? '', query.get('by') ?? 'name'];
+  const find = query.get('find') ?? '';
+  const by = query.get('by') ?? 'name';
   const column = TITLES.find(([name]) => name === by.replace(/^-/, ''))?.[0] ?? 'name';
   const isDescending = by.startsWith('-');
   const all = useMemo(

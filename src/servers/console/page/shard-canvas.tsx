@@ -76,7 +76,8 @@ function draw(
 ): void {
   const { columns, rows, cell, gap } = grid;
   const scale = Math.max(1, Math.round(devicePixelRatio));
-  const [width, height] = [columns * cell, rows * cell];
+  const width = columns * cell;
+  const height = rows * cell;
   canvas.width = width * scale;
   canvas.height = height * scale;
   canvas.style.width = `${width}px`;
@@ -126,7 +127,8 @@ function renderBitmap(
   const pixels = new Uint32Array(image.data.buffer);
   const isLow = new Set(low);
   for (let at = 0; at < cells.length; at++) {
-    const [shard, upper] = [cells[at] as number, 2 * at - (at % columns)];
+    const shard = cells[at] as number;
+    const upper = 2 * at - (at % columns);
     const ink = pixelColors[ownerOf[shard] ?? 0] ?? 0;
     pixels[upper] = isLow.has(shard) ? 0 : ink;
     pixels[upper + columns] = ink;
@@ -137,7 +139,8 @@ function renderBitmap(
 }
 
 function mark(context: CanvasRenderingContext2D, { columns, cell }: ShardGrid, at: number, strokeColor: string): void {
-  const [x, y] = [(at % columns) * cell + cell / 2, Math.floor(at / columns) * cell + cell / 2];
+  const x = (at % columns) * cell + cell / 2;
+  const y = Math.floor(at / columns) * cell + cell / 2;
   context.strokeStyle = strokeColor;
   context.lineWidth = 2;
   context.beginPath();

@@ -22,7 +22,8 @@ export function Timeline(): JSX.Element {
   const { store } = usePageContext();
   const { past, lookingAt } = usePageState();
   const reported = useHistory(past.at(-1)?.picture.wall ?? 0);
-  const [first, last] = [past[0]?.picture.wall ?? 0, past.at(-1)?.picture.wall ?? 0];
+  const first = past[0]?.picture.wall ?? 0;
+  const last = past.at(-1)?.picture.wall ?? 0;
   const events = useMemo(
     () => (reported.length === 0 ? observedEvents(past) : [...reported].reverse()),
     [reported, reported.length === 0 && past],
@@ -58,7 +59,8 @@ export function Timeline(): JSX.Element {
               const step = STEPS[event.key];
               if (step === undefined) return;
               event.preventDefault();
-              const [walls, at] = [past.map(({ picture }) => picture.wall), lookingAt ?? last];
+              const walls = past.map(({ picture }) => picture.wall);
+              const at = lookingAt ?? last;
               const to = step < 0 ? (walls.findLast((wall) => wall < at) ?? first) : walls.find((wall) => wall > at);
               store.lookAt(to === last ? undefined : to);
             }}

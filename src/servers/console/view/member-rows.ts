@@ -120,7 +120,8 @@ export function sortMemberRows(
     return vitals ? VITALS_SORT_KEYS[column](vitals) : undefined;
   };
   return [...rows].sort((a, b) => {
-    const [x, y] = [valueOf(a), valueOf(b)];
+    const x = valueOf(a);
+    const y = valueOf(b);
     if (x === undefined || y === undefined) return Number(x === undefined) - Number(y === undefined);
     return (x === y ? (a.name < b.name ? -1 : 1) : x < y ? -1 : 1) * sign;
   });

@@ -115,7 +115,8 @@ export function movedBetween(old: ShardMapState, map: ShardMapState): readonly n
   const moved: number[] = [];
   const length = Math.min(old.ownerOf.length, map.ownerOf.length);
   for (let shard = 0; shard < length; shard++) {
-    const [before, after] = [old.ownerOf[shard] as number, map.ownerOf[shard] as number];
+    const before = old.ownerOf[shard] as number;
+    const after = map.ownerOf[shard] as number;
     if (old.owners[before]?.node !== map.owners[after]?.node) moved.push(shard);
   }
   return moved;

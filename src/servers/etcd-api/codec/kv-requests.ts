@@ -63,7 +63,9 @@ export function readPut(bytes: Uint8Array): Put {
 }
 
 export function readDelete(bytes: Uint8Array): Delete {
-  let [key, rangeEnd, prevKv] = [EMPTY_BYTES, EMPTY_BYTES, false];
+  let key = EMPTY_BYTES;
+  let rangeEnd = EMPTY_BYTES;
+  let prevKv = false;
   const reader = new FieldReader(bytes);
   while (reader.next()) {
     if (reader.field === 1) key = reader.bytes();
@@ -182,12 +184,18 @@ function readOperation(bytes: Uint8Array, reads: Reads, depth: number): StoreOpe
 }
 
 function readCompare(bytes: Uint8Array): StoreCompare {
-  let [relation, target, key, rangeEnd] = [0, 0, EMPTY_BYTES, EMPTY_BYTES];
+  let relation = 0;
+  let target = 0;
+  let key = EMPTY_BYTES;
+  let rangeEnd = EMPTY_BYTES;
   /**
    * The last operand received, and its field number. If that field does not match the comparison target, etcd compares
    * against 0.
    */
-  let [field, number, value, lease] = [0, 0, EMPTY_BYTES, NO_LEASE];
+  let field = 0;
+  let number = 0;
+  let value = EMPTY_BYTES;
+  let lease = NO_LEASE;
   const reader = new FieldReader(bytes);
   while (reader.next()) {
     if (reader.field === 1) relation = reader.uint32();
@@ -202,7 +210,8 @@ function readCompare(bytes: Uint8Array): StoreCompare {
       else number = reader.int64();
     }
   }
-  const [related, compared] = [RELATIONS[relation], COMPARED[target]];
+  const related = RELATIONS[relation];
+  const compared = COMPARED[target];
   if (related === undefined || compared === undefined) throw new DecodeError('unknown comparison');
   const matchesTarget = field === target + 4;
   if (compared === 'value')

@@ -117,7 +117,8 @@ export function takeRestartPermit(
   const { handle, protos } = context;
   const { nodeId, holder: givenHolder, leaseMs: givenMs } = call.request;
   const node = requireNodeId(nodeId === '' ? handle.view().id : nodeId);
-  const [holder, leaseMs] = [givenHolder === '' ? node : givenHolder, givenMs === 0 ? PERMIT_LEASE_MS : givenMs];
+  const holder = givenHolder === '' ? node : givenHolder;
+  const leaseMs = givenMs === 0 ? PERMIT_LEASE_MS : givenMs;
   const complete = { ...call, request: { nodeId: node, holder, leaseMs } };
   return atLeader(context, complete, protos.node.TakeRestartPermit, async (): Promise<TakeRestartPermitResponse> => {
     // A permit for a nonexistent node would block all other restarts until its lease expires.

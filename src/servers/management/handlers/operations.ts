@@ -132,7 +132,8 @@ function entityHandler(name: keyof typeof ENTITY_REQUEST_KINDS): EntityHandler {
 }
 
 function toEntityRequest(kind: EntityRequest['kind'], request: EntitiesRequest__Output): EntityRequest {
-  const [{ className, key }, limit] = [request, request.limit || ENTITY_LIST_MAX];
+  const { className, key } = request;
+  const limit = request.limit || ENTITY_LIST_MAX;
   if (kind === 'failingAlarms') return { kind, limit };
   return kind === 'list' ? { kind, className, after: key, limit } : { kind, className, key };
 }

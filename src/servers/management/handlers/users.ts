@@ -212,7 +212,8 @@ async function attempt(store: StoreAccess, change: AuthChange): Promise<void> {
     await changeAuth(store, change);
   } catch (error) {
     if (!(error instanceof RefusedError)) throw error;
-    const [user, role] = ['user' in change ? change.user : '', 'role' in change ? change.role : ''];
+    const user = 'user' in change ? change.user : '';
+    const role = 'role' in change ? change.role : '';
     throw new RefusedError(describeAuthError(error.message, user, role), { cause: error });
   }
 }

@@ -33,7 +33,8 @@ function partitionMachines(simulation: Simulation, one: readonly Machine[], othe
 function leftOver(seed: number): { simulation: Simulation; creator: Machine; learners: readonly Machine[] } {
   const simulation = new Simulation(quietOptions(seed, { votersWanted: 3 }), new Trace());
   const all = Array.from({ length: 6 }, () => simulation.addMachine('voter'));
-  const [ours, theirs] = [all.slice(0, 3), all.slice(3)];
+  const ours = all.slice(0, 3);
+  const theirs = all.slice(3);
   partitionMachines(simulation, ours, theirs);
   for (const machine of all) simulation.start(machine);
   const isCreator = (machine: Machine): boolean => simulation.view(machine)?.role === 'Leader';

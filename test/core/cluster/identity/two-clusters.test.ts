@@ -171,7 +171,8 @@ describe('when two clusters with the same name meet', () => {
 
   it('every node of the yielding cluster stops, and a non-voter joins the other cluster', () => {
     const [simulation, ours, theirs] = twoClusters(3, [3, 3]);
-    const [one, other] = [simulation.addMachine('non-voter'), simulation.addMachine('non-voter')];
+    const one = simulation.addMachine('non-voter');
+    const other = simulation.addMachine('non-voter');
     const followers = [one, other];
     partitionMachines(simulation, [one, ...ours], [other, ...theirs]);
     for (const follower of followers) simulation.start(follower);

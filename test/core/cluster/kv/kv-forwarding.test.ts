@@ -78,7 +78,8 @@ describe('a forwarding node', () => {
 describe('a response that is pulled', () => {
   function link(): { kept: KeptAnswers; pulled: PulledAnswers; deliver: () => void } {
     const { context, sent } = recordingContext();
-    const [kept, pulled] = [new KeptAnswers(context), new PulledAnswers(context)];
+    const kept = new KeptAnswers(context);
+    const pulled = new PulledAnswers(context);
     const deliver = (): void => {
       for (let message = sent.shift(); message !== undefined; message = sent.shift()) {
         if (message.kind === 'kvAnswerPull') kept.onPull(PEER, message, 0, []);

@@ -76,7 +76,8 @@ describe('watches', () => {
 
   it('are canceled with a reason when their node abandons its cluster for another', () => {
     const simulation = new Simulation(quietOptions(1, {}), new Trace());
-    const [a, b] = [simulation.addMachine('voter'), simulation.addMachine('voter')];
+    const a = simulation.addMachine('voter');
+    const b = simulation.addMachine('voter');
     simulation.network.cut(a.number, b.number, ['gossip', 'peer']);
     simulation.network.cut(b.number, a.number, ['gossip', 'peer']);
     for (const machine of [a, b]) simulation.start(machine);

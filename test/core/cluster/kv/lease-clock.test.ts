@@ -127,7 +127,8 @@ describe('a lease', () => {
   it('keeps only its remaining time under a new leader after a long silence, but its full TTL once renewed', () => {
     const simulation = cluster(25);
     const first = leaderOf(simulation);
-    const [silent, renewed] = [grant(simulation, first, 600), grant(simulation, first, 600)];
+    const silent = grant(simulation, first, 600);
+    const renewed = grant(simulation, first, 600);
     simulation.run(70_000);
     assert.equal(renew(simulation, first, renewed.id), 600);
     const left = remaining(simulation, first, silent.id);

@@ -170,7 +170,8 @@ describe('etcd client requests', () => {
     simulation.run(500);
     const hashes = (revision: number): unknown[] =>
       simulation.machines.map((machine) => resultOf(askStore(simulation, machine, { kind: 'hash', revision }), 'hash'));
-    const [newest, old] = [hashes(0), hashes(4)];
+    const newest = hashes(0);
+    const old = hashes(4);
     assert.deepEqual(newest, Array(3).fill(newest[0]));
     assert.deepEqual(old, Array(3).fill(old[0]));
     assert.notDeepEqual(newest[0], old[0]);

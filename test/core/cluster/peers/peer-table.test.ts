@@ -18,7 +18,8 @@ describe('the peer table', () => {
         kind: pick(2) ? 'voter' : 'non-voter',
         isAlive: pick(2) > 0,
       };
-      const [before, peer] = [model.get(node), pick(4) === 0 ? undefined : (fields as Peer)];
+      const before = model.get(node);
+      const peer = pick(4) === 0 ? undefined : (fields as Peer);
       if (peer === undefined) model.delete(node);
       else model.set(node, peer);
       table.set(node, peer);

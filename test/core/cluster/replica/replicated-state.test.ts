@@ -275,7 +275,8 @@ describe('a snapshot transfer', () => {
   });
 
   it('slows down for an older receiver, which drops chunks while its disk is busy', () => {
-    const [sender, receiver] = [new SnapshotSender(), new SnapshotReceiver()];
+    const sender = new SnapshotSender();
+    const receiver = new SnapshotReceiver();
     const large = new Uint8Array(20e6);
     const events: TransferEvent[] = [];
     sender.begin({ to: B, forRaft: true, term: TERM, meta: metaOf(9), bytes: large }, 0, events);

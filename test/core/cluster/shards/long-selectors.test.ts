@@ -11,7 +11,8 @@ import { Trace } from '../../../sim/trace.ts';
 
 it('a long selector is rejected until every node can read it', () => {
   const simulation = new Simulation(quietOptions(1, { voters: 1, nonVoters: 1 }), new Trace());
-  const [leader, old] = [simulation.addMachine('voter'), simulation.addMachine('non-voter')];
+  const leader = simulation.addMachine('voter');
+  const old = simulation.addMachine('non-voter');
   old.reads = featureNumber('applications');
   for (const machine of simulation.machines) simulation.start(machine);
   whole(simulation, 'creation', 20_000);

@@ -83,7 +83,8 @@ function deliverAll(from: TransferPeer, to: TransferPeer, now = 1): number {
 
 describe("the sender of a shard's state", () => {
   it('reports the release to the leader once all state has arrived', () => {
-    const [a, b] = [new TransferPeer(A).release(7, [1, 2]), new TransferPeer(B)];
+    const a = new TransferPeer(A).release(7, [1, 2]);
+    const b = new TransferPeer(B);
     assert.equal(a.begin(7, { 1: 'one', 2: 'two' }), true);
     assert.equal(a.core.tick(1, NO_EFFECTS), undefined, 'nobody has answered');
     assert.equal(deliverAll(a, b), 1, 'small states travel together');
@@ -114,7 +115,8 @@ describe("the sender of a shard's state", () => {
   });
 
   it('resends an unacknowledged message', () => {
-    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer(B)];
+    const a = new TransferPeer(A).release(7, [1]);
+    const b = new TransferPeer(B);
     a.begin(7, { 1: 'one' });
     const lost = a.takeSent();
     assert.equal(a.core.nextDeadline(), 50);
@@ -128,7 +130,8 @@ describe("the sender of a shard's state", () => {
   });
 
   it('sends one message at a time, so that heartbeats are not delayed', () => {
-    const [a, b] = [new TransferPeer(A).release(7, [1, 2]), new TransferPeer(B)];
+    const a = new TransferPeer(A).release(7, [1, 2]);
+    const b = new TransferPeer(B);
     a.begin(7, { 1: 'x'.repeat(1024 * 1024), 2: 'two' });
     assert.equal(a.sent.length, 1);
     assert.equal(deliverAll(a, b), 5);
@@ -176,7 +179,8 @@ describe("the sender of a shard's state", () => {
 
 describe("the receiver of a shard's state", () => {
   function arrived(version = 7): TransferPeer {
-    const [a, b] = [new TransferPeer(A).release(version, [1]), new TransferPeer(B)];
+    const a = new TransferPeer(A).release(version, [1]);
+    const b = new TransferPeer(B);
     a.begin(version, { 1: 'one' });
     deliverAll(a, b);
     return b;
@@ -209,7 +213,8 @@ describe("the receiver of a shard's state", () => {
   });
 
   it('replaces state from an older proposal with newer state, but never the reverse', () => {
-    const [a, b] = [new TransferPeer(A), new TransferPeer(B)];
+    const a = new TransferPeer(A);
+    const b = new TransferPeer(B);
     a.release(7, [1]).begin(7, { 1: 'old' });
     const [old] = a.takeSent();
     a.release(8, [1]).begin(8, { 1: 'new' });
@@ -219,7 +224,8 @@ describe("the receiver of a shard's state", () => {
   });
 
   it('drops state that is addressed to an earlier run of this node', () => {
-    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer({ ...B, boot: 3 as Boot })];
+    const a = new TransferPeer(A).release(7, [1]);
+    const b = new TransferPeer({ ...B, boot: 3 as Boot });
     a.begin(7, { 1: 'one' });
     deliverAll(a, b);
     assert.equal(b.sent.length, 0);
@@ -227,7 +233,8 @@ describe("the receiver of a shard's state", () => {
   });
 
   it('does not deliver incomplete state', () => {
-    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer(B)];
+    const a = new TransferPeer(A).release(7, [1]);
+    const b = new TransferPeer(B);
     a.begin(7, { 1: 'x'.repeat(300_000) });
     const [first] = a.takeSent();
     b.core.onPieces(A.node, first as StateMessage, NO_EFFECTS);
@@ -235,7 +242,8 @@ describe("the receiver of a shard's state", () => {
   });
 
   it('ignores duplicate pieces', () => {
-    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer(B)];
+    const a = new TransferPeer(A).release(7, [1]);
+    const b = new TransferPeer(B);
     a.begin(7, { 1: 'one' });
     const [first] = a.takeSent();
     for (let i = 0; i < 3; i++) b.core.onPieces(A.node, first as StateMessage, NO_EFFECTS);
@@ -244,7 +252,8 @@ describe("the receiver of a shard's state", () => {
   });
 
   it('stores nothing and acknowledges immediately if there is no acquire hook', () => {
-    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer(B, false)];
+    const a = new TransferPeer(A).release(7, [1]);
+    const b = new TransferPeer(B, false);
     a.begin(7, { 1: 'one' });
     deliverAll(a, b);
     assert.equal(a.core.tick(2, NO_EFFECTS), 7);

@@ -493,7 +493,8 @@ describe('spare nodes', () => {
   });
 
   it('take the places of learners that are unreachable', () => {
-    const [G, H] = [member('g'), member('h')];
+    const G = member('g');
+    const H = member('h');
     const scenario = { voters: [A, B, C], alive: [A, B, C, D, E, F, G, H], votersWanted: 3, votersMin: 3 };
     const { steps } = settle({ ...scenario, learners: [D, E], isUnreachable: (one) => one === D || one === E });
     assert.deepEqual(steps, ['addLearner f', 'remove d', 'addLearner g']);

@@ -46,7 +46,8 @@ describe('a graceful stop', () => {
   });
 
   it('stops waiting to hand over shards and the vote after 1,050 ms if stand-ins can restore the quorum', () => {
-    const [leaving, hurried] = [newLeave(), { ...BUSY, isHurried: true }];
+    const leaving = newLeave();
+    const hurried = { ...BUSY, isHurried: true };
     assert.deepEqual(leaving.evaluate(hurried, 0), ['drain']);
     assert.equal(leaving.nextDeadline(), 650);
     assert.deepEqual(leaving.evaluate(hurried, 650), ['askToRetire']);
@@ -58,7 +59,8 @@ describe('a graceful stop', () => {
 
   it('waits only briefly without a leader, and extends the wait once there is one', () => {
     const leaderless = { ...BUSY, leaderlessUntil: 750 };
-    const [orphan, rescued] = [newLeave(), newLeave()];
+    const orphan = newLeave();
+    const rescued = newLeave();
     for (const leaving of [orphan, rescued]) assert.deepEqual(leaving.evaluate(leaderless, 0), ['drain']);
     assert.equal(orphan.nextDeadline(), 750);
     assert.deepEqual(orphan.evaluate(leaderless, 750), ['release', 'leaveGossip']);
@@ -67,7 +69,8 @@ describe('a graceful stop', () => {
   });
 
   it('retries early if that is likely to help, but only once', () => {
-    const [leaving, drained] = [newLeave(), { ...BUSY, mustDrain: false, earlyRetryAt: 100 }];
+    const leaving = newLeave();
+    const drained = { ...BUSY, mustDrain: false, earlyRetryAt: 100 };
     assert.deepEqual(leaving.evaluate(drained, 0), ['askToRetire']);
     assert.deepEqual(leaving.evaluate(drained, 1), []);
     assert.equal(leaving.nextDeadline(), 100);

@@ -78,7 +78,8 @@ export class Application {
     const map = machine.activeMap();
     if (this.boot === undefined || map === undefined) return;
     for (let shard = 0 as ShardId; shard < map.shardCount; shard++) {
-      const [held, epoch] = [this.#held.get(shard), machine.serving(shard)];
+      const held = this.#held.get(shard);
+      const epoch = machine.serving(shard);
       const isLost = held !== undefined && map.epochs[shard] !== held.epoch && this.#mistake !== 'releasesLostShards';
       if (isLost) this.#lose(shard);
       else if (held !== undefined && held.epoch !== epoch && !held.isReleasing) this.#askToRelease(shard, held);

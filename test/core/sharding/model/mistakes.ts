@@ -51,7 +51,8 @@ export const PLANTED: readonly string[] = [...Object.keys(MISTAKES), ...Object.k
 /** Returns the run options that plant the given bug. */
 export function plant(mistake: string): Partial<RunOptions> {
   const rules = { ...OWNERSHIP_RULES, ...MISTAKES[mistake] };
-  const [changesTiming, hasApplications] = [/^O-2[4-6]/.test(mistake), /^O-3[4-9]/.test(mistake)];
+  const changesTiming = /^O-2[4-6]/.test(mistake);
+  const hasApplications = /^O-3[4-9]/.test(mistake);
   return {
     rules,
     hasInsideChecks: false,

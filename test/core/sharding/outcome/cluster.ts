@@ -178,7 +178,8 @@ export class Cluster {
   }
 
   #applyEntry(): void {
-    const [map, before] = [this.rig.machine.activeMap(), this.#owners];
+    const map = this.rig.machine.activeMap();
+    const before = this.#owners;
     if (this.rig.applyAppended().kind === 'shardCommit') {
       this.#owners = this.rig.owners().slice(0, this.map.shardCount);
       this.moves.push([...this.#owners].filter((owner, shard) => owner !== before[shard]).length);

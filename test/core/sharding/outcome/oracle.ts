@@ -95,7 +95,8 @@ function sumsOfSets(values: readonly number[]): number[] {
 function findTiers(confined: readonly number[], setWeights: readonly number[], order: readonly number[]): Ranking[] {
   const tiers: Ranking[] = [];
   for (let done = 0; done < confined.length - 1; ) {
-    let [densest, highest] = [0, -1];
+    let densest = 0;
+    let highest = -1;
     for (let set = 1; set < confined.length; set++) {
       const level = ((confined[set | done] as number) - (confined[done] as number)) / (setWeights[set] as number);
       if ((set & done) === 0 && level > highest) [densest, highest] = [set, level];
@@ -132,7 +133,8 @@ function roundToShards(
 export function fewestMoves(shards: readonly Shard[], before: readonly number[], loads: readonly number[]): number {
   const kept = loads.map((load, node) => {
     const own = shards.filter(({ nodes }, shard) => before[shard] === node && (nodes >> node) & 1);
-    let [count, total] = [0, 0];
+    let count = 0;
+    let total = 0;
     for (const { demand } of own.toSorted((a, b) => a.demand - b.demand)) {
       total += demand;
       if (total <= load + ROUNDING) count += 1;

@@ -44,7 +44,8 @@ export class Scenario {
     this.demand = this.#pick('equal', 'equal', 'costs', 'costs', 'load');
     this.#shardCount = this.#pick(5, 8, 16, 64, 101, 256, 600, 1_024, this.demand === 'load' ? 2_000 : 10_000);
     const names = [...(this.#shardCount < 64 ? 'abcd' : 'abcdefg')];
-    const [weights, zones] = [this.#pick([1], [1, 1, 2], [0.5, 1, 1.5, 3]), this.#pick('x', 'xy', 'xyz')];
+    const weights = this.#pick([1], [1, 1, 2], [0.5, 1, 1.5, 3]);
+    const zones = this.#pick('x', 'xy', 'xyz');
     const machine = (): Machine => ({
       weight: this.#pick(...weights),
       zone: this.#pick(...zones),

@@ -186,7 +186,8 @@ describe('sharding: edge cases of settings and clocks', () => {
     const rates = new ClockRates();
     let changed = 0;
     for (let own = 0; own < 130_000; own += 100) {
-      const [there, back] = [chance.between(0, 400), chance.between(0, 400)];
+      const there = chance.between(0, 400);
+      const back = chance.between(0, 400);
       const grant = { term: 1 as Term, sentAt: own, receivedAt: own + there + back, leaderNow: (own + there) * 1.05 };
       if (rates.onGrant(grant, 0.02)) changed += 1;
     }

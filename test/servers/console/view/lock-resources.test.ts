@@ -20,7 +20,8 @@ describe('a lock holder', () => {
   });
 
   it('can be one of several readers, but not a reader that is queued behind a writer', () => {
-    const [read, write] = ['s/.read-write-lock/c/read/', 's/.read-write-lock/c/write/'];
+    const read = 's/.read-write-lock/c/read/';
+    const write = 's/.read-write-lock/c/write/';
     assert.deepEqual(standingsOf(`${read}1-1`, `${read}2-1`, `${write}3-1`, `${read}4-1`), [
       'read-write-lock c: has,has,waits,waits',
     ]);
