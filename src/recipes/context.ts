@@ -14,6 +14,7 @@ import type { Clocks } from './lease-clock.ts';
 import { type AbortWork, RunningWork } from './running-work.ts';
 import type { ScheduleDefinition } from './schedule/schedule.ts';
 import { manyListeners, Session } from './session.ts';
+import type { WaitOptions } from './waiting.ts';
 import { stallReporter } from './stall-reports.ts';
 import { type Caller, reading, type Store } from './store/store.ts';
 import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
@@ -59,6 +60,7 @@ export class Context {
   /** The work that `close` waits for. */
   readonly #unfinished: Set<Promise<unknown>> = new Set();
   readonly #closing: AbortController = manyListeners(new AbortController());
+  readonly #closeCalled: AbortController = manyListeners(new AbortController());
   readonly #released: AbortController = manyListeners(new AbortController());
   readonly #jobs: Set<() => void> = new Set();
   #stopWaitingForJobs: (() => void) | undefined;
@@ -265,9 +267,30 @@ export class Context {
 
   /** With a `waitMs` of 0, it does not wait for jobs either. */
   close(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
+    this.#closeCalled.abort();
     if (waitMs === 0) this.#stopWaitingForJobs?.();
     if (!this.#closing.signal.aborted) this.#closure = this.#close(waitMs);
     return this.#closure;
+  }
+
+  /** Closes the context because its node has stopped. Unlike `close`, it leaves the waits without a limit pending. */
+  closeWithNode(): void {
+    this.#stopWaitingForJobs?.();
+    if (!this.closing.aborted) this.#closure = this.#close(0);
+  }
+
+  /**
+   * Keeps the stop of the node from rejecting a wait that has neither a signal nor a timeout. A standby that waits for
+   * its turn rarely handles a rejection, which would end the process during its cleanup. `close` still rejects it.
+   */
+  outlastStop<Result>(options: WaitOptions | undefined, wait: Promise<Result>): Promise<Result> {
+    const isLimited = options?.signal !== undefined || options?.timeoutMs !== undefined;
+    if (isLimited || this.released.aborted) return wait;
+    return wait.catch(async (error: unknown) => {
+      const { signal } = this.#closeCalled;
+      if (this.closing.aborted && !signal.aborted) await new Promise<void>((resolve) => void onAbort(signal, resolve));
+      throw error;
+    });
   }
 
   async #close(waitMs: number): Promise<void> {

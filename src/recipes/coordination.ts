@@ -140,27 +140,27 @@ export class Coordination implements AsyncDisposable {
 
   /** Acquires an exclusive lock. Resolves once the lock has been acquired. */
   lock(name: string, options?: WaitOptions): Promise<Hold> {
-    return lock(this.#context, name, options);
+    return this.#context.outlastStop(options, lock(this.#context, name, options));
   }
 
   /** Acquires one of a semaphore's `permits`. Resolves as soon as a permit is available. */
   semaphore(name: string, permits: number, options?: WaitOptions): Promise<Hold> {
-    return semaphore(this.#context, name, permits, options);
+    return this.#context.outlastStop(options, semaphore(this.#context, name, permits, options));
   }
 
   /** Acquires a shared lock for reading. Resolves when no writer holds the lock or is queued ahead of this call. */
   readLock(name: string, options?: WaitOptions): Promise<Hold> {
-    return readLock(this.#context, name, options);
+    return this.#context.outlastStop(options, readLock(this.#context, name, options));
   }
 
   /** Acquires an exclusive lock for writing. Resolves when no other reader or writer holds the lock. */
   writeLock(name: string, options?: WaitOptions): Promise<Hold> {
-    return writeLock(this.#context, name, options);
+    return this.#context.outlastStop(options, writeLock(this.#context, name, options));
   }
 
   /** Campaigns in an election. Resolves when this process is the leader. */
   lead(name: string, options?: LeadOptions): Promise<Hold> {
-    return lead(this.#context, name, options);
+    return this.#context.outlastStop(options, lead(this.#context, name, options));
   }
 
   /** Yields the current leader, and then each new one. Yields undefined while there is no leader. */
@@ -178,7 +178,7 @@ export class Coordination implements AsyncDisposable {
    * one, and even if it completed earlier, unless that result has expired.
    */
   once(name: string, job: OnceJob, options?: OnceOptions): Promise<OnceResult> {
-    return once(this.#context, name, job, options);
+    return this.#context.outlastStop(options, once(this.#context, name, job, options));
   }
 
   /**
@@ -251,7 +251,7 @@ export class Coordination implements AsyncDisposable {
 
   /** Resolves when `count` processes have reached the barrier. */
   barrier(name: string, count: number, options?: WaitOptions): Promise<void> {
-    return barrier(this.#context, name, count, options);
+    return this.#context.outlastStop(options, barrier(this.#context, name, count, options));
   }
 
   /**

@@ -72,6 +72,6 @@ class CoordinationPart implements NodePart {
   }
 
   dispose(): void {
-    void this.#context.close(0);
+    this.#context.closeWithNode();
   }
 }

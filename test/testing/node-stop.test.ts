@@ -330,21 +330,27 @@ describe('node.stop() with recipes', () => {
     assert.deepEqual(await on(nodeAt(0)).queue('commands').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
   });
 
-  it('rejects waiting calls only after the caller of stop() has continued, and allows closing afterward', async (t) => {
+  it('rejects calls with a timeout after the caller of stop() has continued, and the others only in close()', async (t) => {
     const { on, nodeAt } = await start(t);
     const shared = on(nodeAt(1));
     await on(nodeAt(0)).lead('shop');
     const log: string[] = [];
-    const waits = [shared.lead('shop'), shared.queue('emails').take()].map((call) =>
-      call.catch((error: { code: string }) => log.push(error.code)),
-    );
+    const startWaits = (options: { timeoutMs?: number }): Promise<unknown>[] =>
+      [shared.lead('shop', options), shared.queue('emails').take(options)].map((call) =>
+        call.catch((error: { code: string }) => log.push(error.code)),
+      );
+    const waits = startWaits({ timeoutMs: 600_000 });
+    const endlessWaits = startWaits({});
     const worker = shared.queue('emails').work(() => undefined);
     const schedule = shared.schedule('report', EVERY_SECOND, () => undefined);
     const lock = await shared.lock('invoice');
     await nodeAt(1).stop();
     log.push('stopped');
     await Promise.all(waits);
+    await on(nodeAt(0)).counter('visits').add(1);
     assert.deepEqual(log, ['stopped', 'FUNK_COORDINATION_CLOSED', 'FUNK_COORDINATION_CLOSED']);
     await Promise.all([worker.close(), schedule.stop(), lock.release(), shared.close(), nodeAt(1).stop()]);
+    await Promise.all(endlessWaits);
+    assert.deepEqual(log.slice(3), ['FUNK_COORDINATION_CLOSED', 'FUNK_COORDINATION_CLOSED']);
   });
 });

@@ -239,7 +239,8 @@ export class Queue implements AsyncIterable<QueueItem> {
    * retry.
    */
   async take(options?: WaitOptions): Promise<QueueItem> {
-    return new QueueItem(await this.#dispatcher.take(this.#settings, options ?? {}));
+    const taking = this.#dispatcher.take(this.#settings, options ?? {});
+    return new QueueItem(await this.#context.outlastStop(options, taking));
   }
 
   /**

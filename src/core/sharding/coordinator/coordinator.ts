@@ -11,8 +11,9 @@
  *   planning     the plan differs from the newest map                   appending (a proposal)
  *   planning     the plan equals the newest map                         idle
  *   planning     the rate limit is reached, or a loser falls silent     deferred
+ *   planning     an owner fails, or an acknowledgement is overdue       idle, and then a new plan
  *   any other    every loser has released its shards or is gone         appending (the commit)
- *   appending    the entry is applied, or was rejected                  idle
+ *   appending    the entry is applied, or times out                     idle
  *
  * Between its two entries, the map is in `#proposal`, and `#advanceProposal` decides whether to commit it, to wait, or
  * to go through the phases again for a map that replaces it.
@@ -101,7 +102,7 @@ export class Coordinator {
   #proposal: Proposal | undefined;
   /** The input to the last plan. Its `nextChangeAt` includes the end of a rolling update. */
   #candidates: Candidates | undefined;
-  /** Whether the last proposal left out moves, which must be proposed as soon as it is committed (O-31). */
+  /** Whether the last proposal left out moves, which are then planned without a rate limit (O-31). */
   #isRestDue = false;
   /** Whether this leader has completed a plan, and has thereby checked the maps that it has inherited. */
   #hasPlanned = false;
