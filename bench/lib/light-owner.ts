@@ -226,12 +226,12 @@ export class LightOwner {
     const effects: ShardingEffect[] = [];
     this.sharding.tick(now, effects);
     this.#perform(effects, now);
-    const { isAnswered } = this.#client;
+    const { hasResponded } = this.#client;
     const voters = [...this.#cluster.voters.keys()];
-    const voter = this.#client.poll({ known: voters, possible: voters, answeredAt: this.sharding.answeredAt }, now);
+    const voter = this.#client.poll({ known: voters, possible: voters, respondedAt: this.sharding.respondedAt }, now);
     if (voter !== undefined) {
       if (this.#renewedThrough !== voter) this.#step({ kind: 'renewNow' }, now);
-      this.#send({ kind: 'follow', appliedIndex: this.#appliedIndex, reads: LAST_FEATURE }, isAnswered);
+      this.#send({ kind: 'follow', appliedIndex: this.#appliedIndex, reads: LAST_FEATURE }, hasResponded);
     }
     this.#renewedThrough = undefined;
     this.#links.flush();
@@ -255,7 +255,7 @@ export class LightOwner {
     for (const effect of effects) {
       if (effect.kind !== 'sendToLeader' || effect.message.kind !== 'renew') continue;
       const bytes = encodeLeaseMessage({ ...effect.message, releasedVersion: this.#releasedVersion });
-      this.#send({ kind: 'lease', bytes, relayFor: undefined }, this.#client.isAnswered);
+      this.#send({ kind: 'lease', bytes, relayFor: undefined }, this.#client.hasResponded);
       this.#renewedThrough = this.#client.followed;
       this.#client.onRenewal(now);
     }

@@ -152,7 +152,7 @@ class Leader {
     this.#seq += 1;
     const index = this.#index as LogIndex;
     const report = { appliedIndex: index, releasedVersion: index, wantsShards: true };
-    const fields = { kind: 'renew', boot: 1 as Boot, seq: this.#seq, answeredTerm: TERM, answeredSeq: 0 } as const;
+    const fields = { kind: 'renew', boot: 1 as Boot, seq: this.#seq, respondedTerm: TERM, respondedSeq: 0 } as const;
     for (const node of this.#alive) this.#inputs.push({ kind: 'received', message: { ...fields, ...report, node } });
   }
 }

@@ -254,14 +254,14 @@ function checkNodes({ members, nodes }: ClusterReading, facts: readonly MemberFa
       ({ name, serfState, managementAddress }) => serfState === 'alive' && managementAddress !== '' && !nodes.has(name),
     )
     .map(({ name }) => name);
-  const unanswered = silent.length === 0 ? [] : [`${list(silent)} did not respond to funkctl.`];
+  const pending = silent.length === 0 ? [] : [`${list(silent)} did not respond to funkctl.`];
   const responding = nodes.size === 1 ? '1 node responds' : `${nodes.size} nodes respond`;
   const dispensable = facts.filter(({ isDispensable }) => isDispensable).length;
   const note = `, and ${dispensable} failed ${dispensable === 1 ? 'member is' : 'members are'} no longer needed`;
   return {
     name: 'nodes',
     grade: silent.length > 0 ? 'warning' : gradeFor(failed),
-    text: joinSentences([...failed, ...unanswered]) || `${responding}${dispensable === 0 ? '' : note}`,
+    text: joinSentences([...failed, ...pending]) || `${responding}${dispensable === 0 ? '' : note}`,
     value: facts.filter(isMissing).length + silent.length,
   };
 }

@@ -78,9 +78,9 @@ export async function runAndClose<T>(client: ManagementClient, work: Work<T>): P
 async function explainNoLeader(client: ManagementClient, error: unknown): Promise<ExitError | undefined> {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code !== 'FUNK_TIMED_OUT' && code !== 'FUNK_NO_LEADER') return undefined;
-  const answer = await client.status({ timeoutMs: 1_000 }).catch(() => undefined);
-  if (answer === undefined || answer.status.leaderId !== '') return undefined;
-  const { nodeId, waiting } = answer.status;
+  const response = await client.status({ timeoutMs: 1_000 }).catch(() => undefined);
+  if (response === undefined || response.status.leaderId !== '') return undefined;
+  const { nodeId, waiting } = response.status;
   const advice = waiting === null ? 'an election may be under way; try again' : printable(waiting.advice);
   const what = `the cluster that ${printable(nodeId)} belongs to has no leader: ${advice}`;
   return new ExitError(exitCodeOf(error), what, { cause: error });
@@ -185,8 +185,8 @@ async function connectLocal(options: GlobalOptions): Promise<ManagementClient | 
 /** Returns true if the client is connected through loopback to a node that runs on another address. */
 async function isAlsoOnLoopback(client: ManagementClient | undefined): Promise<boolean> {
   if (client?.address.startsWith('127.') !== true) return false;
-  const answer = await client.status({ timeoutMs: LOCAL_TIMEOUT_MS }).catch(() => undefined);
-  const published = answer?.status.endpoints[TAG_EP_MANAGEMENT] ?? client.address;
+  const response = await client.status({ timeoutMs: LOCAL_TIMEOUT_MS }).catch(() => undefined);
+  const published = response?.status.endpoints[TAG_EP_MANAGEMENT] ?? client.address;
   return published !== client.address;
 }
 

@@ -49,9 +49,9 @@ export function addSecurityVerbs(funkctl: Command): void {
   )
     .summary('export your certificate, or rotate the CA')
     .argument('<directory>')
-    .action(async (folder: string, _options, command) => {
+    .action(async (directory: string, _options, command) => {
       const { writeCertificate } = await import('./commands/credentials.ts');
-      await writeCertificate(folder, globals(command));
+      await writeCertificate(directory, globals(command));
     });
   // `rotate-authority` is kept for compatibility with 0.2.0.
   for (const name of ['rotate-ca', 'rotate-authority'])

@@ -14,12 +14,12 @@ export class LogFile extends Writable {
   #bytes: number;
 
   /** Throws {@link ConfigError} if the directory cannot be used. */
-  constructor(folder: string, bytesMax: number = BYTES_MAX) {
+  constructor(directory: string, bytesMax: number = BYTES_MAX) {
     super({ decodeStrings: false });
-    this.#path = join(folder, 'funknode.log');
+    this.#path = join(directory, 'funknode.log');
     this.#bytesMax = bytesMax;
     try {
-      mkdirSync(folder, { recursive: true });
+      mkdirSync(directory, { recursive: true });
       this.#fd = openSync(this.#path, 'a');
       this.#bytes = fstatSync(this.#fd).size;
     } catch (error) {

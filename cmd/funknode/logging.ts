@@ -15,7 +15,7 @@ export interface LogSettings {
   /** Whether stderr is a terminal. */
   readonly isTerminal: boolean;
   /** A directory that receives a copy of the log. */
-  readonly folder?: string | undefined;
+  readonly directory?: string | undefined;
 }
 
 export interface Log extends Logger, EventLog {
@@ -41,7 +41,7 @@ export async function openLog(settings: LogSettings): Promise<Log> {
       hooks: { streamWrite: printableJson },
       mixin: () => (isText || shared.node === undefined ? {} : { node: shared.node }),
     },
-    settings.folder === undefined ? sink : await withFile(sink, settings.folder, isText),
+    settings.directory === undefined ? sink : await withFile(sink, settings.directory, isText),
   );
   return new PinoLog(root, isText, shared);
 }
@@ -111,9 +111,9 @@ function printableStack(stack: string): string {
 }
 
 /** Copies the log to a file as well. The log file module is loaded only if a log directory is set. */
-async function withFile(sink: DestinationStream, folder: string, isText: boolean): Promise<DestinationStream> {
+async function withFile(sink: DestinationStream, directory: string, isText: boolean): Promise<DestinationStream> {
   const { LogFile } = await import('./log-file.ts');
-  const file = new LogFile(folder);
+  const file = new LogFile(directory);
   const lines = isText ? await prettyStream(false, file) : file;
   return {
     write: (line) => {

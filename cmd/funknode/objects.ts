@@ -28,7 +28,7 @@ export interface ObjectTask {
   readonly initial: ReadonlyMap<string, string>;
   /** The interval between dumps, or undefined to disable them. */
   readonly dumpEveryMs: number | undefined;
-  readonly folder: string;
+  readonly directory: string;
   readonly signal: AbortSignal;
 }
 
@@ -40,9 +40,9 @@ type Say = Pick<Log, 'say'>;
  * reason.
  */
 export async function manageObjects(node: KvNode, log: Say, task: ObjectTask): Promise<void> {
-  const { initial, dumpEveryMs, folder, signal } = task;
+  const { initial, dumpEveryMs, directory, signal } = task;
   for (const [name, json] of initial) await createObject(node, log, { name, json, signal });
-  const path = join(folder, DUMP_FILE);
+  const path = join(directory, DUMP_FILE);
   let written = '';
   let reported = '';
   while (dumpEveryMs !== undefined) {
@@ -50,7 +50,7 @@ export async function manageObjects(node: KvNode, log: Say, task: ObjectTask): P
     try {
       const { text, warnings } = await readDump(node, signal);
       if (text !== written) {
-        await writeDump(folder, path, text);
+        await writeDump(directory, path, text);
         for (const warning of warnings) log.say('warn', 'object', `${path}: ${warning}`);
       }
       written = text;
@@ -107,9 +107,9 @@ async function readDump({ kv }: KvNode, signal: AbortSignal): Promise<{ text: st
 }
 
 /** Writes the dump and keeps the previous one next to it, as Easegress does. */
-async function writeDump(folder: string, path: string, text: string): Promise<void> {
+async function writeDump(directory: string, path: string, text: string): Promise<void> {
   const options = { mode: DUMP_MODE, isShared: true };
-  makeDirectoryDurablySync(folder);
+  makeDirectoryDurablySync(directory);
   const former = await readFile(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;
   });

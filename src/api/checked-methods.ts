@@ -5,15 +5,15 @@
 import { type ArgumentChecks, checkCall } from '../base/arguments.ts';
 
 /** The names of the methods that have parameters, selected by whether they return a promise. */
-type MethodsWithParameters<T, Answers> = {
-  [Key in keyof T]-?: T[Key] extends (...args: infer Given) => infer Answer
+type MethodsWithParameters<T, Responses> = {
+  [Key in keyof T]-?: T[Key] extends (...args: infer Given) => infer Result
     ? Given extends readonly []
       ? never
-      : Answer extends Promise<unknown>
-        ? Answers extends 'promise'
+      : Result extends Promise<unknown>
+        ? Responses extends 'promise'
           ? Key
           : never
-        : Answers extends 'value'
+        : Responses extends 'value'
           ? Key
           : never
     : never;

@@ -21,13 +21,13 @@ export interface LocalCall {
   readonly request: unknown;
   /** The node that should handle the call. Defaults to this node. */
   readonly node?: string | undefined;
-  readonly asker: LocalCaller;
+  readonly caller: LocalCaller;
 }
 
-export type LocalAnswer =
+export type LocalResponse =
   | { readonly kind: 'done'; readonly response: unknown }
   /** `status` is a gRPC status code. */
   | { readonly kind: 'refused'; readonly status: number; readonly text: string };
 
 /** Performs a management call. It never rejects. */
-export type CallManagement = (call: LocalCall) => Promise<LocalAnswer>;
+export type CallManagement = (call: LocalCall) => Promise<LocalResponse>;

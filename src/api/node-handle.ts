@@ -219,8 +219,8 @@ export abstract class NodeHandle {
    * Resolves with the plan that the leader would compute under the given conditions, without changing anything. It must
    * be called on the leader. If no plan is possible, it rejects with a RefusedError that gives the reason.
    */
-  planShards(question: ShardWhatIf, options?: CallOptions): Promise<ShardPlanReport> {
-    return this.ask('planShards', { question }, options);
+  planShards(request: ShardWhatIf, options?: CallOptions): Promise<ShardPlanReport> {
+    return this.ask('planShards', { question: request }, options);
   }
 
   /**

@@ -33,9 +33,9 @@ export async function* askQuery(
   let outcome: GossipOutcome | undefined;
   let failure: unknown;
   const unsubscribe = handle.subscribe((event) => {
-    const answer = toQueryAnswer(event, query);
-    if (answer === undefined) return;
-    waiting.push(answer);
+    const response = toQueryResponse(event, query);
+    if (response === undefined) return;
+    waiting.push(response);
     wake();
   });
   handle
@@ -73,7 +73,7 @@ function toQueryCounts(outcome: GossipOutcome): QueryCounts {
     : { acks: 0, responses: 0 };
 }
 
-function toQueryAnswer(event: NodeEvent, query: number): QueryAnswer | undefined {
+function toQueryResponse(event: NodeEvent, query: number): QueryAnswer | undefined {
   if (event.kind === 'queryAck' && event.query === query) return { kind: 'ack', from: event.from };
   if (event.kind !== 'queryResponse' || event.query !== query) return undefined;
   return { kind: 'response', from: event.from, payload: event.payload };

@@ -8,7 +8,7 @@
 import type { AuthView } from '../model/auth.ts';
 import type { Reader } from '../model/item-list.ts';
 import type { Revision } from '../model/kv.ts';
-import type { StoreAnswer, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
+import type { StoreResponse, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';
 
 export type StoreWatchOutcome =
@@ -24,7 +24,7 @@ export interface StoreAccess {
    * Submits a request. `onResponse` is called exactly once, and never synchronously. The node forwards requests that
    * only the leader can serve. `reader` lets a large read stop early, and return lists instead of copies.
    */
-  ask(request: StoreRequest, onResponse: (answer: StoreAnswer) => void, reader?: Reader): void;
+  ask(request: StoreRequest, onResponse: (response: StoreResponse) => void, reader?: Reader): void;
   /** Starts a watch. `listener` receives the outcomes in order, and is never called synchronously. */
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): StoreWatch;
   /**

@@ -8,7 +8,7 @@ import type { IssueCertificateResponse__Output } from '../gen/funk/v1/IssueCerti
 import { deadlineIn } from '../io/deadlines.ts';
 import { type Authority, BACKDATE_MS, newKeyPair } from '../io/tls/authority.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
-import { parseAuthority, certificatesIn } from '../io/tls/identity-folder.ts';
+import { parseAuthority, certificatesIn } from '../io/tls/identity-directory.ts';
 import { SecureConnect } from '../io/tls/secure-connect.ts';
 import type { ClientMaterial } from '../io/tls/secure-options.ts';
 import { NodeNotReachedError, fetchPresentedAuthority } from '../io/tls/presented-authority.ts';
@@ -125,22 +125,22 @@ async function callIssueCertificate(
   const client = grpcClient(new SecureConnect({ plain: 'refused', material }), grpcTarget(at), CHANNEL_OPTIONS);
   try {
     const { nodeId, hosts, clusterName, nodeRole = '', clusterId = '' } = subject;
-    const answer: IssueCertificateResponse__Output = await callUnary(
+    const response: IssueCertificateResponse__Output = await callUnary(
       client,
       loadProtos().security.IssueCertificate,
       { token, publicKey: Buffer.from(publicKey), nodeId, hosts: [...hosts], clusterName, nodeRole, clusterId },
       { deadline: deadlineIn(CALL_TIMEOUT_MS), signal, errorOf: (error) => errorFrom(error, formatEndpoint(at)) },
     );
-    const { certificate, authorities, authorityKey, nextAuthority } = answer;
+    const { certificate, authorities, authorityKey, nextAuthority } = response;
     const startsAt = Date.parse(new X509Certificate(certificate).validFrom);
     const issuerChain = certificatesIn(certificate).slice(1).join('');
     return {
       material: { certificate, key: privateKey, authorities, domain: material.domain },
       authority: parseAuthority(issuerChain + authorityKey),
       nextAuthority: parseAuthority(nextAuthority),
-      gossipKeys: answer.gossipKeys.map((key) => new Uint8Array(key)),
-      clusterName: answer.clusterName,
-      plainConnections: parsePlainConnections(answer),
+      gossipKeys: response.gossipKeys.map((key) => new Uint8Array(key)),
+      clusterName: response.clusterName,
+      plainConnections: parsePlainConnections(response),
       clockAheadMs: startsAt + BACKDATE_MS - now,
     };
   } finally {

@@ -89,9 +89,9 @@ export class ClientConnection {
     // The credentials may be replaced during the call, and the new ones would not explain its failure.
     const { credentials, client } = this;
     try {
-      const answer = await call(client);
+      const response = await call(client);
       this.#credentials.onUse();
-      return answer;
+      return response;
     } catch (error) {
       if (error instanceof TimedOutError) this.#disconnect(client);
       const isTlsError = error instanceof Error && /certificate|issuer/i.test(error.message);

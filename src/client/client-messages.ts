@@ -168,8 +168,8 @@ export function toPayload(payload: Uint8Array | string): Buffer {
   return typeof payload === 'string' ? Buffer.from(payload) : Buffer.from(payload);
 }
 
-export function toQueryRequest(question: ClusterQuery): QueryRequest {
-  const { name, payload, nodes = [], tags = {}, wantsAck = true, relayFactor = 0, timeoutMs = 0 } = question;
+export function toQueryRequest(request: ClusterQuery): QueryRequest {
+  const { name, payload, nodes = [], tags = {}, wantsAck = true, relayFactor = 0, timeoutMs = 0 } = request;
   return {
     name,
     payload: toPayload(payload ?? ''),

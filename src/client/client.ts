@@ -145,12 +145,12 @@ export class ManagementClient implements Disposable {
    * unless the node is Operational.
    */
   async nodes(options?: ManagementCallOptions): Promise<ListNodesResponse__Output> {
-    const answer = await this.#call(this.#connection.protos.management.ListNodes, {}, options);
-    if (answer.error !== null) {
-      const { errorCode, message } = answer.error;
+    const response = await this.#call(this.#connection.protos.management.ListNodes, {}, options);
+    if (response.error !== null) {
+      const { errorCode, message } = response.error;
       throw new CallRefusedError({ message, status: 'OK', reason: errorCode });
     }
-    return answer;
+    return response;
   }
 
   /**
@@ -188,8 +188,8 @@ export class ManagementClient implements Disposable {
    * Reports which shards would move under the given conditions, where they would go, and why. Nothing is changed. If no
    * plan is possible, the call is rejected with the reason.
    */
-  planShards(question: PlanShardsOptions = {}, options?: ManagementCallOptions): Promise<ShardPlan> {
-    return this.#call(this.#node.PlanShards, toPlanShardsRequest(question), options);
+  planShards(request: PlanShardsOptions = {}, options?: ManagementCallOptions): Promise<ShardPlan> {
+    return this.#call(this.#node.PlanShards, toPlanShardsRequest(request), options);
   }
 
   /**
@@ -401,15 +401,15 @@ export class ManagementClient implements Disposable {
    * sent.
    */
   async *query(
-    question: ClusterQuery,
+    request: ClusterQuery,
     options: {
       /** Aborts the iteration, which then throws the signal's reason. */
       readonly signal?: AbortSignal;
     } = {},
   ): AsyncGenerator<QueryMessage, void, undefined> {
-    for await (const message of this.#stream(this.#node.Query, toQueryRequest(question), options)) {
-      const answer = toQueryMessage(message);
-      if (answer !== undefined) yield answer;
+    for await (const message of this.#stream(this.#node.Query, toQueryRequest(request), options)) {
+      const response = toQueryMessage(message);
+      if (response !== undefined) yield response;
     }
   }
 

@@ -64,7 +64,7 @@ export interface NamedEndpoint {
 }
 
 /** A reader's dependencies. */
-export interface ReaderParts {
+export interface ReaderDependencies {
   readonly source: ClusterSource;
   readonly close: () => Promise<void>;
   /**
@@ -112,13 +112,13 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     });
   }
 
-  readonly #deps: ReaderParts;
+  readonly #deps: ReaderDependencies;
   readonly #listeners: Listeners = new Listeners();
   readonly #unsubscribe: () => void;
   #closing: Promise<void> | undefined;
 
   /** To create a reader, use {@link openClusterReader} or `FunkNode.openReader`. */
-  constructor(parts: ReaderParts) {
+  constructor(parts: ReaderDependencies) {
     this.#deps = parts;
     this.#unsubscribe = parts.source.subscribe(() => this.#listeners.call());
   }

@@ -205,9 +205,9 @@ class KvStream implements Disposable {
     stream.on('data', (message: KvExchangeResponse__Output) => {
       this.#credentials.onUse();
       connection.keepsOrder ||= message.keepsOrder;
-      for (const answer of message.answers)
-        if (answer.error?.code === 'FUNK_STOPPED') this.#abandon(connection, 'the node is stopping');
-        else onAnswer(connection, answer);
+      for (const response of message.answers)
+        if (response.error?.code === 'FUNK_STOPPED') this.#abandon(connection, 'the node is stopping');
+        else onResponse(connection, response);
     });
     stream.on('error', (error) => void this.#onError(connection, error));
     // The `end` event is also emitted after an error.
@@ -293,14 +293,14 @@ function estimateBytes(value: unknown): number {
   return Object.values(value).reduce((sum: number, part) => sum + estimateBytes(part), FIELD_BYTES_MAX);
 }
 
-function onAnswer({ waiting, address }: Connection, answer: KvTold__Output): void {
-  const open = waiting.get(answer.id);
+function onResponse({ waiting, address }: Connection, response: KvTold__Output): void {
+  const open = waiting.get(response.id);
   if (open === undefined) return;
-  waiting.delete(answer.id);
+  waiting.delete(response.id);
   clearTimeout(open.timer);
-  const done = fromKvResponseMessage(answer);
+  const done = fromKvResponseMessage(response);
   if (done !== undefined) open.resolve(done);
-  else if (answer.error) open.reject(toRequestError(answer.error.code, answer.error.message));
+  else if (response.error) open.reject(toRequestError(response.error.code, response.error.message));
   else open.reject(new CallRefusedError({ message: `${address} sent no response`, status: 'INTERNAL', reason: '' }));
 }
 

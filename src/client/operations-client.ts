@@ -161,8 +161,8 @@ export class OperationsClient {
   }
 
   /** Returns the cluster events that this node has observed, oldest first. */
-  events(question: EventFilter = {}, options?: ManagementCallOptions): Promise<ReadEventsResponse__Output> {
-    const { sinceMs = 0, kinds = [], limit = 0 } = question;
+  events(request: EventFilter = {}, options?: ManagementCallOptions): Promise<ReadEventsResponse__Output> {
+    const { sinceMs = 0, kinds = [], limit = 0 } = request;
     return this.#call(this.#methods.ReadEvents, { sinceMs, kinds: [...kinds], limit }, options);
   }
 }

@@ -77,7 +77,7 @@ export function toClusterConfig(
     requestBytesMax: Math.max(KV_REQUEST_BYTES_MAX, effectiveRequestBytesMax(config)),
     txnPartsMax: config.maxTxnOps,
     resultKeysMax: Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_KEY),
-    requestPatienceMs: config.clusterRequestTimeout,
+    requestWaitMs: config.clusterRequestTimeout,
     ownsShards: config.wantsShards,
     isDirectoryLocked: !config.inMemory && config.kind === 'voter',
     hasStandIns: mayRunStandIns(config),

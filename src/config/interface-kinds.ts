@@ -55,9 +55,9 @@ function kindOfPort(sysfs: string, port: string): InterfaceKind {
   return isBondOrVlan || existsSync(`${sysfs}/${port}/device`) ? 'card' : 'virtual';
 }
 
-function listDirectory(folder: string): readonly string[] {
+function listDirectory(directory: string): readonly string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(directory);
   } catch {
     // This is not Linux, or a container hides the directory.
     return [];

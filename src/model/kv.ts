@@ -261,7 +261,7 @@ export type KvStateRefusal =
  * The result of a request. `refused` means that nothing was changed. `unknown` means that the request may have taken
  * effect, or may still do so.
  */
-export type KvAnswer =
+export type KvResponse =
   | { readonly kind: 'reply'; readonly reply: KvReply }
   | { readonly kind: 'refused'; readonly code: KvRefusal; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string };

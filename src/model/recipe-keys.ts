@@ -35,8 +35,8 @@ export function formatDue(due: number): string {
 
 /** Returns the queries whose results {@link toQueueCounts} needs, for the queue with the given key prefix. */
 export function queueCountQueries(prefix: string, now: number): StoreQuery[] {
-  const under = (folder: string, countOnly = true): StoreQuery => ({
-    ...prefixRange(utf8(`${prefix}${folder}/`)),
+  const under = (directory: string, countOnly = true): StoreQuery => ({
+    ...prefixRange(utf8(`${prefix}${directory}/`)),
     limit: 0,
     keysOnly: false,
     countOnly,

@@ -53,7 +53,7 @@ export type StoreResult =
   | { readonly kind: 'hash'; readonly hash: number; readonly compacted: Revision }
   | { readonly kind: 'auth'; readonly auth: AuthView };
 
-export type StoreAnswer =
+export type StoreResponse =
   /** `revision` is the store's revision after the write, or at the time of the read. */
   | { readonly kind: 'done'; readonly revision: Revision; readonly result: StoreResult; readonly lists?: PinnedLists }
   /**

@@ -58,10 +58,10 @@ async function describeClockSkew({ handle, now }: ClockCheckOptions): Promise<st
       return theirs === undefined ? undefined : { name, aheadMs: theirs - now() };
     }),
   );
-  const answers = samples.filter((one) => one !== undefined).sort((a, b) => a.aheadMs - b.aheadMs);
-  const middle = answers[Math.floor(answers.length / 2)]?.aheadMs ?? 0;
-  const agreeing = answers.filter(({ aheadMs }) => Math.abs(aheadMs - middle) < TOLERANCE_MS);
-  if (Math.abs(middle) <= TOLERANCE_MS || agreeing.length * 2 <= answers.length) return undefined;
+  const responses = samples.filter((one) => one !== undefined).sort((a, b) => a.aheadMs - b.aheadMs);
+  const middle = responses[Math.floor(responses.length / 2)]?.aheadMs ?? 0;
+  const agreeing = responses.filter(({ aheadMs }) => Math.abs(aheadMs - middle) < TOLERANCE_MS);
+  if (Math.abs(middle) <= TOLERANCE_MS || agreeing.length * 2 <= responses.length) return undefined;
   const names = agreeing
     .map(({ name }) => name)
     .sort()
@@ -85,9 +85,9 @@ export function clockText(aheadMs: number): string {
 function fetchRemoteTime({ host, port }: Endpoint): Promise<number | undefined> {
   return new Promise((resolve) => {
     const options = { host, port, method: 'HEAD', path: '/healthz', agent: false, rejectUnauthorized: false };
-    const headRequest = request({ ...options, servername: 'funknode', timeout: REQUEST_TIMEOUT_MS }, (answer) => {
-      answer.resume();
-      const date = Date.parse(answer.headers.date ?? '');
+    const headRequest = request({ ...options, servername: 'funknode', timeout: REQUEST_TIMEOUT_MS }, (response) => {
+      response.resume();
+      const date = Date.parse(response.headers.date ?? '');
       resolve(Number.isNaN(date) ? undefined : date);
     });
     headRequest.on('timeout', () => headRequest.destroy());

@@ -29,16 +29,16 @@ const FOLLOWED_FILE = 'FOLLOWED';
 const YIELDED_FILE = 'YIELDED';
 
 /** Returns the gossip addresses that a previous run saved, or an empty list if there are none. */
-export async function readPeers(folder: string | undefined): Promise<Endpoint[]> {
-  if (folder === undefined) return [];
-  const text = await readFile(join(folder, PEERS_FILE), 'utf8').catch(() => '');
+export async function readPeers(directory: string | undefined): Promise<Endpoint[]> {
+  if (directory === undefined) return [];
+  const text = await readFile(join(directory, PEERS_FILE), 'utf8').catch(() => '');
   return text.split('\n').flatMap((line) => parseEndpoint(line) ?? []);
 }
 
 /** Returns the cluster that a previous run belonged to, if it is known. */
-export async function readFollowed(folder: string | undefined): Promise<ClusterId | undefined> {
-  if (folder === undefined) return undefined;
-  const text = (await readFile(join(folder, FOLLOWED_FILE), 'utf8').catch(() => '')).trimEnd();
+export async function readFollowed(directory: string | undefined): Promise<ClusterId | undefined> {
+  if (directory === undefined) return undefined;
+  const text = (await readFile(join(directory, FOLLOWED_FILE), 'utf8').catch(() => '')).trimEnd();
   return isClusterId(text) ? text : undefined;
 }
 
@@ -46,9 +46,9 @@ export async function readFollowed(folder: string | undefined): Promise<ClusterI
  * Returns the record that was saved if this node's cluster yielded to another one in a previous run. The record is
  * valid only if the data still belongs to the cluster that yielded.
  */
-export async function readYielded(folder: string | undefined): Promise<Yielded | undefined> {
-  if (folder === undefined) return undefined;
-  return decodeYielded(await readFile(join(folder, YIELDED_FILE), 'utf8').catch(() => ''));
+export async function readYielded(directory: string | undefined): Promise<Yielded | undefined> {
+  if (directory === undefined) return undefined;
+  return decodeYielded(await readFile(join(directory, YIELDED_FILE), 'utf8').catch(() => ''));
 }
 
 function encodeYielded({ ours, to, node, gossip }: Yielded): string {
@@ -203,9 +203,9 @@ export class EffectRunner implements Performer {
    * peers in the same way as on its first start.
    */
   #remember(name: string, text: string): void {
-    const folder = this.#deps.dataDir();
-    if (folder === undefined) return;
-    const path = join(folder, name);
+    const directory = this.#deps.dataDir();
+    if (directory === undefined) return;
+    const path = join(directory, name);
     this.#remembered = this.#remembered.then(() => writeDurably(path, text)).catch(() => undefined);
   }
 

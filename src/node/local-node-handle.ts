@@ -8,7 +8,7 @@ import { unreachable } from '../base/assert.ts';
 import type { ClusterOutcome, ClusterRequest } from '../core/cluster/messages.ts';
 import type { LogIndex, NodeId, ShardId } from '../model/ids.ts';
 import type { Backup, BackupInParts } from '../model/backup.ts';
-import type { KvAnswer } from '../model/kv.ts';
+import type { KvResponse } from '../model/kv.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { NodeStats, PeerStats, StorageStats } from '../model/node-stats.ts';
 import type { NodeView } from '../model/node-view.ts';
@@ -246,13 +246,13 @@ export class LocalNodeHandle extends NodeHandle {
 
   #askKv({ request, leaderWaitMs, delivery }: RequestInput<'kv'>, options: CallOptions | undefined): Promise<KvDone> {
     return abortable(options?.signal, (resolve, reject) => {
-      const answered = (answer: KvAnswer): void => {
-        const outcome = doneOrError(answer);
+      const responded = (response: KvResponse): void => {
+        const outcome = doneOrError(response);
         if (outcome instanceof Error) reject(outcome);
         else resolve(outcome);
       };
       const reader = { isOver: false, delivery };
-      const requestId = this.#loop.askKv(request, answered, leaderWaitMs, reader);
+      const requestId = this.#loop.askKv(request, responded, leaderWaitMs, reader);
       return () => {
         reader.isOver = true;
         this.#loop.abandon(requestId);
@@ -264,13 +264,13 @@ export class LocalNodeHandle extends NodeHandle {
     return abortable(options?.signal, (resolve, reject) => {
       const requestId = this.#loop.request(request, (outcome) => {
         if (outcome.kind === 'refused') reject(toRequestError(outcome, 'node' in request ? request.node : undefined));
-        else resolve(this.#toAnswer(request, outcome));
+        else resolve(this.#toResponse(request, outcome));
       });
       return () => this.#loop.abandon(requestId);
     });
   }
 
-  #toAnswer(request: ClusterRequest, outcome: Exclude<ClusterOutcome, { kind: 'refused' }>): unknown {
+  #toResponse(request: ClusterRequest, outcome: Exclude<ClusterOutcome, { kind: 'refused' }>): unknown {
     switch (outcome.kind) {
       case 'done':
         return request.kind === 'join' ? outcome.count : undefined;

@@ -7,7 +7,7 @@ import type { History } from '../model/ports/history.ts';
 import type { AuthView } from '../model/auth.ts';
 import type { Reader } from '../model/item-list.ts';
 import type { Revision } from '../model/kv.ts';
-import type { StoreAnswer, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
+import type { StoreResponse, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import { removeDurably, writeDurably } from '../io/storage/durable-files.ts';
 import { SystemClock } from '../io/system-clock.ts';
@@ -127,12 +127,12 @@ export class LocalStoreAccess implements StoreAccess {
     return this.#loop.onAuthChange(listener);
   }
 
-  ask(request: StoreRequest, answered: (answer: StoreAnswer) => void, reader?: Reader): void {
+  ask(request: StoreRequest, responded: (response: StoreResponse) => void, reader?: Reader): void {
     if (request.kind === 'changeAuth' && !this.mayChangeUsers) {
       const reason =
         'in a secured cluster, users, roles and tokens can only be changed on a voter, and this node is not a voter';
-      queueMicrotask(() => answered({ kind: 'refused', code: 'INVALID', reason }));
-    } else this.#loop.askStore(request, answered, reader);
+      queueMicrotask(() => responded({ kind: 'refused', code: 'INVALID', reason }));
+    } else this.#loop.askStore(request, responded, reader);
   }
 
   watch(request: WatchRequest, listener: (outcome: WatchOutcome) => void): StoreWatch {

@@ -16,10 +16,10 @@ import type {
 import type { AuthView } from '../model/auth.ts';
 import type { RequestId } from '../model/ids.ts';
 import type { Reader } from '../model/item-list.ts';
-import type { KvAnswer, KvRequest } from '../model/kv.ts';
+import type { KvResponse, KvRequest } from '../model/kv.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { LoopStats } from '../model/node-stats.ts';
-import type { StoreAnswer, StoreRequest } from '../model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../model/store-request.ts';
 import { hasBacklog } from '../io/pacing/time-budget.ts';
 import { ClockWatch, type SystemClock } from '../io/system-clock.ts';
 import { callListener, callListenerSoon } from '../api/guarded-calls.ts';
@@ -46,7 +46,7 @@ const LATE_MS = 25;
  */
 export type IoEffect = Exclude<
   ClusterEffect,
-  { kind: 'reply' | 'kvAnswers' | 'storeAnswers' | 'kvWatched' | 'notify' | 'failure' }
+  { kind: 'reply' | 'kvResponses' | 'storeResponses' | 'kvWatched' | 'notify' | 'failure' }
 >;
 
 /**
@@ -79,13 +79,13 @@ export class NodeLoop {
   #inbox: ClusterInput[] = [];
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
-  readonly #kvWaiting: InFlightMap<RequestId, (answer: KvAnswer) => void> = new InFlightMap();
+  readonly #kvWaiting: InFlightMap<RequestId, (response: KvResponse) => void> = new InFlightMap();
   readonly watches: StoreWatches;
   /** The reason why this node is not allowed to read or write keys, or undefined if it is allowed. */
   keysRefusal: string | undefined;
   /** The key-value requests that the next turn processes as one batch, or undefined if there are none yet. */
   #kvRequests: KvCall[] | undefined;
-  readonly #storeWaiting: InFlightMap<RequestId, (answer: StoreAnswer) => void> = new InFlightMap();
+  readonly #storeWaiting: InFlightMap<RequestId, (response: StoreResponse) => void> = new InFlightMap();
   /** The etcd client requests that the next turn processes as one batch, or undefined if there are none yet. */
   #storeRequests: StoreCall[] | undefined;
   readonly #turnListeners: Set<() => void> = new Set();
@@ -153,31 +153,36 @@ export class NodeLoop {
   }
 
   /** Submits a request. `answer` is called exactly once, with the outcome or with `STOPPED` if the node stops first. */
-  request(request: ClusterRequest, answer: (outcome: ClusterOutcome) => void): RequestId {
+  request(request: ClusterRequest, respond: (outcome: ClusterOutcome) => void): RequestId {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     if (this.#isStopped) {
-      answer(STOPPED);
+      respond(STOPPED);
       return requestId;
     }
-    this.#waiting.set(requestId, answer);
+    this.#waiting.set(requestId, respond);
     this.post({ kind: 'request', requestId, request });
     return requestId;
   }
 
   /** Submits a key-value request. `answer` is called exactly once. */
-  askKv(request: KvRequest, answer: (answer: KvAnswer) => void, leaderWaitMs?: number, reader?: Reader): RequestId {
+  askKv(
+    request: KvRequest,
+    respond: (response: KvResponse) => void,
+    leaderWaitMs?: number,
+    reader?: Reader,
+  ): RequestId {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     if (this.#isStopped) {
-      answer({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON });
+      respond({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON });
       return requestId;
     }
     if (this.keysRefusal !== undefined) {
-      answer({ kind: 'refused', code: 'NOT_A_MEMBER', reason: this.keysRefusal });
+      respond({ kind: 'refused', code: 'NOT_A_MEMBER', reason: this.keysRefusal });
       return requestId;
     }
-    this.#kvWaiting.set(requestId, answer);
+    this.#kvWaiting.set(requestId, respond);
     if (this.#kvRequests === undefined) {
       this.#kvRequests = [];
       this.post({ kind: 'kvRequests', requests: this.#kvRequests });
@@ -187,19 +192,19 @@ export class NodeLoop {
   }
 
   /** Submits an etcd client's request. `answer` is called exactly once, and never synchronously. */
-  askStore(request: StoreRequest, answer: (answer: StoreAnswer) => void, reader?: Reader): void {
+  askStore(request: StoreRequest, respond: (response: StoreResponse) => void, reader?: Reader): void {
     if (this.#isStopped) {
-      queueMicrotask(() => answer({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));
+      queueMicrotask(() => respond({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));
       return;
     }
     const { keysRefusal: reason } = this;
     if (reason !== undefined && request.kind !== 'readAuth') {
-      queueMicrotask(() => answer({ kind: 'refused', code: 'NOT_A_MEMBER', reason }));
+      queueMicrotask(() => respond({ kind: 'refused', code: 'NOT_A_MEMBER', reason }));
       return;
     }
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
-    this.#storeWaiting.set(requestId, answer);
+    this.#storeWaiting.set(requestId, respond);
     if (this.#storeRequests === undefined) {
       this.#storeRequests = [];
       this.post({ kind: 'storeRequests', requests: this.#storeRequests });
@@ -251,14 +256,15 @@ export class NodeLoop {
     this.#publish(this);
     this.#clock.wakeAt(Number.POSITIVE_INFINITY, () => {});
     this.#inbox.length = 0;
-    for (const answer of this.#waiting.values()) this.#deliver(answer, STOPPED);
+    for (const response of this.#waiting.values()) this.#deliver(response, STOPPED);
     this.#waiting.clear();
     // These requests may already be in the log.
-    for (const answer of this.#kvWaiting.values()) this.#deliver(answer, { kind: 'unknown', reason: STOPPED_REASON });
+    for (const response of this.#kvWaiting.values())
+      this.#deliver(response, { kind: 'unknown', reason: STOPPED_REASON });
     this.#kvWaiting.clear();
     this.watches.end(STOPPED_REASON);
-    for (const answer of this.#storeWaiting.values())
-      this.#deliver(answer, { kind: 'unknown', reason: STOPPED_REASON });
+    for (const response of this.#storeWaiting.values())
+      this.#deliver(response, { kind: 'unknown', reason: STOPPED_REASON });
     this.#storeWaiting.clear();
     this.#endTurn();
     for (const resolve of this.#turnWaiters.splice(0)) resolve();
@@ -345,17 +351,17 @@ export class NodeLoop {
   #perform(effect: ClusterEffect): void {
     switch (effect.kind) {
       case 'reply':
-        this.#answer(effect.requestId, effect.outcome);
+        this.#respond(effect.requestId, effect.outcome);
         return;
-      case 'kvAnswers':
-        for (const { requestId, answer } of effect.answers) this.#answerKv(requestId, answer);
+      case 'kvResponses':
+        for (const { requestId, response } of effect.responses) this.#respondToKv(requestId, response);
         return;
       case 'kvWatched':
         this.watches.deliver(effect.outputs);
         this.#hasClientOutput = true;
         return;
-      case 'storeAnswers':
-        for (const { requestId, answer } of effect.answers) this.#answerStore(requestId, answer);
+      case 'storeResponses':
+        for (const { requestId, response } of effect.responses) this.#respondToStore(requestId, response);
         this.#hasClientOutput = true;
         return;
       case 'notify':
@@ -372,29 +378,30 @@ export class NodeLoop {
     }
   }
 
-  #answer(requestId: RequestId, outcome: ClusterOutcome): void {
-    const answer = this.#waiting.get(requestId);
+  #respond(requestId: RequestId, outcome: ClusterOutcome): void {
+    const response = this.#waiting.get(requestId);
     this.#waiting.delete(requestId);
-    this.#deliver(answer, outcome);
+    this.#deliver(response, outcome);
   }
 
-  #answerKv(requestId: RequestId, answer: KvAnswer): void {
+  #respondToKv(requestId: RequestId, response: KvResponse): void {
     const settle = this.#kvWaiting.get(requestId);
     this.#kvWaiting.delete(requestId);
-    if (settle === undefined && answer.kind === 'reply' && answer.reply.kind === 'done') answer.reply.lists?.release();
-    this.#deliver(settle, answer);
+    if (settle === undefined && response.kind === 'reply' && response.reply.kind === 'done')
+      response.reply.lists?.release();
+    this.#deliver(settle, response);
   }
 
-  #answerStore(requestId: RequestId, answer: StoreAnswer): void {
+  #respondToStore(requestId: RequestId, response: StoreResponse): void {
     const settle = this.#storeWaiting.get(requestId);
     this.#storeWaiting.delete(requestId);
-    this.#deliver(settle, answer);
+    this.#deliver(settle, response);
   }
 
   /** Like `#contain`, without allocating a closure for every request. */
-  #deliver<Answer>(callback: ((answer: Answer) => void) | undefined, answer: NoInfer<Answer>): void {
+  #deliver<Result>(callback: ((response: Result) => void) | undefined, response: NoInfer<Result>): void {
     try {
-      callback?.(answer);
+      callback?.(response);
     } catch (error) {
       this.#failures.reporter('other')(error, 'answering a request');
     }

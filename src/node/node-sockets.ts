@@ -103,7 +103,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
   if (doors.has('raft'))
     await bindAny('raft-endpoint', endpoints.raft, (at) => links.listen(at, host.connections.gate('peer')));
   const etcdOptions = etcdConfig && { ...etcdConfig, onReloadFailed: host.onReloadFailed };
-  const etcd = etcdOptions && (await openEtcd(etcdOptions, (answer) => post({ kind: 'etcd', answer }), logger));
+  const etcd = etcdOptions && (await openEtcd(etcdOptions, (response) => post({ kind: 'etcd', response }), logger));
   closers.push(async () => etcd?.[Symbol.dispose]());
   return { gossip, liveness, links, etcd };
 }

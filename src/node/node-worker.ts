@@ -16,15 +16,15 @@ export interface NodeThreadData {
   readonly hasAcquireHook: boolean;
   readonly servesBeforeAcquired: boolean;
   readonly memory: ThreadMemory;
-  readonly questions: MessagePort;
+  readonly requests: MessagePort;
 }
 
 run(present(parentPort, 'this module must run in a worker thread'), workerData as NodeThreadData);
 
 function run(main: MessagePort, data: NodeThreadData): void {
-  const { config, hasLogger, hasReleaseHook, hasAcquireHook, servesBeforeAcquired, memory, questions } = data;
+  const { config, hasLogger, hasReleaseHook, hasAcquireHook, servesBeforeAcquired, memory, requests } = data;
   const ownership = new OwnershipWriter(memory.ownership);
-  const host = new ThreadHost({ main, questions, memory }, () => void node.stop());
+  const host = new ThreadHost({ main, requests, memory }, () => void node.stop());
   let starting: Promise<void> = Promise.resolve();
   const node = new LocalNode(config, {
     ...(hasLogger && { logger: host.logger() }),

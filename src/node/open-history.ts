@@ -7,12 +7,12 @@ import { recordHistory } from '../servers/events/node-history.ts';
 
 export function openHistory(
   handle: NodeHandle,
-  folder: string | undefined,
+  directory: string | undefined,
   logger: Logger,
 ): { readonly history: HistoryFile; readonly close: () => Promise<void> } {
   const clock = new SystemClock();
   const onFailure = (text: string): void => logger.log('warn', 'history', { text });
-  const history = new HistoryFile({ folder, wall: () => clock.wall(), onFailure });
+  const history = new HistoryFile({ directory, wall: () => clock.wall(), onFailure });
   const end = recordHistory(handle, history);
   const close = async (): Promise<void> => {
     end();

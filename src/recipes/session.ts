@@ -28,7 +28,7 @@ const RETRY_MS = 250;
 const WRITE_ATTEMPTS_MAX = 3;
 const NO_LEASE_TEXT = /requested lease not found/;
 
-export interface SessionParts {
+export interface SessionDependencies {
   readonly store: Store;
   readonly clocks: Clocks;
   /** The timers to use. Default: the process's timers. */
@@ -47,7 +47,7 @@ interface Guard {
 
 export class Session {
   readonly lease: LeaseId;
-  readonly #deps: SessionParts;
+  readonly #deps: SessionDependencies;
   readonly #clock: LeaseClock;
   readonly #lost: AbortController = manyListeners(new AbortController());
   readonly #guards: Set<Guard> = new Set();
@@ -65,7 +65,7 @@ export class Session {
   #expiryTimer: Timer | undefined;
 
   /** Opens a session by granting a lease. Rejects if the store is unreachable or rejects the request. */
-  static async open(parts: SessionParts, ttlSeconds: number): Promise<Session> {
+  static async open(parts: SessionDependencies, ttlSeconds: number): Promise<Session> {
     const clock = new LeaseClock(parts.clocks);
     const sentAt = clock.now();
     const granted = await parts.store.grant(parts.lease, ttlSeconds);
@@ -73,7 +73,7 @@ export class Session {
     return new Session(parts, clock, granted);
   }
 
-  private constructor(parts: SessionParts, clock: LeaseClock, ttlSeconds: number) {
+  private constructor(parts: SessionDependencies, clock: LeaseClock, ttlSeconds: number) {
     this.#deps = parts;
     this.lease = parts.lease;
     this.#clock = clock;
@@ -225,7 +225,7 @@ export class Session {
     const isPipelined = write.pipeline?.isAlone === false;
     const createsKey = write.operations.some((one) => one.kind === 'put' && one.lease === this.lease);
     const transaction = inLane(lane, number, write);
-    const answer = await this.#untilAnswered(transaction, { createsKey, isPipelined }, doubt).catch(
+    const response = await this.#untilResponse(transaction, { createsKey, isPipelined }, doubt).catch(
       async (error: unknown) => {
         const applied = isNoSpace(error) ? await this.#findApplied(lane) : undefined;
         if (applied !== undefined) return applied;
@@ -234,7 +234,7 @@ export class Session {
         throw error;
       },
     );
-    return answer.succeeded ? answer : await this.#resolveFailure(lane, answer, createsKey);
+    return response.succeeded ? response : await this.#resolveFailure(lane, response, createsKey);
   }
 
   /**
@@ -259,7 +259,7 @@ export class Session {
     if (isRepeated && (stored?.modRevision ?? 0) === lane.revision) {
       // A delayed copy of the write could still arrive when its conditions hold, so change the lane first.
       const doubt = new OutcomeUnknownError('an attempt got no response, and could not be canceled');
-      stored = firstIn((await this.#untilAnswered(canceling(lane), { createsKey }, doubt)).results.at(-1));
+      stored = firstIn((await this.#untilResponse(canceling(lane), { createsKey }, doubt)).results.at(-1));
     }
     // If the lane has changed, then a copy of this write has recorded its outcome, the lane was deleted with the lease,
     // or the store was restored.
@@ -277,7 +277,7 @@ export class Session {
    * Retries an unanswered write, and abandons the lease if the outcome remains unknown. A key that the write may have
    * created would otherwise block other processes for as long as the lease is renewed.
    */
-  async #untilAnswered(
+  async #untilResponse(
     transaction: StoreTransaction,
     { createsKey, isPipelined }: { readonly createsKey: boolean; readonly isPipelined?: boolean },
     doubt?: OutcomeUnknownError,
@@ -285,8 +285,8 @@ export class Session {
     let unknownOutcome = doubt;
     for (let tries = 1; ; tries++) {
       try {
-        const answer = await this.#txn(transaction, isPipelined);
-        return unknownOutcome === undefined ? answer : { ...answer, isRepeated: true };
+        const response = await this.#txn(transaction, isPipelined);
+        return unknownOutcome === undefined ? response : { ...response, isRepeated: true };
       } catch (error) {
         if (error instanceof OutcomeUnknownError) unknownOutcome = error;
         const isRefused = error instanceof StoreRefusedError;

@@ -93,9 +93,9 @@ export class Network {
         else this.#deliver(this.#reach(from, effect.endpoint), { kind: 'peerFrame', bytes: copy(effect.bytes) });
         return;
       case 'askPort': {
-        const answer = { kind: 'portAsked', ask: effect.ask, isRefused: this.#isRefused(from, effect.to) } as const;
+        const response = { kind: 'portAsked', ask: effect.ask, isRefused: this.#isRefused(from, effect.to) } as const;
         this.#sendDatagram(from, { ...effect, channel: 'gossip' });
-        return answer.isRefused ? this.#deliver(from, answer) : this.#timeOut(from, answer, PROBE_TIMEOUT_MS);
+        return response.isRefused ? this.#deliver(from, response) : this.#timeOut(from, response, PROBE_TIMEOUT_MS);
       }
       case 'openStream':
         return this.#openStream(from, effect.stream, effect.to);

@@ -7,11 +7,11 @@ import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import type { LeaseId, Revision, StoreQuery, StoreTransaction } from '../model/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
-import type { StoreAnswer, StoreRefusal, StoreRequest, StoreResult, WatchRequest } from '../model/store-request.ts';
+import type { StoreResponse, StoreRefusal, StoreRequest, StoreResult, WatchRequest } from '../model/store-request.ts';
 import type { NodeLoop } from '../node/node-loop.ts';
 import { StoreRefusedError } from '../recipes/errors.ts';
 import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../recipes/store/store.ts';
-import { answerToEtcdError } from '../servers/etcd-api/store-answers.ts';
+import { responseToEtcdError } from '../servers/etcd-api/store-responses.ts';
 import { STORE_ERRORS } from '../wire/kv/store-errors.ts';
 
 const LIMIT_MS = 10_000;
@@ -112,15 +112,15 @@ export class NodeStore implements Store {
     const loop = await this.#loop;
     const until = this.#timers.now() + limitMs;
     for (let isRepeated = false; ; ) {
-      const answer = await this.#attempt(loop, request, Math.min(ATTEMPT_MS, until - this.#timers.now()));
-      if (answer.kind === 'done') {
-        assert(answer.result.kind === kind, 'the result type must match the request type');
-        return { revision: answer.revision, result: answer.result as Done<Kind>['result'], isRepeated };
+      const response = await this.#attempt(loop, request, Math.min(ATTEMPT_MS, until - this.#timers.now()));
+      if (response.kind === 'done') {
+        assert(response.result.kind === kind, 'the result type must match the request type');
+        return { revision: response.revision, result: response.result as Done<Kind>['result'], isRepeated };
       }
-      isRepeated ||= answer.kind === 'unknown';
+      isRepeated ||= response.kind === 'unknown';
       const isInDoubt = isRepeated && kind === 'txn';
-      const { message } = answerToEtcdError(answer);
-      if (answer.kind === 'refused' && !TRANSIENT.includes(answer.code))
+      const { message } = responseToEtcdError(response);
+      if (response.kind === 'refused' && !TRANSIENT.includes(response.code))
         throw isInDoubt
           ? new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${message}`)
           : new StoreRefusedError(message);
@@ -132,14 +132,14 @@ export class NodeStore implements Store {
     }
   }
 
-  async #attempt(loop: NodeLoop, request: StoreRequest, limitMs: number): Promise<StoreAnswer> {
+  async #attempt(loop: NodeLoop, request: StoreRequest, limitMs: number): Promise<StoreResponse> {
     if (loop.isStopped) return { kind: 'refused', code: 'STOPPED', reason: 'the node has stopped' };
     if (loop.keysRefusal !== undefined) return { kind: 'refused', code: 'NOT_A_MEMBER', reason: loop.keysRefusal };
     return await new Promise((resolve) => {
       const timer = this.#timers.after(limitMs, () => resolve({ kind: 'unknown', reason: 'the request timed out' }));
-      loop.askStore(request, (answer) => {
+      loop.askStore(request, (response) => {
         timer.cancel();
-        resolve(answer);
+        resolve(response);
       });
     });
   }

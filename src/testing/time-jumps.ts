@@ -92,8 +92,8 @@ export class TimeJumps {
     const times: number[] = [];
     for (const prefix of new Set(contexts.map((context) => context.key('.queue/'))))
       for (const { key } of (await store.read(reading({ prefix }, { keysOnly: true }))).kvs) {
-        const [, folder, due] = decodeText(key).slice(prefix.length).split('/');
-        if (folder === 'timers') times.push(Number(due));
+        const [, directory, due] = decodeText(key).slice(prefix.length).split('/');
+        if (directory === 'timers') times.push(Number(due));
       }
     return times;
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { CallRefusedError } from '../../src/client/client-errors.ts';
 import { certificateByToken, requestRenewedCertificate } from '../../src/client/certificate-request.ts';
-import { parseCertificateIdentity } from '../../src/io/tls/identity-folder.ts';
+import { parseCertificateIdentity } from '../../src/io/tls/identity-directory.ts';
 import { NodeNotReachedError, WrongAuthorityError } from '../../src/io/tls/presented-authority.ts';
 import type { TlsIdentity } from '../../src/io/tls/tls-identity.ts';
 import { newToken } from '../../src/io/tls/token-text.ts';

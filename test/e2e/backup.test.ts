@@ -25,7 +25,7 @@ describe('backup and recovery of three voters and a non-voter', () => {
   let oldVersion = 0;
   const voters: NodeProcess[] = [];
 
-  const place = (name: string): string => join(scratch.folder, name);
+  const place = (name: string): string => join(scratch.directory, name);
   const fileOf = (id: string): string => place(`${id}.backup`);
   const start = (id: string, dataDir = place(id), args = ['--zeroconf']): NodeProcess =>
     scratch.start({ id, cluster, dataDir, args });

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { certificatesIn } from '../../src/io/tls/identity-folder.ts';
+import { certificatesIn } from '../../src/io/tls/identity-directory.ts';
 import { CA, type Issued, issue, leafFor, OPENSSL } from '../io/tls/openssl-authority.ts';
 import { EtcdMembers } from '../peers/etcd-members.ts';
 import { runProgram, skipWithout } from '../peers/peer.ts';
@@ -16,7 +16,7 @@ const skip = skipWithout('openssl');
 const { FUNKCTL_ENDPOINT: _, ...INHERITED } = process.env;
 const funkctl = new HostedProgram(FUNKCTL, INHERITED);
 
-function optionsFor({ folder }: Scratch, ca: Issued, { certFile, keyFile }: Issued): string[] {
+function optionsFor({ directory: folder }: Scratch, ca: Issued, { certFile, keyFile }: Issued): string[] {
   const keyring = join(folder, `keyring-${freshClusterName()}.json`);
   writeFileSync(keyring, JSON.stringify([Buffer.alloc(32, 1).toString('base64')]));
   return ['--ca-file', ca.certFile, '--cert-file', certFile, '--key-file', keyFile, '--keyring-file', keyring];
@@ -28,15 +28,15 @@ async function logs(node: NodeProcess, text: RegExp): Promise<void> {
 
 it('a strict verifier accepts a node at every stage of two CA rotations', { skip }, async () => {
   await using scratch = new Scratch();
-  const env = { XDG_CONFIG_HOME: join(scratch.folder, 'config') };
+  const env = { XDG_CONFIG_HOME: join(scratch.directory, 'config') };
   const node = scratch.start({ id: 'n1', cluster: freshClusterName(), env, args: ['--secure'] });
   await node.waitFor('secured', ({ event, fields }) => event === 'secured' && 'credential' in fields);
   const management = await node.endpoint('ep.clusterfunk.management');
   const client = await node.endpoint('ep.client');
-  const caFile = join(scratch.folder, 'ca.crt');
+  const caFile = join(scratch.directory, 'ca.crt');
   /** Verifies one stage of the rotation. A client may trust all of the stage's CAs, or any one of them. */
   const verifyStage = (count: number): void => {
-    const authorities = certificatesIn(readFileSync(join(scratch.folder, 'n1/tls/authorities.pem'), 'utf8'));
+    const authorities = certificatesIn(readFileSync(join(scratch.directory, 'n1/tls/authorities.pem'), 'utf8'));
     assert.equal(authorities.length, count);
     for (const trusted of new Set([...authorities, authorities.join('')])) {
       writeFileSync(caFile, trusted);
@@ -63,7 +63,7 @@ describe('an intermediate CA without its root', { skip }, () => {
     skip: skipWithout('etcdctl'),
   }, async () => {
     await using scratch = new Scratch();
-    const { folder } = scratch;
+    const { directory: folder } = scratch;
     const root = issue(folder, 'root-ca', { extensions: CA });
     const [by, sibling] = ['ours', 'sibling'].map((name) => issue(folder, name, { by: root, extensions: CA })) as [
       Issued,
@@ -105,12 +105,12 @@ describe('an intermediate CA without its root', { skip }, () => {
 
   it('is sufficient as --etcd-ca-file, as it is for etcd itself', { skip: skipWithout('etcd') }, async () => {
     await using scratch = new Scratch();
-    const by = issue(scratch.folder, 'ours', {
-      by: issue(scratch.folder, 'root-ca', { extensions: CA }),
+    const by = issue(scratch.directory, 'ours', {
+      by: issue(scratch.directory, 'root-ca', { extensions: CA }),
       extensions: CA,
     });
-    const { certFile: cert, keyFile: key } = issue(scratch.folder, 'member', { by });
-    await using etcd = await EtcdMembers.start(scratch.folder, 1, { ca: by.certFile, cert, key });
+    const { certFile: cert, keyFile: key } = issue(scratch.directory, 'member', { by });
+    await using etcd = await EtcdMembers.start(scratch.directory, 1, { ca: by.certFile, cert, key });
     const files = ['--etcd-ca-file', by.certFile, '--etcd-cert-file', cert, '--etcd-key-file', key];
     const args = ['--etcd-endpoints', etcd.urls.join(), ...files];
     await scratch.start({ id: 'n1', cluster: freshClusterName(), args }).waitForState('Operational');
@@ -120,7 +120,7 @@ describe('an intermediate CA without its root', { skip }, () => {
 describe('an unusable certificate', { skip }, () => {
   it('is reported in the log with a suggested fix', async () => {
     await using scratch = new Scratch();
-    const { folder } = scratch;
+    const { directory: folder } = scratch;
     const by = issue(folder, 'ours', { extensions: CA });
     const other = issue(folder, 'theirs', { extensions: CA });
     const cluster = freshClusterName();
@@ -144,8 +144,8 @@ describe('an unusable certificate', { skip }, () => {
 
   it('is rejected at startup if TLS cannot load it', async () => {
     await using scratch = new Scratch();
-    const by = issue(scratch.folder, 'ours', { extensions: CA });
-    const weak = issue(scratch.folder, 'weak', { by, key: 'rsa:512' });
+    const by = issue(scratch.directory, 'ours', { extensions: CA });
+    const weak = issue(scratch.directory, 'weak', { by, key: 'rsa:512' });
     const words = ['--bootstrap', '--in-memory', '--interface', '127.0.0.1', ...optionsFor(scratch, by, weak)];
     const { code, stderr } = await started(START, words);
     assert.equal(code, 78, stderr);

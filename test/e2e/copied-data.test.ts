@@ -18,12 +18,12 @@ describe('a copied data directory', { timeout: 240_000 }, () => {
   it('does not produce a second node with the same ID, whether the two start together or one after the other', async (t) => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
-    const copy = join(scratch.folder, 'copy');
+    const copy = join(scratch.directory, 'copy');
     const first = scratch.start({ id: 'n1', cluster });
     await first.waitForState('Operational');
     first.signal('SIGKILL');
     await first.ended;
-    cpSync(join(scratch.folder, 'n1'), copy, { recursive: true });
+    cpSync(join(scratch.directory, 'n1'), copy, { recursive: true });
 
     const pair = [scratch.start({ id: 'n1', cluster }), scratch.start({ id: 'n1', cluster, dataDir: copy })];
     const lost = await Promise.race(pair.map(async (node) => node.ended.then(() => node)));
@@ -33,7 +33,11 @@ describe('a copied data directory', { timeout: 240_000 }, () => {
     assert.match(lost.output, VERDICT);
     assert.equal(hasServed(lost), false, 'it has never served');
 
-    const again = scratch.start({ id: 'n1', cluster, dataDir: lost === pair[0] ? join(scratch.folder, 'n1') : copy });
+    const again = scratch.start({
+      id: 'n1',
+      cluster,
+      dataDir: lost === pair[0] ? join(scratch.directory, 'n1') : copy,
+    });
     const startedAt = performance.now();
     assert.deepEqual(await again.ended, { code: 78, signal: null }, again.output);
     t.diagnostic(`the second one went after ${Math.round(performance.now() - startedAt)} ms`);

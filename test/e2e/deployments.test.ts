@@ -60,8 +60,8 @@ describe('a voter that returns after kill -9', () => {
     for (const directory of [id, 'copy']) {
       const killedAt = performance.now();
       await kill(follower);
-      const dataDir = join(scratch.folder, directory);
-      if (directory !== id) cpSync(join(scratch.folder, id), dataDir, { recursive: true });
+      const dataDir = join(scratch.directory, directory);
+      if (directory !== id) cpSync(join(scratch.directory, id), dataDir, { recursive: true });
       follower = scratch.start({ id, dataDir, ...options });
       waited.push((await follower.waitForState('Operational')).at - killedAt > 0.8 * LEASE_MS);
     }
@@ -77,7 +77,7 @@ describe('two declared clusters with the same name and node IDs', () => {
       const address = (host: number): string => `127.${1 + (process.pid % 200)}.7.${host}`;
       const start = (id: string, host: number, directory: string, peers: readonly number[]): NodeProcess => {
         const args = [`--join=${peers.map(address).join()}`, '--bootstrap-expect=3', '--min-voters=3'];
-        const dataDir = join(scratch.folder, directory, id);
+        const dataDir = join(scratch.directory, directory, id);
         return scratch.start({ id, cluster, interface: address(host), dataDir, args });
       };
       const production = IDS.map((id, at) => start(id, 1 + at, 'production', [1, 2, 3]));

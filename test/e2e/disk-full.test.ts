@@ -35,7 +35,7 @@ async function statusOf(node: NodeProcess): Promise<{ readonly room: string; com
 describe('R-7: a full disk on one of three voters', { skip: skipWithoutMounts() }, () => {
   it('makes the voter reject entries while all shards stay served, and the voter catches up once space is freed', async () => {
     await using scratch = new Scratch();
-    await using disk = await SmallDisk.mount(join(scratch.folder, 'n1'), DISK_MIB);
+    await using disk = await SmallDisk.mount(join(scratch.directory, 'n1'), DISK_MIB);
     const cluster = freshClusterName();
     const first = scratch.start({ id: 'n1', cluster, wrap: disk.wrap });
     const others = ['n2', 'n3'].map((id) => scratch.start({ id, cluster })) as [NodeProcess, NodeProcess];
@@ -79,7 +79,7 @@ describe('R-7: a full disk on one of three voters', { skip: skipWithoutMounts() 
 
   it('makes startup fail with exit code 74 without using more space, and the node starts once space is freed', async () => {
     await using scratch = new Scratch();
-    await using disk = await SmallDisk.mount(join(scratch.folder, 'n1'), DISK_MIB);
+    await using disk = await SmallDisk.mount(join(scratch.directory, 'n1'), DISK_MIB);
     const options = { id: 'n1', cluster: freshClusterName(), wrap: disk.wrap, args: ['--bootstrap'] };
     const node = scratch.start(options);
     const { clusterId } = await settled([node], { voters: 1 });
@@ -92,6 +92,6 @@ describe('R-7: a full disk on one of three voters', { skip: skipWithoutMounts() 
     }
     disk.free();
     assert.equal((await settled([scratch.start(options)], { voters: 1 })).clusterId, clusterId);
-    assert.equal((await funknode('backup', 'verify', join(scratch.folder, 'nothing'))).code, 74);
+    assert.equal((await funknode('backup', 'verify', join(scratch.directory, 'nothing'))).code, 74);
   });
 });

@@ -87,8 +87,8 @@ describe('entities in PostgreSQL', { skip: skipWithoutPostgres() || skipWithout(
   for (const event of ['restored from a copy', 'recreated'])
     it(`keep their state, and get higher fencing tokens, when the cluster is ${event}`, async (t) => {
       await using shop = new Shop((await start(t)).url);
-      const data = join(shop.folder, 'n1');
-      const copy = join(shop.folder, 'copy');
+      const data = join(shop.directory, 'n1');
+      const copy = join(shop.directory, 'copy');
       const keys = event === 'recreated' ? ['saved', 'unsaved'] : ['saved'];
       const tokens = (): Promise<unknown[]> =>
         Promise.all(keys.map((key) => shop.ask('n1', 'call', 'Wallet', key, 'token', 0, 20_000)));

@@ -45,7 +45,11 @@ async function logIn(endpoint: string, tls: ClusterTls, name: string): Promise<S
 }
 
 /** Restores a snapshot with the key `a`, which the role `shop` may read and write, and returns the data directory. */
-async function restore({ folder }: Scratch, clusterName: string, users: StoreContents['users']): Promise<string> {
+async function restore(
+  { directory: folder }: Scratch,
+  clusterName: string,
+  users: StoreContents['users'],
+): Promise<string> {
   const kv = { key: utf8('a'), value: utf8('v'), createRevision: 2, modRevision: 2, version: 1 };
   const roles = [{ name: 'shop', permissions: [{ allows: 'readWrite', key: kv.key, rangeEnd: utf8('b') }] }] as const;
   const changes = [{ kind: 'put', ...kv } as const];
@@ -107,8 +111,8 @@ it('an embedded node with its own certificates grants the root role to a root us
   const clusterName = freshClusterName();
   const dataDir = await restore(scratch, clusterName, [{ name: 'root', passwordHash, roles: [] }]);
   const fileWith = (name: string, text: string): string => {
-    writeFileSync(join(scratch.folder, name), text, { mode: 0o600 });
-    return join(scratch.folder, name);
+    writeFileSync(join(scratch.directory, name), text, { mode: 0o600 });
+    return join(scratch.directory, name);
   };
   const { material } = new TestAuthority().node('n1');
   await using node = new FunkNode({

@@ -79,7 +79,7 @@ class Site implements AsyncDisposable {
   /** Backs the first cluster up, restores the backup into a new directory, and stops the cluster. */
   async stopHome(): Promise<void> {
     const home = this.nodes.get('home') as NodeProcess;
-    const { folder } = this.#scratch;
+    const { directory: folder } = this.#scratch;
     const backup = await storeBackup(join(folder, 'backup'), (await home.client()).backup());
     await restoreBackup(join(folder, 'restored'), backup, { nodeId: 'restored' as NodeId });
     await kill(home);

@@ -53,8 +53,8 @@ async function isPeerOf(node: NodeProcess, who: Issued): Promise<boolean> {
 
 it("a user's certificate that is also valid for servers has only the user's permissions", { skip }, async () => {
   await using scratch = new Scratch();
-  const by = issue(scratch.folder, 'ca', { extensions: CA });
-  const named = (name: string): Issued => issue(scratch.folder, name, { by, extensions: ANY_USE });
+  const by = issue(scratch.directory, 'ca', { extensions: CA });
+  const named = (name: string): Issued => issue(scratch.directory, name, { by, extensions: ANY_USE });
   const root = named('root');
   const ann = named('ann');
   const two = named('host-2');
@@ -79,14 +79,14 @@ it("a user's certificate that is also valid for servers has only the user's perm
   await assert.rejects(etcdctl(at, by, ann, 'get shop/1'), /etcdserver:/);
   assert.equal(await isPeerOf(first, ann), false);
 
-  const renamed = issue(scratch.folder, 'host-2', { by, subject: '/CN=renamed' });
+  const renamed = issue(scratch.directory, 'host-2', { by, subject: '/CN=renamed' });
   second.signal('SIGHUP');
   await until('the new name', () => isPeerOf(first, renamed), E2E_TIMEOUT_MS);
 });
 
 it("kubeadm's command line starts a cluster, here with a separate peer CA", { skip }, async () => {
   await using scratch = new Scratch();
-  const { folder } = scratch;
+  const { directory: folder } = scratch;
   const by = issue(folder, 'ca', { extensions: CA });
   const peerCa = issue(folder, 'peer-ca', { extensions: CA });
   const server = issue(folder, 'server', { by });
@@ -161,7 +161,7 @@ it("etcd's file starts a cluster whose members list two peer URLs in different o
   const initial = members.flatMap(({ id, peers }) => peers.toReversed().map((peer) => `${id}=${peer}`)).join();
   const cluster = freshClusterName();
   const nodes = members.map(({ id, peers, client, http }) => {
-    const file = join(scratch.folder, `${id}.yaml`);
+    const file = join(scratch.directory, `${id}.yaml`);
     const settings = {
       'initial-cluster': initial,
       'listen-peer-urls': peers.join(),
@@ -186,7 +186,7 @@ it("etcd's file starts a cluster whose members list two peer URLs in different o
 
 it("a node refuses etcd's data directory, unless it already has a cluster there", async () => {
   await using scratch = new Scratch();
-  const etcdDir = join(scratch.folder, 'etcd');
+  const etcdDir = join(scratch.directory, 'etcd');
   const cluster = freshClusterName();
   mkdirSync(join(etcdDir, 'member/snap'), { recursive: true });
   const { code, stderr } = await funknode('--interface=127.0.0.1', '--bootstrap', `--data-dir=${etcdDir}`);
@@ -198,7 +198,7 @@ it("a node refuses etcd's data directory, unless it already has a cluster there"
   const earlier = scratch.start(options);
   await earlier.waitForState('Operational');
   await kill(earlier);
-  mkdirSync(join(scratch.folder, 'n1/member'));
+  mkdirSync(join(scratch.directory, 'n1/member'));
   const restarted = scratch.start(options);
   await restarted.waitForState('Operational');
   assert.match(restarted.output, /contains etcd's data/);

@@ -75,7 +75,7 @@ export class KvLoad {
   #clock = 0;
   #lastValue = EMPTY_REGISTER;
   #refused = 0;
-  #answeredAt = performance.now();
+  #respondedAt = performance.now();
   #longestGapMs = 0;
 
   /** No other client may use keys that start with `prefix`. */
@@ -90,7 +90,7 @@ export class KvLoad {
   }
 
   begin(clients: number): void {
-    this.#answeredAt = performance.now();
+    this.#respondedAt = performance.now();
     for (let client = 0; client < clients; client++) {
       const order = this.#endpoints.map((_, at) => this.#endpoints[(at + client) % this.#endpoints.length] as string);
       const kv = this.#connect(order);
@@ -147,8 +147,8 @@ export class KvLoad {
     try {
       const output = await this.#perform(kv, input, key);
       const now = performance.now();
-      this.#longestGapMs = Math.max(this.#longestGapMs, now - this.#answeredAt);
-      this.#answeredAt = now;
+      this.#longestGapMs = Math.max(this.#longestGapMs, now - this.#respondedAt);
+      this.#respondedAt = now;
       this.#history.push({ client, input, call, return: this.#clock++, output });
       this.#lastRead.set(key.name, input.kind === 'write' ? input.value : output);
     } catch (error) {

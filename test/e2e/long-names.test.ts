@@ -16,7 +16,7 @@ it('nodes with the longest names form a secured cluster, and can be removed', as
   const follower = scratch.start({ id: 'c'.repeat(64), cluster, args: [...args, '--role', 'non-voter'] });
   for (const node of [voter, follower]) await node.operationalUnder({ owners: 3 });
   for (const command of [
-    ['backup', `${scratch.folder}/backup`],
+    ['backup', `${scratch.directory}/backup`],
     ['node', 'rm', follower.id],
   ]) {
     const { code, err } = await funkctlAsAdmin(scratch, first, ...command);

@@ -65,7 +65,7 @@ describe('power failures that discard unsynced writes', { skip }, () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const args = ['--zeroconf', '--shards', '30'];
-    const folders = new Map(IDS.map((id) => [id, new UnsyncedFolder(join(scratch.folder, id), scratch.folder)]));
+    const folders = new Map(IDS.map((id) => [id, new UnsyncedFolder(join(scratch.directory, id), scratch.directory)]));
     const start = (id: (typeof IDS)[number], failAt?: number): NodeProcess =>
       scratch.start({ id, cluster, args, env: folders.get(id)?.env(failAt === undefined ? {} : { failAt }) ?? {} });
     let nodes = IDS.map((id) => start(id, id === 'n2' ? FAILING_SYNC : undefined));
@@ -101,7 +101,7 @@ describe('power failures that discard unsynced writes', { skip }, () => {
     skip: !IS_SOAK && 'runs in the soak',
   }, async (t) => {
     await using scratch = new Scratch();
-    const folder = new UnsyncedFolder(join(scratch.folder, 'n1'), scratch.folder);
+    const folder = new UnsyncedFolder(join(scratch.directory, 'n1'), scratch.directory);
     const options = { id: 'n1', cluster: freshClusterName(), args: ['--bootstrap'], env: folder.env() };
     const honest = scratch.start(options);
     const { clusterId } = await settled([honest], { voters: 1 });

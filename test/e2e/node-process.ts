@@ -61,11 +61,11 @@ export function freshClusterName(): string {
 
 /** The directories and processes of one test, which are cleaned up regardless of how the test ends. */
 export class Scratch implements AsyncDisposable {
-  readonly folder: string = tempDir('e2e');
+  readonly directory: string = tempDir('e2e');
   readonly #nodes: NodeProcess[] = [];
 
   start(options: StartOptions): NodeProcess {
-    const dataDir = options.dataDir === undefined ? join(this.folder, options.id) : options.dataDir;
+    const dataDir = options.dataDir === undefined ? join(this.directory, options.id) : options.dataDir;
     const node = new NodeProcess({ ...options, dataDir });
     this.#nodes.push(node);
     return node;
@@ -74,7 +74,7 @@ export class Scratch implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     for (const node of this.#nodes) node.signal('SIGKILL');
     await Promise.all(this.#nodes.map((node) => node.ended));
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }
 

@@ -37,7 +37,7 @@ describe('a settled cluster', () => {
     const second = scratch.start({
       id: 'n2',
       cluster,
-      dataDir: join(scratch.folder, 'second'),
+      dataDir: join(scratch.directory, 'second'),
       args: ['--join', peer],
     });
     assert.deepEqual(await second.ended, { code: 78, signal: null }, second.output);

@@ -93,7 +93,7 @@ async function checkReceipts(service: OrderService, { orders }: Customers): Prom
   assert.deepEqual(sent().sort(), orders.toSorted());
   assert.equal(new Set(service.calls.receipt.map(({ body }) => body['number'])).size, orders.length);
   assert.deepEqual(
-    service.calls.receipt.filter(({ isAnswered }) => !isAnswered),
+    service.calls.receipt.filter(({ hasResponded }) => !hasResponded),
     [],
   );
 }
@@ -149,7 +149,7 @@ async function checkFullStop(service: OrderService, customers: Customers): Promi
   await until(() => reportTimes(service).some((at) => at > restartedAt));
   assert.equal(new Set(reportTimes(service)).size, reportTimes(service).length, 'a report was repeated');
   assert.deepEqual(
-    service.calls.report.slice(0, -1).filter(({ isAnswered }) => !isAnswered),
+    service.calls.report.slice(0, -1).filter(({ hasResponded }) => !hasResponded),
     [],
   );
 }

@@ -25,7 +25,7 @@ export interface BackOfficeCall {
   readonly body: Readonly<Record<string, unknown>>;
   readonly receivedAt: number;
   /** Whether the caller waited for the response. */
-  isAnswered: boolean;
+  hasResponded: boolean;
 }
 
 export class OrderService extends ShopProcesses {
@@ -66,7 +66,7 @@ export class OrderService extends ShopProcesses {
       NODE_SETTINGS: JSON.stringify(options),
       BACK_OFFICE_URL: `http://127.0.0.1:${(this.#backOffice.address() as AddressInfo).port}`,
     };
-    this.processes.push(new SpawnedProcess(process.execPath, [join(this.folder, 'app/main.js')], { name: id, env }));
+    this.processes.push(new SpawnedProcess(process.execPath, [join(this.directory, 'app/main.js')], { name: id, env }));
   }
 
   /** Sends SIGTERM, and waits until the process has exited on its own. */
@@ -106,11 +106,11 @@ export class OrderService extends ShopProcesses {
 
   /** Copies the example into a project whose `funknode` is the package under test. */
   #install(): void {
-    cpSync(join(ROOT, 'dist/examples/orders'), join(this.folder, 'app'), { recursive: true });
-    writeFileSync(join(this.folder, 'package.json'), '{ "type": "module" }');
-    mkdirSync(join(this.folder, 'node_modules'));
-    symlinkSync(resolve(PACKAGE), join(this.folder, 'node_modules/funknode'));
-    symlinkSync(join(ROOT, 'node_modules/fastify'), join(this.folder, 'node_modules/fastify'));
+    cpSync(join(ROOT, 'dist/examples/orders'), join(this.directory, 'app'), { recursive: true });
+    writeFileSync(join(this.directory, 'package.json'), '{ "type": "module" }');
+    mkdirSync(join(this.directory, 'node_modules'));
+    symlinkSync(resolve(PACKAGE), join(this.directory, 'node_modules/funknode'));
+    symlinkSync(join(ROOT, 'node_modules/fastify'), join(this.directory, 'node_modules/fastify'));
   }
 
   /**
@@ -121,7 +121,7 @@ export class OrderService extends ShopProcesses {
     const address = `127.0.0.1:${await freePort()}`;
     const tls = this.isSecured ? 'ssl verify none' : '';
     const servers = [...this.#ports].map(([id, port]) => `server ${id} 127.0.0.1:${port}`);
-    const file = join(this.folder, 'haproxy.cfg');
+    const file = join(this.directory, 'haproxy.cfg');
     writeFileSync(
       file,
       `global
@@ -150,10 +150,10 @@ export class OrderService extends ShopProcesses {
     const operation = request.url?.slice(1) as Operation;
     try {
       const body = (await json(request)) as BackOfficeCall['body'];
-      const call = { body, receivedAt: Date.now(), isAnswered: false };
+      const call = { body, receivedAt: Date.now(), hasResponded: false };
       this.calls[operation].push(call);
       await this.handlers[operation]?.();
-      call.isAnswered = !request.socket.destroyed;
+      call.hasResponded = !request.socket.destroyed;
       response.end();
     } catch (error) {
       response.writeHead(500).end(String(error));

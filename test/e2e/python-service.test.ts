@@ -14,7 +14,12 @@ import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.
 
 const NODE_ARGS = ['--shards', '9', '--shard-hash', 'murmur3', '--wait-for-app', '--flap-hold', '0s'];
 
-function startPython(t: TestContext, { folder }: Scratch, file: string, args: readonly string[]): SpawnedProcess {
+function startPython(
+  t: TestContext,
+  { directory: folder }: Scratch,
+  file: string,
+  args: readonly string[],
+): SpawnedProcess {
   execFileSync('protoc', [
     '-I',
     join(ROOT, 'proto'),
@@ -45,7 +50,7 @@ describe('the Python examples', { skip: skipWithout('protoc') }, () => {
         args: [...common, `ep.users=${one}`, isSecured ? '--secure' : '--bootstrap'],
       });
       const token = isSecured ? ['--token', (await securedStart(scratch, n1)).token] : [];
-      const files = isSecured ? [join(scratch.folder, 'admin', 'funkctl', `${cluster}.json`)] : [];
+      const files = isSecured ? [join(scratch.directory, 'admin', 'funkctl', `${cluster}.json`)] : [];
       const n2 = scratch.start({
         id: 'n2',
         cluster,

@@ -12,7 +12,7 @@ const skip = spawnSync('unshare', ['--net', 'ip', 'link']).status !== 0 && 'need
 
 it('a rehearsal lists the keys of the backup, and the live cluster keeps serving', { skip }, async () => {
   await using scratch = new Scratch();
-  const { folder } = scratch;
+  const { directory: folder } = scratch;
   const cluster = freshClusterName();
   const live = scratch.start({ id: 'n1', cluster, args: ['--zeroconf'] });
   await settled([live]);

@@ -61,7 +61,7 @@ class ThreeVoters implements AsyncDisposable {
   }
 
   dataDir(id: string): string {
-    return join(this.scratch.folder, id);
+    return join(this.scratch.directory, id);
   }
 
   /** Returns the `id@data-id` of every voter, according to the first node. */
@@ -242,7 +242,7 @@ describe('three voters with persistent data', () => {
     three.start('n3');
     await thirdIsNew();
     assert.equal(readdirSync(join(folder, 'quarantine')).length, 1, 'nothing was deleted');
-    const empty = await funknodeInProcess('recover', 'inspect', join(three.scratch.folder, 'nobody'));
+    const empty = await funknodeInProcess('recover', 'inspect', join(three.scratch.directory, 'nobody'));
     assert.deepEqual([empty.code, /contains no node data/.test(empty.stderr)], [1, true]);
   });
 

@@ -12,7 +12,7 @@ import { funkctlInProcess, funknodeInProcess, kill } from './program-runs.ts';
 it('I-29: a cluster issues higher tokens after each restore of the same backup, and after a forced start from an old copy', async () => {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
-  const place = (name: string): string => join(scratch.folder, name);
+  const place = (name: string): string => join(scratch.directory, name);
   const start = (id: string, folder: string, ...args: string[]): NodeProcess =>
     scratch.start({ id, cluster, dataDir: place(folder), args });
   const restore = async (folder: string, ...args: string[]): Promise<string> => {
@@ -66,7 +66,7 @@ it('a cluster that is created again with --raise-tokens issues higher tokens, an
   const cluster = freshClusterName();
   let last: IssuedTokens | undefined;
   for (const folder of ['first', 'second', 'second']) {
-    const dataDir = join(scratch.folder, folder);
+    const dataDir = join(scratch.directory, folder);
     const node = scratch.start({ id: 'n1', cluster, dataDir, args: ['--bootstrap', '--raise-tokens'] });
     await settled([node]);
     const tokens = await issueTokens(node);

@@ -54,7 +54,7 @@ class Service implements AsyncDisposable {
     const seed = await this.#seed.endpoint('ep.serf');
     const cluster = this.#cluster;
     const { token, credentials } = this.#security ?? {};
-    const dataDir = join(this.#scratch.folder, id);
+    const dataDir = join(this.#scratch.directory, id);
     if (!this.#isAttached)
       return {
         node: {

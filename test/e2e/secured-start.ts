@@ -17,7 +17,7 @@ const funkctl = new HostedProgram(FUNKCTL, INHERITED);
 
 /** Returns the environment for the first node, which determines where it saves root's credential. */
 export function adminEnvironment(scratch: Scratch): Readonly<Record<string, string>> {
-  return { XDG_CONFIG_HOME: join(scratch.folder, 'admin') };
+  return { XDG_CONFIG_HOME: join(scratch.directory, 'admin') };
 }
 
 export async function funkctlAsAdmin(scratch: Scratch, node: NodeProcess, ...words: readonly string[]): Promise<Ended> {
@@ -31,7 +31,7 @@ export async function securedStart(scratch: Scratch, first: NodeProcess): Promis
   const line = await first.waitFor('secured', ({ event, fields }) => event === 'secured' && 'credential' in fields);
   const created = await funkctlAsAdmin(scratch, first, 'token', 'create');
   assert.equal(created.code, 0, created.err);
-  const token = join(scratch.folder, 'token');
+  const token = join(scratch.directory, 'token');
   writeFileSync(token, created.out, { mode: 0o600 });
   return { credentials: readCredential(String(line.fields['credential'])), token };
 }

@@ -24,11 +24,11 @@ describe('a secured cluster', () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     // Each user has a separate configuration directory.
-    const admin = { XDG_CONFIG_HOME: join(scratch.folder, 'admin') };
-    const ann = { XDG_CONFIG_HOME: join(scratch.folder, 'ann') };
+    const admin = { XDG_CONFIG_HOME: join(scratch.directory, 'admin') };
+    const ann = { XDG_CONFIG_HOME: join(scratch.directory, 'ann') };
     const fileWith = (name: string, text: string): string => {
-      writeFileSync(join(scratch.folder, name), text, { mode: 0o600 });
-      return join(scratch.folder, name);
+      writeFileSync(join(scratch.directory, name), text, { mode: 0o600 });
+      return join(scratch.directory, name);
     };
 
     const first = scratch.start({ id: 'n1', cluster, env: admin, args: ['--secure'] });
@@ -53,7 +53,7 @@ describe('a secured cluster', () => {
     assert.deepEqual([drain.code, drain.out], [1, '']);
     assert.match(drain.err, /ann/);
 
-    done(await funknode.run(['recover', 'admin', join(scratch.folder, 'n2')], ann));
+    done(await funknode.run(['recover', 'admin', join(scratch.directory, 'n2')], ann));
     assert.match(done(await as(ann, 'whoami')), /User: +root[\s\S]*admin/);
     assert.match(done(await as(ann, 'audit')), /ann .*funk\.v1\.Node\/Drain/);
     noSecretIn([first, second], [token, forAnn]);
@@ -62,7 +62,7 @@ describe('a secured cluster', () => {
   it('is rejoined by its first node after `recover rejoin`, although that node still has --secure', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
-    const env = { XDG_CONFIG_HOME: join(scratch.folder, 'admin') };
+    const env = { XDG_CONFIG_HOME: join(scratch.directory, 'admin') };
     const ask = async (node: NodeProcess, ...words: string[]): Promise<string> =>
       done(await funkctl.run(['--endpoint', await node.endpoint('ep.clusterfunk.management'), ...words], env));
     const first = scratch.start({ id: 'n1', cluster, env, args: ['--secure'] });
@@ -79,7 +79,7 @@ describe('a secured cluster', () => {
     first.signal('SIGTERM');
     await first.ended;
 
-    done(await funknode.run(['recover', 'rejoin', join(scratch.folder, 'n1'), '--yes'], env));
+    done(await funknode.run(['recover', 'rejoin', join(scratch.directory, 'n1'), '--yes'], env));
     const args = ['--secure', '--join', await second.endpoint('ep.serf')];
     const again = scratch.start({ id: 'n1', cluster, env, args });
     await again.waitForState('Operational');
@@ -90,7 +90,7 @@ describe('a secured cluster', () => {
   it('can be converted from a running cluster by restarting each node and running a final command', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
-    const env = { XDG_CONFIG_HOME: join(scratch.folder, 'admin') };
+    const env = { XDG_CONFIG_HOME: join(scratch.directory, 'admin') };
     const restarted = async (node: NodeProcess, ...args: readonly string[]): Promise<NodeProcess> => {
       node.signal('SIGTERM');
       await node.ended;
@@ -110,7 +110,7 @@ describe('a secured cluster', () => {
     assert.match(early.err, /not all nodes are ready: without a certificate: n2 \(restart with a --token/);
     assert.match(done(await ask('status')), /Secured: +not yet: without a certificate: n2/);
 
-    const token = join(scratch.folder, 'token');
+    const token = join(scratch.directory, 'token');
     writeFileSync(token, done(await ask('token', 'create')), { mode: 0o600 });
     const second = await restarted(plain[1] as NodeProcess, '--token', token);
     await first.operationalUnder({ owners: 2 });
@@ -118,7 +118,7 @@ describe('a secured cluster', () => {
     done(await ask('secure'));
     assert.match(done(await ask('whoami')), /User: +root/);
     const stranger = ['--endpoint', await second.endpoint('ep.clusterfunk.management'), 'status'];
-    assert.match((await funkctl.run(stranger, { XDG_CONFIG_HOME: scratch.folder })).err, /you have no credential/);
+    assert.match((await funkctl.run(stranger, { XDG_CONFIG_HOME: scratch.directory })).err, /you have no credential/);
   });
 });
 

@@ -16,7 +16,7 @@ describe('the log in the systemd journal', { skip: process.platform !== 'linux' 
   /** Runs a node whose stderr is a file, which `JOURNAL_STREAM` identifies, and returns what it has written. */
   async function journalOf(args: readonly string[], identified = '"$0"'): Promise<string> {
     await using scratch = new Scratch();
-    const file = join(scratch.folder, 'journal');
+    const file = join(scratch.directory, 'journal');
     writeFileSync(file, '');
     const script = `exec 2>"$0"; export JOURNAL_STREAM=$(stat -c %d:%i ${identified}); exec "$@"`;
     const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args, wrap: ['sh', '-c', script, file] });
@@ -45,7 +45,7 @@ describe('the log in the systemd journal', { skip: process.platform !== 'linux' 
 describe('the first process of a container', { skip: skipWithoutNamespaces() }, () => {
   it('stops on a SIGTERM that arrives while it is starting', async () => {
     await using scratch = new Scratch();
-    const settings = join(scratch.folder, 'settings.yaml');
+    const settings = join(scratch.directory, 'settings.yaml');
     execFileSync('mkfifo', [settings]);
     const wrap = ['unshare', '--pid', '--fork', '--kill-child'];
     const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args: ['--config', settings], wrap });
@@ -64,12 +64,12 @@ describe('a token file', { skip: process.platform === 'win32' }, () => {
   it('causes a warning if every user can read it, and is not needed after the first start', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
-    const env = { XDG_CONFIG_HOME: scratch.folder };
+    const env = { XDG_CONFIG_HOME: scratch.directory };
     const first = scratch.start({ id: 'n1', cluster, env, args: ['--secure'] });
     await first.waitFor('secured', ({ event, fields }) => event === 'secured' && 'credential' in fields);
     const endpoint = await first.endpoint('ep.clusterfunk.management');
     const { out } = await new HostedProgram(FUNKCTL, INHERITED).run(['--endpoint', endpoint, 'token', 'create'], env);
-    const file = join(scratch.folder, 'token');
+    const file = join(scratch.directory, 'token');
     writeFileSync(file, out);
     chmodSync(file, 0o644);
     const args = ['--join', await first.endpoint('ep.serf'), '--token', file];

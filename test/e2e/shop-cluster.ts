@@ -63,7 +63,7 @@ export class Shop extends ShopProcesses {
   /** Returns the variables that set a process's wall clock ahead. Node.js also preloads the file in worker threads. */
   #skewClock(ms: number | undefined): NodeJS.ProcessEnv {
     if (ms === undefined) return {};
-    const file = join(this.folder, `skew-${ms}.cjs`);
+    const file = join(this.directory, `skew-${ms}.cjs`);
     if (!existsSync(file)) writeFileSync(file, `const { now } = Date; Date.now = () => now() + ${ms};`);
     return { NODE_OPTIONS: `--require ${JSON.stringify(file)}` };
   }

@@ -12,7 +12,7 @@ export const PACKAGE: string = process.env['FUNKNODE_PACKAGE'] ?? ROOT;
 export const HOSTS = ['n1', 'n2', 'n3'] as const;
 
 export class ShopProcesses implements AsyncDisposable {
-  readonly folder: string = tempDir('shop');
+  readonly directory: string = tempDir('shop');
   /** All processes so far, including those that have ended. */
   readonly processes: SpawnedProcess[] = [];
   protected readonly isSecured: boolean;
@@ -61,7 +61,7 @@ export class ShopProcesses implements AsyncDisposable {
   }
 
   protected env(user: string): NodeJS.ProcessEnv {
-    return { ...process.env, XDG_CONFIG_HOME: join(this.folder, user) };
+    return { ...process.env, XDG_CONFIG_HOME: join(this.directory, user) };
   }
 
   async #createOptions(id: string, extra: NodeOptions = {}): Promise<NodeOptions> {
@@ -73,7 +73,7 @@ export class ShopProcesses implements AsyncDisposable {
       interface: '127.0.0.1',
       serfEndpoint: `127.0.0.1:${await freePort()}`,
       managementEndpoint: `127.0.0.1:${await freePort()}`,
-      dataDir: join(this.folder, id),
+      dataDir: join(this.directory, id),
       flapHold: '0ms',
       ...(first === undefined ? { bootstrap: true } : { join: String(first) }),
       ...(this.isSecured && (first === undefined ? { secure: true } : { token: await createToken() })),

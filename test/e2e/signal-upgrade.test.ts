@@ -34,9 +34,9 @@ async function startApplication(dataDir: string): Promise<ChildProcess> {
 describe('--signal-upgrade', () => {
   it('does not kill an application that embeds a node', async () => {
     await using scratch = new Scratch();
-    const application = await startApplication(join(scratch.folder, 'data'));
+    const application = await startApplication(join(scratch.directory, 'data'));
     const exited = once(application, 'exit');
-    const { code, stdout, stderr } = await funknode(...upgradeWords(join(scratch.folder, 'data')));
+    const { code, stdout, stderr } = await funknode(...upgradeWords(join(scratch.directory, 'data')));
     application.stdin?.end();
     assert.deepEqual(await exited, [0, null]);
     assert.deepEqual([code, stdout], [78, '']);
@@ -49,7 +49,7 @@ describe('--signal-upgrade', () => {
     await node.waitForState('Operational');
     const client = await node.client();
     await client.takeRestartPermit({ holder: 'operator', leaseMs: 600_000 });
-    const words = upgradeWords(join(scratch.folder, 'n1'));
+    const words = upgradeWords(join(scratch.directory, 'n1'));
     assert.equal((await funknode(...words)).code, 0);
     await node.waitFor('the refusal', ({ fields }) => /^no restart yet/.test(String(fields['msg'])));
     assert.equal((await funknode(...words)).code, 0);
@@ -64,7 +64,7 @@ describe('--signal-upgrade', () => {
     const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args: ['--bootstrap'], wrap });
     await node.waitForState('Operational');
     const script = 'sleep 600 & "$@"; echo "exit $?"; kill $!; wait $!; echo "bystander $?"';
-    const command = [process.execPath, START, ...upgradeWords(join(scratch.folder, 'n1'))];
+    const command = [process.execPath, START, ...upgradeWords(join(scratch.directory, 'n1'))];
     const { stdout, stderr } = spawnSync('unshare', [...UNSHARE, 'sh', '-c', script, 'sh', ...command], {
       encoding: 'utf8',
     });
@@ -75,7 +75,7 @@ describe('--signal-upgrade', () => {
   it('reaches a node in a container from the host', { skip }, async () => {
     await using scratch = new Scratch();
     // The outer namespace acts as the host, so that a misdirected signal cannot escape the test.
-    const dataDir = join(scratch.folder, 'n1');
+    const dataDir = join(scratch.directory, 'n1');
     const script = `unshare ${UNSHARE.join(' ')} "$@" 2>"$DATA.log" &
       until grep -qs Operational "$DATA.log"; do sleep 0.2; done
       "$1" "$2" ${upgradeWords('"$DATA"').join(' ')} && wait $!`;

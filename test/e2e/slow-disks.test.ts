@@ -27,7 +27,7 @@ describe('three voters on slow disks', { skip: skipWithoutPreload(), concurrency
   for (const syncMs of [300, 700, 2_000])
     it(`form a cluster, replace a killed leader, restart, and name the disk, with syncs of ${syncMs} ms`, async (t) => {
       await using scratch = new Scratch();
-      const library = join(scratch.folder, 'slow-sync.so');
+      const library = join(scratch.directory, 'slow-sync.so');
       execFileSync(programPath('gcc') ?? 'gcc', ['-shared', '-fPIC', '-O1', '-o', library, SOURCE, '-ldl']);
       const cluster = freshClusterName();
       const env = { LD_PRELOAD: library, SLOW_SYNC_MS: String(syncMs) };
@@ -53,7 +53,7 @@ describe('three voters on slow disks', { skip: skipWithoutPreload(), concurrency
 
       for (const node of survivors) {
         assert.ok(
-          node.output.includes(`disk is slow: syncing the log in ${join(scratch.folder, node.id)}`),
+          node.output.includes(`disk is slow: syncing the log in ${join(scratch.directory, node.id)}`),
           node.output,
         );
         assert.doesNotMatch(node.output, /open the Raft port/);

@@ -18,7 +18,7 @@ export function skipWithoutMounts(): string | false {
 }
 
 export class SmallDisk implements AsyncDisposable {
-  readonly folder: string;
+  readonly directory: string;
   readonly #holder: ChildProcess;
 
   static async mount(folder: string, mebibytes: number): Promise<SmallDisk> {
@@ -30,7 +30,7 @@ export class SmallDisk implements AsyncDisposable {
   }
 
   private constructor(folder: string, holder: ChildProcess) {
-    this.folder = folder;
+    this.directory = folder;
     this.#holder = holder;
   }
 
@@ -63,6 +63,6 @@ export class SmallDisk implements AsyncDisposable {
   }
 
   get #ballast(): string {
-    return join(`/proc/${this.#holder.pid}/root`, this.folder, 'ballast');
+    return join(`/proc/${this.#holder.pid}/root`, this.directory, 'ballast');
   }
 }

@@ -109,7 +109,7 @@ it('every API returns all keys of a large range', async () => {
 it('a secured node streams large ranges to an authorized user', async () => {
   await using scratch = new Scratch();
   const authority = new TestAuthority();
-  secureData(joinPath(scratch.folder, 'n1'), 'n1', authority);
+  secureData(joinPath(scratch.directory, 'n1'), 'n1', authority);
   const voter = scratch.start({
     id: 'n1',
     cluster: freshClusterName(),

@@ -44,7 +44,7 @@ export class ThreeVoters implements AsyncDisposable {
 
   /** Deletes the data of a node that has stopped. */
   wipe(id: string): void {
-    rmSync(join(this.#scratch.folder, id), { recursive: true });
+    rmSync(join(this.#scratch.directory, id), { recursive: true });
   }
 
   start(id: string, ...args: readonly string[]): NodeProcess {

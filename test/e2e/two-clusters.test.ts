@@ -82,7 +82,7 @@ describe('two clusters with the same name that meet', () => {
     const old = await settled(before, { voters: 3, ms: WAIT_TIMEOUT_MS });
     assert.equal((await put(before[0] as NodeProcess, 'k')).code, 0);
     await Promise.all(before.map(kill));
-    const forced = await funknode('recover', 'force-new-cluster', `${scratch.folder}/n1`, '--yes');
+    const forced = await funknode('recover', 'force-new-cluster', `${scratch.directory}/n1`, '--yes');
     assert.match(forced.stdout, new RegExp(`it replaces cluster ${old.clusterId}`));
     const survivor = start('n1', '--zeroconf');
     const { clusterId } = await settled([survivor], { ms: WAIT_TIMEOUT_MS });

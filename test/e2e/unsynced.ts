@@ -43,13 +43,13 @@ export function skipWithoutPreload(): string | false {
 
 /** The data directory of one node. */
 export class UnsyncedFolder {
-  readonly folder: string;
+  readonly directory: string;
   readonly #library: string;
   readonly #journal: string;
 
   /** `beside` is a directory on the same file system that holds the library and the journal. */
   constructor(folder: string, beside: string) {
-    this.folder = folder;
+    this.directory = folder;
     this.#library = join(beside, 'unsynced.so');
     this.#journal = `${folder}.journal`;
     if (!existsSync(this.#library))
@@ -72,7 +72,7 @@ export class UnsyncedFolder {
   env({ failAt, lies }: { readonly failAt?: number; readonly lies?: true } = {}): Record<string, string> {
     return {
       LD_PRELOAD: this.#library,
-      UNSYNCED_FOLDER: `${this.folder}/`,
+      UNSYNCED_FOLDER: `${this.directory}/`,
       UNSYNCED_JOURNAL: this.#journal,
       ...(failAt !== undefined && { UNSYNCED_FAIL: String(failAt) }),
       ...(lies && { UNSYNCED_LIE: '1' }),
@@ -102,7 +102,7 @@ export class UnsyncedFolder {
       undoName(record);
       names += 1;
     }
-    const paths = new Map(filesBelow(this.folder).map((path) => [statSync(path).ino, path]));
+    const paths = new Map(filesBelow(this.directory).map((path) => [statSync(path).ino, path]));
     for (let at = records.length - 1; at >= 0; at--) {
       const record = records[at] as JournalRecord;
       const path = paths.get(record.inode);

@@ -22,7 +22,7 @@ function utf16(text: string): Buffer {
 it('tokens, passwords, credentials and certificates may be in UTF-16', { skip: skipWithout('etcdctl') }, async () => {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
-  const path = (name: string): string => join(scratch.folder, name);
+  const path = (name: string): string => join(scratch.directory, name);
   const saved = (file: string, text: string = readFileSync(file, 'utf8')): string => {
     writeFileSync(file, utf16(text));
     return file;
@@ -71,7 +71,7 @@ it('tokens, passwords, credentials and certificates may be in UTF-16', { skip: s
 
 it('objects are stored exactly, and a rejected object blocks neither the others nor the dump', async () => {
   await using scratch = new Scratch();
-  const file = join(scratch.folder, 'objects.yaml');
+  const file = join(scratch.directory, 'objects.yaml');
   const documents = [
     'kind: Nameless\nhost: a',
     `name: oversized\nbody: ${'x'.repeat(5 << 20)}`,
@@ -79,7 +79,7 @@ it('objects are stored exactly, and a rejected object blocks neither the others 
     'name: exact\nid: 9007199254740993\nbase: &base {a: 1}\nmerged: {<<: *base, b: 2}',
   ];
   writeFileSync(file, documents.join('\n---\n'));
-  const dump = join(scratch.folder, 'running_objects.json');
+  const dump = join(scratch.directory, 'running_objects.json');
   // A directory at this path makes the first dumps fail.
   mkdirSync(dump);
   const objects = [
@@ -88,7 +88,7 @@ it('objects are stored exactly, and a rejected object blocks neither the others 
     '--objects-dump-interval',
     '1s',
     '--home-dir',
-    scratch.folder,
+    scratch.directory,
   ];
   const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args: ['--bootstrap', ...objects] });
   for (const text of [

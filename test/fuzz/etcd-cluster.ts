@@ -34,7 +34,7 @@ export class EtcdCluster {
   static async start(scratch: Scratch, kind: 'plain' | 'secured'): Promise<EtcdCluster> {
     const started = new EtcdCluster(scratch);
     const cluster = freshClusterName();
-    const home = join(scratch.folder, 'admin');
+    const home = join(scratch.directory, 'admin');
     const env = { XDG_CONFIG_HOME: home };
     const first = started.#add({
       id: 'n1',

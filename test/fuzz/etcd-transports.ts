@@ -32,10 +32,10 @@ const WINDOW = 2 ** 30;
 
 /** Sends one request on the socket, and resolves when the socket has closed. */
 export function exchange(socket: Socket, sent: Exchange): Promise<Answer> {
-  const readAnswer = sent.transport === 'gRPC' ? sendGrpc(socket, sent) : sendHttp(socket, sent);
+  const readResponse = sent.transport === 'gRPC' ? sendGrpc(socket, sent) : sendHttp(socket, sent);
   // The node may close a connection before it has read the whole request.
   socket.on('error', () => socket.destroy());
-  return new Promise((resolve) => socket.once('close', () => resolve(readAnswer())));
+  return new Promise((resolve) => socket.once('close', () => resolve(readResponse())));
 }
 
 function sendHttp(socket: Socket, { path, messages, transport, headers }: Exchange): () => Answer {

@@ -51,7 +51,7 @@ it('a settings file yields a configuration or a list of problems', () => {
 
 it('an object keeps its exact meaning, and a corrupt one yields JSON or an error', async () => {
   await using scratch = new Scratch();
-  const path = join(scratch.folder, 'objects.yaml');
+  const path = join(scratch.directory, 'objects.yaml');
   for (const seed of fuzzSeeds([1, 2])) {
     const values = new AwkwardValues(seed);
     for (let count = 0; count < FILES_PER_SEED; count++) {
@@ -75,7 +75,7 @@ it('a node starts, or exits with 78 and a message', async () => {
   for (const seed of fuzzSeeds([1, 2, 3, 4, 5, 6, 7, 8, 1023])) {
     const values = new AwkwardValues(seed);
     await using scratch = new Scratch();
-    const file = (name: string): string => join(scratch.folder, name);
+    const file = (name: string): string => join(scratch.directory, name);
     const lines = new Map([
       ['data-dir', file('data')],
       ['initial-object-config-files', file('objects.yaml')],
@@ -107,8 +107,8 @@ it('a node starts, or exits with 78 and a message', async () => {
 
 it('a reload accepts or rejects a file, and the node counts each rejection', async () => {
   await using scratch = new Scratch();
-  const settings = join(scratch.folder, 'node.yaml');
-  const keyring = join(scratch.folder, 'keyring.json');
+  const settings = join(scratch.directory, 'node.yaml');
+  const keyring = join(scratch.directory, 'keyring.json');
   writeFileSync(settings, '');
   writeFileSync(keyring, KEYRING);
   const args = ['--bootstrap', '--config', settings, '--keyring-file', keyring];

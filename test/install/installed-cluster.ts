@@ -35,7 +35,7 @@ export class InstalledPrograms {
     this.#scratch = scratch;
     this.#env = {
       PATH: `${dirname(process.execPath)}:${process.env['PATH']}`,
-      XDG_CONFIG_HOME: join(scratch.folder, 'config'),
+      XDG_CONFIG_HOME: join(scratch.directory, 'config'),
       NODE_OPTIONS: nodeOptions,
     };
   }

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { after, it } from 'node:test';
 import { connectKv, connectManagement } from '../../src/client.ts';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
-import { IdentityFolder } from '../../src/io/tls/identity-folder.ts';
+import { IdentityDirectory } from '../../src/io/tls/identity-directory.ts';
 import type { Endpoint } from '../../src/model/endpoint.ts';
 import type { NodeId } from '../../src/model/ids.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
@@ -64,7 +64,7 @@ async function start(id: string, join_: readonly string[]): Promise<void> {
   const isFirst = join_.length === 0;
   const { material } = ours.node(id);
   const gossipKeys = [new Uint8Array(32).fill(7)];
-  new IdentityFolder(dataDir).create({ material, authority: ours.authority }, gossipKeys, { isUnfinished: isFirst });
+  new IdentityDirectory(dataDir).create({ material, authority: ours.authority }, gossipKeys, { isUnfinished: isFirst });
   const free = { host: '127.0.0.1', port: 0 };
   const ports = ['serf', 'raft', 'management', 'liveness', 'http', 'client'].map((name) => [`${name}Endpoint`, free]);
   const config = resolveNodeConfig({

@@ -61,8 +61,8 @@ function at(port: number): { serf: { host: string; port: number }; mgmt: { host:
 }
 
 /** Repeats the query every second until it is answered, because a busy machine drops packets. */
-async function askUntil(isAnswered: () => boolean, ask: () => void): Promise<void> {
-  for (let tries = 0; !isAnswered(); tries++) {
+async function askUntil(hasResponded: () => boolean, ask: () => void): Promise<void> {
+  for (let tries = 0; !hasResponded(); tries++) {
     assert.ok(tries < 60_000 / PAUSE_MS, 'no answer');
     if (tries % (1_000 / PAUSE_MS) === 0) ask();
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
@@ -287,8 +287,8 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
       const name = lengthAndText(`${CLUSTER}_serf_n1`, '_clusterfunk', '_udp', 'local', '');
       asker.on('message', (bytes) => {
         // Match a response with exactly one answer, for this node's name.
-        const isAnswer = (bytes.readUInt16BE(2) & 0x8000) !== 0 && bytes.readUInt16BE(6) === 1;
-        if (isAnswer && bytes.indexOf(name) === 12) answers += 1;
+        const isResponse = (bytes.readUInt16BE(2) & 0x8000) !== 0 && bytes.readUInt16BE(6) === 1;
+        if (isResponse && bytes.indexOf(name) === 12) answers += 1;
       });
       const txt = Buffer.from('00100001', 'hex');
       const ttl = Buffer.from('00001194', 'hex');

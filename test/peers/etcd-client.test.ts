@@ -17,7 +17,7 @@ const LEASE = '7587891234567890123';
 it('the etcd client reads, writes, watches and renews leases, and logs in again after a restart', async (t) => {
   for (const program of ['etcd', 'etcdctl']) if (peerOrSkip(t, program) === undefined) return;
   await using scratch = new Scratch();
-  await using etcd = await EtcdMembers.start(scratch.folder, 1);
+  await using etcd = await EtcdMembers.start(scratch.directory, 1);
   await etcd.ask('user', 'add', 'root:secret');
   await etcd.ask('user', 'grant-role', 'root', 'root');
   await etcd.ask('user', 'add', 'app:hidden');

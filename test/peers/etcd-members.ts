@@ -22,7 +22,7 @@ export interface TlsFiles {
   readonly key: string;
 }
 
-interface StatusAnswer {
+interface StatusResponse {
   readonly Endpoint: string;
   readonly Status: { readonly header: { readonly member_id: number }; readonly leader: number };
 }
@@ -76,7 +76,7 @@ export class EtcdMembers implements AsyncDisposable {
   /** Returns the index of the etcd leader in {@link urls}. */
   async leader(): Promise<number> {
     const text = await this.ask('endpoint', 'status', '--write-out=json');
-    const statuses = JSON.parse(text) as StatusAnswer[];
+    const statuses = JSON.parse(text) as StatusResponse[];
     const leader = statuses.find(({ Status }) => Status.header.member_id === Status.leader);
     return this.urls.indexOf(leader?.Endpoint ?? '');
   }

@@ -178,7 +178,7 @@ it('expires a moved lease that is not renewed', { skip: skipWithout('etcd') }, a
   await call('kv/put', { key: base64('kept') });
   await call('lease/grant', { ID: '9', TTL: 5 });
   const renewals = setInterval(() => void call('lease/keepalive', { ID: '9' }).catch(() => undefined), 500);
-  const snapshot = join(source.folder, 'etcd.db');
+  const snapshot = join(source.directory, 'etcd.db');
   try {
     await call('kv/put', { key: base64('leased'), lease: '9' });
     await source.save(snapshot);

@@ -58,11 +58,11 @@ it("Prometheus finds the metrics of etcd's alerts and dashboard on the client po
   await using scratch = new Scratch();
   const nodes = await startVoters(scratch, 3, []);
   const targets = await Promise.all(nodes.map((node) => node.endpoint('ep.client')));
-  const file = join(scratch.folder, 'prometheus.yml');
+  const file = join(scratch.directory, 'prometheus.yml');
   const port = await freePort();
   const job = { job_name: 'etcd', scrape_interval: '1s', static_configs: [{ targets }] };
   writeFileSync(file, JSON.stringify({ scrape_configs: [job] }));
-  const storage = `--storage.tsdb.path=${join(scratch.folder, 'prometheus')}`;
+  const storage = `--storage.tsdb.path=${join(scratch.directory, 'prometheus')}`;
   const prometheus = new PeerProcess('prometheus', [
     `--config.file=${file}`,
     storage,

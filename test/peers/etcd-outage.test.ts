@@ -22,7 +22,7 @@ describe('a three-member standalone etcd', () => {
   it('costs no node its lease when one member stops or hangs, even if that member is the etcd leader', async (t) => {
     if (peerOrSkip(t, 'etcd') === undefined || peerOrSkip(t, 'etcdctl') === undefined) return;
     await using scratch = new Scratch();
-    await using etcd = await EtcdMembers.start(scratch.folder, 3);
+    await using etcd = await EtcdMembers.start(scratch.directory, 3);
     await using load = new RoutedLoad(['n1', 'n2', 'n3'], {
       clusterName: freshClusterName(),
       zeroconf: true,

@@ -12,12 +12,12 @@ import { peerOrSkip } from './peer.ts';
 it('R-9: --force-new-cluster keeps the keys of a restored etcd, and raises the tokens above the lost ones', async (t) => {
   if (peerOrSkip(t, 'etcd') === undefined || peerOrSkip(t, 'etcdctl') === undefined) return;
   await using scratch = new Scratch();
-  await using etcd = await EtcdMembers.start(scratch.folder, 1);
+  await using etcd = await EtcdMembers.start(scratch.directory, 1);
   const cluster = freshClusterName();
   const start = (id: string, ...more: string[]): NodeProcess =>
     scratch.start({ id, cluster, args: ['--etcd-lease=2s', '--etcd-endpoints', etcd.urls.join(), ...more] });
-  const data = join(scratch.folder, 'e1');
-  const saved = join(scratch.folder, 'saved');
+  const data = join(scratch.directory, 'e1');
+  const saved = join(scratch.directory, 'saved');
   const copyEtcd = async (from: string, to: string): Promise<void> => {
     await etcd.stop(0);
     rmSync(to, { recursive: true, force: true });

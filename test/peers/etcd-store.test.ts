@@ -201,7 +201,7 @@ function formatRequest(request: StoreStep | WatchRequest): string {
 it('the store responds to every request as etcd does, and delivers the same watch events', async (t) => {
   if (peerOrSkip(t, 'etcd') === undefined || peerOrSkip(t, 'etcdctl') === undefined) return;
   await using scratch = new Scratch();
-  await using etcd = await EtcdMembers.start(scratch.folder, 1);
+  await using etcd = await EtcdMembers.start(scratch.directory, 1);
   const sides = new StorePair(etcd.urls[0] as string);
   // A new etcd allows one compaction to its first revision.
   await sides.etcd('kv/compaction', { revision: 1 });

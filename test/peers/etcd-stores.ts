@@ -42,7 +42,7 @@ const SLOW_TIMING: Readonly<Record<StoreKind, readonly string[]>> = {
 export class StoreCluster implements AsyncDisposable {
   readonly kind: StoreKind;
   /** A directory that is deleted with the cluster. */
-  readonly folder: string = tempDir('store');
+  readonly directory: string = tempDir('store');
   /** The `name:password` for {@link etcdctl}. Set it after enabling authentication. */
   user: string | undefined;
   readonly #members: Member[] = [];
@@ -116,7 +116,7 @@ export class StoreCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#members.map((_, at) => this.stop(at, 'SIGKILL')));
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 
   async #start(): Promise<void> {
@@ -158,7 +158,7 @@ export class StoreCluster implements AsyncDisposable {
         'restore',
         snapshot,
         '--data-dir',
-        join(this.folder, 'm1'),
+        join(this.directory, 'm1'),
         '--node-id',
         'm1',
       ]);
@@ -170,7 +170,7 @@ export class StoreCluster implements AsyncDisposable {
   #etcdFlags({ name, peer }: Member): string[] {
     const cluster = this.#members.map((member) => `${member.name}=http://${member.peer}`).join();
     return [
-      ...['--name', name, '--data-dir', join(this.folder, name)],
+      ...['--name', name, '--data-dir', join(this.directory, name)],
       ...['--initial-cluster', cluster, '--initial-advertise-peer-urls', `http://${peer}`],
     ];
   }
@@ -191,7 +191,7 @@ export class StoreCluster implements AsyncDisposable {
     const others = this.#members.filter((other) => other !== member).flatMap((other) => ['--join', other.peer]);
     const creation = members === 1 ? ['--bootstrap'] : ['--bootstrap-expect', String(members)];
     member.process = new PeerProcess(process.execPath, [
-      ...[START, '--node-id', name, '--data-dir', join(this.folder, name), '--interface', '127.0.0.1'],
+      ...[START, '--node-id', name, '--data-dir', join(this.directory, name), '--interface', '127.0.0.1'],
       ...['--serf-endpoint', peer, ...others, ...(snapshot === undefined ? creation : []), ...common],
     ]);
   }

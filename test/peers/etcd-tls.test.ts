@@ -26,10 +26,10 @@ describe('a standalone etcd with certificates and users', () => {
   it('rejects a node without permission, which logs the reason once, joins when it is granted, and picks up new certificates', async (t) => {
     for (const program of ['etcd', 'etcdctl', 'openssl']) if (peerOrSkip(t, program) === undefined) return;
     await using scratch = new Scratch();
-    const file = (name: string): string => join(scratch.folder, name);
+    const file = (name: string): string => join(scratch.directory, name);
     const tls = { ca: file('ca.pem'), cert: file('cert.pem'), key: file('key.pem') };
     await issue(tls);
-    await using etcd = await EtcdMembers.start(scratch.folder, 1, tls);
+    await using etcd = await EtcdMembers.start(scratch.directory, 1, tls);
     const cluster = freshClusterName();
     await etcd.ask('user', 'add', 'root:secret');
     await etcd.ask('user', 'grant-role', 'root', 'root');

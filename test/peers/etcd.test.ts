@@ -25,7 +25,7 @@ describe('a standalone etcd in place of Raft', () => {
   it('creates a cluster, replaces a dead leader within its lease, stops serving without etcd, and rejects garbage in the log', async (t) => {
     if (peerOrSkip(t, 'etcd') === undefined || peerOrSkip(t, 'etcdctl') === undefined) return;
     await using scratch = new Scratch();
-    await using etcd = await EtcdMembers.start(scratch.folder, 1);
+    await using etcd = await EtcdMembers.start(scratch.directory, 1);
     const cluster = freshClusterName();
     const start = (id: string): NodeProcess =>
       scratch.start({ id, cluster, args: [...ARGS, '--etcd-endpoints', etcd.urls.join()] });

@@ -20,8 +20,8 @@ it('R-5: an etcdctl snapshot restores keys, leases, users and roles', async (tes
   if (peerOrSkip(test, 'etcdctl') === undefined) return;
   await using scratch = new Scratch();
   const cluster = freshClusterName();
-  const file = join(scratch.folder, 'snapshot');
-  const fresh = join(scratch.folder, 'fresh');
+  const file = join(scratch.directory, 'snapshot');
+  const fresh = join(scratch.directory, 'fresh');
   const first = scratch.start({ id: 'n1', cluster, args: ['--bootstrap'] });
   await first.operationalUnder({ owners: 1 });
   const lease = /^lease (\w+) granted/.exec(await etcdctl(first, 'lease', 'grant', '600'))?.[1] ?? '';

@@ -153,7 +153,7 @@ describe('kube-apiserver', { skip: skipUnlessAvailable({ conda: 'kube-apiserver'
     await before.json('DELETE', `${CONFIG_MAPS}/moved-99`);
     const objects = await listAll(before);
     await before[Symbol.asyncDispose]();
-    const snapshot = join(etcd.folder, 'etcd.db');
+    const snapshot = join(etcd.directory, 'etcd.db');
     await etcd.save(snapshot);
     await etcd.stop(0, 'SIGTERM');
 

@@ -32,7 +32,7 @@ async function followRoutes(store: StoreCluster, backend: string): Promise<strin
       ...[`--entryPoints.web.address=${address}`, '--providers.providersThrottleDuration=100ms'],
       `--providers.etcd.endpoints=${store.endpoints.join()}`,
     ],
-    { cwd: store.folder, env: { HOME: store.folder } },
+    { cwd: store.directory, env: { HOME: store.directory } },
   );
   const responses: string[] = [];
   const awaitChange = (): Promise<void> =>

@@ -107,7 +107,7 @@ describe(`${CALLS} concurrent calls on etcd`, { skip: IS_SOAK ? skipWithout('etc
   let etcd: EtcdMembers;
   before(async () => {
     scratch = new Scratch();
-    etcd = await EtcdMembers.start(scratch.folder, 1);
+    etcd = await EtcdMembers.start(scratch.directory, 1);
   });
   after(async () => {
     await etcd[Symbol.asyncDispose]();

@@ -123,14 +123,14 @@ async function run(t: TestContext, kind: 'funknode' | 'etcd', release: Release):
   const released = releasedBuildOrSkip(t, release);
   if (released === undefined) return;
   await using scratch = new Scratch();
-  const file = join(scratch.folder, 'history');
+  const file = join(scratch.directory, 'history');
   writeFileSync(file, '');
   const history: History = (wanted) =>
     [...readFileSync(file, 'utf8').matchAll(new RegExp(`^${wanted} (.*)\n`, 'gm'))].map(([, rest = '']) =>
       rest.split(' '),
     );
   const totals = (): number[] => ['done', 'held', 'count'].map((one) => history(one).length);
-  const { ports, members } = await startStore(kind, scratch.folder);
+  const { ports, members } = await startStore(kind, scratch.directory);
   const clients: Victim[] = [];
   const progress = async (): Promise<void> => {
     const before = totals();

@@ -62,8 +62,8 @@ describe('recipes', { concurrency: true }, () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const endpoint = `127.0.0.1:${await freePort()}`;
-    const file = join(scratch.folder, 'backup');
-    const dataDir = join(scratch.folder, 'restored');
+    const file = join(scratch.directory, 'backup');
+    const dataDir = join(scratch.directory, 'restored');
     const args = ['--bootstrap', '--client-endpoint', endpoint];
     const node = scratch.start({ id: 'n1', cluster, args });
     await node.waitForState('Operational');
@@ -85,9 +85,9 @@ describe('recipes', { concurrency: true }, () => {
     await using scratch = new Scratch();
     const endpoint = `http://127.0.0.1:${await freePort()}`;
     const peer = `http://127.0.0.1:${await freePort()}`;
-    const file = join(scratch.folder, 'backup');
+    const file = join(scratch.directory, 'backup');
     const member = (folder: string): string[] => [
-      ...['--name', 'e1', '--data-dir', join(scratch.folder, folder)],
+      ...['--name', 'e1', '--data-dir', join(scratch.directory, folder)],
       ...['--initial-cluster', `e1=${peer}`, '--initial-advertise-peer-urls', peer],
     ];
     const listen = ['--listen-client-urls', endpoint, '--advertise-client-urls', endpoint, '--listen-peer-urls', peer];

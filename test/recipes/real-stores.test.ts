@@ -25,7 +25,7 @@ describe('recipes under process faults', {
 }, () => {
   it('let only one process work at a time on etcd', { skip: skipWithout('etcd') }, async () => {
     await using scratch = new Scratch();
-    await using etcd = await EtcdMembers.start(scratch.folder, 1);
+    await using etcd = await EtcdMembers.start(scratch.directory, 1);
     const [url = ''] = etcd.urls;
     await Promise.all([holders(url), cutOff(url)]);
   });

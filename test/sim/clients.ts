@@ -159,14 +159,14 @@ export class Clients {
       process.whenRunning(() =>
         this.#service.serve(process, call.shard, input, (answer) =>
           this.#later(this.#chance.between(0.05, 1), () => {
-            if (!call.isOver && call.operation === begun) this.#onAnswer(call, machine, answer);
+            if (!call.isOver && call.operation === begun) this.#onResponse(call, machine, answer);
           }),
         ),
       ),
     );
   }
 
-  #onAnswer(call: Call, machine: Machine, answer: ServiceAnswer): void {
+  #onResponse(call: Call, machine: Machine, answer: ServiceAnswer): void {
     if (answer.kind === 'refused') {
       this.#ownerOf.delete(call.shard);
       return this.#onRefused(call);

@@ -164,7 +164,7 @@ export interface NotOpened {
 
 export type ProcessExitKind = 'killed' | 'poweredOff' | 'stopped';
 
-export function answerTo({ effect, freshDataId }: Operation): ClusterInput {
+export function respondTo({ effect, freshDataId }: Operation): ClusterInput {
   switch (effect.kind) {
     case 'persist':
       return { kind: 'persisted', batchSeq: effect.batch.batchSeq };

@@ -26,7 +26,7 @@ import { type Chooser, KEEP_ALL, LOSE_ALL, PowerCut, SimulatedDisk } from '../io
 import type { Chance } from './chance.ts';
 import { isValidRecovery } from './disk-claims.ts';
 import {
-  answerTo,
+  respondTo,
   type Directory,
   type DirectoryHost,
   type DiskEffect,
@@ -356,7 +356,7 @@ export class DiskDirectory implements Directory {
     }
     this.#pendingOperations.shift();
     this.#isRotten = false;
-    operation.done(answerTo(operation));
+    operation.done(respondTo(operation));
   }
 
   #seal(): void {
@@ -419,7 +419,7 @@ export class DiskDirectory implements Directory {
     if (this.#pendingOperations.find((asked) => asked.id === id)?.effect.kind === 'resetLog') return;
     const operation = this.#take(id);
     this.durable.apply(operation.effect, operation.freshDataId);
-    operation.done(answerTo(operation));
+    operation.done(respondTo(operation));
   }
 
   #take(id: number): PendingOperation {
@@ -478,10 +478,10 @@ function toLogImage(
 function emptyDisk(): SimulatedDisk {
   const disk = new SimulatedDisk();
   const parent = FOLDER.slice(0, FOLDER.lastIndexOf('/'));
-  disk.makeFolder(parent);
-  disk.makeFolder(FOLDER);
-  disk.syncFolder('');
-  disk.syncFolder(parent);
+  disk.makeDirectory(parent);
+  disk.makeDirectory(FOLDER);
+  disk.syncDirectory('');
+  disk.syncDirectory(parent);
   return disk;
 }
 

@@ -1,7 +1,7 @@
 /** Sends a simulated client's call to any node of its cluster. The response is lost if that node dies. */
 import type { ClusterId } from '../../src/model/ids.ts';
-import type { KvAnswer, KvRequest } from '../../src/model/kv.ts';
-import type { StoreAnswer, StoreRequest } from '../../src/model/store-request.ts';
+import type { KvResponse, KvRequest } from '../../src/model/kv.ts';
+import type { StoreResponse, StoreRequest } from '../../src/model/store-request.ts';
 import type { Chance } from './chance.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { Simulation } from './simulation.ts';
@@ -19,9 +19,14 @@ export function askAnyNode(
   simulation: Simulation,
   place: ClientContext,
   request: KvRequest,
-  heard: (answer: KvAnswer | undefined) => void,
+  heard: (answer: KvResponse | undefined) => void,
 ): void {
-  askAny(simulation, place, (process, answered: (answer: KvAnswer) => void) => process.askKv(request, answered), heard);
+  askAny(
+    simulation,
+    place,
+    (process, answered: (answer: KvResponse) => void) => process.askKv(request, answered),
+    heard,
+  );
 }
 
 /** Works like `askAnyNode`, but for an etcd client. */
@@ -29,9 +34,9 @@ export function askAnyStore(
   simulation: Simulation,
   place: ClientContext,
   request: StoreRequest,
-  heard: (answer: StoreAnswer | undefined) => void,
+  heard: (answer: StoreResponse | undefined) => void,
 ): void {
-  const ask = (process: SimulatedProcess, answered: (answer: StoreAnswer) => void): void =>
+  const ask = (process: SimulatedProcess, answered: (answer: StoreResponse) => void): void =>
     process.askStore(request, answered);
   askAny(simulation, place, ask, heard);
 }

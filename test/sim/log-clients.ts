@@ -5,7 +5,7 @@
  */
 import { utf8 } from '../../src/base/bytes.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
-import type { KvAnswer, KvMutation, KvReply, KvRequest, KvResult } from '../../src/model/kv.ts';
+import type { KvResponse, KvMutation, KvReply, KvRequest, KvResult } from '../../src/model/kv.ts';
 import { Chance } from './chance.ts';
 import { checkLinearizable, partition } from './history/linearizability.ts';
 import {
@@ -180,7 +180,7 @@ export class LogClients {
     call.tries += 1;
     this.#ask(call.open.request, (answer) => {
       if (!this.#open.has(call)) return;
-      if (this.#onAnswer(call, answer)) return then();
+      if (this.#onResponse(call, answer)) return then();
       this.#retries += 1;
       if (this.#simulation.now < call.deadline)
         return this.#later(this.#chance.between(1, 60), () => this.#try(call, then));
@@ -190,7 +190,7 @@ export class LogClients {
   }
 
   /** Handles a response. Returns false if the call must be retried. */
-  #onAnswer(call: Call, answer: KvAnswer | undefined): boolean {
+  #onResponse(call: Call, answer: KvResponse | undefined): boolean {
     const { client, input } = call;
     if (answer === undefined || answer.kind === 'unknown') {
       call.isUncertain = input.kind !== 'read';
@@ -240,7 +240,7 @@ export class LogClients {
     });
   }
 
-  #ask(request: KvRequest, heard: (answer: KvAnswer | undefined) => void): void {
+  #ask(request: KvRequest, heard: (answer: KvResponse | undefined) => void): void {
     askAnyNode(this.#simulation, { chance: this.#chance, clusterId: this.#clusterId }, request, heard);
   }
 
@@ -319,6 +319,6 @@ function valueIn({ kvs }: Extract<KvResult, { kind: 'range' }>): number {
   return kv === undefined ? EMPTY_REGISTER : Number(String.fromCharCode(...kv.value));
 }
 
-function resultIn(answer: KvAnswer | undefined): KvResult | undefined {
+function resultIn(answer: KvResponse | undefined): KvResult | undefined {
   return answer?.kind === 'reply' && answer.reply.kind === 'done' ? answer.reply.result : undefined;
 }

@@ -43,7 +43,7 @@ interface Link {
   queue?: SendQueue;
   isBroken: boolean;
   hasGhosts: boolean;
-  unansweredSince: number | undefined;
+  awaitedSince: number | undefined;
   isWatched: boolean;
   echoedAt: number;
   isEchoPending: boolean;
@@ -69,7 +69,7 @@ export class SimulatedPeerLinks {
     const link = this.#linkTo(to, endpoint);
     if (link === undefined) return;
     if (!isRoutine || this.#host.now - link.echoedAt >= CONFIRM_MS) {
-      link.unansweredSince ??= this.#host.now;
+      link.awaitedSince ??= this.#host.now;
       this.#watch(link);
     }
     const frame = bytes.slice();
@@ -109,7 +109,7 @@ export class SimulatedPeerLinks {
       if (link.isBroken || !this.#process.isUp) return;
       if (this.#network.isCut(target.machine, machine, 'peer')) return this.#host.at(this.#host.now + RETRY_MS, arrive);
       this.#process.whenRunning(() => {
-        link.unansweredSince &&= this.#host.now;
+        link.awaitedSince &&= this.#host.now;
         link.queue?.onMarkReturned(this.#host.now);
         link.queue?.pump(this.#host.now);
       });
@@ -169,7 +169,7 @@ export class SimulatedPeerLinks {
       readyAt,
       isBroken: false,
       hasGhosts: this.#chance.isHit(GHOSTS),
-      unansweredSince: undefined,
+      awaitedSince: undefined,
       isWatched: false,
       echoedAt: Number.NEGATIVE_INFINITY,
       isEchoPending: false,
@@ -222,7 +222,7 @@ export class SimulatedPeerLinks {
         return;
       }
       this.#process.whenRunning(() => {
-        link.unansweredSince = undefined;
+        link.awaitedSince = undefined;
       });
     };
     this.#host.at(this.#host.now + this.#network.segmentDelay(), () => arrive(0));
@@ -246,12 +246,12 @@ export class SimulatedPeerLinks {
   }
 
   /** Without a bandwidth limit, the timeout is always the shortest one, so that links break more often. */
-  #hasTimedOut({ queue, unansweredSince, readyAt }: Link): boolean {
+  #hasTimedOut({ queue, awaitedSince, readyAt }: Link): boolean {
     const { now } = this.#host;
-    if (queue === undefined) return now - (unansweredSince ?? now) > SILENT_MS;
+    if (queue === undefined) return now - (awaitedSince ?? now) > SILENT_MS;
     const { linkTimeoutMs } = this.#process.cluster;
     if (queue.hasBacklog) return queue.stalledMs(now) > Math.max(STALLED_MS, linkTimeoutMs);
-    return now - Math.max(unansweredSince ?? now, readyAt) > linkTimeoutMs;
+    return now - Math.max(awaitedSince ?? now, readyAt) > linkTimeoutMs;
   }
 
   #break(link: Link): void {
@@ -262,6 +262,6 @@ export class SimulatedPeerLinks {
   }
 }
 
-function isWaiting({ isBroken, unansweredSince, queue }: Link): boolean {
-  return !isBroken && (unansweredSince !== undefined || queue?.hasBacklog === true);
+function isWaiting({ isBroken, awaitedSince, queue }: Link): boolean {
+  return !isBroken && (awaitedSince !== undefined || queue?.hasBacklog === true);
 }

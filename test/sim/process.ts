@@ -9,8 +9,8 @@ import type { ClusterEffect, ClusterInput, ClusterOutcome, ClusterRequest } from
 import type { Endpoint } from '../../src/model/endpoint.ts';
 import type { RequestId, ShardId, StreamId } from '../../src/model/ids.ts';
 import type { Reader } from '../../src/model/item-list.ts';
-import type { KvAnswer, KvRequest } from '../../src/model/kv.ts';
-import type { StoreAnswer, StoreRequest } from '../../src/model/store-request.ts';
+import type { KvResponse, KvRequest } from '../../src/model/kv.ts';
+import type { StoreResponse, StoreRequest } from '../../src/model/store-request.ts';
 import type { RecoveredLog } from '../../src/model/log.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import { ClockWatch } from '../../src/io/system-clock.ts';
@@ -83,8 +83,8 @@ export class SimulatedProcess {
   readonly #drafts: MemoryDrafts = new MemoryDrafts();
   readonly #inbox: ClusterInput[] = [];
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
-  readonly #kvWaiting: Map<RequestId, (answer: KvAnswer) => void> = new Map();
-  readonly #storeWaiting: Map<RequestId, (answer: StoreAnswer) => void> = new Map();
+  readonly #kvWaiting: Map<RequestId, (answer: KvResponse) => void> = new Map();
+  readonly #storeWaiting: Map<RequestId, (answer: StoreResponse) => void> = new Map();
   #held: Held[] = [];
   #heldDatagrams = 0;
   #heldTimers: (() => void)[] = [];
@@ -176,7 +176,7 @@ export class SimulatedProcess {
   }
 
   /** Sends a key-value request. There is no response once the process has exited. */
-  askKv(request: KvRequest, answer: (answer: KvAnswer) => void, leaderWaitMs?: number): void {
+  askKv(request: KvRequest, answer: (answer: KvResponse) => void, leaderWaitMs?: number): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     const check = this.#host.revisions.onRequest(this, request);
@@ -188,7 +188,7 @@ export class SimulatedProcess {
   }
 
   /** Sends an etcd client's request. There is no response once the process has exited. */
-  askStore(request: StoreRequest, answer: (answer: StoreAnswer) => void, reader?: Reader): void {
+  askStore(request: StoreRequest, answer: (answer: StoreResponse) => void, reader?: Reader): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     const check = this.#host.revisions.onRequest(this, request);
@@ -432,14 +432,14 @@ export class SimulatedProcess {
       case 'reply':
         this.#answer(effect.requestId, effect.outcome);
         return;
-      case 'kvAnswers':
-        for (const { requestId, answer } of effect.answers) this.#answerKv(requestId, answer);
+      case 'kvResponses':
+        for (const { requestId, response: answer } of effect.responses) this.#respondToKv(requestId, answer);
         return;
       case 'kvWatched':
         this.watches.deliver(effect.outputs);
         return;
-      case 'storeAnswers':
-        for (const { requestId, answer } of effect.answers) this.#answerStore(requestId, answer);
+      case 'storeResponses':
+        for (const { requestId, response: answer } of effect.responses) this.#respondToStore(requestId, answer);
         return;
       case 'notify':
         this.#host.onEvent(this, effect.event);
@@ -456,14 +456,14 @@ export class SimulatedProcess {
     this.directory.submit(effect, (input) => this.receive(input));
   }
 
-  #answerKv(requestId: RequestId, answer: KvAnswer): void {
+  #respondToKv(requestId: RequestId, answer: KvResponse): void {
     const settle = this.#kvWaiting.get(requestId);
     if (settle === undefined) throw new Error(`${this.name} replied to key-value request ${requestId} twice`);
     this.#kvWaiting.delete(requestId);
     settle(answer);
   }
 
-  #answerStore(requestId: RequestId, answer: StoreAnswer): void {
+  #respondToStore(requestId: RequestId, answer: StoreResponse): void {
     const settle = this.#storeWaiting.get(requestId);
     if (settle === undefined) throw new Error(`${this.name} replied to etcd request ${requestId} twice`);
     this.#storeWaiting.delete(requestId);

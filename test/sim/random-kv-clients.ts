@@ -6,7 +6,7 @@ import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
 import type {
   KeyValue,
-  KvAnswer,
+  KvResponse,
   KvCompare,
   KvMutation,
   KvOperation,
@@ -157,7 +157,7 @@ export class RandomKvClients {
     return `m${this.#chance.below(KEYS)}`;
   }
 
-  #ask(request: KvRequest, heard: (answer: KvAnswer | undefined) => void): void {
+  #ask(request: KvRequest, heard: (answer: KvResponse | undefined) => void): void {
     askAnyNode(this.#simulation, { chance: this.#chance, clusterId: this.#clusterId }, request, heard);
   }
 

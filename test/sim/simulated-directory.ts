@@ -10,7 +10,7 @@ import type { LogId, RecoveredLog } from '../../src/model/log.ts';
 import type { DiskSpace } from '../../src/model/disk-space.ts';
 import type { Yielded } from '../../src/model/yielded-cluster.ts';
 import {
-  answerTo,
+  respondTo,
   type Directory,
   type DirectoryHost,
   type DiskEffect,
@@ -173,7 +173,7 @@ export class SimulatedDirectory implements Directory {
         operation.done({ kind: refusal, reason: 'no space left on the device' });
       } else {
         this.durable.apply(operation.effect, operation.freshDataId);
-        operation.done(answerTo(operation));
+        operation.done(respondTo(operation));
       }
       if (this.#queue.length > 0) this.#begin();
     });

@@ -56,7 +56,7 @@ export class SimulatedDiscovery {
     const isSpeaking = [schedule.takeAnnouncement(now), schedule.takeAnswer(now)].includes(true);
     if (isSpeaking) {
       const at = process.endpoints.get('gossip') as Endpoint;
-      this.#multicast(process, (other) => this.#onAnswer(other, at));
+      this.#multicast(process, (other) => this.#onResponse(other, at));
     }
     if (schedule.takeSearched(now)) {
       searcher.isSearchOver = true;
@@ -71,7 +71,7 @@ export class SimulatedDiscovery {
     this.#wake(searcher);
   }
 
-  #onAnswer(searcher: Searcher, endpoint: Endpoint): void {
+  #onResponse(searcher: Searcher, endpoint: Endpoint): void {
     const key = formatEndpoint(endpoint);
     if (searcher.found.has(key)) return;
     searcher.found.set(key, endpoint);

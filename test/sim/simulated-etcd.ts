@@ -7,7 +7,7 @@
 import { equalBytes } from '../../src/base/bytes.ts';
 import { decodeIndex } from '../../src/core/etcd-backend/key-layout.ts';
 import type {
-  EtcdAnswer,
+  EtcdResponse,
   EtcdEvent,
   EtcdInput,
   EtcdKeyValue,
@@ -27,7 +27,7 @@ const HEDGE_AFTER_MS = 250;
 export interface EtcdClient {
   readonly machine: number;
   readonly isUp: boolean;
-  receive(input: { readonly kind: 'etcd'; readonly answer: EtcdInput }): void;
+  receive(input: { readonly kind: 'etcd'; readonly response: EtcdInput }): void;
 }
 
 export interface EtcdHost {
@@ -130,10 +130,10 @@ export class SimulatedEtcd {
   }
 
   #onRequest(client: EtcdClient, id: number, request: EtcdRequest): void {
-    let isAnswered = false;
-    const answerOnce = (answer: EtcdAnswer): void => {
-      if (!isAnswered) notifyClient(client, { kind: 'etcdAnswer', id, answer });
-      isAnswered = true;
+    let hasResponded = false;
+    const answerOnce = (answer: EtcdResponse): void => {
+      if (!hasResponded) notifyClient(client, { kind: 'etcdResponse', id, response: answer });
+      hasResponded = true;
     };
     this.#host.at(this.#host.now + ANSWER_MS, () => answerOnce(FAILED));
     this.#try(client, request, answerOnce);
@@ -141,7 +141,7 @@ export class SimulatedEtcd {
       this.#later(() => this.#try(client, request, answerOnce), HEDGE_AFTER_MS);
   }
 
-  #try(client: EtcdClient, request: EtcdRequest, onAnswer: (answer: EtcdAnswer) => void): void {
+  #try(client: EtcdClient, request: EtcdRequest, onResponse: (answer: EtcdResponse) => void): void {
     if (this.#isLost(client)) {
       // A request that timed out may still take effect.
       if (this.#harm !== NO_ETCD_FAULTS && this.#chance.isHit(0.3))
@@ -152,7 +152,7 @@ export class SimulatedEtcd {
       if (this.#isLost(client)) return;
       const answer = this.#do(request);
       if (this.#isLost(client)) return;
-      this.#later(() => onAnswer(answer), this.#lateness.get(client.machine) ?? 0);
+      this.#later(() => onResponse(answer), this.#lateness.get(client.machine) ?? 0);
     });
   }
 
@@ -164,7 +164,7 @@ export class SimulatedEtcd {
     this.#host.at(this.#host.now + lateness + 0.1 + this.#chance.exponential(this.#meanMs), act);
   }
 
-  #do(request: EtcdRequest): EtcdAnswer {
+  #do(request: EtcdRequest): EtcdResponse {
     this.#expire();
     switch (request.kind) {
       case 'grant': {
@@ -200,7 +200,7 @@ export class SimulatedEtcd {
     }
   }
 
-  #range({ range, limit, revision }: Extract<EtcdRequest, { kind: 'range' }>): EtcdAnswer {
+  #range({ range, limit, revision }: Extract<EtcdRequest, { kind: 'range' }>): EtcdResponse {
     if (revision !== undefined && revision < this.#compacted) return FAILED;
     const kvs = [...this.#keysAt(revision ?? this.#revision).values()].filter(({ key }) => isIn(range, key));
     kvs.sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -371,10 +371,10 @@ export class SimulatedEtcd {
   }
 }
 
-const FAILED: EtcdAnswer = { kind: 'failed', reason: 'no answer', isRefused: false };
+const FAILED: EtcdResponse = { kind: 'failed', reason: 'no answer', isRefused: false };
 
 function notifyClient(client: EtcdClient, told: EtcdInput): void {
-  client.receive({ kind: 'etcd', answer: told });
+  client.receive({ kind: 'etcd', response: told });
 }
 
 function isIn({ from, to }: KeyRange, key: string): boolean {

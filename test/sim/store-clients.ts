@@ -6,7 +6,7 @@
 import { EMPTY_BYTES, utf8 } from '../../src/base/bytes.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
 import type { KvReply, KvResult, LeaseId, StoreOperation } from '../../src/model/kv.ts';
-import type { StoreAnswer, StoreRequest, StoreResult } from '../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest, StoreResult } from '../../src/model/store-request.ts';
 import { Chance } from './chance.ts';
 import { askAnyStore } from './kv-calls.ts';
 import type { KvRecord } from './kv-record.ts';
@@ -158,7 +158,7 @@ export class StoreClients {
     });
   }
 
-  #ask(request: StoreRequest, heard: (answer: StoreAnswer | undefined) => void): void {
+  #ask(request: StoreRequest, heard: (answer: StoreResponse | undefined) => void): void {
     askAnyStore(this.#simulation, { chance: this.#chance, clusterId: this.#clusterId }, request, (answer) => {
       if (answer?.kind === 'done') this.#revision = Math.max(this.#revision, answer.revision);
       heard(answer);
@@ -170,12 +170,12 @@ export class StoreClients {
   }
 }
 
-function resultIn(answer: StoreAnswer | undefined): StoreResult | undefined {
+function resultIn(answer: StoreResponse | undefined): StoreResult | undefined {
   return answer?.kind === 'done' ? answer.result : undefined;
 }
 
 /** Returns the reply, `none` if the request definitely had no effect, or undefined if the outcome is unknown. */
-function replyIn(answer: StoreAnswer | undefined): KvReply | 'none' | undefined {
+function replyIn(answer: StoreResponse | undefined): KvReply | 'none' | undefined {
   if (answer === undefined || answer.kind === 'unknown') return undefined;
   if (answer.kind === 'refused') return 'none';
   return { kind: 'done', revision: answer.revision, result: answer.result as KvResult };

@@ -6,24 +6,24 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
-import type { StoreAnswer } from '../../src/model/store-request.ts';
+import type { StoreResponse } from '../../src/model/store-request.ts';
 import { missingVoters } from './health.ts';
 import { form, leaderOf, playScenario, split, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
 
 /** Writes a key through the given node, as an etcd client would. */
-function put(simulation: Simulation, machine: Machine): StoreAnswer {
-  let answer: StoreAnswer | undefined;
+function put(simulation: Simulation, machine: Machine): StoreResponse {
+  let answer: StoreResponse | undefined;
   const operation = { kind: 'put', key: utf8('k'), value: utf8('v'), prevKv: false } as const;
   machine.process?.askStore({ kind: 'store', operation, consistency: 'linearizable' }, (told) => {
     answer = told;
   });
   mustBecome(simulation, 'an answer', () => (answer === undefined ? 'none' : undefined), 10_000);
-  return answer as unknown as StoreAnswer;
+  return answer as unknown as StoreResponse;
 }
 
-function refusalOf(answer: StoreAnswer): string {
+function refusalOf(answer: StoreResponse): string {
   return answer.kind === 'refused' ? `${answer.code}: ${answer.reason}` : answer.kind;
 }
 

@@ -1,7 +1,7 @@
 /** Bulk data on slow and long links, in clusters of complete nodes with the default timing (raft.md 12.5). */
 import assert from 'node:assert/strict';
 import { utf8 } from '../../src/base/bytes.ts';
-import type { KvAnswer, KvRequest } from '../../src/model/kv.ts';
+import type { KvResponse, KvRequest } from '../../src/model/kv.ts';
 import type { NodeKind } from '../../src/model/node-state.ts';
 import { Bandwidth } from './bandwidth.ts';
 import { followerOf, form, leaderOf, type Scenario, whole } from './scenarios.ts';
@@ -40,7 +40,7 @@ function putOf(key: string, bytes: number): KvRequest {
 
 /** Sends the requests concurrently, and returns the time until all have succeeded. */
 function mustServe(simulation: Simulation, via: Machine, requests: readonly KvRequest[]): number {
-  const answers: KvAnswer[] = [];
+  const answers: KvResponse[] = [];
   for (const request of requests) via.process?.askKv(request, (answer) => answers.push(answer));
   const lacking = (): string | undefined => (answers.length < requests.length ? 'some are missing' : undefined);
   const tookMs = mustBecome(simulation, 'the responses', lacking, 60_000);

@@ -113,7 +113,7 @@ const message: fc.Arbitrary<PeerMessage> = fc.oneof(
   record({
     kind: fc.constant('response' as const),
     id: fc.nat(),
-    answer: fc.oneof(
+    response: fc.oneof(
       fc.constant({ kind: 'done' as const }),
       fc.constant({ kind: 'voteKept' as const }),
       record({ kind: fc.constant('refused' as const), reason: fc.string({ maxLength: 100 }), leader: maybe(node) }),

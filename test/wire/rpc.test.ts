@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { concatBytes } from '../../src/base/bytes.ts';
 import { MsgpackReader, type MsgpackValue } from '../../src/wire/msgpack/reader.ts';
-import { encodeRpcAnswer, type RpcBody } from '../../src/wire/serf/rpc-answer.ts';
+import { encodeRpcResponse, type RpcBody } from '../../src/wire/serf/rpc-response.ts';
 import { readRpcRequest, type RpcRequest } from '../../src/wire/serf/rpc-request.ts';
 import { fromHex, hex, reportVectors, vectors } from '../vectors.ts';
 
@@ -140,7 +140,7 @@ describe('the Serf agent RPC codec', () => {
         const next = objects[at + 1];
         const body = next === undefined || 'Error' in next ? undefined : toRpcBody(next);
         if (body !== undefined) at += 1;
-        parts.push(encodeRpcAnswer(header.Seq, header.Error, body));
+        parts.push(encodeRpcResponse(header.Seq, header.Error, body));
         counts.set(body?.kind ?? 'plain', (counts.get(body?.kind ?? 'plain') ?? 0) + 1);
       }
       assert.equal(hex(concatBytes(parts)), text);
@@ -196,7 +196,7 @@ describe('the Serf agent RPC codec', () => {
     for (const size of [0, 31, 32, 255, 256, 65_535, 65_536]) {
       const payload = new Uint8Array(size).fill(0x61);
       const name = 'n'.repeat(size);
-      const bytes = encodeRpcAnswer(7, '', { kind: 'userEvent', lamportTime: 1, name, payload, coalesce: true });
+      const bytes = encodeRpcResponse(7, '', { kind: 'userEvent', lamportTime: 1, name, payload, coalesce: true });
       const reader = new MsgpackReader(bytes);
       reader.skip();
       const body = reader.value() as ReadonlyMap<MsgpackValue, MsgpackValue>;
@@ -204,6 +204,6 @@ describe('the Serf agent RPC codec', () => {
       const values = [...body.values()] as Uint8Array[];
       assert.deepEqual([values[3]?.length, values[4]?.length], [size, size === 0 ? undefined : size]);
     }
-    assert.equal(hex(encodeRpcAnswer(1, 'x'.repeat(32))).slice(0, 18), '82a54572726f72d920');
+    assert.equal(hex(encodeRpcResponse(1, 'x'.repeat(32))).slice(0, 18), '82a54572726f72d920');
   });
 });

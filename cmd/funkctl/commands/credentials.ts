@@ -114,12 +114,16 @@ async function resolveToken(given: string | undefined): Promise<string> {
 
 /** `funkctl whoami`: shows the caller's identity, credential and permissions, and when the credential expires. */
 export async function showCaller(options: GlobalOptions): Promise<void> {
-  const [answer, credentials] = await withNode(options, async (client) => [await client.whoAmI(), client.credentials]);
-  if (options.json) return printJson(answer);
-  const { isEnforced, user, nodeId, shown, rights, roles, keys } = answer;
+  const [response, credentials] = await withNode(options, async (client) => [
+    await client.whoAmI(),
+    client.credentials,
+  ]);
+  if (options.json) return printJson(response);
+  const { isEnforced, user, nodeId, shown, rights, roles, keys } = response;
   const certificate = shown === 'certificate' ? credentials?.certificate : undefined;
   // The cluster reports the expiry time only for tokens.
-  const endsInMs = certificate === undefined ? answer.endsInMs : credentialExpiry({ certificate }).endsAt - Date.now();
+  const endsInMs =
+    certificate === undefined ? response.endsInMs : credentialExpiry({ certificate }).endsAt - Date.now();
   if (!isEnforced) return printLine('This cluster is not secured: anyone who can reach its ports has full access.');
   const ends = endsInMs === 0 ? '' : `, which expires in ${formatDuration(endsInMs)}`;
   printPairs([
@@ -139,7 +143,7 @@ function listed(texts: readonly string[]): string {
  * `funkctl certificate`: exports the user's credential as files for other programs, using the same file names as
  * cert-manager.
  */
-export async function writeCertificate(folder: string, options: GlobalOptions): Promise<void> {
+export async function writeCertificate(directory: string, options: GlobalOptions): Promise<void> {
   // Connecting renews the certificate if renewal is due.
   const presented = await withNode(options, async (client) => {
     await client.whoAmI();
@@ -156,19 +160,19 @@ export async function writeCertificate(folder: string, options: GlobalOptions): 
   const { certificate, key, authorities } = credential;
   const files = { 'ca.crt': authorities.join(''), 'tls.crt': certificate, 'tls.key': key };
   try {
-    makeDirectoryDurablySync(folder);
-    for (const [name, text] of Object.entries(files)) writeDurablySync(join(folder, name), text);
+    makeDirectoryDurablySync(directory);
+    for (const [name, text] of Object.entries(files)) writeDurablySync(join(directory, name), text);
   } catch (error) {
     throw new ExitError(EXIT_REFUSED, `failed to write the certificate files: ${String(error)}`, { cause: error });
   }
   const endsInMs = credentialExpiry(credential).endsAt - Date.now();
-  if (options.json) return printJson({ folder, files: Object.keys(files), endsInMs });
+  if (options.json) return printJson({ folder: directory, files: Object.keys(files), endsInMs });
   printLine(
-    `Wrote ${Object.keys(files).join(', ')} to ${folder}. The certificate expires in ${formatDuration(endsInMs)}.`,
+    `Wrote ${Object.keys(files).join(', ')} to ${directory}. The certificate expires in ${formatDuration(endsInMs)}.`,
   );
 }
 
-type Answer = Awaited<ReturnType<ManagementClient['rotateCa']>>;
+type Result = Awaited<ReturnType<ManagementClient['rotateCa']>>;
 
 const POLL_INTERVAL_MS = 300;
 /** The timeout for each phase. Nodes normally need about a second. */
@@ -202,10 +206,10 @@ export async function rotateAuthority(dropOldCa: boolean, options: GlobalOptions
   const say = (text: string): void => {
     if (!options.json) printLine(text);
   };
-  let answer = await step({}, options);
-  for (let since = Date.now(); !isComplete(answer, dropOldCa); ) {
-    const { phase, exchange, waitingFor } = answer;
-    if (waitingFor.length > 0 && Date.now() - since > PHASE_TIMEOUT_MS) throw notReady(answer);
+  let response = await step({}, options);
+  for (let since = Date.now(); !isComplete(response, dropOldCa); ) {
+    const { phase, exchange, waitingFor } = response;
+    if (waitingFor.length > 0 && Date.now() - since > PHASE_TIMEOUT_MS) throw notReady(response);
     if (waitingFor.length > 0) await sleep(POLL_INTERVAL_MS);
     // The user's credential must be reissued by the new CA before the old CA is dropped.
     else if (phase === 'signing') await withNode(options, (client) => client.whoAmI());
@@ -214,20 +218,20 @@ export async function rotateAuthority(dropOldCa: boolean, options: GlobalOptions
       say(DONE[phase] ?? phase);
       since = Date.now();
     }
-    answer = next;
+    response = next;
   }
-  if (options.json) return printJson(answer);
-  say(DONE[answer.phase] ?? answer.phase);
-  if (answer.away.length > 0) say(`These nodes are down and will need a token to rejoin: ${names(answer.away)}`);
-  if (answer.phase === 'signing') for (const line of NEXT_STEPS) say(line);
+  if (options.json) return printJson(response);
+  say(DONE[response.phase] ?? response.phase);
+  if (response.away.length > 0) say(`These nodes are down and will need a token to rejoin: ${names(response.away)}`);
+  if (response.phase === 'signing') for (const line of NEXT_STEPS) say(line);
 }
 
-function isComplete({ phase, waitingFor }: Answer, dropOldCa: boolean): boolean {
+function isComplete({ phase, waitingFor }: Result, dropOldCa: boolean): boolean {
   return waitingFor.length === 0 && phase === (dropOldCa ? 'ended' : 'signing');
 }
 
 /** Performs one step, and retries while the cluster elects a leader. This is safe because steps are idempotent. */
-async function step(given: Parameters<ManagementClient['rotateCa']>[0], options: GlobalOptions): Promise<Answer> {
+async function step(given: Parameters<ManagementClient['rotateCa']>[0], options: GlobalOptions): Promise<Result> {
   const hasStarted = given?.exchange !== undefined;
   for (const until = Date.now() + PHASE_TIMEOUT_MS; ; await sleep(POLL_INTERVAL_MS)) {
     try {
@@ -242,7 +246,7 @@ async function step(given: Parameters<ManagementClient['rotateCa']>[0], options:
   }
 }
 
-function notReady({ phase, waitingFor }: Answer): ExitError {
+function notReady({ phase, waitingFor }: Result): ExitError {
   const what = `these nodes ${NOT_DONE[phase] ?? ''} (see their logs): ${names(waitingFor)}`;
   return new ExitError(
     EXIT_REFUSED,

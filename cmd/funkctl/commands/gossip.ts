@@ -19,10 +19,10 @@ export async function joinAddresses(addresses: readonly string[], options: Globa
   const wrong = addresses.find((address) => (parseEndpoint(address, GOSSIP_PORT)?.port ?? 0) === 0);
   if (wrong !== undefined) throw new ExitError(EXIT_REFUSED, invalidEndpointMessage(wrong));
   const failures = await withNode(options, (client) => join(client, addresses));
-  const answered = addresses.length - failures.length;
+  const responded = addresses.length - failures.length;
   for (const failure of failures) printNotice(`${printable(failure)}`);
-  if (options.json) return printJson({ asked: addresses.length, answered, failures });
-  printLine(`${answered} of ${addresses.length} addresses responded`);
+  if (options.json) return printJson({ asked: addresses.length, answered: responded, failures });
+  printLine(`${responded} of ${addresses.length} addresses responded`);
 }
 
 /**
@@ -128,7 +128,7 @@ export async function manageKeys(
   options: GlobalOptions,
 ): Promise<void> {
   const query = key === undefined ? {} : { key };
-  const { answer, silent } = await withNode(options, async (client) => {
+  const { answer: response, silent } = await withNode(options, async (client) => {
     // List the members first, because one that does not respond may be marked as failed soon afterward.
     const { members } = await client.members({ status: 'alive' });
     const result = await client.keys(operation, query);
@@ -136,13 +136,13 @@ export async function manageKeys(
     // The keys have already changed, so print the result even if the unresponsive members cannot be identified.
     return { answer: result, silent: isComplete ? [] : await findUnresponsiveMembers(client, members).catch(() => []) };
   });
-  if (options.json) printJson(answer);
-  else if (operation === 'list') printKeys(answer);
-  for (const { nodeId, text } of answer.messages) printNotice(`${printable(nodeId)}: ${printable(text) || 'failed'}`);
-  const problem = describeProblem(answer, silent);
+  if (options.json) printJson(response);
+  else if (operation === 'list') printKeys(response);
+  for (const { nodeId, text } of response.messages) printNotice(`${printable(nodeId)}: ${printable(text) || 'failed'}`);
+  const problem = describeProblem(response, silent);
   if (problem !== undefined) throw new ExitError(EXIT_REFUSED, problem);
   if (operation !== 'list' && !options.json)
-    printLine(`${DONE[operation]} on ${answer.responses} of ${answer.members} nodes`);
+    printLine(`${DONE[operation]} on ${response.responses} of ${response.members} nodes`);
 }
 
 /** Returns an error message if any member failed or did not respond, which Serf also treats as an error. */
@@ -180,10 +180,12 @@ function printKeys({ keys, primaryKeys, members }: KeysAnswer): void {
 
 /** `funkctl rtt`: estimates the round-trip time between two members from their network coordinates. */
 export async function showRoundTrip(from: string, to: string | undefined, options: GlobalOptions): Promise<void> {
-  const answer = await withNode(options, (client) => client.roundTrip(from, to));
-  if (options.json) return printJson(answer);
-  const { seconds } = answer;
-  printLine(`Estimated ${printable(answer.from)} <-> ${printable(answer.to)} rtt: ${(seconds * 1_000).toFixed(3)} ms`);
+  const response = await withNode(options, (client) => client.roundTrip(from, to));
+  if (options.json) return printJson(response);
+  const { seconds } = response;
+  printLine(
+    `Estimated ${printable(response.from)} <-> ${printable(response.to)} rtt: ${(seconds * 1_000).toFixed(3)} ms`,
+  );
 }
 
 // `funkctl reachability`: pings all members with the Serf query `_serf_ping` and compares the acks with the member

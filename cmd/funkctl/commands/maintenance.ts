@@ -146,7 +146,7 @@ async function printProgress(client: ManagementClient, node: string, finished: A
     if (finished.aborted) return;
     // If the shard map cannot be read, the drain request itself reports the cause.
     const map = await client.shardMap({ ownersOnly: true }).then(
-      (answer) => answer.map,
+      (response) => response.map,
       () => null,
     );
     const count = map?.owners.find((owner) => owner.nodeId === node)?.shardCount ?? 0;

@@ -25,15 +25,15 @@ export async function showMembers(options: MembersOptions): Promise<void> {
   if (/^[a-z]+$/i.test(status) && !STATES.includes(status))
     throw new ExitError(EXIT_USAGE, `--status ${status}: expected one of ${STATES.join(', ')}`);
   const filter = { name, status, tags: Object.fromEntries(tag.map(tagFilter)) };
-  const answer = await withNodeOrOnlyCluster(options, (client) => client.members(filter));
-  warnIfStale(answer);
-  if (options.json) return printJson(answer);
+  const response = await withNodeOrOnlyCluster(options, (client) => client.members(filter));
+  warnIfStale(response);
+  if (options.json) return printJson(response);
   const more = options.tags === true;
   printTable([
     ['NAME', 'ROLE', 'AGE', 'STATE', 'API-ADDR', 'HEARTBEAT', ...(more ? ['ADDRESS', 'TAGS'] : [])],
-    ...answer.members.map((member) => [...formatRow(member), ...(more ? addressAndTags(member) : [])]),
+    ...response.members.map((member) => [...formatRow(member), ...(more ? addressAndTags(member) : [])]),
   ]);
-  printSpares(answer.members);
+  printSpares(response.members);
 }
 
 /**
@@ -83,15 +83,15 @@ function addressAndTags(member: ClusterMember): string[] {
 
 /** `funkctl nodes`: lists the nodes as the leader sees them, in clusterfunk's format. */
 export async function showNodes(options: GlobalOptions): Promise<void> {
-  const [answer, { status }] = await withNode(options, (client) =>
+  const [response, { status }] = await withNode(options, (client) =>
     Promise.all([client.nodes(), client.status()]),
   ).catch((error: unknown) => {
     if (!(error instanceof CallRefusedError) || error.reason !== 'NO_LEADER') throw error;
     const advice = 'run `funkctl status` to see why; `funkctl members` works without a leader';
     throw new ExitError(EXIT_REFUSED, `${error.message}; ${advice}`, { cause: error });
   });
-  const { nodeId, leaderId } = answer;
-  const nodes = answer.nodes.map((node) => ({ ...node, isDrained: status.drainedNodes.includes(node.nodeId) }));
+  const { nodeId, leaderId } = response;
+  const nodes = response.nodes.map((node) => ({ ...node, isDrained: status.drainedNodes.includes(node.nodeId) }));
   if (options.json) return printJson({ nodeId, leaderId, nodes });
   printTable([
     [' ', 'Node ID', 'Raft', 'Serf'],
@@ -115,16 +115,16 @@ export async function getResource(kind: string, name: string | undefined, option
       EXIT_USAGE,
       `get ${printable(kind)}: only "get member" is supported; to read a key, use "funkctl kv get KEY"`,
     );
-  const answer = await withNode(options, (client) => client.members());
-  warnIfStale(answer);
+  const response = await withNode(options, (client) => client.members());
+  warnIfStale(response);
   // Skip members that only take part in gossip, such as seeds, services and Serf agents.
-  const nodes = answer.members.filter((member) => isNode(member) && (name ?? member.name) === member.name);
+  const nodes = response.members.filter((member) => isNode(member) && (name ?? member.name) === member.name);
   if (name !== undefined && nodes.length === 0)
     throw new ExitError(
       EXIT_REFUSED,
       `member ${printable(name)} not found; run "funkctl get member" to list all members`,
     );
-  if (options.json) return printJson({ ...answer, members: nodes });
+  if (options.json) return printJson({ ...response, members: nodes });
   printTable([['NAME', 'ROLE', 'AGE', 'STATE', 'API-ADDR', 'HEARTBEAT'], ...nodes.map(formatEasegressRow)]);
 }
 
@@ -165,11 +165,11 @@ export interface EndpointsOptions extends GlobalOptions {
 /** `funkctl endpoints`: lists the endpoints that nodes publish, in one of four formats. */
 export async function showEndpoints(options: EndpointsOptions): Promise<void> {
   const { filter, service, showInactive } = options;
-  const answer = await withNode(
+  const response = await withNode(
     options,
     warningIfStale((client) => client.endpoints({ filter, includeInactive: showInactive })),
   );
-  const rows = answer.endpoints
+  const rows = response.endpoints
     .filter((endpoint) => service === undefined || endpoint.service === service)
     // Aliases are listed only when a filter is given.
     .filter((endpoint) => filter !== '' || endpoint.aliasOf === '');

@@ -180,11 +180,11 @@ class TopScreen {
     }
   }
 
-  async #watch(options: GlobalOptions, onAnswer: () => void): Promise<void> {
+  async #watch(options: GlobalOptions, onResponse: () => void): Promise<void> {
     await withNode(options, async (client) => {
       this.#state.begin();
       for await (const change of client.watch({ signal: this.#aborter.signal })) {
-        onAnswer();
+        onResponse();
         this.#problem = undefined;
         this.#state.applyChange(change, Date.now());
         this.#drawTimer ??= setTimeout(() => this.#draw(), DRAW_DEBOUNCE_MS);

@@ -142,15 +142,15 @@ export async function showEvents(eventFilter: EventFilter, options: GlobalOption
   const unknownKind = eventFilter.kinds?.find((kind) => !KINDS.includes(kind));
   if (unknownKind !== undefined)
     throw new ExitError(EXIT_USAGE, `--kind ${unknownKind}: expected one of ${KINDS.join(', ')}`);
-  const answer = await withNode(options, (client) => client.operations.events(eventFilter));
-  if (options.json) return printJson(answer);
-  if (answer.events.length === 0) return printLine(`Node ${printable(answer.nodeId)} has no matching events`);
-  const rows = answer.events.map(({ atMs, kind, text, by }) => [
+  const response = await withNode(options, (client) => client.operations.events(eventFilter));
+  if (options.json) return printJson(response);
+  if (response.events.length === 0) return printLine(`Node ${printable(response.nodeId)} has no matching events`);
+  const rows = response.events.map(({ atMs, kind, text, by }) => [
     formatLocalTime(new Date(atMs)),
     printable(kind),
     printable(by === '' ? text : `${text} (by ${by})`),
   ]);
-  printTable([['TIME', 'KIND', `EVENT (SEEN BY ${printable(answer.nodeId)})`], ...rows]);
+  printTable([['TIME', 'KIND', `EVENT (SEEN BY ${printable(response.nodeId)})`], ...rows]);
 }
 
 /** Formats a date in local time, as in a node's text log: `2026-03-01 14:05:09`. */

@@ -25,9 +25,9 @@ const LOAD_TIMEOUT_MS = 3_000;
 
 export async function showShards(options: GlobalOptions): Promise<void> {
   const { nodeId, map, pendingVersion, load } = await withNodeOrOnlyCluster(options, async (client) => {
-    const [answer, { status }] = await Promise.all([client.shardMap({ ownersOnly: true }), client.status()]);
+    const [response, { status }] = await Promise.all([client.shardMap({ ownersOnly: true }), client.status()]);
     warnIfStale(status);
-    return { ...answer, load: answer.settings?.balance === 'load' ? await readLoad(client) : undefined };
+    return { ...response, load: response.settings?.balance === 'load' ? await readLoad(client) : undefined };
   });
   if (map === null) throw new ExitError(EXIT_REFUSED, NO_MAP);
   const { version, committedAt, shardCount, nextShardCount, owners } = map;

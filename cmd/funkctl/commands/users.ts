@@ -176,8 +176,8 @@ interface IssuedToken {
 async function issueToken(client: ManagementClient, tokenRequest: CreateTokenOptions): Promise<IssuedToken> {
   const created = await client.createToken(tokenRequest);
   // The token is shown only once, so print it even if the node's address cannot be fetched.
-  const answer = await client.status().catch(() => undefined);
-  return { created, status: answer?.status };
+  const response = await client.status().catch(() => undefined);
+  return { created, status: response?.status };
 }
 
 function toTokenRequest({

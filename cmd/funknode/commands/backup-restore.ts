@@ -64,8 +64,8 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     .description(
       'back up a stopped node, including entries that may not be committed; for a running node use funkctl backup',
     )
-    .action(async (folder: string, file: string) => {
-      const stored = await storeBackup(file, encodeBackup(await copyDirectory(folder)));
+    .action(async (directory: string, file: string) => {
+      const stored = await storeBackup(file, encodeBackup(await copyDirectory(directory)));
       for (const line of backupLines(stored)) printLine(line);
       onCode(EXIT_DONE);
     });
@@ -133,7 +133,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
 }
 
 /** Runs `recover force-new-cluster`, and resolves with the exit code. */
-export async function runForceNewCluster(folder: string, flags: ForceOptions): Promise<number> {
+export async function runForceNewCluster(directory: string, flags: ForceOptions): Promise<number> {
   const { yes, peers, from } = flags;
   const tokenFloor = parseTokenFloor(flags.tokenFloor);
   if ((peers === undefined) !== (from === undefined))
@@ -143,12 +143,12 @@ export async function runForceNewCluster(folder: string, flags: ForceOptions): P
       ? undefined
       : { peers: readPeers(peers), backup: await verifyBackup(from) };
   if (yes !== true) {
-    for (const line of inspectionLines(inspectDirectory(folder))) printLine(line);
+    for (const line of inspectionLines(inspectDirectory(directory))) printLine(line);
     return refuseWithoutYes(shared === undefined ? SINGLE_NODE_WARNING : jointRecoveryWarning(shared));
   }
-  const outcome = await forceNewCluster(folder, shared, { tokenFloor });
-  for (const line of outcomeLines(outcome, folder)) printLine(line);
-  if (outcome.kind === 'begun') printLine(`the old data is in ${folder}/quarantine`);
+  const outcome = await forceNewCluster(directory, shared, { tokenFloor });
+  for (const line of outcomeLines(outcome, directory)) printLine(line);
+  if (outcome.kind === 'begun') printLine(`the old data is in ${directory}/quarantine`);
   return EXIT_DONE;
 }
 
@@ -215,11 +215,11 @@ function storeLines({ keys, bytes, revision, compacted, leases, users, roles, is
   ];
 }
 
-function outcomeLines(outcome: Outcome, folder: string): string[] {
+function outcomeLines(outcome: Outcome, directory: string): string[] {
   if (outcome.kind === 'finished') {
     const { nodeId, clusterId } = outcome.now;
     return [
-      `an earlier run was interrupted and has now been completed: ${folder} contains the data for node ${nodeId} in cluster ${clusterId ?? 'none'}`,
+      `an earlier run was interrupted and has now been completed: ${directory} contains the data for node ${nodeId} in cluster ${clusterId ?? 'none'}`,
     ];
   }
   const { nodeId, clusterId, voters, firstIndex, firstRevision, firstLeader, replaces, uncertain } = outcome;

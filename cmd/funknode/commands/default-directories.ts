@@ -12,7 +12,7 @@ export const DATA_DIRECTORY_HINT =
  */
 export function onlyVoterDirectory(stateHome: string): string {
   const base = join(stateHome, 'funknode');
-  const found = directoriesBelow(stateHome).filter((folder) => existsSync(join(folder, 'tls', 'authority.pem')));
+  const found = directoriesBelow(stateHome).filter((directory) => existsSync(join(directory, 'tls', 'authority.pem')));
   const [only] = found;
   if (only !== undefined && found.length === 1) return only;
   const what =
@@ -24,17 +24,17 @@ export function onlyVoterDirectory(stateHome: string): string {
 
 /** Returns the data directories of all clusters under `stateHome`. See also {@link onlyVoterDirectory}. */
 export function directoriesBelow(stateHome: string): readonly string[] {
-  return foldersIn(join(stateHome, 'funknode')).flatMap(foldersIn);
+  return directoriesIn(join(stateHome, 'funknode')).flatMap(directoriesIn);
 }
 
-function foldersIn(folder: string): readonly string[] {
-  return namesIn(folder).map((name) => join(folder, name));
+function directoriesIn(directory: string): readonly string[] {
+  return namesIn(directory).map((name) => join(directory, name));
 }
 
 /** Returns an empty list if the directory does not exist or is not readable by this user. */
-function namesIn(folder: string): readonly string[] {
+function namesIn(directory: string): readonly string[] {
   try {
-    return readdirSync(folder).sort();
+    return readdirSync(directory).sort();
   } catch {
     return [];
   }

@@ -47,10 +47,10 @@ export async function forceOnce(config: NodeConfig, floor?: string): Promise<voi
   const others = configuration.voters.map(nodeIdOf).filter((voter) => voter !== nodeId);
   // Force a new cluster even if this is the only voter, because its directory may be an old copy that would reissue the
   // same fencing tokens.
-  const answering = others.length === 0 ? undefined : await findLiveVoter(config, others);
-  if (answering !== undefined)
+  const responding = others.length === 0 ? undefined : await findLiveVoter(config, others);
+  if (responding !== undefined)
     throw new ConfigError([
-      `force-new-cluster: voter ${answering} is still running, and both clusters would serve the same shards: nothing was changed. Remove the option, or stop that node permanently first`,
+      `force-new-cluster: voter ${responding} is still running, and both clusters would serve the same shards: nothing was changed. Remove the option, or stop that node permanently first`,
     ]);
   const outcome = await forceNewCluster(dataDir, undefined, { tokenFloor });
   markDone(dataDir);

@@ -66,9 +66,9 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
     .configureHelp({ helpWidth: 100 })
     .configureOutput({ outputError: (message, write) => write(abbreviated(message)) })
     .exitOverride();
-  const act = <T, F = string>(work: (folder: F, options: T) => number | Promise<number>) => {
-    return async (folder: F, options: T): Promise<void> => {
-      code = await work(folder, options);
+  const act = <T, F = string>(work: (directory: F, options: T) => number | Promise<number>) => {
+    return async (directory: F, options: T): Promise<void> => {
+      code = await work(directory, options);
     };
   };
   const wal = program.command('wal').description('inspect the write-ahead log (Raft log) of a data directory');
@@ -76,7 +76,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
     .command('dump <data-dir>')
     .description('print all batches and records')
     .option('--json', 'print JSON');
-  dump.action(act<Options>((folder, { json }) => dumpWal(folder, json === true)));
+  dump.action(act<Options>((directory, { json }) => dumpWal(directory, json === true)));
   wal.command('verify <data-dir>').description('verify that a node can start from this log').action(act(verifyWal));
   const snap = program.command('snap').description('inspect the snapshots of a data directory');
   snap.command('verify <data-dir>').description('verify the checksums of all snapshots').action(act(verifySnap));
@@ -89,7 +89,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
     .description('print the identity, last entry and voters of this node');
   inspect
     .option('--json', 'print JSON')
-    .action(act<Options>((folder, { json }) => inspectAndPrint(folder, json === true)));
+    .action(act<Options>((directory, { json }) => inspectAndPrint(directory, json === true)));
   const rejoin = recover
     .command('rejoin <data-dir>')
     .description('move the data to quarantine/, so that the node rejoins as a new member');
@@ -114,8 +114,8 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
   const password = recover.command('root-password <data-dir>');
   password.description('generate a new password for the root user; it takes effect when this node restarts');
   password.action(
-    act((folder) => {
-      printLine(newRootPassword(folder));
+    act((directory) => {
+      printLine(newRootPassword(directory));
       return EXIT_DONE;
     }),
   );
@@ -154,13 +154,13 @@ interface Options {
 }
 
 /** Throws if the directory is missing, which would otherwise look like an empty, valid log. */
-function requireDirectory(folder: string): void {
-  if (!existsSync(folder)) throw new ConfigError([`directory ${folder} does not exist`]);
+function requireDirectory(directory: string): void {
+  if (!existsSync(directory)) throw new ConfigError([`directory ${directory} does not exist`]);
 }
 
-function dumpWal(folder: string, asJson: boolean): number {
-  requireDirectory(folder);
-  const { segments, verdict } = walDump(folder);
+function dumpWal(directory: string, asJson: boolean): number {
+  requireDirectory(directory);
+  const { segments, verdict } = walDump(directory);
   if (asJson) {
     for (const { file, batches } of segments)
       for (const { offset, header, records } of batches)
@@ -174,7 +174,7 @@ function dumpWal(folder: string, asJson: boolean): number {
           'line',
         );
   } else for (const segment of segments) for (const line of segmentLines(segment)) printLine(line);
-  return reportVerdict(verdict instanceof StorageError ? verdict : undefined, folder);
+  return reportVerdict(verdict instanceof StorageError ? verdict : undefined, directory);
 }
 
 function* segmentLines({ file, size, header, batches }: SegmentDump): Generator<string> {
@@ -206,27 +206,27 @@ function toPrintableRecord(record: LogRecord): unknown {
   );
 }
 
-function verifyWal(folder: string): number {
-  requireDirectory(folder);
-  const { segments, verdict } = walDump(folder);
+function verifyWal(directory: string): number {
+  requireDirectory(directory);
+  const { segments, verdict } = walDump(directory);
   const batches = segments.reduce((sum, segment) => sum + segment.batches.length, 0);
-  printLine(`${folder}: ${segments.length} segments, ${batches} batches`);
-  return reportVerdict(verdict instanceof StorageError ? verdict : undefined, folder);
+  printLine(`${directory}: ${segments.length} segments, ${batches} batches`);
+  return reportVerdict(verdict instanceof StorageError ? verdict : undefined, directory);
 }
 
-function reportVerdict(storageError: StorageError | undefined, folder: string): number {
+function reportVerdict(storageError: StorageError | undefined, directory: string): number {
   if (storageError === undefined) {
-    printLine(`${folder} is valid: a node can start with it`);
+    printLine(`${directory} is valid: a node can start with it`);
     return EXIT_DONE;
   }
   printProblem(`funknode: ${storageError.message}`);
   return EXIT_DAMAGED;
 }
 
-function verifySnap(folder: string): number {
-  requireDirectory(folder);
-  const verdicts = verifySnapshots(folder);
-  if (verdicts.length === 0) printLine(`${folder} has no snapshot`);
+function verifySnap(directory: string): number {
+  requireDirectory(directory);
+  const verdicts = verifySnapshots(directory);
+  if (verdicts.length === 0) printLine(`${directory} has no snapshot`);
   for (const { file, bytes, result } of verdicts) {
     if (result instanceof FormatFault) printNotice(`${file}: damaged at byte ${result.offset}: ${result.reason}`);
     else
@@ -235,29 +235,29 @@ function verifySnap(folder: string): number {
   return verdicts.some(({ result }) => result instanceof FormatFault) ? EXIT_DAMAGED : EXIT_DONE;
 }
 
-function inspectAndPrint(folder: string, asJson: boolean): number {
-  const found = inspectDirectory(folder);
+function inspectAndPrint(directory: string, asJson: boolean): number {
+  const found = inspectDirectory(directory);
   if (asJson) printJson(found, 'line');
   else for (const line of inspectionLines(found)) printLine(line);
   return EXIT_DONE;
 }
 
-function makeAdminCredential(folder: string | undefined, { output }: AdminOptions): number {
-  const credential = adminCredential(folder ?? onlyVoterDirectory(thisHost().stateHome));
+function makeAdminCredential(directory: string | undefined, { output }: AdminOptions): number {
+  const credential = adminCredential(directory ?? onlyVoterDirectory(thisHost().stateHome));
   if (output !== undefined) writeCredential(credential, output);
   const path = output ?? storeCredential(credential);
   printLine(`the credential for user ${credential.user} in cluster ${credential.clusterName} is in ${path}`);
   return EXIT_DONE;
 }
 
-async function runRejoin(folder: string, { yes }: Options): Promise<number> {
-  requireNodeData(folder);
+async function runRejoin(directory: string, { yes }: Options): Promise<number> {
+  requireNodeData(directory);
   if (yes !== true) {
     return refuseWithoutYes(
-      `The data in ${folder} will be moved to its subdirectory quarantine/, and the node will rejoin as a new member. The cluster will lose any data that exists only on this node.`,
+      `The data in ${directory} will be moved to its subdirectory quarantine/, and the node will rejoin as a new member. The cluster will lose any data that exists only on this node.`,
     );
   }
-  const { path, nodeId } = await setAside(folder);
+  const { path, nodeId } = await setAside(directory);
   const name =
     nodeId === undefined ? 'its id could not be read, so specify it with --node-id' : `it will keep the ID ${nodeId}`;
   printLine(`the data is in ${path}; the node will join as a new member the next time it starts: ${name}`);

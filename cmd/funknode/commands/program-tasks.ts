@@ -57,10 +57,10 @@ async function prepareObjects(settings: Settings): Promise<Task | undefined> {
   ]);
   const lines: Parameters<Log['say']>[] = [];
   const initial = readObjects(paths, { say: (...line) => void lines.push(line) });
-  const folder = programOption(settings, 'homeDir') ?? '.';
+  const directory = programOption(settings, 'homeDir') ?? '.';
   return (node, log, signal) => {
     for (const line of lines) log.say(...line);
-    return keepObjects(node, log, { initial, dumpEveryMs, folder, signal });
+    return keepObjects(node, log, { initial, dumpEveryMs, directory, signal });
   };
 }
 

@@ -39,7 +39,7 @@ export async function runNode(facts: RunFacts): Promise<number> {
     level: config.logLevel,
     format: config.logFormat,
     isTerminal: process.stderr.isTTY,
-    folder: config.logDir,
+    directory: config.logDir,
   });
   const stopRequested = listenForStop(
     process,

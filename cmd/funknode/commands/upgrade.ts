@@ -31,24 +31,24 @@ export async function requestUpgrade({ dataDir, dataRoot }: NodeConfig): Promise
     throw new ConfigError([
       'signal-upgrade: Windows has no SIGUSR2: run `funkctl restart-permit acquire`, then restart the node',
     ]);
-  const folders = dataDir === undefined ? directoriesBelow(dataRoot) : [dataDir];
-  const running: { readonly folder: string; readonly pid: number }[] = [];
-  for (const folder of folders.filter((one) => existsSync(join(one, 'LOCK')))) {
-    const pid = await runningProcess(folder).catch((error: unknown) => {
-      throw refusal(folder, error);
+  const directories = dataDir === undefined ? directoriesBelow(dataRoot) : [dataDir];
+  const running: { readonly directory: string; readonly pid: number }[] = [];
+  for (const directory of directories.filter((one) => existsSync(join(one, 'LOCK')))) {
+    const pid = await runningProcess(directory).catch((error: unknown) => {
+      throw refusal(directory, error);
     });
-    if (pid !== undefined) running.push({ folder, pid });
+    if (pid !== undefined) running.push({ directory, pid });
   }
   const [found] = running;
   if (found === undefined)
     throw new ConfigError([
-      `signal-upgrade: no running node is using ${folders.join(', ') || `a directory in ${dataRoot}`}`,
+      `signal-upgrade: no running node is using ${directories.join(', ') || `a directory in ${dataRoot}`}`,
     ]);
   if (running.length > 1)
     throw new ConfigError([
-      `signal-upgrade: several nodes are running, with data in ${running.map(({ folder }) => folder).join(', ')}: select one with --data-dir`,
+      `signal-upgrade: several nodes are running, with data in ${running.map(({ directory }) => directory).join(', ')}: select one with --data-dir`,
     ]);
-  const pid = signalNode(found.folder, found.pid);
+  const pid = signalNode(found.directory, found.pid);
   process.stdout.write(
     `Process ${pid} will stop as soon as the cluster permits a restart; its supervisor will then start the new version.\n`,
   );
@@ -56,20 +56,20 @@ export async function requestUpgrade({ dataDir, dataRoot }: NodeConfig): Promise
 }
 
 /** Signals the node and returns its PID, which differs from `recordedPid` if the node runs in a container. */
-function signalNode(folder: string, recordedPid: number): number {
+function signalNode(directory: string, recordedPid: number): number {
   try {
-    const target = findUpgradeTarget(join(folder, 'LOCK'), recordedPid);
+    const target = findUpgradeTarget(join(directory, 'LOCK'), recordedPid);
     if ('problem' in target) throw new Error(target.problem);
     process.kill(target.pid, 'SIGUSR2');
     return target.pid;
   } catch (error) {
-    throw refusal(folder, error);
+    throw refusal(directory, error);
   }
 }
 
-function refusal(folder: string, cause: unknown): ConfigError {
+function refusal(directory: string, cause: unknown): ConfigError {
   const reason = errorMessage(cause);
-  return new ConfigError([`signal-upgrade: could not signal the node using ${folder}: ${reason}`]);
+  return new ConfigError([`signal-upgrade: could not signal the node using ${directory}: ${reason}`]);
 }
 
 /**

@@ -24,9 +24,9 @@ export async function readAuth(store: StoreAccess): Promise<AuthView> {
 
 function ask(store: StoreAccess, request: StoreRequest): Promise<StoreResult> {
   return new Promise((resolve, reject) => {
-    store.ask(request, (answer) => {
-      if (answer.kind === 'done') resolve(answer.result);
-      else reject(storeError(answer));
+    store.ask(request, (response) => {
+      if (response.kind === 'done') resolve(response.result);
+      else reject(storeError(response));
     });
   });
 }

@@ -69,9 +69,9 @@ export type KvAsk = (request: KvRequest, options: KvTryOptions) => Promise<KvDon
 export function askHandle(handle: () => NodeHandle): KvAsk {
   return async (request, { timeoutMs, leaderWaitMs, signal }) => {
     const node = handle();
-    const answer = node.ask('kv', { request, leaderWaitMs }, signal && { signal });
+    const response = node.ask('kv', { request, leaderWaitMs }, signal && { signal });
     const createTimeoutError = (): Error => new OutcomeUnknownError('the node did not respond in time');
-    return await withTimeLimit(answer, timeoutMs, createTimeoutError, undefined, timersOf(node));
+    return await withTimeLimit(response, timeoutMs, createTimeoutError, undefined, timersOf(node));
   };
 }
 

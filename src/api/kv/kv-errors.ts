@@ -1,8 +1,8 @@
 /** Errors returned by the key-value store. Each has a stable `code`. */
 import { unreachable } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
-import type { KvAnswer, KvRefusal, KvReply, KvStateRefusal } from '../../model/kv.ts';
-import type { StoreAnswer } from '../../model/store-request.ts';
+import type { KvResponse, KvRefusal, KvReply, KvStateRefusal } from '../../model/kv.ts';
+import type { StoreResponse } from '../../model/store-request.ts';
 import { OutcomeUnknownError, RefusedError, StoppedError, StorageShortError } from '../handle-errors.ts';
 
 /**
@@ -56,23 +56,23 @@ export class ReplyGoneError extends FunkError {
 export type KvDone = Extract<KvReply, { kind: 'done' }>;
 
 /** Returns the result of a request, or its error. */
-export function doneOrError(answer: KvAnswer): KvDone | Error {
-  switch (answer.kind) {
+export function doneOrError(response: KvResponse): KvDone | Error {
+  switch (response.kind) {
     case 'reply':
-      return answer.reply.kind === 'done' ? answer.reply : stateError(answer.reply.code, answer.reply.reason);
+      return response.reply.kind === 'done' ? response.reply : stateError(response.reply.code, response.reply.reason);
     case 'refused':
-      return refusalError(answer.code, answer.reason);
+      return refusalError(response.code, response.reason);
     case 'unknown':
-      return new OutcomeUnknownError(answer.reason);
+      return new OutcomeUnknownError(response.reason);
     default:
-      return unreachable(answer);
+      return unreachable(response);
   }
 }
 
 /** Returns the error for a {@link StoreAccess} request that did not succeed. */
-export function storeError(answer: Exclude<StoreAnswer, { kind: 'done' }>): Error {
-  if (answer.kind === 'unknown') return new OutcomeUnknownError(answer.reason);
-  const { code, reason } = answer;
+export function storeError(response: Exclude<StoreResponse, { kind: 'done' }>): Error {
+  if (response.kind === 'unknown') return new OutcomeUnknownError(response.reason);
+  const { code, reason } = response;
   if (code === 'INVALID' || code === 'OLD_MEMBER') return new RefusedError(reason);
   return code === 'NO_SPACE' ? new StoreFullError(reason) : refusalError(code, reason);
 }

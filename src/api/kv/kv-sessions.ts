@@ -18,7 +18,7 @@ export const WRITES_MAX: number = LANES_MAX * WINDOW + QUEUE_MAX;
 export class Lane {
   /** Whether the lane is kept for pipelined writes, which are faster the longer they stay in one session. */
   readonly isForPipelines: boolean;
-  readonly #unanswered: Set<number> = new Set();
+  readonly #pending: Set<number> = new Set();
   #session: Promise<number> | undefined;
   #known: number | undefined;
   #nextSeq = 1;
@@ -38,19 +38,19 @@ export class Lane {
 
   /** The sequence number below which all requests have completed. */
   get ackedBelow(): number {
-    for (const seq of this.#unanswered) return seq;
+    for (const seq of this.#pending) return seq;
     return this.#nextSeq;
   }
 
   take(): number {
     const seq = this.#nextSeq;
     this.#nextSeq += 1;
-    this.#unanswered.add(seq);
+    this.#pending.add(seq);
     return seq;
   }
 
   release(seq: number): void {
-    this.#unanswered.delete(seq);
+    this.#pending.delete(seq);
   }
 
   /** Returns the session, and opens one if necessary. After a failure, the next call tries again. */

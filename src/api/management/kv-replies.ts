@@ -34,7 +34,7 @@ export function toKvResponseMessage(request: KvRequest, { revision, result }: Kv
   }
 }
 
-export function errorAnswer(error: unknown): KvTold {
+export function errorResponse(error: unknown): KvTold {
   if (error instanceof FunkError) return { error: { code: error.code, message: error.message } };
   /** The request failed because of an unexpected error, which is described in the node's log. */
   const code = 'FUNK_INTERNAL';
@@ -69,15 +69,16 @@ function pairMessage({ key, value, createRevision, modRevision, version }: KeyVa
  * Converts a response message to a result. Returns undefined for an error, or for a response that this version does not
  * recognize.
  */
-export function fromKvResponseMessage(answer: Omit<KvTold__Output, 'id'>): KvDone | undefined {
-  if (answer.put) return { kind: 'done', revision: answer.put.revision, result: putResult(answer.put) };
-  if (answer.range) return { kind: 'done', revision: answer.range.revision, result: rangeResult(answer.range) };
-  if (answer.delete) return { kind: 'done', revision: answer.delete.revision, result: deleteResult(answer.delete) };
-  if (answer.txn) {
-    const { revision, succeeded, results } = answer.txn;
+export function fromKvResponseMessage(response: Omit<KvTold__Output, 'id'>): KvDone | undefined {
+  if (response.put) return { kind: 'done', revision: response.put.revision, result: putResult(response.put) };
+  if (response.range) return { kind: 'done', revision: response.range.revision, result: rangeResult(response.range) };
+  if (response.delete)
+    return { kind: 'done', revision: response.delete.revision, result: deleteResult(response.delete) };
+  if (response.txn) {
+    const { revision, succeeded, results } = response.txn;
     return { kind: 'done', revision, result: { kind: 'txn', succeeded, results: results.map(partResult) } };
   }
-  const session = answer.openSession ? answer.openSession.session : answer.closeSession ? 0 : undefined;
+  const session = response.openSession ? response.openSession.session : response.closeSession ? 0 : undefined;
   return session === undefined ? undefined : { kind: 'done', revision: 0, result: { kind: 'session', session } };
 }
 

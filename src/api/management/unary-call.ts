@@ -28,7 +28,7 @@ export function callUnary<Request, Response>(
   { deadline, signal, metadata = new Metadata(), errorOf }: UnaryCallOptions,
 ): Promise<Response> {
   return abortable(signal, (resolve, reject) => {
-    const onAnswer = (error: ServiceError | null, response?: Response): void => {
+    const onResponse = (error: ServiceError | null, response?: Response): void => {
       if (error === null) resolve(response as Response);
       else reject(errorOf(error));
     };
@@ -40,7 +40,7 @@ export function callUnary<Request, Response>(
       request,
       metadata,
       options,
-      onAnswer,
+      onResponse,
     );
     return () => call.cancel();
   });

@@ -63,17 +63,17 @@ export type RouteDecision =
   | WaitDecision
   | { readonly kind: 'refuse'; readonly error: RouteError };
 
-export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDecision {
+export function decideRoute(facts: RouteFacts, request: RouteQuestion): RouteDecision {
   const { map, self, hopsMax } = facts;
   if (map === undefined) return wait(undefined, 'no-owner', facts.noMapReason ?? NO_MAP_YET);
-  const shard = computeShard(question, map.shardCount);
+  const shard = computeShard(request, map.shardCount);
   if (shard instanceof RouteError) return { kind: 'refuse', error: shard };
   // The lease takes precedence over the shard map. A node serves the shards that its lease covers, regardless of which
   // map the sender used.
   const ownership = facts.owns(shard);
   if (ownership !== undefined) return { kind: 'here', ownership };
-  if (question.map !== undefined && question.map > map.version) {
-    return wait(shard, 'map-behind', `the sender has shard map ${question.map}, but this node has ${map.version}`);
+  if (request.map !== undefined && request.map > map.version) {
+    return wait(shard, 'map-behind', `the sender has shard map ${request.map}, but this node has ${map.version}`);
   }
   const owner = map.owners[map.ownerOf[shard] as number]?.node;
   if (owner === undefined) return wait(shard, 'no-owner', `shard ${shard} has no owner`);
@@ -87,17 +87,17 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
     );
   const endpoint = facts.endpointOf(owner);
   const known = { owner, endpoint, map: map.version };
-  if (question.wantsRedirect) {
+  if (request.wantsRedirect) {
     const error = new RouteError('moved', `shard ${shard} is owned by ${owner}`, { known });
     return { kind: 'refuse', error };
   }
   // A request can loop only if the map version does not advance. If each router has a newer map than the previous one,
   // the request is following a moving shard and will catch up with it.
-  const hasNewerMap = question.map !== undefined && map.version > question.map && Number.isFinite(question.hops);
-  if (question.hops >= hopsMax && !hasNewerMap) {
+  const hasNewerMap = request.map !== undefined && map.version > request.map && Number.isFinite(request.hops);
+  if (request.hops >= hopsMax && !hasNewerMap) {
     const error = new RouteError(
       'too-many-hops',
-      `the request passed through ${question.hops} routers; the limit is ${hopsMax}`,
+      `the request passed through ${request.hops} routers; the limit is ${hopsMax}`,
       { known },
     );
     return { kind: 'refuse', error };
@@ -115,10 +115,10 @@ function wait(shard: ShardId | undefined, reason: WaitReason, message: string): 
   return { kind: 'wait', reason, message, shard };
 }
 
-function computeShard(question: RouteQuestion, shardCount: number): ShardId | RouteError {
+function computeShard(request: RouteQuestion, shardCount: number): ShardId | RouteError {
   let shard: number;
   try {
-    shard = question.shardOf(shardCount);
+    shard = request.shardOf(shardCount);
   } catch (cause) {
     return new RouteError('bad-key', `cannot determine the shard from the request: ${errorMessage(cause)}`, {
       cause,

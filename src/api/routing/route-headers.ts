@@ -92,7 +92,7 @@ export interface RouteRequest {
 }
 
 /** The routing headers of a response. A field is undefined if its header is absent or invalid. */
-export interface RouteAnswer {
+export interface RouteResponse {
   readonly owner: NodeId | undefined;
   readonly epoch: LogIndex | undefined;
   /** The owner's endpoint, as `host:port`. */
@@ -120,7 +120,7 @@ export function readRouteRequest(read: HeaderReader): RouteRequest {
   };
 }
 
-export function readRouteAnswer(read: HeaderReader): RouteAnswer {
+export function readRouteResponse(read: HeaderReader): RouteResponse {
   const owner = read(HEADER_OWNER);
   const reason = read(HEADER_REASON);
   return {

@@ -11,7 +11,7 @@ import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { TAG_ZONE } from '../../model/tags.ts';
 import { requireSynchronous } from '../../api/routing/route-decision.ts';
-import type { RouteAnswer } from '../../api/routing/route-headers.ts';
+import type { RouteResponse } from '../../api/routing/route-headers.ts';
 
 import { type NearNode, NearestNode } from './nearest-node.ts';
 
@@ -127,15 +127,15 @@ export class OwnerCache {
    * Records the owner reported in a response. Returns true if it is a different node, in which case the request can be
    * resent to it immediately.
    */
-  learn(asked: Target, answer: RouteAnswer): boolean {
+  learn(asked: Target, response: RouteResponse): boolean {
     const { shard, map: askedBy } = asked;
-    if (shard === undefined || askedBy === undefined || answer.owner === undefined || answer.owner === asked.node)
+    if (shard === undefined || askedBy === undefined || response.owner === undefined || response.owner === asked.node)
       return false;
     const held = this.#clusterState?.shardMap?.version ?? 0;
-    if (answer.map !== undefined && answer.map < held) return false;
+    if (response.map !== undefined && response.map < held) return false;
     if (this.#hints.size >= HINTS_MAX) this.#hints.clear();
-    const endpoint = answer.endpoint === undefined ? undefined : parseEndpoint(answer.endpoint);
-    this.#hints.set(shard, { owner: answer.owner, endpoint, map: answer.map, askedBy });
+    const endpoint = response.endpoint === undefined ? undefined : parseEndpoint(response.endpoint);
+    this.#hints.set(shard, { owner: response.owner, endpoint, map: response.map, askedBy });
     return true;
   }
 

@@ -26,8 +26,8 @@ import {
   HEADER_MAP,
   HEADER_REDIRECT,
   HEADER_SHARD,
-  readRouteAnswer,
-  type RouteAnswer,
+  readRouteResponse,
+  type RouteResponse,
   type RouteReason,
 } from '../../api/routing/route-headers.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
@@ -71,7 +71,7 @@ export interface ShardCallRequest {
 /** Information about a call that is available to the interceptor but not to the channel. */
 export interface CallFacts {
   /** Whether the response is a single message. */
-  readonly hasOneAnswer: boolean;
+  readonly hasOneResponse: boolean;
   /** Whether the first message contains the key. `shardOf` is set when that message arrives. */
   readonly hasKey: boolean;
   shardOf: ShardOf | undefined;
@@ -100,7 +100,7 @@ export class ShardCall implements Call {
    * Whether a single response is held back until its status arrives, so that the call can be retried if the connection
    * breaks before then.
    */
-  #holdsAnswer = false;
+  #holdsResponse = false;
   /**
    * The messages buffered for a retry. It becomes undefined when they are discarded, after which the call cannot be
    * retried.
@@ -142,7 +142,7 @@ export class ShardCall implements Call {
     const named = metadata.get(HEADER_SHARD)[0];
     const facts = this.#request.factsOf(metadata);
     this.#awaitsKey = facts?.hasKey === true;
-    this.#holdsAnswer = facts?.hasOneAnswer === true && this.#host.idempotent.has(this.#request.method);
+    this.#holdsResponse = facts?.hasOneResponse === true && this.#host.idempotent.has(this.#request.method);
     if (this.#awaitsKey) return this.#expectKey();
     if (named !== undefined) this.#shardOf = () => Number(named);
     this.#choose();
@@ -368,15 +368,15 @@ export class ShardCall implements Call {
     const deliver = (part: () => void): void => {
       // After a deadline or a cancellation, grpc-js can still deliver a message, which would break the caller's stream.
       if (this.#isOver || this.#inner !== inner) return;
-      if (this.#holdsAnswer) return void held.push(part);
+      if (this.#holdsResponse) return void held.push(part);
       hasDelivered = true;
       part();
     };
     return {
       onReceiveMetadata: (metadata) => {
-        const answer = readRouteMetadata(metadata);
-        this.#host.owners.learn(target, answer);
-        this.#trace?.recordResponse(answer);
+        const response = readRouteMetadata(metadata);
+        this.#host.owners.learn(target, response);
+        this.#trace?.recordResponse(response);
         deliver(() => this.#listener?.onReceiveMetadata(metadata));
       },
       onReceiveMessage: (message: unknown) => {
@@ -388,9 +388,9 @@ export class ShardCall implements Call {
       onReceiveStatus: (status) => {
         if (this.#isOver || this.#inner !== inner) return;
         this.#endAttempt();
-        const answer = readRouteMetadata(status.metadata);
-        const hasNewOwner = this.#host.owners.learn(target, answer);
-        const why = this.#retryReason(status, answer);
+        const response = readRouteMetadata(status.metadata);
+        const hasNewOwner = this.#host.owners.learn(target, response);
+        const why = this.#retryReason(status, response);
         if (why !== undefined && !hasDelivered && this.#messages !== undefined) {
           this.#trace?.recordRefusal(why, { owner: target.node });
           this.#host.owners.deprioritizeTarget(target);
@@ -403,7 +403,7 @@ export class ShardCall implements Call {
   }
 
   /** Returns the reason to retry the call, or undefined if it must not be retried. */
-  #retryReason(status: StatusObject, { reason }: RouteAnswer): RouteReason | undefined {
+  #retryReason(status: StatusObject, { reason }: RouteResponse): RouteReason | undefined {
     if (isRetryableReason(reason)) return reason;
     // grpc-js sends such a call again only once, and not at all if its channel has been closed.
     if (wasNotAccepted(status) && !this.#isCancelled) return 'unreachable';
@@ -438,8 +438,8 @@ export class ShardCall implements Call {
   }
 }
 
-function readRouteMetadata(metadata: Metadata): RouteAnswer {
-  return readRouteAnswer((name) => {
+function readRouteMetadata(metadata: Metadata): RouteResponse {
+  return readRouteResponse((name) => {
     const value = metadata.get(name)[0];
     return value === undefined ? undefined : String(value);
   });

@@ -161,7 +161,7 @@ export class ShardCalls implements Disposable {
     let facts: CallFacts | undefined;
     return new InterceptingCall(nextCall(options), {
       start: (metadata, listener, next) => {
-        facts = { hasOneAnswer: !responseStream, hasKey: find !== undefined, shardOf: undefined };
+        facts = { hasOneResponse: !responseStream, hasKey: find !== undefined, shardOf: undefined };
         factsOf.set(metadata, facts);
         next(metadata, listener);
       },

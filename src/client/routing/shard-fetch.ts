@@ -9,8 +9,8 @@ import {
   HEADER_MAP,
   HEADER_REDIRECT,
   HEADER_SHARD,
-  readRouteAnswer,
-  type RouteAnswer,
+  readRouteResponse,
+  type RouteResponse,
 } from '../../api/routing/route-headers.ts';
 import { OwnerCache, type ShardOf, type Target } from './owner-cache.ts';
 import {
@@ -208,15 +208,15 @@ export class ShardFetch {
     } finally {
       end();
     }
-    this.#listening.onAnswer(target.address);
-    const answer = readRouteHeaders(response);
-    const isNews = this.#owners.learn(target, answer);
+    this.#listening.onResponse(target.address);
+    const reply = readRouteHeaders(response);
+    const isNews = this.#owners.learn(target, reply);
     // Ignore the reason header on a successful response. It can appear there only if the application copied it from
     // another response.
-    const reason = response.status >= 400 ? answer.reason : undefined;
+    const reason = response.status >= 400 ? reply.reason : undefined;
     const isLost = reason === 'broken' && how.isIdempotent;
     if (!how.canRepeat || !(isRetryableReason(reason) || isLost)) {
-      trace?.recordResponse(answer);
+      trace?.recordResponse(reply);
       return response;
     }
     trace?.recordRefusal(reason, { owner: target.node });
@@ -310,8 +310,8 @@ function systemErrorCode(error: unknown): string {
   return String((cause?.errors?.[0] ?? cause)?.code ?? '');
 }
 
-function readRouteHeaders(response: Response): RouteAnswer {
-  return readRouteAnswer((name) => response.headers.get(name) ?? undefined);
+function readRouteHeaders(response: Response): RouteResponse {
+  return readRouteResponse((name) => response.headers.get(name) ?? undefined);
 }
 
 /**
@@ -334,13 +334,13 @@ const ADDRESSES_MAX = 10_000;
  */
 class ListeningCheck {
   /** The time of the last response from each address. */
-  readonly #answeredAt: Map<string, number> = new Map();
+  readonly #respondedAt: Map<string, number> = new Map();
   readonly #pendingChecks: Map<string, Promise<boolean>> = new Map();
 
   /** Resolves with true if a server is listening, and never rejects. Concurrent calls share one check. */
   isListening(endpoint: Endpoint): Promise<boolean> {
     const address = formatEndpoint(endpoint);
-    if (performance.now() - (this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY) < SKIP_CHECK_MS)
+    if (performance.now() - (this.#respondedAt.get(address) ?? Number.NEGATIVE_INFINITY) < SKIP_CHECK_MS)
       return Promise.resolve(true);
     const asked =
       this.#pendingChecks.get(address) ?? this.#check(endpoint).finally(() => this.#pendingChecks.delete(address));
@@ -348,9 +348,9 @@ class ListeningCheck {
     return asked;
   }
 
-  onAnswer(address: string): void {
-    if (this.#answeredAt.size >= ADDRESSES_MAX) this.#answeredAt.clear();
-    this.#answeredAt.set(address, performance.now());
+  onResponse(address: string): void {
+    if (this.#respondedAt.size >= ADDRESSES_MAX) this.#respondedAt.clear();
+    this.#respondedAt.set(address, performance.now());
   }
 
   async #check(endpoint: Endpoint): Promise<boolean> {
@@ -361,7 +361,7 @@ class ListeningCheck {
     );
     if (isInTime) return await connecting;
     void connecting.then((isConnected) => {
-      if (isConnected) this.onAnswer(formatEndpoint(endpoint));
+      if (isConnected) this.onResponse(formatEndpoint(endpoint));
     });
     return false;
   }

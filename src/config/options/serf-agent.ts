@@ -86,7 +86,7 @@ export const SERF_AGENT_OPTIONS: OptionTable<SerfAgentValues> = {
     fallback: 'none',
     aliases: [
       { name: 'serf-snapshot-path' },
-      { name: 'member-dir', meaning: (folder) => `${folder}/members.snapshot` },
+      { name: 'member-dir', meaning: (directory) => `${directory}/members.snapshot` },
     ],
   }),
   rejoinAfterLeave: switchOption(false, {

@@ -33,6 +33,6 @@ export interface BaseContext {
 export interface PeerSender {
   send(to: MemberId, message: PeerMessage, effects: ClusterEffect[], when?: 'soon' | 'routine'): void;
   sendToNode(node: NodeId, message: PeerMessage, effects: ClusterEffect[]): void;
-  onAnswer(from: MemberId, now: MonotonicMs): void;
+  onResponse(from: MemberId, now: MonotonicMs): void;
   periodicMode(to: MemberId, now: MonotonicMs): 'routine' | undefined;
 }

@@ -152,7 +152,7 @@ export class Cluster {
     }
     replica.tickLog(now, effects);
     if (hasRequests || replica.state.appliedIndex !== appliedBefore) {
-      kv.flushAnswers(now, effects);
+      kv.flushResponses(now, effects);
       watches.tick(now, effects);
       this.#storeDueAt = this.#storeDeadline();
     }
@@ -172,7 +172,7 @@ export class Cluster {
     kv.tick(now, effects);
     kv.flush(now, effects);
     replica.tick(now, effects);
-    kv.flushAnswers(now, effects);
+    kv.flushResponses(now, effects);
     watches.tick(now, effects);
     this.#context.requests.planReports.tick(now, effects);
     if (!this.#isSteady(now) || now >= shardingDriver.nextDeadline()) shardingDriver.tick(now, effects);
@@ -462,7 +462,7 @@ export class Cluster {
         else this.#earlyRequests.push(input);
         return;
       case 'etcd':
-        replica.onEtcd(input.answer, now, effects);
+        replica.onEtcd(input.response, now, effects);
         return;
       case 'kvRequests':
         kv.onRequests(input.requests, now, effects);
@@ -507,7 +507,7 @@ export class Cluster {
   #onStorage(input: StorageInput, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, clusterJoin, diskSpace, ownMember } = this.#context;
     const { replica } = ownMember;
-    const folder = config.dataDir ?? 'memory';
+    const directory = config.dataDir ?? 'memory';
     switch (input.kind) {
       case 'persisted':
         if (!clusterJoin.onPersisted(input.batchSeq, now, effects)) replica.step(input, now, effects);
@@ -517,7 +517,7 @@ export class Cluster {
         effects.push({
           kind: 'stop',
           reason:
-            `failed to write the log in ${folder} (${input.reason}), so the state on disk is ` +
+            `failed to write the log in ${directory} (${input.reason}), so the state on disk is ` +
             'unknown: check the disk and its free space, then restart this node',
           exitCode: 74,
         });
@@ -528,7 +528,7 @@ export class Cluster {
       case 'snapshotRefused':
         replica.onSnapshotRefused();
         warn(
-          `failed to write a snapshot to ${folder} (${input.reason}): the log keeps growing until a snapshot ` +
+          `failed to write a snapshot to ${directory} (${input.reason}): the log keeps growing until a snapshot ` +
             'succeeds. The node retries automatically; free disk space, or check the disk',
           effects,
         );
@@ -540,7 +540,7 @@ export class Cluster {
         if (clusterJoin.isCreating) return this.#onStorage({ ...input, kind: 'persistFailed' }, now, effects);
         replica.onInstallRefused(now, effects);
         warn(
-          `failed to write the leader's snapshot to ${folder} (${input.reason}): this node lags behind until ` +
+          `failed to write the leader's snapshot to ${directory} (${input.reason}): this node lags behind until ` +
             'the write succeeds. The leader will resend it; free disk space, or check the disk',
           effects,
         );
@@ -635,7 +635,7 @@ export class Cluster {
   #follow(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, shardingDriver } = this.#context.ownMember;
     const voters = this.#context.peers.votersOf(replica.clusterId, replica.state.configuration.voters);
-    replica.follow({ ...voters, answeredAt: shardingDriver.sharding.answeredAt }, now, effects);
+    replica.follow({ ...voters, respondedAt: shardingDriver.sharding.respondedAt }, now, effects);
   }
 
   #stateInput(now: MonotonicMs): NodeStateInput {

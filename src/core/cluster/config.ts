@@ -122,7 +122,7 @@ export interface ClusterConfig {
   /** The work that the store does in one turn. Default: about 4 ms. Tests use small values to split every write. */
   readonly sliceWork?: number | undefined;
   /** How long a key-value request waits for a leader. Default: 4 s, which is longer than two elections. */
-  readonly requestPatienceMs?: number;
+  readonly requestWaitMs?: number;
   /** Set if the log is stored in a standalone etcd, in which case there are no voters. */
   readonly etcd?: StandaloneEtcdConfig | undefined;
   readonly sharding: ShardingConfig;

@@ -15,7 +15,7 @@ import type { NodeProof } from '../../model/identity.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, RequestId, ShardId, DataId, StreamId } from '../../model/ids.ts';
 import type { BacklogChange } from '../../model/link-backlog.ts';
 import type { Reader } from '../../model/item-list.ts';
-import type { KvAnswer, KvRequest } from '../../model/kv.ts';
+import type { KvResponse, KvRequest } from '../../model/kv.ts';
 import type { PersistBatch, SnapshotMeta } from '../../model/log.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { ShardState } from '../../model/shard-map.ts';
@@ -23,7 +23,7 @@ import type { ShardLoad } from '../../model/shard-load.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
-import type { StoreAnswer, StoreRequest, WatchRequest } from '../../model/store-request.ts';
+import type { StoreResponse, StoreRequest, WatchRequest } from '../../model/store-request.ts';
 import type { Yielded } from '../../model/yielded-cluster.ts';
 import type { TimingChange } from '../../model/timing.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
@@ -96,12 +96,12 @@ export type ClusterInput =
   | { readonly kind: 'confirmed'; readonly node: NodeId; readonly version: LogIndex }
   | { readonly kind: 'request'; readonly requestId: RequestId; readonly request: ClusterRequest }
   /** A response from the standalone etcd that stores the log, if there is one. */
-  | { readonly kind: 'etcd'; readonly answer: EtcdInput }
-  /** The key-value requests received in one turn. Each gets exactly one response in `kvAnswers`. */
+  | { readonly kind: 'etcd'; readonly response: EtcdInput }
+  /** The key-value requests received in one turn. Each gets exactly one response in `kvResponses`. */
   | { readonly kind: 'kvRequests'; readonly requests: readonly KvCall[] }
   /** The changes that callers have made to their watches in one turn. */
   | { readonly kind: 'kvWatches'; readonly changes: readonly WatchChange[] }
-  /** The requests from etcd clients in one turn. Each gets exactly one response in `storeAnswers`. */
+  /** The requests from etcd clients in one turn. Each gets exactly one response in `storeResponses`. */
   | { readonly kind: 'storeRequests'; readonly requests: readonly StoreCall[] };
 
 export type WatchChange =
@@ -128,12 +128,12 @@ export interface StoreCall {
 
 export interface StoreOutcome {
   readonly requestId: RequestId;
-  readonly answer: StoreAnswer;
+  readonly response: StoreResponse;
 }
 
 export interface KvOutcome {
   readonly requestId: RequestId;
-  readonly answer: KvAnswer;
+  readonly response: KvResponse;
 }
 
 /** The results of effects that write to disk, and reports about free disk space. */
@@ -272,10 +272,10 @@ export type ClusterEffect =
   /** Sends a request to the standalone etcd that stores the log, if there is one. */
   | { readonly kind: 'etcd'; readonly request: EtcdEffect }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: ClusterOutcome }
-  | { readonly kind: 'kvAnswers'; readonly answers: readonly KvOutcome[] }
+  | { readonly kind: 'kvResponses'; readonly responses: readonly KvOutcome[] }
   /** Delivers output to watches, in order. */
   | { readonly kind: 'kvWatched'; readonly outputs: readonly WatchOutput[] }
-  | { readonly kind: 'storeAnswers'; readonly answers: readonly StoreOutcome[] }
+  | { readonly kind: 'storeResponses'; readonly responses: readonly StoreOutcome[] }
   | { readonly kind: 'notify'; readonly event: NodeEvent }
   /** An unexpected error caused one packet or request to fail. The runtime logs and counts it. */
   | { readonly kind: 'failure'; readonly entryPoint: EntryPoint; readonly operation: string; readonly error: unknown }

@@ -258,8 +258,8 @@ export class Requests {
     replica.step({ kind: 'transferLeader', requestId, ...choice }, now, effects);
   }
 
-  #whatIf(requestId: RequestId, question: ShardWhatIf, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const steps = this.#context.ownMember.shardingDriver.sharding.whatIf(question, now);
+  #whatIf(requestId: RequestId, request: ShardWhatIf, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const steps = this.#context.ownMember.shardingDriver.sharding.whatIf(request, now);
     if (steps === undefined) reply(requestId, refusal('REFUSED', NOT_READY), effects);
     else this.planReports.add(requestId, steps, now, effects);
   }

@@ -26,7 +26,7 @@ import type { EtcdLogConfig } from './config.ts';
 import { tryDecode, indexIn, KeyLayout } from './key-layout.ts';
 import { LogTail } from './log-tail.ts';
 import { ETCD_COMMAND_BYTES_MAX, LogWriter } from './log-writer.ts';
-import type { EtcdAnswer, EtcdInput, EtcdKeyValue, EtcdLogEffect } from './messages.ts';
+import type { EtcdResponse, EtcdInput, EtcdKeyValue, EtcdLogEffect } from './messages.ts';
 import { OwnAddress } from './own-address.ts';
 import { EtcdRequests } from './etcd-requests.ts';
 import { LeaderAddress } from './leader-address.ts';
@@ -244,7 +244,7 @@ export class EtcdLog implements RaftStatusView {
 
   onEtcd(input: EtcdInput, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     if (this.#isStopped) return;
-    if (input.kind === 'etcdAnswer') this.#requests.onAnswer(input.id, input.answer, now, effects);
+    if (input.kind === 'etcdResponse') this.#requests.onResponse(input.id, input.response, now, effects);
     else if (input.kind === 'etcdEvents') this.#tail.onEvents(input, now, effects);
     else this.#tail.onWatchEnded(input, now);
     const { rollbackReason: rollback } = this.#requests;
@@ -416,14 +416,14 @@ export class EtcdLog implements RaftStatusView {
 
   /** Reads the index of the last entry from etcd, because this node may not have seen that entry yet. */
   #onReadIndex(requestId: RequestId, effects: EtcdLogEffect[]): void {
-    const onAnswer = (answer: EtcdAnswer, _now: MonotonicMs, out: EtcdLogEffect[]): void => {
-      const end = answer.kind === 'range' ? answer.kvs[0]?.value : undefined;
+    const onResponse = (response: EtcdResponse, _now: MonotonicMs, out: EtcdLogEffect[]): void => {
+      const end = response.kind === 'range' ? response.kvs[0]?.value : undefined;
       const index = end === undefined ? undefined : indexIn(end);
       if (index !== undefined) this.#reply(requestId, { kind: 'readReady', index }, out);
       else this.#refuse(requestId, 'TIMED_OUT', 'failed to read the last log index from etcd: try again', out);
     };
     const { end } = this.#layout;
-    this.#requests.send({ kind: 'range', range: { from: end, to: `${end}\0` }, limit: 1 }, onAnswer, effects);
+    this.#requests.send({ kind: 'range', range: { from: end, to: `${end}\0` }, limit: 1 }, onResponse, effects);
   }
 
   #onTransfer(requestId: RequestId, now: MonotonicMs, effects: EtcdLogEffect[]): void {

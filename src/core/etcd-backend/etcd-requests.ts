@@ -1,14 +1,14 @@
 /** Tracks pending etcd requests and their response handlers. Detects when etcd has lost data or denies access. */
 import type { MonotonicMs } from '../../base/machine.ts';
-import type { EtcdAnswer, EtcdLogEffect, EtcdRequest } from './messages.ts';
+import type { EtcdResponse, EtcdLogEffect, EtcdRequest } from './messages.ts';
 
-export type OnAnswer = (answer: EtcdAnswer, now: MonotonicMs, effects: EtcdLogEffect[]) => void;
+export type OnResponse = (response: EtcdResponse, now: MonotonicMs, effects: EtcdLogEffect[]) => void;
 
 /** The request types that etcd can reject independently of each other, because of permissions or limits. */
 type Refusable = 'txn' | 'lease' | 'range' | 'watch';
 
 interface PendingRequest {
-  readonly onAnswer: OnAnswer;
+  readonly onResponse: OnResponse;
   /**
    * The latest revision that was known when the request was sent. The revision in the response must be at least this
    * high.
@@ -49,28 +49,28 @@ export class EtcdRequests {
     return this.#rollbackReason;
   }
 
-  send(request: EtcdRequest, onAnswer: OnAnswer, effects: EtcdLogEffect[]): void {
+  send(request: EtcdRequest, onResponse: OnResponse, effects: EtcdLogEffect[]): void {
     this.#last += 1;
-    this.#open.set(this.#last, { onAnswer, atLeast: this.#revision, refusable: classifyRequest(request) });
+    this.#open.set(this.#last, { onResponse, atLeast: this.#revision, refusable: classifyRequest(request) });
     effects.push({ kind: 'requestEtcd', id: this.#last, request });
   }
 
-  onAnswer(id: number, answer: EtcdAnswer, now: MonotonicMs, effects: EtcdLogEffect[]): void {
+  onResponse(id: number, response: EtcdResponse, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     const open = this.#open.get(id);
     this.#open.delete(id);
-    if (answer.kind !== 'failed' || answer.isRefused) this.#heardAt = now;
-    if (answer.kind === 'failed') this.#failure = answer.reason;
-    if (open?.refusable !== undefined && (answer.kind !== 'failed' || answer.isRefused))
-      this.#onRefusable(open.refusable, answer.kind === 'failed' ? answer.reason : undefined);
-    if (answer.kind === 'range' || answer.kind === 'txn') {
-      const { revision, store } = answer;
+    if (response.kind !== 'failed' || response.isRefused) this.#heardAt = now;
+    if (response.kind === 'failed') this.#failure = response.reason;
+    if (open?.refusable !== undefined && (response.kind !== 'failed' || response.isRefused))
+      this.#onRefusable(open.refusable, response.kind === 'failed' ? response.reason : undefined);
+    if (response.kind === 'range' || response.kind === 'txn') {
+      const { revision, store } = response;
       this.#store ??= store;
       if (store !== this.#store) this.#rollbackReason ??= 'the response came from a different etcd cluster than before';
       if (open !== undefined && revision < open.atLeast)
         this.#rollbackReason ??= `etcd went back from revision ${open.atLeast} to ${revision}`;
       this.#note(revision);
     }
-    if (this.#rollbackReason === undefined) open?.onAnswer(answer, now, effects);
+    if (this.#rollbackReason === undefined) open?.onResponse(response, now, effects);
   }
 
   /** Records the state of the watch. `refusal` is the reason that etcd rejected it, or undefined if it is working. */

@@ -105,7 +105,7 @@ export class KeyLayout {
 
   /** Returns the key ranges that hold all images older than the one at `index`, including their pieces. */
   imagesBelow(index: number): KeyRange[] {
-    return [this.#images, this.#pieces].map((folder) => ({ from: folder, to: folder + digits(index) }));
+    return [this.#images, this.#pieces].map((directory) => ({ from: directory, to: directory + digits(index) }));
   }
 }
 
@@ -165,9 +165,9 @@ export function tryDecode<T>(decode: () => T): T | undefined {
   }
 }
 
-function indexBelow(folder: string, key: string): LogIndex | undefined {
-  if (!key.startsWith(folder)) return undefined;
-  const index = Number(key.slice(folder.length));
+function indexBelow(directory: string, key: string): LogIndex | undefined {
+  if (!key.startsWith(directory)) return undefined;
+  const index = Number(key.slice(directory.length));
   return Number.isSafeInteger(index) && index > 0 ? (index as LogIndex) : undefined;
 }
 
@@ -179,8 +179,8 @@ function openReader(value: Uint8Array): ByteReader {
 }
 
 /** Returns the range of all keys that start with `folder`. In ASCII, `0` follows `/`. */
-function prefixRange(folder: string): KeyRange {
-  return { from: folder, to: `${folder.slice(0, -1)}0` };
+function prefixRange(directory: string): KeyRange {
+  return { from: directory, to: `${directory.slice(0, -1)}0` };
 }
 
 function digits(value: number): string {

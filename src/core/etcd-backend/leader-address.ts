@@ -7,7 +7,7 @@ import type { MonotonicMs } from '../../base/machine.ts';
 import { type MemberId, nodeIdOf } from '../../model/ids.ts';
 import type { EtcdRequests } from './etcd-requests.ts';
 import { tryDecode, type KeyLayout } from './key-layout.ts';
-import type { EtcdAnswer, EtcdLogEffect } from './messages.ts';
+import type { EtcdResponse, EtcdLogEffect } from './messages.ts';
 
 /** The lookup is retried because a new leader may not have written its address yet. */
 const RETRY_MS = 1_000;
@@ -37,13 +37,13 @@ export class LeaderAddress {
     this.#lookupTarget = leader;
     this.#retryAt = Number.POSITIVE_INFINITY;
     const from = this.#layout.address(nodeIdOf(leader));
-    const onAnswer = (answer: EtcdAnswer, at: MonotonicMs): void => {
+    const onResponse = (response: EtcdResponse, at: MonotonicMs): void => {
       if (this.#lookupTarget !== leader) return;
-      const value = answer.kind === 'range' ? answer.kvs[0]?.value : undefined;
+      const value = response.kind === 'range' ? response.kvs[0]?.value : undefined;
       const address = value && tryDecode(() => fromUtf8(value));
       if (address === undefined) this.#retryAt = at + RETRY_MS;
       else this.#onFound(address, at);
     };
-    this.#requests.send({ kind: 'range', range: { from, to: `${from}\0` }, limit: 1 }, onAnswer, effects);
+    this.#requests.send({ kind: 'range', range: { from, to: `${from}\0` }, limit: 1 }, onResponse, effects);
   }
 }

@@ -6,7 +6,7 @@
 import type { MonotonicMs } from '../../base/machine.ts';
 import { randomBelow, type Random } from '../../base/random.ts';
 import type { KeyLayout } from './key-layout.ts';
-import type { EtcdAnswer, EtcdKeyValue, EtcdLogEffect, EtcdRequest } from './messages.ts';
+import type { EtcdResponse, EtcdKeyValue, EtcdLogEffect, EtcdRequest } from './messages.ts';
 import type { EtcdRequests } from './etcd-requests.ts';
 
 /** The maximum random delay before a campaign, so that candidates do not all campaign at once. */
@@ -144,20 +144,20 @@ export class LeaderElection {
   ): void {
     const { lease } = request;
     const jumpedBefore = this.#jumpedMs;
-    const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
+    const onResponse = (response: EtcdResponse, now: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (lease !== this.#lease) return;
       // A failed keep-alive does not end the leadership, because an etcd member that was stalled may report a valid
       // lease as expired. If the lease has really expired, the key is deleted.
-      if (answer.kind !== 'lease' || answer.ttlSeconds <= 0) {
+      if (response.kind !== 'lease' || response.ttlSeconds <= 0) {
         if (request.kind === 'grant') this.#fail(now, out);
         return;
       }
       const d = this.clockDrift;
-      const until = sentAt + ((answer.ttlSeconds * 1_000) / (1 + d)) * (1 - d) - (this.#jumpedMs - jumpedBefore);
+      const until = sentAt + ((response.ttlSeconds * 1_000) / (1 + d)) * (1 - d) - (this.#jumpedMs - jumpedBefore);
       this.#until = Math.max(this.#until, until);
       if (request.kind === 'grant') this.#createKey(lease, now, out);
     };
-    this.#requests.send(request, onAnswer, effects);
+    this.#requests.send(request, onResponse, effects);
   }
 
   /** Tries to create the leadership key. The watch reports whether that succeeded. */
@@ -170,13 +170,13 @@ export class LeaderElection {
       puts: [{ key: leader, value: this.#config.name, lease }],
       deletes: [],
     };
-    const onAnswer = (answer: EtcdAnswer, at: MonotonicMs, out: EtcdLogEffect[]): void => {
+    const onResponse = (response: EtcdResponse, at: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (lease !== this.#lease) return;
-      if (answer.kind === 'failed' && answer.isRefused) this.#fail(at, out);
+      if (response.kind === 'failed' && response.isRefused) this.#fail(at, out);
       // The transaction may have been lost or may still be in flight. It cannot succeed after the lease has expired.
       else if (this.#isEmpty) this.#tryAt(Math.max(at, this.#until) + RETRY_MS);
     };
-    this.#requests.send(request, onAnswer, effects);
+    this.#requests.send(request, onResponse, effects);
   }
 
   #fail(now: MonotonicMs, effects: EtcdLogEffect[]): void {

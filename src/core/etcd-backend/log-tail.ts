@@ -17,7 +17,7 @@ import {
   type ImageHeader,
   type KeyLayout,
 } from './key-layout.ts';
-import type { EtcdAnswer, EtcdEvent, EtcdInput, EtcdKeyValue, EtcdLogEffect } from './messages.ts';
+import type { EtcdResponse, EtcdEvent, EtcdInput, EtcdKeyValue, EtcdLogEffect } from './messages.ts';
 import type { EtcdRequests } from './etcd-requests.ts';
 
 const RETRY_MS = 500;
@@ -156,19 +156,19 @@ export class LogTail {
       isPage: true,
       ...(revision !== undefined && { revision }),
     } as const;
-    const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
-      if (answer.kind !== 'range') {
+    const onResponse = (response: EtcdResponse, now: MonotonicMs, out: EtcdLogEffect[]): void => {
+      if (response.kind !== 'range') {
         this.#keysPerPage = Math.max(1, this.#keysPerPage >> 1);
         this.#resume(true, now);
         return;
       }
       this.#keysPerPage = Math.min(KEYS_PER_PAGE, this.#keysPerPage * 2);
-      const kvs = [...before, ...answer.kvs];
-      const readRevision = revision ?? answer.revision;
-      if (answer.more) this.#read(readRevision, kvs, out);
+      const kvs = [...before, ...response.kvs];
+      const readRevision = revision ?? response.revision;
+      if (response.more) this.#read(readRevision, kvs, out);
       else this.#onRead({ revision: readRevision, kvs }, now, out);
     };
-    this.#requests.send(request, onAnswer, effects);
+    this.#requests.send(request, onResponse, effects);
   }
 
   #onRead(reading: ReadResult, now: MonotonicMs, effects: EtcdLogEffect[]): void {
@@ -192,13 +192,13 @@ export class LogTail {
     const { index } = header.lastLog;
     const range = { from: this.#layout.piece(index, pieces.length), to: this.#layout.piecesOf(index).to };
     const request = { kind: 'range', range, limit: PIECES_PER_PAGE, isPage: true, revision: reading.revision } as const;
-    const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
-      if (answer.kind !== 'range') {
+    const onResponse = (response: EtcdResponse, now: MonotonicMs, out: EtcdLogEffect[]): void => {
+      if (response.kind !== 'range') {
         this.#resume(true, now);
         return;
       }
-      const all = [...pieces, ...answer.kvs.map((kv) => kv.value)];
-      if (answer.kvs.length > 0 && all.length < header.pieces) return this.#readImage(header, all, reading, out);
+      const all = [...pieces, ...response.kvs.map((kv) => kv.value)];
+      if (response.kvs.length > 0 && all.length < header.pieces) return this.#readImage(header, all, reading, out);
       const bytes = concatBytes(all);
       if (crc32c(bytes) !== header.crc) return this.#host.onBroken(`the state image at ${index} is damaged`, out);
       this.#lastIndex = index;
@@ -206,7 +206,7 @@ export class LogTail {
       this.#host.onImage(header.lastLog, bytes, out);
       this.#finishRead(reading, now, out);
     };
-    this.#requests.send(request, onAnswer, effects);
+    this.#requests.send(request, onResponse, effects);
   }
 
   #finishRead({ revision, kvs }: ReadResult, now: MonotonicMs, effects: EtcdLogEffect[]): void {
@@ -281,10 +281,10 @@ export class LogTail {
   #poll(effects: EtcdLogEffect[]): void {
     const request = { kind: 'range', range: this.#layout.head, limit: HEAD_KEYS } as const;
     const watch = this.#watch;
-    const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
+    const onResponse = (response: EtcdResponse, now: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (watch !== this.#watch || !this.#isWatching) return;
       // The watch may still be working, or the outage that made the poll fail may have broken it silently.
-      if (answer.kind !== 'range') {
+      if (response.kind !== 'range') {
         this.#hasMissed = true;
         this.#pollAt = now + RETRY_MS;
         return;
@@ -299,13 +299,13 @@ export class LogTail {
         return;
       }
       this.#requests.onWatch(undefined);
-      const end = answer.kvs.find(({ key }) => key === this.#layout.end);
-      const leader = answer.kvs.find(({ key }) => key === this.#layout.leader);
+      const end = response.kvs.find(({ key }) => key === this.#layout.end);
+      const leader = response.kvs.find(({ key }) => key === this.#layout.leader);
       const index = end === undefined ? NO_INDEX : this.#decoded(() => decodeIndex(end.value), out);
       if (index === undefined) return;
-      this.#polled = { end: index, leaderRevision: leader?.modRevision, revision: answer.revision };
+      this.#polled = { end: index, leaderRevision: leader?.modRevision, revision: response.revision };
     };
-    this.#requests.send(request, onAnswer, effects);
+    this.#requests.send(request, onResponse, effects);
   }
 
   /** Returns true if the watch has not yet reported what the last poll found. */

@@ -19,7 +19,7 @@ import {
   indexIn,
   type KeyLayout,
 } from './key-layout.ts';
-import type { EtcdAnswer, EtcdGuard, EtcdLogEffect, EtcdPut, EtcdRequest, KeyRange } from './messages.ts';
+import type { EtcdResponse, EtcdGuard, EtcdLogEffect, EtcdPut, EtcdRequest, KeyRange } from './messages.ts';
 import type { EtcdRequests } from './etcd-requests.ts';
 
 /** etcd accepts 128 operations and 1.5 MiB per transaction. */
@@ -155,7 +155,7 @@ export class LogWriter {
 
   #txn(
     { puts, deletes = [], after }: { puts: readonly EtcdPut[]; deletes?: readonly KeyRange[]; after?: EtcdGuard },
-    onAnswer: (answer: EtcdAnswer, now: MonotonicMs, effects: EtcdLogEffect[]) => void,
+    onResponse: (response: EtcdResponse, now: MonotonicMs, effects: EtcdLogEffect[]) => void,
     effects: EtcdLogEffect[],
   ): void {
     const guards = [{ key: this.#layout.leader, createRevision: this.#term }];
@@ -167,9 +167,9 @@ export class LogWriter {
     };
     this.#requests.send(
       request,
-      (answer, now, out) => {
+      (response, now, out) => {
         if (this.#isOver) return;
-        if (answer.kind !== 'txn' || answer.succeeded) onAnswer(answer, now, out);
+        if (response.kind !== 'txn' || response.succeeded) onResponse(response, now, out);
         else if (after === undefined) this.#onDeposed(now, out);
         else this.#learnEnd(out);
       },
@@ -198,7 +198,7 @@ export class LogWriter {
     const { end } = this.#layout;
     const after =
       this.#end === NO_INDEX ? { key: end, createRevision: 0 } : { key: end, value: encodeIndex(this.#end) };
-    this.#txn({ puts, after }, (answer, now) => this.#onSent(answer, through, now), effects);
+    this.#txn({ puts, after }, (response, now) => this.#onSent(response, through, now), effects);
   }
 
   /**
@@ -207,16 +207,16 @@ export class LogWriter {
    */
   #learnEnd(effects: EtcdLogEffect[]): void {
     const { head, leader, end } = this.#layout;
-    const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
+    const onResponse = (response: EtcdResponse, now: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (this.#isOver) return;
       this.#isWaiting = false;
       this.#sendAt = now;
-      if (answer.kind !== 'range') {
-        this.#sendAt = now + retryMs(answer);
+      if (response.kind !== 'range') {
+        this.#sendAt = now + retryMs(response);
         return;
       }
-      const valueOf = answer.kvs.find(({ key }) => key === end)?.value;
-      const leaderKey = answer.kvs.find(({ key }) => key === leader);
+      const valueOf = response.kvs.find(({ key }) => key === end)?.value;
+      const leaderKey = response.kvs.find(({ key }) => key === leader);
       const index = valueOf === undefined ? NO_INDEX : indexIn(valueOf);
       if (leaderKey?.createRevision !== this.#term || index === undefined) {
         this.#onDeposed(now, out);
@@ -226,13 +226,13 @@ export class LogWriter {
       if (index > this.#writtenThrough) this.#writtenThrough = index;
       if (index !== NO_INDEX) this.#newClusterId = undefined;
     };
-    this.#requests.send({ kind: 'range', range: head, limit: HEAD_KEYS }, onAnswer, effects);
+    this.#requests.send({ kind: 'range', range: head, limit: HEAD_KEYS }, onResponse, effects);
   }
 
-  #onSent(answer: EtcdAnswer, through: LogIndex, now: MonotonicMs): void {
+  #onSent(response: EtcdResponse, through: LogIndex, now: MonotonicMs): void {
     this.#isWaiting = false;
-    if (answer.kind !== 'txn') {
-      this.#sendAt = now + retryMs(answer);
+    if (response.kind !== 'txn') {
+      this.#sendAt = now + retryMs(response);
       return;
     }
     this.#newClusterId = undefined;
@@ -251,9 +251,9 @@ export class LogWriter {
     if (value !== undefined) {
       this.#txn(
         { puts: [{ key: this.#layout.piece(index, written), value }] },
-        (answer, now) => {
-          if (answer.kind === 'txn') image.written += 1;
-          this.#imageAt = answer.kind === 'txn' ? now : now + retryMs(answer);
+        (response, now) => {
+          if (response.kind === 'txn') image.written += 1;
+          this.#imageAt = response.kind === 'txn' ? now : now + retryMs(response);
         },
         effects,
       );
@@ -263,15 +263,15 @@ export class LogWriter {
     const deletes = [this.#layout.entriesBelow(index), ...this.#layout.imagesBelow(index)];
     this.#txn(
       { puts: [header], deletes },
-      (answer, now) => {
-        if (answer.kind === 'txn') this.#image = undefined;
-        else this.#imageAt = now + retryMs(answer);
+      (response, now) => {
+        if (response.kind === 'txn') this.#image = undefined;
+        else this.#imageAt = now + retryMs(response);
       },
       effects,
     );
   }
 }
 
-function retryMs(answer: EtcdAnswer): number {
-  return answer.kind === 'failed' && answer.isRefused ? REFUSED_MS : RETRY_MS;
+function retryMs(response: EtcdResponse): number {
+  return response.kind === 'failed' && response.isRefused ? REFUSED_MS : RETRY_MS;
 }

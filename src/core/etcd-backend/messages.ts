@@ -58,7 +58,7 @@ export interface EtcdKeyValue {
   readonly lease: number;
 }
 
-export type EtcdAnswer =
+export type EtcdResponse =
   /** `ttlSeconds` is the lease's remaining time, or 0 if the lease does not exist. */
   | { readonly kind: 'lease'; readonly ttlSeconds: number }
   | { readonly kind: 'revoked' }
@@ -79,7 +79,7 @@ export type EtcdEvent =
   | { readonly kind: 'delete'; readonly key: string; readonly modRevision: number };
 
 export type EtcdInput =
-  | { readonly kind: 'etcdAnswer'; readonly id: number; readonly answer: EtcdAnswer }
+  | { readonly kind: 'etcdResponse'; readonly id: number; readonly response: EtcdResponse }
   /** All changes in one or more revisions, in order. `revision` is the last of them. */
   | {
       readonly kind: 'etcdEvents';

@@ -5,7 +5,7 @@
 import { equalBytes, fromUtf8, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
-import type { EtcdAnswer, EtcdGuard, EtcdKeyValue, EtcdLogEffect } from './messages.ts';
+import type { EtcdResponse, EtcdGuard, EtcdKeyValue, EtcdLogEffect } from './messages.ts';
 import type { EtcdRequests } from './etcd-requests.ts';
 
 export interface OwnAddressConfig {
@@ -41,11 +41,11 @@ export class OwnAddress {
     if (now < this.nextDeadline()) return;
     this.#isWaiting = true;
     const range = { from: this.#key, to: `${this.#key}\0` };
-    const onAnswer = (answer: EtcdAnswer, at: MonotonicMs, out: EtcdLogEffect[]): void => {
-      if (answer.kind === 'range') this.#write(answer.kvs[0], at, out);
+    const onResponse = (response: EtcdResponse, at: MonotonicMs, out: EtcdLogEffect[]): void => {
+      if (response.kind === 'range') this.#write(response.kvs[0], at, out);
       else this.#end(at + RETRY_MS);
     };
-    this.#requests.send({ kind: 'range', range, limit: 1 }, onAnswer, effects);
+    this.#requests.send({ kind: 'range', range, limit: 1 }, onResponse, effects);
   }
 
   /**
@@ -61,12 +61,12 @@ export class OwnAddress {
     if (held !== undefined && !equalBytes(held.value, utf8(this.#written))) this.#report(held.value, now);
     const key = this.#key;
     const guard: EtcdGuard = held === undefined ? { key, createRevision: 0 } : { key, value: held.value };
-    const onAnswer = (answer: EtcdAnswer, at: MonotonicMs): void => {
-      if (answer.kind === 'txn' && answer.succeeded) this.#written = address;
-      this.#end(answer.kind === 'txn' ? at : at + RETRY_MS);
+    const onResponse = (response: EtcdResponse, at: MonotonicMs): void => {
+      if (response.kind === 'txn' && response.succeeded) this.#written = address;
+      this.#end(response.kind === 'txn' ? at : at + RETRY_MS);
     };
     const puts = [{ key, value: utf8(address) }];
-    this.#requests.send({ kind: 'txn', guards: [guard], puts, deletes: [] }, onAnswer, effects);
+    this.#requests.send({ kind: 'txn', guards: [guard], puts, deletes: [] }, onResponse, effects);
   }
 
   #report(value: Uint8Array, now: MonotonicMs): void {

@@ -225,7 +225,7 @@ export class Kv {
       work.left -= COST.request;
       if (item.kind === 'mutate' || item.kind === 'store')
         replies.push(yield* this.#write(item, wanted, work, isLarge));
-      else if (item.kind === 'revokeLease') replies.push(this.#answer(yield* this.#revoke(item, term, work)));
+      else if (item.kind === 'revokeLease') replies.push(this.#respond(yield* this.#revoke(item, term, work)));
       else replies.push(this.#applyOther(item, deriveSessionId(index, replies.length), term));
       if (item.kind === 'checkpointLeases') work.left -= item.leases.length * COST.put;
     }
@@ -468,7 +468,7 @@ export class Kv {
         if (item.term === term) this.#sessions.expire(this.#timeMs, item.idleMs);
         return this.#done(EMPTY_RESULT);
       default:
-        return this.#answer(this.#applyToStore(item, term));
+        return this.#respond(this.#applyToStore(item, term));
     }
   }
 
@@ -532,19 +532,19 @@ export class Kv {
 
   *#write(item: WriteItem, wanted: WantedResults, work: Work, isLarge: boolean): Steps<KvReply> {
     const mark = item.kind === 'mutate' ? item.session : undefined;
-    const answered = mark && this.#sessions.begin(mark, this.#timeMs);
-    if (answered !== undefined) return answered;
+    const responded = mark && this.#sessions.begin(mark, this.#timeMs);
+    if (responded !== undefined) return responded;
     const budget = this.#budgetFor(item, wanted);
     const limits = { bytesMax: this.#bytesMax(isLarge), budget, work };
     const result = yield* item.kind === 'mutate'
       ? mutate(this.#keys, item.mutation, limits)
       : mutateStore(this.#keys, item.operation, limits);
-    const reply = this.#answerWrite(result, budget, wanted);
+    const reply = this.#respondToWrite(result, budget, wanted);
     if (mark !== undefined) this.#sessions.keep(mark, reply);
     return reply;
   }
 
-  #answerWrite(result: KvResult | Refused, budget: ResultBudget, wanted: WantedResults): KvReply {
+  #respondToWrite(result: KvResult | Refused, budget: ResultBudget, wanted: WantedResults): KvReply {
     if (result.kind === 'refused') return result;
     if (wanted !== 'none' && result.kind !== 'put') wanted.charge(budget);
     return budget.isExceeded ? replyGone(this.#keys.revision) : this.#done(result);
@@ -574,7 +574,7 @@ export class Kv {
     return result;
   }
 
-  #answer(result: KvResult | Refused): KvReply {
+  #respond(result: KvResult | Refused): KvReply {
     return result.kind === 'refused' ? result : this.#done(result);
   }
 

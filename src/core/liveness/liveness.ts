@@ -189,10 +189,10 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
       this.#drop('an echo that does not match any probe', effects);
       return;
     }
-    this.#answer({ from, bytes, source }, now, effects);
+    this.#respond({ from, bytes, source }, now, effects);
   }
 
-  #answer(received: Received, now: MonotonicMs, effects: LivenessEffect[]): void {
+  #respond(received: Received, now: MonotonicMs, effects: LivenessEffect[]): void {
     const echo = echoOf(received.bytes);
     if (echo === undefined) {
       this.#drop(received.bytes.length === 0 ? 'an empty packet' : 'a packet that is too long to echo', effects);

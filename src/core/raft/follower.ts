@@ -60,15 +60,15 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
   if (state.diskSpace === 'full' && message.entries.length > 0) return state.drop();
   const ok = (match: LogIndex): void => {
     state.followed.acknowledged = { term: state.term, index: match };
-    const answer = {
+    const response = {
       kind: 'appendOk',
       term: state.term,
       match,
       readSeq: message.readSeq,
     } as const;
     // No commit depends on the response to an empty append unless a message was lost, so it is not urgent.
-    if (message.entries.length === 0 && state.outbox.isDurable) state.sendSoon(from, answer);
-    else state.sendDurably(from, answer);
+    if (message.entries.length === 0 && state.outbox.isDurable) state.sendSoon(from, response);
+    else state.sendDurably(from, response);
   };
 
   const end = (message.prev.index + message.entries.length) as LogIndex;

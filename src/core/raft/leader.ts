@@ -41,7 +41,7 @@ const DISK_FULL_REASON = "the leader's disk is full: free disk space, or transfe
 /** The number of recent heartbeat rounds that are always kept. They span more than one leader lease. */
 const ROUNDS_KEPT = 16;
 
-type PeerAnswer = Extract<RaftMessage, { kind: 'appendOk' | 'appendRejected' | 'heartbeatResp' }>;
+type PeerResponse = Extract<RaftMessage, { kind: 'appendOk' | 'appendRejected' | 'heartbeatResp' }>;
 
 interface Proposal {
   readonly requestId: RequestId;
@@ -251,7 +251,7 @@ export class Leadership {
       state.send(from, { kind: 'readIndexResp', term, id, index: NO_INDEX, ok: false });
   }
 
-  onPeerAnswer(from: MemberId, message: PeerAnswer): void {
+  onPeerResponse(from: MemberId, message: PeerResponse): void {
     const state = this.#state;
     const peer = this.#byId.get(from);
     if (peer === undefined || message.readSeq > this.rounds.newest) return state.drop();

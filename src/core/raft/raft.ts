@@ -227,7 +227,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     const waiting = this.#forwarded.count + (this.#state.handover?.requestIds.length ?? 0);
     const leading = role.kind === 'leader' ? role.waitingCount : 0;
     assert(
-      counters.requestsTaken - counters.requestsAnswered === waiting + leading,
+      counters.requestsTaken - counters.repliesSent === waiting + leading,
       'I-22: every request must get exactly one reply',
     );
     if (role.kind === 'leader') role.check();
@@ -439,7 +439,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
       case 'appendOk':
       case 'appendRejected':
       case 'heartbeatResp':
-        return role.kind === 'leader' ? role.onPeerAnswer(from, message) : state.drop();
+        return role.kind === 'leader' ? role.onPeerResponse(from, message) : state.drop();
       case 'diskWait':
         return role.kind === 'leader' ? role.onDiskWait(from) : state.drop();
       case 'timeoutNow':
@@ -454,7 +454,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
           ok: false,
         });
       case 'readIndexResp':
-        return this.#forwarded.onAnswer(from, message);
+        return this.#forwarded.onResponse(from, message);
       default:
         return unreachable(message);
     }

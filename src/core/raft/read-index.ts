@@ -67,22 +67,22 @@ export class ReadBarriers {
   confirm(round: number): void {
     for (let barrier = this.#started[0]; barrier !== undefined && barrier.round <= round; barrier = this.#started[0]) {
       this.#started.shift();
-      for (const origin of barrier.askers) this.#answer(origin, barrier.index);
+      for (const origin of barrier.askers) this.#respond(origin, barrier.index);
     }
   }
 
   abandon(): void {
-    const askers = [...this.#started.flatMap((barrier) => barrier.askers), ...this.#waiting];
+    const callers = [...this.#started.flatMap((barrier) => barrier.askers), ...this.#waiting];
     this.#started = [];
     this.#waiting = [];
-    for (const origin of askers) this.#answer(origin, undefined);
+    for (const origin of callers) this.#respond(origin, undefined);
   }
 
-  #answer(origin: ReadOrigin, index: LogIndex | undefined): void {
+  #respond(origin: ReadOrigin, index: LogIndex | undefined): void {
     this.#count -= 1;
     if (origin.kind === 'remote') {
-      const answer = { id: origin.id, index: index ?? NO_INDEX, ok: index !== undefined };
-      this.#state.send(origin.from, { kind: 'readIndexResp', term: this.#state.term, ...answer });
+      const response = { id: origin.id, index: index ?? NO_INDEX, ok: index !== undefined };
+      this.#state.send(origin.from, { kind: 'readIndexResp', term: this.#state.term, ...response });
     } else if (index === undefined) {
       this.#state.refuse(origin.requestId, 'NOT_LEADER', 'leadership was lost before the read was confirmed');
     } else {
@@ -125,7 +125,7 @@ export class ForwardedReads {
     state.send(leader, { kind: 'readIndexReq', term: state.term, id });
   }
 
-  onAnswer(from: MemberId, message: Extract<RaftMessage, { kind: 'readIndexResp' }>): void {
+  onResponse(from: MemberId, message: Extract<RaftMessage, { kind: 'readIndexResp' }>): void {
     const read = this.#open.get(message.id);
     if (read === undefined || from !== this.#state.leader) return this.#state.drop();
     this.#open.delete(message.id);

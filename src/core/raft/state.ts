@@ -75,7 +75,7 @@ export interface Counters {
   proposals: number;
   proposalsRefused: number;
   requestsTaken: number;
-  requestsAnswered: number;
+  repliesSent: number;
 }
 
 export class RaftState {
@@ -103,7 +103,7 @@ export class RaftState {
     proposals: 0,
     proposalsRefused: 0,
     requestsTaken: 0,
-    requestsAnswered: 0,
+    repliesSent: 0,
   };
 
   term: Term;
@@ -299,7 +299,7 @@ export class RaftState {
 
   /** Sends the reply to a request, which must happen exactly once (I-22). */
   reply(requestId: RequestId, outcome: RaftOutcome): void {
-    this.counters.requestsAnswered += 1;
+    this.counters.repliesSent += 1;
     this.effects.push({ kind: 'reply', requestId, outcome });
   }
 

@@ -56,7 +56,7 @@ export class GossipRequests {
     const { requestId } = request;
     switch (request.kind) {
       case 'userEvent':
-        this.#answer(requestId, this.#sendEvent(request));
+        this.#respond(requestId, this.#sendEvent(request));
         break;
       case 'query':
         this.#query(request, now);
@@ -64,11 +64,11 @@ export class GossipRequests {
       case 'closeQuery': {
         const key = this.#callers.get(request.query);
         const isClosed = key !== undefined && this.#host.pendingQueries.close(key);
-        this.#answer(requestId, isClosed ? undefined : 'no such query is open');
+        this.#respond(requestId, isClosed ? undefined : 'no such query is open');
         break;
       }
       case 'respond':
-        this.#answer(requestId, this.#host.queries.respond(request.token, request.payload, now, this.#host.send));
+        this.#respond(requestId, this.#host.queries.respond(request.token, request.payload, now, this.#host.send));
         break;
       case 'keys':
         requestKeys(request, {
@@ -136,7 +136,7 @@ export class GossipRequests {
     const { notify, reply } = this.#host;
     const problem =
       validateQuery(parameters) ?? (this.#callers.has(query) ? `query ${query} is already open` : undefined);
-    if (problem !== undefined) return this.#answer(requestId, problem);
+    if (problem !== undefined) return this.#respond(requestId, problem);
     const opened = this.openQuery(
       toOwnQuery(parameters),
       {
@@ -150,11 +150,11 @@ export class GossipRequests {
       },
       now,
     );
-    if (typeof opened === 'string') this.#answer(requestId, opened);
+    if (typeof opened === 'string') this.#respond(requestId, opened);
     else this.#callers.set(query, opened);
   }
 
-  #answer(requestId: RequestId, problem: string | undefined): void {
+  #respond(requestId: RequestId, problem: string | undefined): void {
     this.#host.reply(requestId, problem === undefined ? { kind: 'done' } : { kind: 'refused', reason: problem });
   }
 }

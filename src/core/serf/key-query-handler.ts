@@ -56,11 +56,11 @@ export class KeyQueryHandler {
   }
 
   /** Returns false if the query is not a key query. */
-  onQuery(query: Query, answer: KeyQueryResponder): boolean {
+  onQuery(query: Query, response: KeyQueryResponder): boolean {
     const operation = OPERATIONS.get(query.name);
     if (operation === undefined) return false;
-    if (operation === 'list') answer(this.#list(query));
-    else this.#change(operation, query.payload, answer);
+    if (operation === 'list') response(this.#list(query));
+    else this.#change(operation, query.payload, response);
     return true;
   }
 
@@ -68,11 +68,11 @@ export class KeyQueryHandler {
    * Called when writing the keyring file has succeeded or failed. As in Serf, the change stays in effect either way.
    */
   onSaved(save: number, error: string | undefined): void {
-    const answer = this.#pending.get(save);
-    if (answer === undefined) return;
+    const reply = this.#pending.get(save);
+    if (reply === undefined) return;
     this.#pending.delete(save);
     if (error !== undefined) this.#options.notify({ kind: 'keyringNotSaved', reason: error });
-    answer(response(error === undefined, error === undefined ? '' : `Failed to write keyring file: ${error}`));
+    reply(response(error === undefined, error === undefined ? '' : `Failed to write keyring file: ${error}`));
   }
 
   check(): void {
@@ -82,21 +82,21 @@ export class KeyQueryHandler {
     );
   }
 
-  #change(operation: Change, payload: Uint8Array | undefined, answer: KeyQueryResponder): void {
+  #change(operation: Change, payload: Uint8Array | undefined, reply: KeyQueryResponder): void {
     const { config, notify, save } = this.#options;
     const problem = this.#apply(operation, payload);
     if (problem !== undefined) {
-      answer(response(false, problem));
+      reply(response(false, problem));
       return;
     }
     const keyring = this.#options.keyring();
     notify({ kind: 'keysChanged', operation, keys: keyring.keys.length });
     if (!config.hasKeyringFile) {
-      answer(response(true, ''));
+      reply(response(true, ''));
       return;
     }
     this.#lastSave += 1;
-    this.#pending.set(this.#lastSave, answer);
+    this.#pending.set(this.#lastSave, reply);
     save(this.#lastSave, keyring.keys.map(encodeBase64));
   }
 
@@ -142,12 +142,12 @@ export class KeyQueryHandler {
 
   #fits({ lamportTime, id }: Query, payload: Uint8Array): boolean {
     const { swim, queryResponseBytesMax } = this.#options.config;
-    const answer = { kind: 'queryResponse', lamportTime, id, from: swim.name, flags: 0, payload } as const;
-    return encodeSerfMessage(answer).length <= queryResponseBytesMax;
+    const response = { kind: 'queryResponse', lamportTime, id, from: swim.name, flags: 0, payload } as const;
+    return encodeSerfMessage(response).length <= queryResponseBytesMax;
   }
 }
 
 function response(result: boolean, message: string): Uint8Array {
-  const answer: KeyResponse = { kind: 'keyResponse', result, message, keys: undefined, primaryKey: '' };
-  return encodeQueryPayload(answer);
+  const reply: KeyResponse = { kind: 'keyResponse', result, message, keys: undefined, primaryKey: '' };
+  return encodeQueryPayload(reply);
 }

@@ -82,14 +82,14 @@ class KeyTally {
 
   add(from: string, payload: Uint8Array): void {
     this.#responses += 1;
-    const answer = decodeQueryPayload(payload);
-    if (answer.kind !== 'keyResponse') {
+    const response = decodeQueryPayload(payload);
+    if (response.kind !== 'keyResponse') {
       this.#failures += 1;
-      const reason = answer.kind === 'undecodable' ? answer.reason : `unexpected message type ${answer.kind}`;
+      const reason = response.kind === 'undecodable' ? response.reason : `unexpected message type ${response.kind}`;
       this.#messages.set(from, `Failed to decode key query response: ${reason}`);
       return;
     }
-    const { result, message, keys = [], primaryKey } = answer;
+    const { result, message, keys = [], primaryKey } = response;
     if (!result) this.#failures += 1;
     if (!result || message !== '') this.#messages.set(from, message);
     for (const key of new Set(keys)) count(this.#keys, key);

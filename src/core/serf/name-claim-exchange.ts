@@ -18,7 +18,7 @@ import { type Random, randomBelow } from '../../base/random.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { type NameClaim, outranks } from '../../model/name-claim.ts';
 import type { OwnClaim } from './messages.ts';
-import { CLOSED_UNANSWERED, type SwimRequest } from '../swim/messages.ts';
+import { CLOSED_WITHOUT_RESPONSE, type SwimRequest } from '../swim/messages.ts';
 import { decodeNameClaim, encodeNameClaim, NAME_CLAIM_BYTES_MAX } from '../../wire/serf/name-claim.ts';
 
 /** A claim to this node's name that was received through gossip. */
@@ -150,19 +150,19 @@ export class NameClaimExchange {
   }
 
   /** Returns the response to another process's name claim, or undefined if the message is not a name claim. */
-  answer(bytes: Uint8Array, now: MonotonicMs): Uint8Array | undefined {
+  respond(bytes: Uint8Array, now: MonotonicMs): Uint8Array | undefined {
     const message = decodeNameClaim(bytes);
     if (message?.kind !== 'nameClaim') return undefined;
     const { claim, to } = message;
     const claimant = this.#isRival(claim) ? this.#claimantAt(claim.address) : undefined;
     if (claimant === undefined)
-      return encodeNameClaim({ kind: 'nameClaimAnswer', claim: this.#ownClaim(), to: claim.run });
+      return encodeNameClaim({ kind: 'nameClaimResponse', claim: this.#ownClaim(), to: claim.run });
     this.#recordRun(claimant, claim.run);
     claimant.hasOurData = claim.dataId === this.#host.ownClaim().dataId;
     const ours = this.#claimSentTo(claimant);
     // Ignore a claim that is addressed to an earlier run of this node when deciding the conflict.
     if (to === '' || to === this.#ownRun()) this.#judge(claimant, claim, now);
-    return encodeNameClaim({ kind: 'nameClaimAnswer', claim: ours, to: claim.run });
+    return encodeNameClaim({ kind: 'nameClaimResponse', claim: ours, to: claim.run });
   }
 
   /** Runs at the end of every turn, so that a loss is reported only after the last responses have been sent. */
@@ -255,18 +255,18 @@ export class NameClaimExchange {
       bytes: encodeNameClaim({ kind: 'nameClaim', claim: this.#claimSentTo(claimant), to: claimant.run ?? '' }),
       deadline: now + CONNECT_TIMEOUT_MS,
       isPatient: true,
-      answerBytesMax: NAME_CLAIM_BYTES_MAX,
+      responseBytesMax: NAME_CLAIM_BYTES_MAX,
       client: {
-        onAnswer: (bytes, at) => this.#onAnswer(claimant, bytes, at),
+        onResponse: (bytes, at) => this.#onResponse(claimant, bytes, at),
         onFailed: (reason, at) => this.#onFailed(claimant, reason, at),
       },
     });
   }
 
-  #onAnswer(claimant: Claimant, bytes: Uint8Array, now: MonotonicMs): void {
+  #onResponse(claimant: Claimant, bytes: Uint8Array, now: MonotonicMs): void {
     if (claimant.state !== 'asking') return;
     const message = decodeNameClaim(bytes);
-    if (message?.kind !== 'nameClaimAnswer') return this.#onFailed(claimant, CLOSED_UNANSWERED, now);
+    if (message?.kind !== 'nameClaimResponse') return this.#onFailed(claimant, CLOSED_WITHOUT_RESPONSE, now);
     const { claim } = message;
     // The address belongs to a different node, or to this process.
     if (!this.#isRival(claim)) return this.#onGone(claimant);
@@ -277,7 +277,7 @@ export class NameClaimExchange {
 
   #onFailed(claimant: Claimant, reason: string, now: MonotonicMs): void {
     if (claimant.state !== 'asking') return;
-    if (reason !== CLOSED_UNANSWERED) return this.#onGone(claimant);
+    if (reason !== CLOSED_WITHOUT_RESPONSE) return this.#onGone(claimant);
     claimant.state = 'mute';
     this.#deadlines.set(claimant.key, now + MUTE_MS);
     if (claimant.respondsToOurName) this.#onOlder(claimant, now);

@@ -67,7 +67,7 @@ interface OpenQuery {
   readonly lamportTime: number;
   readonly id: number;
   readonly listener: QueryListener;
-  readonly answersMax: number;
+  readonly responsesMax: number;
   readonly acks: Set<string>;
   readonly responses: Set<string>;
 }
@@ -125,9 +125,9 @@ export class PendingQueries {
     }
     const key = this.#nextKey;
     this.#nextKey += 1;
-    const answersMax = this.#memberRecords.withStatus('alive').length + LATECOMERS;
+    const responsesMax = this.#memberRecords.withStatus('alive').length + LATECOMERS;
     const { id } = query;
-    this.#open.set(key, { lamportTime, id, listener, answersMax, acks: new Set(), responses: new Set() });
+    this.#open.set(key, { lamportTime, id, listener, responsesMax, acks: new Set(), responses: new Set() });
     this.#keys.set(`${lamportTime} ${id}`, key);
     this.#deadlines.set(key, now + timeoutMs);
     return { kind: 'opened', key, query, bytes };
@@ -147,7 +147,7 @@ export class PendingQueries {
     if (open === undefined) return false;
     const isAck = (response.flags & QUERY_FLAG_ACK) !== 0;
     const responders = isAck ? open.acks : open.responses;
-    if (responders.has(response.from) || responders.size >= open.answersMax) return false;
+    if (responders.has(response.from) || responders.size >= open.responsesMax) return false;
     responders.add(response.from);
     if (isAck) open.listener.onAck(response.from);
     else open.listener.onResponse(response.from, response.payload ?? EMPTY_BYTES);
@@ -176,9 +176,9 @@ export class PendingQueries {
   check(): void {
     assert(this.#open.size === this.#keys.size, 'every open query must be in the index used to match responses');
     assert(this.#open.size <= OPEN_QUERIES_MAX, 'the number of open queries must not exceed its limit');
-    for (const { acks, responses, answersMax } of this.#open.values())
+    for (const { acks, responses, responsesMax } of this.#open.values())
       assert(
-        acks.size <= answersMax && responses.size <= answersMax,
+        acks.size <= responsesMax && responses.size <= responsesMax,
         'the number of responses must not exceed its limit',
       );
   }

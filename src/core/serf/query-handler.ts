@@ -41,7 +41,7 @@ export interface QueryHandlerOptions {
   readonly memberRecords: MemberRecords;
   readonly random: Random;
   /** Delivers this node's response to its own query. */
-  readonly answerSelf: (response: QueryResponse) => void;
+  readonly respondToSelf: (response: QueryResponse) => void;
   /**
    * Returns true if the process at that address claims a member's name. Such a process may start a vote on the name,
    * even though it is not a member itself.
@@ -55,11 +55,11 @@ export interface QueryHandlerOptions {
 }
 
 /** The maximum number of queries that await the application's response. Beyond this, the oldest is dropped. */
-const UNANSWERED_MAX = 1_024;
+const PENDING_MAX = 1_024;
 /** The name prefix of Serf's internal queries, which are never delivered to applications. */
 export const INTERNAL_PREFIX = '_serf_';
 
-interface Unanswered {
+interface Pending {
   readonly query: Query;
   readonly deadline: MonotonicMs;
 }
@@ -75,11 +75,11 @@ export class QueryHandler {
   readonly #keys: KeyQueryHandler;
   readonly #sendLater: SendDirect;
   readonly #recent: RecentRing<number>;
-  readonly #answerSelf: QueryHandlerOptions['answerSelf'];
+  readonly #respondToSelf: QueryHandlerOptions['respondToSelf'];
   readonly #isClaimant: QueryHandlerOptions['isClaimant'];
   readonly #deliver: QueryHandlerOptions['deliver'];
   /** The unanswered queries, keyed by token, oldest first. */
-  readonly #unanswered: Map<number, Unanswered> = new Map();
+  readonly #pending: Map<number, Pending> = new Map();
   #nextToken = 1;
 
   constructor({
@@ -88,11 +88,11 @@ export class QueryHandler {
     random,
     keys,
     sendLater,
-    answerSelf,
+    respondToSelf,
     isClaimant,
     deliver,
   }: QueryHandlerOptions) {
-    this.#answerSelf = answerSelf;
+    this.#respondToSelf = respondToSelf;
     this.#isClaimant = isClaimant;
     this.#deliver = deliver;
     this.#config = config;
@@ -110,7 +110,7 @@ export class QueryHandler {
     const result = this.#recent.remember(query.lamportTime, this.clock.time, query.id);
     if (result !== 'new') return result;
     const self = this.#memberRecords.get(this.#config.swim.name);
-    if (self !== undefined && matchesFilters(query.filters ?? [], self)) this.#answer(query, now, send);
+    if (self !== undefined && matchesFilters(query.filters ?? [], self)) this.#reply(query, now, send);
     return result;
   }
 
@@ -132,7 +132,7 @@ export class QueryHandler {
     // Serf agents may choose the sender of the query itself as a relay.
     const response = decodeSerfMessage(relay.message);
     if (response.kind !== 'queryResponse') return false;
-    this.#answerSelf(response);
+    this.#respondToSelf(response);
     return true;
   }
 
@@ -141,27 +141,27 @@ export class QueryHandler {
    * error message on failure, and undefined otherwise.
    */
   respond(token: number, payload: Uint8Array, now: MonotonicMs, send: SendDirect): string | undefined {
-    const asked = this.#unanswered.get(token);
+    const asked = this.#pending.get(token);
     if (asked === undefined) return 'the query is unknown, was already answered, or has expired';
     if (now > asked.deadline) {
-      this.#unanswered.delete(token);
+      this.#pending.delete(token);
       return `the query's deadline passed ${formatExactDuration(Math.ceil(now - asked.deadline))} ago`;
     }
     const problem = this.#respond(asked.query, { flags: 0, payload }, send);
-    if (problem === undefined) this.#unanswered.delete(token);
+    if (problem === undefined) this.#pending.delete(token);
     return problem;
   }
 
   check(): void {
     this.#recent.check();
-    assert(this.#unanswered.size <= UNANSWERED_MAX, 'the number of unanswered queries must not exceed its limit');
+    assert(this.#pending.size <= PENDING_MAX, 'the number of unanswered queries must not exceed its limit');
   }
 
-  #answer(query: Query, now: MonotonicMs, send: SendDirect): void {
+  #reply(query: Query, now: MonotonicMs, send: SendDirect): void {
     if ((query.flags & QUERY_FLAG_ACK) !== 0) this.#respond(query, { flags: QUERY_FLAG_ACK, payload: undefined }, send);
     if (query.name.startsWith(INTERNAL_PREFIX)) {
       if (this.#keys.onQuery(query, (payload) => this.#respond(query, { flags: 0, payload }, this.#sendLater))) return;
-      const payload = this.#internalAnswer(query);
+      const payload = this.#internalResponse(query);
       if (payload !== undefined) this.#respond(query, { flags: 0, payload }, send);
     } else this.#deliverQuery(query, now);
   }
@@ -170,11 +170,11 @@ export class QueryHandler {
     const token = this.#nextToken;
     this.#nextToken += 1;
     const deadline = now + query.timeoutNs / 1e6;
-    for (const [old, { deadline: over }] of this.#unanswered) {
-      if (over >= now && this.#unanswered.size < UNANSWERED_MAX) break;
-      this.#unanswered.delete(old);
+    for (const [old, { deadline: over }] of this.#pending) {
+      if (over >= now && this.#pending.size < PENDING_MAX) break;
+      this.#pending.delete(old);
     }
-    this.#unanswered.set(token, { query, deadline });
+    this.#pending.set(token, { query, deadline });
     const { lamportTime, name, sourceNode: source } = query;
     // Copy the payload, because the event outlives the packet.
     const payload = query.payload?.slice() ?? EMPTY_BYTES;
@@ -183,7 +183,7 @@ export class QueryHandler {
 
   #respond(
     query: Query,
-    answer: { readonly flags: number; readonly payload: Uint8Array | undefined },
+    reply: { readonly flags: number; readonly payload: Uint8Array | undefined },
     send: SendDirect,
   ): string | undefined {
     const requester = this.#memberRecords.atBytes(query.address, query.port);
@@ -192,12 +192,12 @@ export class QueryHandler {
       return `the response address given by ${query.sourceNode} does not belong to any member`;
     const { lamportTime, id } = query;
     const from = this.#config.swim.name;
-    const response: QueryResponse = { kind: 'queryResponse', lamportTime, id, from, ...answer };
+    const response: QueryResponse = { kind: 'queryResponse', lamportTime, id, from, ...reply };
     const message = encodeSerfMessage(response);
     const { queryResponseBytesMax } = this.#config;
     if (message.length > queryResponseBytesMax) return `response exceeds limit of ${queryResponseBytesMax} bytes`;
     if (claimant !== undefined) send(claimant, message);
-    else if (requester !== undefined && this.#isSelf(requester)) this.#answerSelf(response);
+    else if (requester !== undefined && this.#isSelf(requester)) this.#respondToSelf(response);
     else if (requester !== undefined) {
       send(requester.address, message);
       this.#relay(query, message, requester, send);
@@ -231,7 +231,7 @@ export class QueryHandler {
   }
 
   /** Returns the response to an internal query, or undefined if it needs nothing beyond the acknowledgement. */
-  #internalAnswer(query: Query): Uint8Array | undefined {
+  #internalResponse(query: Query): Uint8Array | undefined {
     switch (query.name) {
       case '_serf_conflict':
         return this.#voteOnName(query.payload);

@@ -69,7 +69,7 @@ type SwimCall =
   | { readonly kind: 'leave' };
 
 export class Serf implements Machine<SerfInput, SerfEffect> {
-  readonly awaitsAnswerOf: Swim['awaitsAnswerOf'] = (peer) => this.#swim.awaitsAnswerOf(peer);
+  readonly awaitsResponseFrom: Swim['awaitsResponseFrom'] = (peer) => this.#swim.awaitsResponseFrom(peer);
   readonly #config: SerfConfig;
   readonly #random: Random;
   readonly #hasFoundCluster: () => boolean;
@@ -130,7 +130,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       random,
       keys: this.#keys,
       sendLater: send,
-      answerSelf: (response) => this.#ownQueries.onResponse(response),
+      respondToSelf: (response) => this.#ownQueries.onResponse(response),
       isClaimant: (name, address) => this.#conflicts.isClaimant(name, address),
       deliver: (event) => this.#notify(event),
     });
@@ -417,8 +417,8 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
         const isUsed = this.#messageHandler.onMessage(bytes, now, send);
         if (!isUsed) this.#notify({ kind: 'dropped', reason: 'serf message', from });
       },
-      answerRequest: (bytes, _from, now) =>
-        this.#tags.answer(bytes, now) ?? this.#conflicts.exchange.answer(bytes, now),
+      respondToRequest: (bytes, _from, now) =>
+        this.#tags.respond(bytes, now) ?? this.#conflicts.exchange.respond(bytes, now),
       localState: () => this.#messageHandler.localState(),
       mergeRemoteState: (bytes, isJoin, now) => {
         const isUsed = this.#messageHandler.onRemoteState(bytes, isJoin ? this.#oldEventsOfJoins() : 'deliver', now);

@@ -72,7 +72,7 @@ const WARN_FROM_ATTEMPTS = 4;
 /** The minimum interval between warnings, across all members. */
 const BETWEEN_WARNINGS_MS = 30_000;
 /** The overhead of the message headers and encryption around a set. */
-const ANSWER_OVERHEAD_BYTES = 2_048;
+const RESPONSE_OVERHEAD_BYTES = 2_048;
 
 export const TAG_LIMIT_REACHED = "the limit on the total size of all members' tags has been reached";
 
@@ -165,10 +165,10 @@ export class TagFetcher {
     this.#host.request(this.#choose(sources, want.attempts), {
       bytes: encodeTagSetMessage({ kind: 'tagSetRequest', node: want.node, digest: digest.text }),
       deadline: now + this.#host.timeoutMs,
-      answerBytesMax: digest.size + ANSWER_OVERHEAD_BYTES,
+      responseBytesMax: digest.size + RESPONSE_OVERHEAD_BYTES,
       client: {
-        onAnswer: (bytes, at) => {
-          if (end()) this.#onAnswer(want, digest, bytes, at);
+        onResponse: (bytes, at) => {
+          if (end()) this.#onResponse(want, digest, bytes, at);
         },
         onFailed: (reason, at) => {
           if (end()) this.#onFailed(want, reason, at);
@@ -186,15 +186,15 @@ export class TagFetcher {
     return other ?? owner;
   }
 
-  #onAnswer(want: WantedSet, digest: TagDigest, bytes: Uint8Array, now: MonotonicMs): void {
-    const answer = decodeTagSetMessage(bytes);
-    if (answer?.kind !== 'tagSetAnswer' || answer.digest !== digest.text) {
+  #onResponse(want: WantedSet, digest: TagDigest, bytes: Uint8Array, now: MonotonicMs): void {
+    const response = decodeTagSetMessage(bytes);
+    if (response?.kind !== 'tagSetAnswer' || response.digest !== digest.text) {
       this.refused += 1;
       return this.#onFailed(want, 'the response does not match the request', now);
     }
-    if (answer.set === undefined)
+    if (response.set === undefined)
       return this.#onFailed(want, 'the contacted node does not have the requested tags', now);
-    const refusal = this.#host.accept(want.node, digest, want.carried, answer.set);
+    const refusal = this.#host.accept(want.node, digest, want.carried, response.set);
     if (refusal === undefined) {
       this.fetched += 1;
       this.forget(want.node);

@@ -45,7 +45,7 @@ interface HeldSet {
 }
 
 /** Requests beyond this rate get an empty response, and the requester can try another member. */
-const ANSWERS_PER_SECOND = 200;
+const RESPONSES_PER_SECOND = 200;
 
 const NO_TAGS: ReadonlyMap<string, string> = new Map();
 
@@ -57,9 +57,9 @@ export class TagStore {
   #heldBytes = 0;
   #own: ReadonlyMap<string, string> = NO_TAGS;
   #ownDigest: TagDigest | undefined;
-  #answers = 0;
-  #answersSince: MonotonicMs = Number.NEGATIVE_INFINITY;
-  #answered = 0;
+  #responses = 0;
+  #responsesSince: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #responded = 0;
 
   constructor(host: TagStoreHost) {
     this.#host = host;
@@ -77,7 +77,7 @@ export class TagStore {
   get stats(): Readonly<TagStats> {
     const { fetched, failed, refused } = this.#fetcher;
     const { size: sets } = this.#held;
-    return { sets, setBytes: this.#heldBytes, fetched, failed, refused, answered: this.#answered };
+    return { sets, setBytes: this.#heldBytes, fetched, failed, refused, answered: this.#responded };
   }
 
   /** Sets this node's tags, and returns the part that gossip carries. The tags must have passed {@link checkTags}. */
@@ -143,11 +143,11 @@ export class TagStore {
   }
 
   /** Returns the response to a tag set request, or undefined if the message is not such a request. */
-  answer(bytes: Uint8Array, now: MonotonicMs): Uint8Array | undefined {
+  respond(bytes: Uint8Array, now: MonotonicMs): Uint8Array | undefined {
     const message = decodeTagSetMessage(bytes);
     if (message?.kind !== 'tagSetRequest') return undefined;
-    const tags = this.#mayAnswer(now) ? this.#find(message) : undefined;
-    if (tags !== undefined) this.#answered += 1;
+    const tags = this.#mayRespond(now) ? this.#find(message) : undefined;
+    if (tags !== undefined) this.#responded += 1;
     const set = tags === undefined ? undefined : encodeTags(tags);
     return encodeTagSetMessage({ kind: 'tagSetAnswer', digest: message.digest, set });
   }
@@ -181,13 +181,13 @@ export class TagStore {
     return held?.digest.text === digest ? held.tags : undefined;
   }
 
-  #mayAnswer(now: MonotonicMs): boolean {
-    if (now - this.#answersSince >= 1_000) {
-      this.#answersSince = now;
-      this.#answers = 0;
+  #mayRespond(now: MonotonicMs): boolean {
+    if (now - this.#responsesSince >= 1_000) {
+      this.#responsesSince = now;
+      this.#responses = 0;
     }
-    this.#answers += 1;
-    return this.#answers <= ANSWERS_PER_SECOND;
+    this.#responses += 1;
+    return this.#responses <= RESPONSES_PER_SECOND;
   }
 
   #mayHold(node: string, size: number): boolean {

@@ -76,7 +76,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 /** After a map that does not take the shards of a slow release, the next one is awaited for this many ack timeouts. */
 const HOLD_ACK_TIMEOUTS = 2;
 
-export class OwnShards {
+export class ServedShards {
   readonly #self: OwnerPair;
   readonly #rules: OwnershipRules;
   readonly #config: ShardingConfig;

@@ -44,7 +44,7 @@ import { HolderLease } from './leases/lease.ts';
 import { type MapChange, MapState } from './map-state.ts';
 import type { LeaseMessage, ShardingEffect, ShardingEvent, ShardingInput, WrittenShardCommand } from './messages.ts';
 import { Participation } from './participation.ts';
-import { OwnShards } from './served-shards.ts';
+import { ServedShards } from './served-shards.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from './rules.ts';
 import { changedSettings, type SettingsProblem } from './settings-change.ts';
 import type { Sliced } from './placement/slices.ts';
@@ -90,7 +90,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   readonly #rules: OwnershipRules;
   readonly #maps: MapState = new MapState();
   readonly #lease: HolderLease;
-  #shards: OwnShards;
+  #shards: ServedShards;
   readonly #stats: ShardingStats;
   readonly #leader: LeaderRole;
   readonly #participation: Participation = new Participation();
@@ -127,7 +127,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#rules = rules;
     this.#now = now;
     this.#lease = new HolderLease(this.#config, this.#self, random, rules);
-    this.#shards = new OwnShards(this.#self, rules, this.#config);
+    this.#shards = new ServedShards(this.#self, rules, this.#config);
     this.#stats = emptyStats();
     const { wallOffsetMs } = self;
     this.#leader = new LeaderRole({
@@ -222,7 +222,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   get hasHandedOver(): boolean {
     if (this.#wantsShards()) return false;
     if (this.#leader.ready !== undefined) return this.hasNoCandidates || !this.isOwner;
-    return !this.isOwner && this.#lease.answeredSeq > this.#participation.wantedSeq;
+    return !this.isOwner && this.#lease.respondedSeq > this.#participation.wantedSeq;
   }
 
   /** Whether no node is eligible for shards and no map is pending. It can be true only on the leader. */
@@ -251,8 +251,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    * The time of the leader's last response, or -Infinity if there has been none. A non-voter switches to another voter
    * if the leader has not responded for too long (O-16).
    */
-  get answeredAt(): number {
-    return this.#lease.answeredAt;
+  get respondedAt(): number {
+    return this.#lease.respondedAt;
   }
 
   /** How long a node may take to release shards under the current timing. */
@@ -580,7 +580,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'grant':
         if (message.node !== this.#self.node) return;
         this.#lease.onGrant(message, now, effects);
-        this.#strain.onAnswered();
+        this.#strain.onResponded();
         return;
       case 'refusal':
         if (message.node !== this.#self.node || message.boot !== this.#self.boot) return;
@@ -611,7 +611,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       notify(effects, { kind: 'leaseLost', isReplaced: true });
     }
     this.#participation.wantedSeq = this.#lease.lastSeq;
-    this.#shards = new OwnShards(this.#self, this.#rules, this.#config);
+    this.#shards = new ServedShards(this.#self, this.#rules, this.#config);
     this.#shards.follow({ active: this.#maps.active, pending: this.#maps.pending }, now, effects);
     this.#leader.current?.grants.setWantsShards(this.#wantsShards());
     this.#leader.current?.grants.onOwnNewBoot({ node, boot }, isReleased, now);

@@ -27,7 +27,7 @@ export interface AddressConflict {
   readonly name: string;
   /** The address of the member with that name. */
   readonly holder: Endpoint;
-  onAnswer(): void;
+  onResponse(): void;
   onSilence(): void;
 }
 
@@ -44,7 +44,7 @@ export class AddressConflicts {
   readonly #bySequence: Map<number, RunningCheck> = new Map();
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
   /** The time of each member's last response, keyed by name. */
-  readonly #answeredAt: Map<string, MonotonicMs> = new Map();
+  readonly #respondedAt: Map<string, MonotonicMs> = new Map();
 
   constructor(context: SwimContext, outbox: Outbox) {
     this.#context = context;
@@ -61,8 +61,8 @@ export class AddressConflicts {
       if (sameEndpoint(running.check.holder, check.holder)) running.check = check;
       return;
     }
-    const answeredAt = this.#answeredAt.get(check.name) ?? Number.NEGATIVE_INFINITY;
-    if (this.#running.size >= CHECKS_MAX || this.#context.now - answeredAt < TRUSTED_MS) return;
+    const respondedAt = this.#respondedAt.get(check.name) ?? Number.NEGATIVE_INFINITY;
+    if (this.#running.size >= CHECKS_MAX || this.#context.now - respondedAt < TRUSTED_MS) return;
     const fresh: RunningCheck = { check, sequence: 0, pings: 0 };
     this.#running.set(check.name, fresh);
     this.#ping(fresh);
@@ -77,11 +77,11 @@ export class AddressConflicts {
     const running = this.#bySequence.get(sequence);
     if (running === undefined) return false;
     this.#end(running);
-    this.#answeredAt.delete(running.check.name);
-    this.#answeredAt.set(running.check.name, this.#context.now);
-    const oldest = this.#answeredAt.keys().next();
-    if (this.#answeredAt.size > CHECKS_MAX && !oldest.done) this.#answeredAt.delete(oldest.value);
-    running.check.onAnswer();
+    this.#respondedAt.delete(running.check.name);
+    this.#respondedAt.set(running.check.name, this.#context.now);
+    const oldest = this.#respondedAt.keys().next();
+    if (this.#respondedAt.size > CHECKS_MAX && !oldest.done) this.#respondedAt.delete(oldest.value);
+    running.check.onResponse();
     return true;
   }
 

@@ -406,10 +406,10 @@ export class MemberUpdates {
     const { name, endpoint: holder } = row;
     if (this.#context.isSelf(name)) {
       const emitter = (kind: 'nameTaken' | 'nameFree') => (): void => this.#context.emit({ kind, theirs });
-      this.#checks.begin({ name, holder: theirs, onAnswer: emitter('nameTaken'), onSilence: emitter('nameFree') });
+      this.#checks.begin({ name, holder: theirs, onResponse: emitter('nameTaken'), onSilence: emitter('nameFree') });
       return;
     }
-    const onAnswer = (): void => this.#context.emit({ kind: 'nameShared', held: toSwimMember(row), theirs });
+    const onResponse = (): void => this.#context.emit({ kind: 'nameShared', held: toSwimMember(row), theirs });
     const onSilence = (): void => {
       const held = this.#context.table.get(name);
       // The row may have changed in the meantime.
@@ -417,7 +417,7 @@ export class MemberUpdates {
       if (held !== row || !isPresent(row.state) || hasMoved) return;
       if (this.#context.delegate.mayReplaceSilent(toSwimMember(row), claim)) this.#takeOver(row, claim);
     };
-    this.#checks.begin({ name, holder, onAnswer, onSilence });
+    this.#checks.begin({ name, holder, onResponse, onSilence });
   }
 
   #takeOver(row: Row, claim: SwimClaim): void {

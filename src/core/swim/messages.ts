@@ -158,7 +158,7 @@ export interface SwimClaim {
  * The error for a request whose stream the peer accepted but closed without responding, which means that it does not
  * support this kind of request.
  */
-export const CLOSED_UNANSWERED = 'connection closed without a response';
+export const CLOSED_WITHOUT_RESPONSE = 'connection closed without a response';
 
 /** A request to one member on a dedicated stream. Both the request and its response are user messages. */
 export interface SwimRequest {
@@ -168,13 +168,13 @@ export interface SwimRequest {
   /** If true, the deadline applies only to connecting, after which the peer has the TCP timeout to respond. */
   readonly isPatient?: boolean;
   /** The maximum size of the response on the wire, after compression and encryption. */
-  readonly answerBytesMax: number;
+  readonly responseBytesMax: number;
   /**
    * Exactly one of the two callbacks is called. `bytes` may share memory with the stream, so it must be copied if it is
    * retained.
    */
   readonly client: {
-    onAnswer(bytes: Uint8Array, now: MonotonicMs): void;
+    onResponse(bytes: Uint8Array, now: MonotonicMs): void;
     onFailed(reason: string, now: MonotonicMs): void;
   };
 }
@@ -191,7 +191,7 @@ export interface SwimDelegate {
    * Returns the response, without a type byte, to a user message that arrived on a stream. Returns undefined if the
    * message is not a request, in which case `onUserMessage` is called.
    */
-  answerRequest(bytes: Uint8Array, from: Endpoint, now: MonotonicMs): Uint8Array | undefined;
+  respondToRequest(bytes: Uint8Array, from: Endpoint, now: MonotonicMs): Uint8Array | undefined;
   /** Returns the opaque state for a push/pull, which may be empty. `join` is true if a join started the exchange. */
   localState(join: boolean): Uint8Array;
   /**

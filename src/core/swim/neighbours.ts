@@ -47,7 +47,7 @@ export class Neighbours {
     this.#context = context;
     this.#streams = streams;
     this.#refusals = refusals;
-    refusals.onAnswered = () => {
+    refusals.onResponded = () => {
       this.#changesAtLastChoice = -1;
     };
   }

@@ -50,7 +50,7 @@ interface Probe {
   until: MonotonicMs;
   nacksExpected: number;
   nacksReceived: number;
-  answeredByTcp: boolean;
+  respondedByTcp: boolean;
   /** The time at which the prober next checks for a pause of this process. */
   watchAt: MonotonicMs;
   /**
@@ -167,7 +167,7 @@ export class Prober {
       until,
       nacksExpected: 0,
       nacksReceived: 0,
-      answeredByTcp: false,
+      respondedByTcp: false,
       watchAt: now + PAUSE_CHECK_MS,
       wasPaused: false,
     };
@@ -206,7 +206,7 @@ export class Prober {
     if (!config.tcpPing || (row.versions[1] ?? 0) < TCP_PING_VERSION) return;
     const client: StreamClient = {
       onMessage: (message) => {
-        if (message.kind === 'ack' && message.sequence === ping.sequence) probe.answeredByTcp = true;
+        if (message.kind === 'ack' && message.sequence === ping.sequence) probe.respondedByTcp = true;
       },
       // A failure before the timeout means that the host responded, possibly by refusing the connection. The probe
       // still ends at its own deadline.
@@ -229,7 +229,7 @@ export class Prober {
   }
 
   #judge(probe: Probe): void {
-    if (probe.answeredByTcp) {
+    if (probe.respondedByTcp) {
       this.missed.onResponse(probe.row, 'tcp');
       this.#succeed();
       this.#context.emit({ kind: 'datagramsBlocked', member: toSwimMember(probe.row) });

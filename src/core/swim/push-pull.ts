@@ -20,7 +20,7 @@ import type { SwimClaim } from './messages.ts';
 import type { Neighbours } from './neighbours.ts';
 import type { Outbox } from './outbox.ts';
 import { replyAddress } from './ping-responder.ts';
-import type { HeldStream, StreamAnswer, Streams } from './streams.ts';
+import type { HeldStream, StreamResponse, Streams } from './streams.ts';
 
 /** The maximum number of concurrent exchanges per join. Further addresses are queued. */
 const JOIN_PARALLEL_MAX = 8;
@@ -86,7 +86,7 @@ export class PushPulls {
   }
 
   /** Handles the server side of a stream. */
-  onRequest(message: StreamMessage, from: Endpoint, id: StreamId): StreamAnswer | HeldStream | undefined {
+  onRequest(message: StreamMessage, from: Endpoint, id: StreamId): StreamResponse | HeldStream | undefined {
     switch (message.kind) {
       case 'pushPull':
         // Encode the local state before merging, because the peer already knows its own state.
@@ -105,8 +105,8 @@ export class PushPulls {
         };
       }
       case 'user': {
-        const answer = this.#context.delegate.answerRequest(message.bytes, from, this.#context.now);
-        if (answer !== undefined) return { bytes: encodeStreamUser(answer), after: () => undefined };
+        const response = this.#context.delegate.respondToRequest(message.bytes, from, this.#context.now);
+        if (response !== undefined) return { bytes: encodeStreamUser(response), after: () => undefined };
         this.#context.delegate.onUserMessage(message.bytes, from, this.#context.now, this.#context.effects);
         return undefined;
       }

@@ -75,7 +75,7 @@ export class Refusals {
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
 
   /** Called when a member that was being checked has responded. */
-  onAnswered: () => void = () => undefined;
+  onResponded: () => void = () => undefined;
 
   constructor(context: SwimContext, parts: RefusalsDependencies) {
     this.#context = context;
@@ -108,7 +108,7 @@ export class Refusals {
     const found = this.#bySequence.get(sequence);
     if (found === undefined) return false;
     this.#end(found);
-    this.onAnswered();
+    this.onResponded();
     return true;
   }
 

@@ -14,7 +14,7 @@ import { encodeErr } from '../../wire/memberlist/messages.ts';
 import { compressIfShorter } from '../../wire/memberlist/packet.ts';
 import type { StreamMessage, StreamProgress } from '../../wire/memberlist/stream.ts';
 import type { SwimContext } from './context.ts';
-import { CLOSED_UNANSWERED } from './messages.ts';
+import { CLOSED_WITHOUT_RESPONSE } from './messages.ts';
 
 /** Receives the result of a stream that this node opened. Exactly one of the methods is called. */
 export interface StreamClient {
@@ -29,7 +29,7 @@ export interface StreamServer {
    * Returns the response, or undefined if there is none. `after` runs once the response has been sent. A held stream
    * stays open without a response.
    */
-  onRequest(message: StreamMessage, from: Endpoint, id: StreamId): StreamAnswer | HeldStream | undefined;
+  onRequest(message: StreamMessage, from: Endpoint, id: StreamId): StreamResponse | HeldStream | undefined;
 }
 
 /** A stream that is held open, without any traffic, until one side closes it. */
@@ -38,7 +38,7 @@ export interface HeldStream {
   onClosed(): void;
 }
 
-export interface StreamAnswer {
+export interface StreamResponse {
   readonly bytes: Uint8Array;
   readonly after: () => void;
 }
@@ -54,7 +54,7 @@ interface OpenOptions {
 }
 
 /** After these errors, the stream is closed without sending an error message (serf-wire.md 7.2). */
-const UNANSWERED: ReadonlySet<DecodeReason> = new Set(['unknownType', 'labelled', 'unlabelled', 'badLabel']);
+const PENDING: ReadonlySet<DecodeReason> = new Set(['unknownType', 'labelled', 'unlabelled', 'badLabel']);
 
 /** The messages for errors that operators can fix. All other errors use the same message that is sent to the peer. */
 const REASONS: Readonly<Partial<Record<DecodeReason, string>>> = {
@@ -180,7 +180,7 @@ export class Streams {
     if (stream === undefined) return;
     this.#forget(stream);
     if (stream.held !== undefined) stream.held.onClosed();
-    else if (stream.request !== undefined) stream.request.client.onFailed(error ?? CLOSED_UNANSWERED);
+    else if (stream.request !== undefined) stream.request.client.onFailed(error ?? CLOSED_WITHOUT_RESPONSE);
     else if (!stream.decoder.isEmpty) this.#context.drop('streamCutOff', stream.peer);
   }
 
@@ -203,7 +203,7 @@ export class Streams {
    * Returns true if the process at `peer` has accepted a stream from this node but has not responded yet, which means
    * that it is alive but busy.
    */
-  awaitsAnswerOf(peer: Endpoint): boolean {
+  awaitsResponseFrom(peer: Endpoint): boolean {
     for (const stream of this.#streams.values())
       if (stream.request !== undefined && stream.isOpen && !stream.held && sameEndpoint(stream.peer, peer)) return true;
     return false;
@@ -242,15 +242,15 @@ export class Streams {
       stream.request.client.onMessage(message);
       return;
     }
-    const answer = this.#server?.onRequest(message, stream.peer, stream.id);
-    if (answer !== undefined && 'onClosed' in answer) {
-      stream.held = answer;
+    const response = this.#server?.onRequest(message, stream.peer, stream.id);
+    if (response !== undefined && 'onClosed' in response) {
+      stream.held = response;
       this.#keep(stream);
       return;
     }
-    if (answer !== undefined) this.#write(stream.id, this.#wrap(answer.bytes, 'accepted'));
+    if (response !== undefined) this.#write(stream.id, this.#wrap(response.bytes, 'accepted'));
     this.#close(stream);
-    answer?.after();
+    response?.after();
   }
 
   #keep({ id }: Stream): void {
@@ -260,7 +260,7 @@ export class Streams {
 
   #fail(stream: Stream, failure: DecodeFailure): void {
     this.#context.drop(failure.reason, stream.peer);
-    if (stream.request === undefined && !UNANSWERED.has(failure.reason)) {
+    if (stream.request === undefined && !PENDING.has(failure.reason)) {
       this.#write(stream.id, this.#wrap(encodeErr({ kind: 'err', error: failure.detail }), 'accepted'));
     }
     this.#close(stream);

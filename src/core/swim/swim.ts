@@ -177,32 +177,32 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   }
 
   /**
-   * Sends a request to a member on a dedicated stream, which the peer handles in `answerRequest`. The layer above may
+   * Sends a request to a member on a dedicated stream, which the peer handles in `respondToRequest`. The layer above may
    * call this from inside hooks. `client` is called exactly once, in a later turn.
    */
   request(
     to: Endpoint,
-    { bytes, deadline, isPatient = false, answerBytesMax, client }: SwimRequest,
+    { bytes, deadline, isPatient = false, responseBytesMax, client }: SwimRequest,
     effects: SwimEffect[],
   ): void {
     const { effects: outer } = this.#context;
     this.#context.effects = effects;
     const onFailed = (reason: string): void => client.onFailed(reason, this.#context.now);
     const onMessage = (message: StreamMessage): void => {
-      if (message.kind === 'user') client.onAnswer(message.bytes, this.#context.now);
+      if (message.kind === 'user') client.onResponse(message.bytes, this.#context.now);
       else
         onFailed(
           message.kind === 'err' ? `the peer refused: ${message.error}` : 'the peer sent an unexpected response',
         );
     };
-    const options = { client: { onMessage, onFailed }, deadline, isPatient, bytesMax: answerBytesMax };
+    const options = { client: { onMessage, onFailed }, deadline, isPatient, bytesMax: responseBytesMax };
     this.#streams.open(to, encodeStreamUser(bytes), options);
     this.#context.effects = outer;
   }
 
   /** Returns true if the process at `peer` has accepted a stream from this node but has not responded yet. */
-  awaitsAnswerOf(peer: Endpoint): boolean {
-    return this.#streams.awaitsAnswerOf(peer);
+  awaitsResponseFrom(peer: Endpoint): boolean {
+    return this.#streams.awaitsResponseFrom(peer);
   }
 
   /** See {@link MemberUpdates.refuteAbove}. */

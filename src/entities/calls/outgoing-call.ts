@@ -137,7 +137,7 @@ export class OutgoingCall {
 
   /** Forgets the attempt in flight, because the entity has moved. */
   cancelAttempt(): void {
-    this.#onUnanswered();
+    this.#onNoResponse();
     this.#dropAttempt(this.mayBeSent ? 'retrying' : 'gone');
     if (!this.mayBeSent) this.#end();
   }
@@ -148,7 +148,7 @@ export class OutgoingCall {
     this.#settle({ error: reason });
     if (!this.#isMethod || (this.#attempt === undefined && !this.#hasStarted)) return this.#end();
     this.#setTimer(this.#limit - this.#runtime.timers.now(), () => {
-      this.#onUnanswered();
+      this.#onNoResponse();
       this.#fail(this.#explain('FUNK_TIMED_OUT', 'timed out'));
     });
     this.#attempt?.cancel('withdrawn');
@@ -203,7 +203,7 @@ export class OutgoingCall {
     if (kind === 'started') this.#hasStarted = this.#hasNestedCalls = true;
     else if (kind === 'postponed') this.#hasStarted = this.#hasEffects;
     if (isSaved === true || this.#hasEffects || (kind === 'started' && this.#isSettled)) this.#markParent();
-    if (kind === 'lost') this.#onUnanswered();
+    if (kind === 'lost') this.#onNoResponse();
     else if (kind === 'result' || kind === 'error' || kind === 'postponed') this.#mayHaveStarted = false;
     if (kind === 'started') return;
     // The method has run without harm. A long poll can outlast any number of owners.
@@ -255,7 +255,7 @@ export class OutgoingCall {
     this.#spec.onIdFree();
   }
 
-  #onUnanswered(): void {
+  #onNoResponse(): void {
     this.#hasLostAttempt ||= this.sentUnder !== undefined;
     // The next owner can only tell what its own run has done.
     this.#hasEffects ||= this.#hasStarted;

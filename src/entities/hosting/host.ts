@@ -53,7 +53,7 @@ export class Host {
     const { request } = job;
     const { kind } = request;
     const { admission, placement, classes } = this.#runtime;
-    const reply = (answer: Reply): void => job.reply(answer);
+    const reply = (response: Reply): void => job.reply(response);
     job.mailbox = this.#busy.get(request.entity)?.mailbox;
     if (isLimited && kind !== 'call' && kind !== 'describe') return reply(FORBIDDEN);
     if (this.#isClosed) return reply(MOVED);

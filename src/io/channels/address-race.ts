@@ -151,7 +151,7 @@ export class AddressRace {
     } catch (error) {
       const reason = lifetime.signal.aborted ? 'the connection was closed or timed out' : statusOf(error).details;
       this.#failure = reason.startsWith(NOT_CONNECTED) ? reason : `${NOT_CONNECTED}. Last error: ${reason}`;
-      this.wasTurnedAway ||= !lifetime.signal.aborted && handshake.isUnanswered;
+      this.wasTurnedAway ||= !lifetime.signal.aborted && handshake.awaitsResponse;
       home?.onFailed(labelOf({ at, address }), reason);
       lifetime.abort();
       this.#pending.delete(address);

@@ -29,7 +29,7 @@ export class Handshake {
   }
 
   /** Whether the server has accepted the connection, but sent nothing on it. */
-  get isUnanswered(): boolean {
+  get awaitsResponse(): boolean {
     return this.#socket?.bytesRead === 0;
   }
 

@@ -1,6 +1,6 @@
 /** Adapts the etcd backend's messages, which have string keys and numeric lease IDs, to the etcd client's types. */
 import type {
-  EtcdAnswer,
+  EtcdResponse,
   EtcdEvent,
   EtcdGuard,
   EtcdKeyValue,
@@ -34,15 +34,15 @@ function toCompare(guard: EtcdGuard): StoreCompare {
   return { key, relation: 'equal', target: 'createRevision', operand: guard.createRevision };
 }
 
-export function rangeAnswer({ header, kvs, more }: RangeResponse): EtcdAnswer {
+export function rangeResponse({ header, kvs, more }: RangeResponse): EtcdResponse {
   return { kind: 'range', kvs: kvs.map(toBackendKeyValue), more, ...parseHeader(header) };
 }
 
-export function txnAnswer({ header, succeeded }: TxnResponse): EtcdAnswer {
+export function txnResponse({ header, succeeded }: TxnResponse): EtcdResponse {
   return { kind: 'txn', succeeded, ...parseHeader(header) };
 }
 
-export function leaseAnswer({ TTL }: { readonly TTL: number }): EtcdAnswer {
+export function leaseResponse({ TTL }: { readonly TTL: number }): EtcdResponse {
   return { kind: 'lease', ttlSeconds: TTL };
 }
 

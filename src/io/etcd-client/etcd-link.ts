@@ -5,15 +5,15 @@
 import * as grpc from '@grpc/grpc-js';
 import { AdaptiveTimeout } from '../../base/adaptive-timeout.ts';
 import { assert, unreachable } from '../../base/assert.ts';
-import type { EtcdAnswer, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '../../core/etcd-backend/messages.ts';
+import type { EtcdResponse, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '../../core/etcd-backend/messages.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import {
   encodeKeyRange,
-  leaseAnswer,
-  rangeAnswer,
+  leaseResponse,
+  rangeResponse,
   toBackendEvent,
   toTransaction,
-  txnAnswer,
+  txnResponse,
 } from './backend-messages.ts';
 import { type EtcdCertificateFiles, EtcdCertificates } from './etcd-certificates.ts';
 import { type EtcdMember, EtcdMembers, type HedgeTimeouts } from './etcd-members.ts';
@@ -43,7 +43,7 @@ export interface EtcdLinkOptions extends EtcdCertificateFiles {
   readonly endpoints: readonly string[];
 }
 
-type Failure = Extract<EtcdAnswer, { kind: 'failed' }>;
+type Failure = Extract<EtcdResponse, { kind: 'failed' }>;
 
 interface Watch {
   readonly range: KeyRange;
@@ -94,8 +94,8 @@ export class EtcdLink {
     if (this.#isClosed) return;
     switch (effect.kind) {
       case 'requestEtcd':
-        this.#ask(effect.request, (answer) => {
-          if (!this.#isClosed) this.#post({ kind: 'etcdAnswer', id: effect.id, answer });
+        this.#ask(effect.request, (response) => {
+          if (!this.#isClosed) this.#post({ kind: 'etcdResponse', id: effect.id, response });
         });
         return;
       case 'watchEtcd':
@@ -120,28 +120,30 @@ export class EtcdLink {
     this.#certificates?.[Symbol.dispose]();
   }
 
-  #ask(etcdRequest: EtcdRequest, onAnswer: (answer: EtcdAnswer) => void): void {
+  #ask(etcdRequest: EtcdRequest, onResponse: (response: EtcdResponse) => void): void {
     const { url, roundTripMs } = this.#members.current;
     const timeouts = timeoutsFor(etcdRequest);
     const isLarge = isLargeWrite(etcdRequest);
     const limitMs = isLarge ? this.#largeWrites.msFor(url) : timeouts.limitMs;
     const startedAt = performance.now();
-    this.#members.ask<EtcdAnswer>(
+    this.#members.ask<EtcdResponse>(
       { ...timeouts, limitMs: limitMs + Math.ceil(ROUND_TRIPS * roundTripMs) },
       (member, deadline, onEnd) => this.#askMember(member, etcdRequest, deadline, onEnd),
-      (answer) => {
+      (response) => {
         const elapsedMs = performance.now() - startedAt;
-        if (isLarge && answer.kind !== 'failed') this.#largeWrites.onCompleted(url, elapsedMs);
+        if (isLarge && response.kind !== 'failed') this.#largeWrites.onCompleted(url, elapsedMs);
         else if (isLarge && elapsedMs >= limitMs) this.#largeWrites.onExpired(url);
         const { conflict } = this.#members.home;
-        if (answer.kind === 'failed' && conflict !== undefined)
-          return onAnswer({ kind: 'failed', reason: `${conflict}: check --etcd-endpoints`, isRefused: true });
+        if (response.kind === 'failed' && conflict !== undefined)
+          return onResponse({ kind: 'failed', reason: `${conflict}: check --etcd-endpoints`, isRefused: true });
         // An earlier attempt has already granted the lease, but its response was lost.
-        if (etcdRequest.kind === 'grant' && answer.kind === 'failed' && LEASE_EXISTS.test(answer.reason))
-          this.#ask({ kind: 'keepAlive', lease: etcdRequest.lease }, onAnswer);
+        if (etcdRequest.kind === 'grant' && response.kind === 'failed' && LEASE_EXISTS.test(response.reason))
+          this.#ask({ kind: 'keepAlive', lease: etcdRequest.lease }, onResponse);
         else
-          onAnswer(
-            answer.kind === 'failed' ? this.#explainPermissionError(answer, describeRequest(etcdRequest)) : answer,
+          onResponse(
+            response.kind === 'failed'
+              ? this.#explainPermissionError(response, describeRequest(etcdRequest))
+              : response,
           );
       },
     );
@@ -151,18 +153,18 @@ export class EtcdLink {
     member: EtcdMember,
     etcdRequest: EtcdRequest,
     deadline: number,
-    onEnd: (answer: EtcdAnswer) => void,
+    onEnd: (response: EtcdResponse) => void,
   ): void {
     const brief = { member, client: member.brief };
     const bulk = { member, client: member.bulk };
     switch (etcdRequest.kind) {
       case 'grant': {
         const request = { TTL: etcdRequest.ttlSeconds, ID: String(etcdRequest.lease) };
-        this.#call(brief, deadline, RPC.leaseGrant, request, leaseAnswer, onEnd);
+        this.#call(brief, deadline, RPC.leaseGrant, request, leaseResponse, onEnd);
         return;
       }
       case 'keepAlive':
-        this.#call(brief, deadline, RPC.leaseKeepAlive, { ID: String(etcdRequest.lease) }, leaseAnswer, onEnd);
+        this.#call(brief, deadline, RPC.leaseKeepAlive, { ID: String(etcdRequest.lease) }, leaseResponse, onEnd);
         return;
       case 'revoke':
         this.#call(
@@ -175,13 +177,13 @@ export class EtcdLink {
         );
         return;
       case 'txn':
-        this.#call(bulk, deadline, RPC.txn, txnRequest(toTransaction(etcdRequest)), txnAnswer, onEnd);
+        this.#call(bulk, deadline, RPC.txn, txnRequest(toTransaction(etcdRequest)), txnResponse, onEnd);
         return;
       case 'range': {
         const { range, limit, revision, isPage } = etcdRequest;
         // Omit the sort option. etcd returns keys in order anyway, and the option would make it sort the whole range.
         const request = { ...encodeKeyRange(range), limit, revision: revision ?? 0 };
-        this.#call(isPage === true ? bulk : brief, deadline, RPC.range, request, rangeAnswer, onEnd);
+        this.#call(isPage === true ? bulk : brief, deadline, RPC.range, request, rangeResponse, onEnd);
         return;
       }
       default:
@@ -202,8 +204,8 @@ export class EtcdLink {
     deadline: number,
     path: Path,
     request: RequestFor<Path>,
-    read: (response: ResponseFor<Path>) => EtcdAnswer,
-    onEnd: (answer: EtcdAnswer) => void,
+    read: (response: ResponseFor<Path>) => EtcdResponse,
+    onEnd: (response: EtcdResponse) => void,
   ): void {
     const call = callEtcd(client, path, request, { deadline }, (received) => {
       this.#calls.delete(call);
@@ -242,10 +244,10 @@ export class EtcdLink {
    */
   #onWatchBroken(watch: number, one: Watch): void {
     const wasStable = performance.now() - one.openedAt >= STABLE_WATCH_MS;
-    this.#ask({ kind: 'range', range: one.range, limit: 1 }, (answer) => {
+    this.#ask({ kind: 'range', range: one.range, limit: 1 }, (response) => {
       // The watch may have been restarted or canceled in the meantime.
       if (this.#watches.get(watch) !== one || this.#isClosed) return;
-      if (answer.kind === 'range' && wasStable) this.#watch(watch, one.range, one.nextRevision);
+      if (response.kind === 'range' && wasStable) this.#watch(watch, one.range, one.nextRevision);
       else this.#endWatch(watch, false);
     });
   }

@@ -43,7 +43,7 @@ export class EtcdMember {
   /** The reason why the member is not being used, or undefined while it is responding. */
   failure: string | undefined;
   /** The time of the oldest unanswered request, or Infinity if there is none. */
-  unansweredSince: number = Number.POSITIVE_INFINITY;
+  awaitedSince: number = Number.POSITIVE_INFINITY;
   readonly #target: EtcdTarget;
   #credentials: grpc.ChannelCredentials;
   #connections: Partial<Record<'brief' | 'bulk' | 'urgent' | 'upload' | 'direct', EtcdConnection>> = {};
@@ -137,10 +137,10 @@ export interface HedgeTimeouts {
 }
 
 /** Sends the request to one member. The attempt must complete by the deadline. */
-export type AskMember<Answer extends { readonly kind: string }> = (
+export type AskMember<Result extends { readonly kind: string }> = (
   member: EtcdMember,
   deadline: number,
-  onEnd: (answer: Answer | EtcdFailure) => void,
+  onEnd: (response: Result | EtcdFailure) => void,
 ) => void;
 
 /** One of the URLs that the client was given. */
@@ -219,10 +219,10 @@ export class EtcdMembers {
    * Tries the members in turn until one responds, moving on when a member fails or is slow. A request may therefore be
    * executed twice, and must be idempotent. `shortcut` is tried first, but does not become the current member.
    */
-  ask<Answer extends { readonly kind: string }>(
+  ask<Result extends { readonly kind: string }>(
     { hedgeMs, limitMs, mayHedge }: HedgeTimeouts,
-    askMember: AskMember<Answer>,
-    onAnswer: (answer: Answer | EtcdFailure) => void,
+    askMember: AskMember<Result>,
+    onResponse: (response: Result | EtcdFailure) => void,
     shortcut?: EtcdMember,
   ): void {
     const first = shortcut ?? this.#first();
@@ -231,25 +231,25 @@ export class EtcdMembers {
     const asked = new Set<EtcdMember>();
     let isOver = false;
     let hedge: NodeJS.Timeout | undefined;
-    const finish = (answer: Answer | EtcdFailure): void => {
+    const finish = (response: Result | EtcdFailure): void => {
       isOver = true;
       clearTimeout(hedge);
-      onAnswer(answer);
+      onResponse(response);
     };
-    const onEnd = (member: EtcdMember, answer: Answer | EtcdFailure): void => {
-      if (Date.now() < deadline) member.unansweredSince = Number.POSITIVE_INFINITY;
-      if (!isFailure(answer) || answer.isRefused) {
+    const onEnd = (member: EtcdMember, response: Result | EtcdFailure): void => {
+      if (Date.now() < deadline) member.awaitedSince = Number.POSITIVE_INFINITY;
+      if (!isFailure(response) || response.isRefused) {
         this.#onResponded(member);
         if (isOver) return;
         for (const [other, reason] of failures) this.#onFailed(other, reason);
         if (member !== shortcut) this.#prefer(member);
-        finish(answer);
+        finish(response);
         return;
       }
       void this.#lookUpNames();
       // If no member responds, none is marked as failed, because etcd may be electing a leader.
-      if (isOver) return this.#onFailed(member, answer.reason);
-      failures.set(member, answer.reason);
+      if (isOver) return this.#onFailed(member, response.reason);
+      failures.set(member, response.reason);
       askNext();
     };
     const next = (): EtcdMember | undefined =>
@@ -273,16 +273,16 @@ export class EtcdMembers {
       }
       asked.add(member);
       const now = performance.now();
-      const silentMs = Math.max(0, now - member.unansweredSince);
-      member.unansweredSince = Math.min(member.unansweredSince, now);
+      const silentMs = Math.max(0, now - member.awaitedSince);
+      member.awaitedSince = Math.min(member.awaitedSince, now);
       if (this.#hasNames || asked.size < this.all.length)
         hedge = setTimeout(onSlow, Math.max(0, hedgeMs - silentMs)).unref();
       const { bytesRead } = member;
       try {
-        askMember(member, deadline, (answer) => {
-          const wasSilent = bytesRead > 0 && isFailure(answer) && member.bytesRead === bytesRead;
+        askMember(member, deadline, (response) => {
+          const wasSilent = bytesRead > 0 && isFailure(response) && member.bytesRead === bytesRead;
           if (wasSilent && performance.now() - now >= RECONNECT_AFTER_MS + member.roundTripMs) this.#onSilent(member);
-          onEnd(member, answer);
+          onEnd(member, response);
         });
       } catch (error) {
         // Later attempts start from a timer or a callback, where no caller could catch the error.
@@ -394,8 +394,8 @@ export class EtcdMembers {
   }
 }
 
-function isFailure(answer: { readonly kind: string }): answer is EtcdFailure {
-  return answer.kind === 'failed';
+function isFailure(response: { readonly kind: string }): response is EtcdFailure {
+  return response.kind === 'failed';
 }
 
 function shuffled<T>(items: readonly T[]): T[] {

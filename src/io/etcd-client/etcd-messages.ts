@@ -88,8 +88,8 @@ function toCompare(compare: StoreCompare): MessageInit<Compare> {
   }
 }
 
-export function toKvResult(answer: ResponseOp): KvResult {
-  const { responseRange, responsePut, responseDeleteRange, responseTxn } = answer;
+export function toKvResult(response: ResponseOp): KvResult {
+  const { responseRange, responsePut, responseDeleteRange, responseTxn } = response;
   if (responseRange) {
     const { kvs, more, count } = responseRange;
     return { kind: 'range', kvs: kvs.map(toKeyValue), more, count };

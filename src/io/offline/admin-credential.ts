@@ -5,7 +5,7 @@
 import { checkCall, text } from '../../base/arguments.ts';
 import { issueCertificate, newKeyPair } from '../tls/authority.ts';
 import type { Credential } from '../tls/credential-file.ts';
-import { IdentityFolder } from '../tls/identity-folder.ts';
+import { IdentityDirectory } from '../tls/identity-directory.ts';
 import { StorageError } from '../storage/disk-errors.ts';
 import { SystemClock } from '../system-clock.ts';
 import { inspectDirectory, NothingToRecoverError } from './offline-recovery.ts';
@@ -20,13 +20,13 @@ const ROOT = 'root';
  *
  * Throws {@link NothingToRecoverError}, or the underlying error if a file cannot be read.
  */
-export function adminCredential(folder: string): Credential {
-  checkCall({ folder: text }, folder);
-  const identity = new IdentityFolder(folder);
+export function adminCredential(directory: string): Credential {
+  checkCall({ directory: text }, directory);
+  const identity = new IdentityDirectory(directory);
   const kept = identity.read();
   if (kept === undefined)
     throw new NothingToRecoverError(
-      `${identity.path} does not exist: ${folder} is not the data directory of a node in a secured cluster`,
+      `${identity.path} does not exist: ${directory} is not the data directory of a node in a secured cluster`,
     );
   const { authority, material } = kept;
   if (authority === undefined)
@@ -36,7 +36,7 @@ export function adminCredential(folder: string): Credential {
   const { privateKey, publicKey } = newKeyPair();
   const named = { kind: 'user', domain: kept.identity.domain, user: ROOT } as const;
   return {
-    clusterName: clusterNameIn(folder) ?? kept.identity.domain,
+    clusterName: clusterNameIn(directory) ?? kept.identity.domain,
     user: ROOT,
     domain: kept.identity.domain,
     endpoints: [],
@@ -47,9 +47,9 @@ export function adminCredential(folder: string): Credential {
 }
 
 /** Returns undefined if the log cannot be read, because the credential can be issued without the cluster name. */
-function clusterNameIn(folder: string): string | undefined {
+function clusterNameIn(directory: string): string | undefined {
   try {
-    return inspectDirectory(folder).founding?.clusterName;
+    return inspectDirectory(directory).founding?.clusterName;
   } catch (error) {
     if (error instanceof StorageError || error instanceof NothingToRecoverError) return undefined;
     throw error;

@@ -17,7 +17,7 @@ import {
   KeyLayout,
 } from '../../core/etcd-backend/etcd-backend.ts';
 import type {
-  EtcdAnswer,
+  EtcdResponse,
   EtcdGuard,
   EtcdKeyValue,
   EtcdPut,
@@ -166,23 +166,23 @@ function only(key: string): KeyRange {
 /** Sends requests to etcd one at a time. */
 class EtcdCalls implements Disposable {
   readonly #link: EtcdLink;
-  readonly #waiting: ((answer: EtcdAnswer) => void)[];
+  readonly #waiting: ((response: EtcdResponse) => void)[];
 
   static async open(options: EtcdLinkOptions): Promise<EtcdCalls> {
     // The module is loaded lazily because the other offline tools do not need gRPC.
     const { EtcdLink } = await import('../etcd-client/etcd-link.ts');
-    const waiting: ((answer: EtcdAnswer) => void)[] = [];
+    const waiting: ((response: EtcdResponse) => void)[] = [];
     const link = await EtcdLink.open(
       options,
       (input) => {
-        if (input.kind === 'etcdAnswer') waiting.shift()?.(input.answer);
+        if (input.kind === 'etcdResponse') waiting.shift()?.(input.response);
       },
       QUIET,
     );
     return new EtcdCalls(link, waiting);
   }
 
-  private constructor(link: EtcdLink, waiting: ((answer: EtcdAnswer) => void)[]) {
+  private constructor(link: EtcdLink, waiting: ((response: EtcdResponse) => void)[]) {
     this.#link = link;
     this.#waiting = waiting;
   }
@@ -194,26 +194,26 @@ class EtcdCalls implements Disposable {
     for (;;) {
       const last = kvs.at(-1);
       const range = { from: last === undefined ? from : `${last.key}\0`, to };
-      const answer = await this.#call({ kind: 'range', range, limit: KEYS_PER_PAGE, isPage: true, ...at });
-      if (answer.kind !== 'range') throw failure('read from', answer, 'Nothing was changed');
-      kvs.push(...answer.kvs);
-      if (!answer.more) return kvs;
-      at = { revision: at.revision ?? answer.revision };
+      const response = await this.#call({ kind: 'range', range, limit: KEYS_PER_PAGE, isPage: true, ...at });
+      if (response.kind !== 'range') throw failure('read from', response, 'Nothing was changed');
+      kvs.push(...response.kvs);
+      if (!response.more) return kvs;
+      at = { revision: at.revision ?? response.revision };
     }
   }
 
   async write(guards: readonly EtcdGuard[], puts: readonly EtcdPut[], deletes: readonly KeyRange[]): Promise<void> {
-    const answer = await this.#call({ kind: 'txn', guards, puts, deletes });
+    const response = await this.#call({ kind: 'txn', guards, puts, deletes });
     const advice = 'etcd may now hold either the old cluster or the new one: start the node with this option again';
-    if (answer.kind !== 'txn') throw failure('write to', answer, advice);
-    if (!answer.succeeded)
+    if (response.kind !== 'txn') throw failure('write to', response, advice);
+    if (!response.succeeded)
       throw new EtcdRecoveryError(
         'force-new-cluster: the cluster in etcd was modified concurrently. ' +
           'Stop all nodes, and pass the option to only one of them',
       );
   }
 
-  #call(request: EtcdRequest): Promise<EtcdAnswer> {
+  #call(request: EtcdRequest): Promise<EtcdResponse> {
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
       this.#link.perform({ kind: 'requestEtcd', id: 0, request });
@@ -225,7 +225,7 @@ class EtcdCalls implements Disposable {
   }
 }
 
-function failure(what: string, answer: EtcdAnswer, advice: string): EtcdRecoveryError {
-  const reason = answer.kind === 'failed' ? answer.reason : `unexpected response "${answer.kind}"`;
+function failure(what: string, response: EtcdResponse, advice: string): EtcdRecoveryError {
+  const reason = response.kind === 'failed' ? response.reason : `unexpected response "${response.kind}"`;
   return new EtcdRecoveryError(`force-new-cluster: cannot ${what} etcd: ${reason}. ${advice}`);
 }

@@ -94,15 +94,15 @@ export function checkFloor({ timeMs, isStated }: ChosenFloor, forced: ForcedStat
  * Returns the highest snapshot index in the data directory, including data that was set aside. A restored cluster
  * starts with a snapshot.
  */
-export function highestSnapshotIndex(folder: string): LogIndex {
-  const quarantine = join(folder, 'quarantine');
-  const folders = [folder, ...listNames(quarantine).map((name) => join(quarantine, name))];
-  const names = folders.flatMap((each) => listNames(join(each, 'snap')));
+export function highestSnapshotIndex(directory: string): LogIndex {
+  const quarantine = join(directory, 'quarantine');
+  const directories = [directory, ...listNames(quarantine).map((name) => join(quarantine, name))];
+  const names = directories.flatMap((each) => listNames(join(each, 'snap')));
   return Math.max(NO_INDEX, ...names.map((name) => parseSnapshotFileName(name)?.index ?? NO_INDEX)) as LogIndex;
 }
 
-function listNames(folder: string): string[] {
-  return existsSync(folder) ? readdirSync(folder) : [];
+function listNames(directory: string): string[] {
+  return existsSync(directory) ? readdirSync(directory) : [];
 }
 
 function isInRange(timeMs: number): boolean {

@@ -1,13 +1,13 @@
 /** Operations on the default data directories of a cluster that runs on this machine. */
 import { acquireChoosingLock } from '../storage/data-slots.ts';
 import { readCredentials, type StoredCredential } from '../tls/credential-file.ts';
-import { IdentityFolder, IdentityFolderError } from '../tls/identity-folder.ts';
+import { IdentityDirectory, IdentityFolderError } from '../tls/identity-directory.ts';
 
 /** Returns this user's credentials for the nodes' cluster. They are matched by CA, because names are not unique. */
 export function credentialsFor(dataDirs: readonly string[]): StoredCredential[] {
   const domains = dataDirs.map((path) => {
     try {
-      return new IdentityFolder(path).read()?.identity.domain;
+      return new IdentityDirectory(path).read()?.identity.domain;
     } catch (error) {
       if (error instanceof IdentityFolderError) return undefined;
       throw error;
@@ -18,7 +18,7 @@ export function credentialsFor(dataDirs: readonly string[]): StoredCredential[] 
 
 /** Returns the path of root's credential if the node has finished securing its cluster. */
 export function findRootCredential(dataDir: string): string | undefined {
-  if (new IdentityFolder(dataDir).isUnfinished) return undefined;
+  if (new IdentityDirectory(dataDir).isUnfinished) return undefined;
   return credentialsFor([dataDir]).find(({ user }) => user === 'root')?.path;
 }
 

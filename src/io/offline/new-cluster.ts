@@ -122,7 +122,7 @@ export interface NewClusterOptions {
  */
 export function initializeNewCluster(
   disk: DiskPort,
-  folder: string,
+  directory: string,
   clusterOptions: NewClusterOptions,
   aside: string | undefined,
 ): RecoveredCluster {
@@ -145,7 +145,7 @@ export function initializeNewCluster(
     configuration: { ...EMPTY_CONFIGURATION, voters: members, ...joint },
     configurationIndex: base.index,
   };
-  installFreshData(disk, folder, { identity: { nodeId, dataId, createdAt: now }, meta, image, segmentBytes }, aside);
+  installFreshData(disk, directory, { identity: { nodeId, dataId, createdAt: now }, meta, image, segmentBytes }, aside);
   return {
     nodeId,
     clusterId: names.clusterId,
@@ -174,23 +174,23 @@ interface FreshContents {
  * the new data and moves the old data to `quarantine/<aside>`. `aside` is undefined if there is no old data. If this
  * throws `DiskFailedError`, either the directory is unchanged or the next start completes the operation.
  */
-function installFreshData(disk: DiskPort, folder: string, contents: FreshContents, aside: string | undefined): void {
-  const incoming = `${folder}/${INCOMING}`;
-  for (const path of [incoming, `${incoming}/wal`, `${incoming}/snap`]) disk.makeFolder(path);
+function installFreshData(disk: DiskPort, directory: string, contents: FreshContents, aside: string | undefined): void {
+  const incoming = `${directory}/${INCOMING}`;
+  for (const path of [incoming, `${incoming}/wal`, `${incoming}/snap`]) disk.makeDirectory(path);
   writeFileDurably(disk, incoming, 'IDENTITY', encodeIdentity(contents.identity));
   writeFileDurably(disk, incoming, 'CLUSTER', encodeClusterFile(contents.meta.clusterId));
   writeLog(disk, incoming, contents, contents.meta.lastLog.term);
-  disk.syncFolder(folder);
-  if (aside === undefined) placeData(disk, folder);
-  else replaceData(disk, folder, aside);
+  disk.syncDirectory(directory);
+  if (aside === undefined) placeData(disk, directory);
+  else replaceData(disk, directory, aside);
 }
 
-function writeLog(disk: DiskPort, folder: string, contents: FreshContents, term: Term): void {
+function writeLog(disk: DiskPort, directory: string, contents: FreshContents, term: Term): void {
   const { identity, meta, image, segmentBytes = SEGMENT_BYTES } = contents;
   const wal = new Wal(disk, {
-    walFolder: `${folder}/wal`,
-    snapFolder: `${folder}/snap`,
-    quarantineFolder: `${folder}/wal`,
+    walDirectory: `${directory}/wal`,
+    snapDirectory: `${directory}/snap`,
+    quarantineDirectory: `${directory}/wal`,
     clusterId: meta.clusterId,
     memberHash: memberHash(identity),
     segmentBytes,

@@ -13,8 +13,8 @@ import type { BackupFile } from '../../wire/raft/backup-file.ts';
 import { optionFields } from '../option-fields.ts';
 import { finishMovingAside, isMoveInProgress } from '../storage/quarantine.ts';
 import {
-  lockFolder,
-  makeFolder,
+  lockDirectory,
+  makeDirectory,
   peekDirectory,
   quarantineName,
   containsNodeData,
@@ -77,14 +77,14 @@ export interface Inspection extends RecoveredState {
 }
 
 /** Reads a data directory without modifying or locking it. Throws the same errors as starting the node would. */
-export function inspectDirectory(folder: string): Inspection {
-  checkCall({ folder: text }, folder);
-  if (isMoveInProgress(new SystemDisk(), folder)) {
-    const what = `a command was interrupted while moving the data in ${folder}`;
+export function inspectDirectory(directory: string): Inspection {
+  checkCall({ directory: text }, directory);
+  if (isMoveInProgress(new SystemDisk(), directory)) {
+    const what = `a command was interrupted while moving the data in ${directory}`;
     throw new NothingToRecoverError(`${what}: run the command again or start the node to finish the move`);
   }
-  const { identity, clusterId, log } = readDirectory(folder);
-  if (identity === undefined) throw new NothingToRecoverError(`${folder} contains no node data`);
+  const { identity, clusterId, log } = readDirectory(directory);
+  if (identity === undefined) throw new NothingToRecoverError(`${directory} contains no node data`);
   const { nodeId, dataId } = identity;
   const { hardState, commitHint, snapshot } = log;
   const snapshotIndex = snapshot?.meta.lastLog.index;
@@ -92,36 +92,36 @@ export function inspectDirectory(folder: string): Inspection {
 }
 
 /** Throws {@link NothingToRecoverError} if the directory contains no node data, whether intact or damaged. */
-export function requireNodeData(folder: string): void {
-  checkCall({ folder: text }, folder);
-  if (!containsNodeData(folder)) throw new NothingToRecoverError(`${folder} contains no node data`);
+export function requireNodeData(directory: string): void {
+  checkCall({ directory: text }, directory);
+  if (!containsNodeData(directory)) throw new NothingToRecoverError(`${directory} contains no node data`);
 }
 
 /** @deprecated Use {@link requireNodeData}. */
-export function refuseWithoutNode(folder: string): void {
-  requireNodeData(folder);
+export function refuseWithoutNode(directory: string): void {
+  requireNodeData(directory);
 }
 
 /**
  * Moves the node's data to `quarantine/`. At its next start, the node is a new member. It keeps its ID if the ID was
  * readable or is specified with `--node-id`.
  */
-export async function setAside(folder: string): Promise<SetAside> {
-  checkCall({ folder: text }, folder);
-  requireNodeData(folder);
-  return await setDirectoryAside(folder);
+export async function setAside(directory: string): Promise<SetAside> {
+  checkCall({ directory: text }, directory);
+  requireNodeData(directory);
+  return await setDirectoryAside(directory);
 }
 
 /**
  * Copies the state of a stopped node, including entries that may not have been committed. Rejects with
  * `DirectoryLockedError` if the node is running.
  */
-export async function copyDirectory(folder: string): Promise<Backup> {
-  checkCall({ folder: text }, folder);
-  requireNodeData(folder);
-  return await holdingLock(folder, () => {
-    finishMovingAside(new SystemDisk(), folder);
-    return copyOf(folder);
+export async function copyDirectory(directory: string): Promise<Backup> {
+  checkCall({ directory: text }, directory);
+  requireNodeData(directory);
+  return await holdingLock(directory, () => {
+    finishMovingAside(new SystemDisk(), directory);
+    return copyOf(directory);
   });
 }
 
@@ -163,36 +163,36 @@ export type Outcome =
  * Rejects with `TokenFloorError` if the clock is clearly wrong.
  */
 export async function forceNewCluster(
-  folder: string,
+  directory: string,
   shared?: JointRecoveryOptions,
   options: TokenFloorOptions = {},
 ): Promise<Outcome> {
   checkCall(
     {
-      folder: text,
+      directory: text,
       shared: optional(fields({ peers: listOf(text), backup: fields({}) })),
       options: optionFields({ tokenFloor: optional(VALID_DATE) }),
     },
-    folder,
+    directory,
     shared,
     options,
   );
-  return await holdingLock(folder, () => {
+  return await holdingLock(directory, () => {
     const disk = new SystemDisk();
-    if (finishMovingAside(disk, folder)) return { kind: 'finished', now: inspectDirectory(folder) };
-    const { identity } = peekDirectory(folder);
-    if (identity === undefined) throw new NothingToRecoverError(`${folder} contains no node data`);
+    if (finishMovingAside(disk, directory)) return { kind: 'finished', now: inspectDirectory(directory) };
+    const { identity } = peekDirectory(directory);
+    if (identity === undefined) throw new NothingToRecoverError(`${directory} contains no node data`);
     const { nodeId } = identity;
-    const copy = shared?.backup ?? copyOf(folder);
+    const copy = shared?.backup ?? copyOf(directory);
     const now = Date.now();
     const floor = chooseFloor({ nowMs: now, stated: options.tokenFloor, takenAtMs: copy.takenAt });
     const names = shared === undefined ? generateClusterIds(nodeId) : deriveClusterIds(shared.backup, shared.peers);
     // Reusing the same node ID and data ID would create a member that has forgotten its votes.
-    if (shared !== undefined && belongsToCluster(folder, names.clusterId))
+    if (shared !== undefined && belongsToCluster(directory, names.clusterId))
       throw new NothingToRecoverError(`node ${nodeId} already belongs to the new cluster ${names.clusterId}: start it`);
-    const earlierIndex = highestSnapshotIndex(folder);
+    const earlierIndex = highestSnapshotIndex(directory);
     const clusterOptions = { nodeId, copy, names, replacesOld: true, now, floor, earlierIndex };
-    return { kind: 'begun', ...initializeNewCluster(disk, folder, clusterOptions, quarantineName(now)) };
+    return { kind: 'begun', ...initializeNewCluster(disk, directory, clusterOptions, quarantineName(now)) };
   });
 }
 
@@ -213,13 +213,13 @@ export interface RestoreOptions extends TokenFloorOptions {
  * contains data, and with `TokenFloorError` if the clock is clearly wrong. In both cases, nothing is changed.
  */
 export async function restoreBackup(
-  folder: string,
+  directory: string,
   backup: BackupFile,
   options: RestoreOptions = {},
 ): Promise<Outcome> {
   checkCall(
     {
-      folder: text,
+      directory: text,
       backup: fields({ takenBy: text, meta: fields({}) }),
       options: optionFields({
         nodeId: optional(text),
@@ -228,30 +228,30 @@ export async function restoreBackup(
         raiseRevisions: optional(booleanValue),
       }),
     },
-    folder,
+    directory,
     backup,
     options,
   );
   const { nodeId = backup.takenBy, peers, tokenFloor, raiseRevisions = false } = options;
   const keepsRevision = isFromEtcd(backup) && !raiseRevisions;
   // Check this before creating any file in the directory, even the lock file.
-  if (!isMoveInProgress(new SystemDisk(), folder)) requireNoData(folder);
-  makeFolder(folder);
-  return await holdingLock(folder, () => {
+  if (!isMoveInProgress(new SystemDisk(), directory)) requireNoData(directory);
+  makeDirectory(directory);
+  return await holdingLock(directory, () => {
     const disk = new SystemDisk();
-    if (finishMovingAside(disk, folder)) return { kind: 'finished', now: inspectDirectory(folder) };
-    requireNoData(folder);
+    if (finishMovingAside(disk, directory)) return { kind: 'finished', now: inspectDirectory(directory) };
+    requireNoData(directory);
     const now = Date.now();
     const floor = chooseFloor({ nowMs: now, stated: tokenFloor, takenAtMs: backup.takenAt });
     const names = peers === undefined ? generateClusterIds(nodeId) : deriveClusterIds(backup, peers);
-    const earlierIndex = highestSnapshotIndex(folder);
+    const earlierIndex = highestSnapshotIndex(directory);
     const clusterOptions = { nodeId, copy: backup, names, replacesOld: false, now, floor, earlierIndex, keepsRevision };
-    return { kind: 'begun', ...initializeNewCluster(disk, folder, clusterOptions, undefined) };
+    return { kind: 'begun', ...initializeNewCluster(disk, directory, clusterOptions, undefined) };
   });
 }
 
-async function holdingLock<T>(folder: string, work: () => T): Promise<T> {
-  const lock = await lockFolder(folder);
+async function holdingLock<T>(directory: string, work: () => T): Promise<T> {
+  const lock = await lockDirectory(directory);
   try {
     return work();
   } finally {
@@ -259,17 +259,17 @@ async function holdingLock<T>(folder: string, work: () => T): Promise<T> {
   }
 }
 
-function copyOf(folder: string): Backup {
-  const { identity, clusterId, log } = readDirectory(folder);
-  if (identity === undefined) throw new NothingToRecoverError(`${folder} contains no node data`);
+function copyOf(directory: string): Backup {
+  const { identity, clusterId, log } = readDirectory(directory);
+  if (identity === undefined) throw new NothingToRecoverError(`${directory} contains no node data`);
   const copy = copyOfLog(log, clusterId);
-  if (copy === undefined) throw new NothingToRecoverError(`the node in ${folder} has never belonged to a cluster`);
+  if (copy === undefined) throw new NothingToRecoverError(`the node in ${directory} has never belonged to a cluster`);
   return { ...copy, takenBy: identity.nodeId, takenAt: Date.now() };
 }
 
-function belongsToCluster(folder: string, clusterId: ClusterId): boolean {
+function belongsToCluster(directory: string, clusterId: ClusterId): boolean {
   try {
-    return readDirectory(folder).clusterId === clusterId;
+    return readDirectory(directory).clusterId === clusterId;
   } catch (error) {
     // Damaged data can be replaced as well.
     if (error instanceof StorageError) return false;
@@ -277,14 +277,14 @@ function belongsToCluster(folder: string, clusterId: ClusterId): boolean {
   }
 }
 
-function requireNoData(folder: string): void {
+function requireNoData(directory: string): void {
   const isData = (name: string): boolean => !NO_DATA.includes(name) && !name.startsWith('LOCK.');
-  const found = existsSync(folder) ? readdirSync(folder).filter(isData) : [];
+  const found = existsSync(directory) ? readdirSync(directory).filter(isData) : [];
   // An identity file without a log means that the data was set aside.
   if (found.every((name) => name === 'IDENTITY')) return;
   const advice = 'use an empty directory, or set the data aside first (funknode recover rejoin)';
   throw new DirectoryUnusableError(
-    folder,
+    directory,
     `it contains ${found.join(', ')}, and a restore never overwrites data: ${advice}`,
   );
 }

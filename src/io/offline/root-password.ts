@@ -13,10 +13,10 @@ const PASSWORD_BYTES = 15;
  * Generates and returns a new `root` password, which takes effect when the node next starts. Throws the same errors as
  * {@link inspectDirectory}, or the system error if the file cannot be written.
  */
-export function newRootPassword(folder: string): string {
-  checkCall({ folder: text }, folder);
-  inspectDirectory(folder);
+export function newRootPassword(directory: string): string {
+  checkCall({ directory: text }, directory);
+  inspectDirectory(directory);
   const password = randomBytes(PASSWORD_BYTES).toString('base64url');
-  writeDurablySync(join(folder, ROOT_PASSWORD_FILE), password);
+  writeDurablySync(join(directory, ROOT_PASSWORD_FILE), password);
   return password;
 }

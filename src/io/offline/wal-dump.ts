@@ -36,17 +36,20 @@ export interface BatchDump {
   readonly records: readonly LogRecord[] | FormatFault;
 }
 
-export function walDump(folder: string): WalDump {
-  checkCall({ folder: text }, folder);
+export function walDump(directory: string): WalDump {
+  checkCall({ directory: text }, directory);
   const disk = new SystemDisk();
-  const files = disk.exists(`${folder}/wal`) ? disk.list(`${folder}/wal`) : [];
+  const files = disk.exists(`${directory}/wal`) ? disk.list(`${directory}/wal`) : [];
   const segments = files.filter((name) => parseSegmentFileName(name) !== undefined);
-  return { segments: segments.map((name) => dumpSegment(disk, `${folder}/wal/${name}`)), verdict: tryRecover(folder) };
+  return {
+    segments: segments.map((name) => dumpSegment(disk, `${directory}/wal/${name}`)),
+    verdict: tryRecover(directory),
+  };
 }
 
-function tryRecover(folder: string): WalDump['verdict'] {
+function tryRecover(directory: string): WalDump['verdict'] {
   try {
-    return recoverDirectory(folder);
+    return recoverDirectory(directory);
   } catch (error) {
     if (error instanceof StorageError) return error;
     throw error;

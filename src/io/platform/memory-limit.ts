@@ -25,9 +25,9 @@ export function cgroupLimit(read: (path: string) => string): number {
     const names = path.split('/').filter((name) => name !== '');
     // In a container, the root of the mount is usually the container's own cgroup, and the path does not exist.
     for (let depth = 0; depth <= names.length; depth++) {
-      const folder = [isV1 ? `${CGROUP_ROOT}/memory` : CGROUP_ROOT, ...names.slice(0, depth)].join('/');
+      const directory = [isV1 ? `${CGROUP_ROOT}/memory` : CGROUP_ROOT, ...names.slice(0, depth)].join('/');
       for (const file of isV1 ? ['memory.limit_in_bytes'] : ['memory.max', 'memory.high'])
-        limit = Math.min(limit, Number(read(`${folder}/${file}`)) || Number.POSITIVE_INFINITY);
+        limit = Math.min(limit, Number(read(`${directory}/${file}`)) || Number.POSITIVE_INFINITY);
     }
   }
   return limit;

@@ -9,18 +9,18 @@ import { join } from 'node:path';
 const MARKER = 'BORROWED';
 
 /** Marks the directory as borrowed. The caller must hold the directory's lock. */
-export function markBorrowed(folder: string): void {
-  writeFileSync(join(folder, MARKER), '', { mode: 0o600 });
+export function markBorrowed(directory: string): void {
+  writeFileSync(join(directory, MARKER), '', { mode: 0o600 });
 }
 
-export function isBorrowed(folder: string): boolean {
-  return existsSync(join(folder, MARKER));
+export function isBorrowed(directory: string): boolean {
+  return existsSync(join(directory, MARKER));
 }
 
 /** Asks the stand-in, if there is one, to release the directory. Returns false if the directory was not marked. */
-export function unmarkBorrowed(folder: string): boolean {
+export function unmarkBorrowed(directory: string): boolean {
   try {
-    unlinkSync(join(folder, MARKER));
+    unlinkSync(join(directory, MARKER));
     return true;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;

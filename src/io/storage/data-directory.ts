@@ -54,7 +54,7 @@ import { recoverWal } from './disk-log-recovery.ts';
 import { makeDirectoryDurablySync } from './durable-files.ts';
 import { randomHex } from './node-storage.ts';
 import type { NodeStorage } from './node-storage.ts';
-import { placeLog } from './log-folder.ts';
+import { placeLog } from './log-directory.ts';
 import { SystemDisk } from './system-disk.ts';
 import { isInMissingHome } from '../platform/user.ts';
 
@@ -108,12 +108,12 @@ export interface DataDirectory extends NodeStorage {
  * with `DiskFailedError` (74). On failure, nothing is left open or locked.
  */
 export async function openDataDirectory(path: string, options: DataDirectoryOptions = {}): Promise<DataDirectory> {
-  const folder = resolve(path);
+  const directory = resolve(path);
   let lock = options.lock;
   try {
-    if (lock === undefined) makeFolder(folder);
-    lock ??= await lockFolder(folder);
-    return await openLocked(folder, lock, options);
+    if (lock === undefined) makeDirectory(directory);
+    lock ??= await lockDirectory(directory);
+    return await openLocked(directory, lock, options);
   } catch (error) {
     lock?.release();
     throw error;
@@ -121,18 +121,18 @@ export async function openDataDirectory(path: string, options: DataDirectoryOpti
 }
 
 /** Locks an existing directory. If a stand-in has borrowed it, asks the stand-in to release it. */
-export async function lockFolder(folder: string): Promise<DirectoryLock> {
-  const lock = (await tryLockFolder(folder)) ?? (await reclaimFolder(folder));
-  if (lock === undefined) throw new DirectoryLockedError(folder, lockHolder(`${folder}/LOCK`));
+export async function lockDirectory(directory: string): Promise<DirectoryLock> {
+  const lock = (await tryLockDirectory(directory)) ?? (await reclaimDirectory(directory));
+  if (lock === undefined) throw new DirectoryLockedError(directory, lockHolder(`${directory}/LOCK`));
   return lock;
 }
 
 /** Tries to lock a directory. Returns undefined if it is already locked, even by a stand-in. */
-export async function tryLockFolder(folder: string): Promise<DirectoryLock | undefined> {
-  const lock = await DirectoryLock.take(`${folder}/LOCK`);
+export async function tryLockDirectory(directory: string): Promise<DirectoryLock | undefined> {
+  const lock = await DirectoryLock.take(`${directory}/LOCK`);
   try {
     // A stand-in whose process was killed leaves its marker file behind.
-    if (lock !== undefined) removeBorrowedMarker(folder);
+    if (lock !== undefined) removeBorrowedMarker(directory);
     return lock;
   } catch (error) {
     lock?.release();
@@ -140,11 +140,11 @@ export async function tryLockFolder(folder: string): Promise<DirectoryLock | und
   }
 }
 
-function removeBorrowedMarker(folder: string): void {
+function removeBorrowedMarker(directory: string): void {
   try {
-    unmarkBorrowed(folder);
+    unmarkBorrowed(directory);
   } catch (cause) {
-    throw new DirectoryUnusableError(folder, errorMessage(cause), { cause });
+    throw new DirectoryUnusableError(directory, errorMessage(cause), { cause });
   }
 }
 
@@ -152,12 +152,12 @@ function removeBorrowedMarker(folder: string): void {
  * Takes over the lock from a stand-in. Returns undefined if no stand-in holds the directory, or if it is not released
  * in time.
  */
-export async function reclaimFolder(folder: string): Promise<DirectoryLock | undefined> {
-  if (!isBorrowed(folder)) return undefined;
+export async function reclaimDirectory(directory: string): Promise<DirectoryLock | undefined> {
+  if (!isBorrowed(directory)) return undefined;
   for (const until = performance.now() + RECLAIM_MS; performance.now() < until; await delay(RECLAIM_RETRY_MS)) {
     // Remove the marker on every attempt, because another node's stand-in may take the directory first.
-    removeBorrowedMarker(folder);
-    const lock = await tryLockFolder(folder);
+    removeBorrowedMarker(directory);
+    const lock = await tryLockDirectory(directory);
     if (lock !== undefined) return lock;
   }
   return undefined;
@@ -168,12 +168,12 @@ export async function reclaimFolder(folder: string): Promise<DirectoryLock | und
  * the member has not joined a cluster or the files cannot be read.
  */
 export function readMembership(
-  folder: string,
+  directory: string,
 ): { readonly member: MemberId; readonly clusterId: ClusterId } | undefined {
   try {
     const disk = new SystemDisk();
-    const identity = readIdentity(disk, folder);
-    const clusterId = readCluster(disk, folder);
+    const identity = readIdentity(disk, directory);
+    const clusterId = readCluster(disk, directory);
     return identity && clusterId && { member: memberId(identity.nodeId, identity.dataId), clusterId };
   } catch (error) {
     if (error instanceof StorageError) return undefined;
@@ -181,12 +181,14 @@ export function readMembership(
   }
 }
 
-export function makeFolder(folder: string): void {
+export function makeDirectory(directory: string): void {
   try {
-    makeDirectoryDurablySync(folder);
+    makeDirectoryDurablySync(directory);
   } catch (cause) {
-    const advice = isInMissingHome(folder) ? '; this user has no home directory: set --data-dir or XDG_STATE_HOME' : '';
-    throw new DirectoryUnusableError(folder, `${errorMessage(cause)}${advice}`, {
+    const advice = isInMissingHome(directory)
+      ? '; this user has no home directory: set --data-dir or XDG_STATE_HOME'
+      : '';
+    throw new DirectoryUnusableError(directory, `${errorMessage(cause)}${advice}`, {
       cause,
     });
   }
@@ -204,11 +206,11 @@ export interface DirectoryPeek {
   readonly lastLog: LogId | undefined;
 }
 
-export function peekDirectory(folder: string): DirectoryPeek {
+export function peekDirectory(directory: string): DirectoryPeek {
   let identity: Identity | undefined;
   try {
-    identity = readIdentity(new SystemDisk(), folder);
-    const log = recoverDirectory(folder);
+    identity = readIdentity(new SystemDisk(), directory);
+    const log = recoverDirectory(directory);
     const mayVote = identity !== undefined && isVoter(log, memberId(identity.nodeId, identity.dataId));
     return { identity, mayVote, lastLog: lastLogOf(log) };
   } catch (error) {
@@ -225,23 +227,23 @@ export interface DirectoryContents {
 }
 
 /** Reads a directory without modifying or locking it. Throws the same errors as opening it would. */
-export function readDirectory(folder: string, disk: DiskPort = new SystemDisk()): DirectoryContents {
-  const { identity, clusterId, isUsed } = examine(disk, folder);
+export function readDirectory(directory: string, disk: DiskPort = new SystemDisk()): DirectoryContents {
+  const { identity, clusterId, isUsed } = examine(disk, directory);
   if (identity === undefined || !isUsed) return { identity, clusterId, log: EMPTY_RECOVERED_LOG };
-  const place = { walFolder: `${folder}/wal`, snapFolder: `${folder}/snap` };
+  const place = { walDirectory: `${directory}/wal`, snapDirectory: `${directory}/snap` };
   const { log } = recoverWal(disk, { ...place, clusterId, memberHash: memberHash(identity) });
-  requireClusterFile(folder, clusterId, log);
+  requireClusterFile(directory, clusterId, log);
   return { identity, clusterId, log };
 }
 
-export function recoverDirectory(folder: string): RecoveredLog {
-  return readDirectory(folder).log;
+export function recoverDirectory(directory: string): RecoveredLog {
+  return readDirectory(directory).log;
 }
 
 /** Returns true if the directory contains any node data, whether valid or damaged. */
-export function containsNodeData(folder: string): boolean {
+export function containsNodeData(directory: string): boolean {
   const disk = new SystemDisk();
-  return hasLog(disk, folder) || ['IDENTITY', 'CLUSTER'].some((name) => disk.exists(`${folder}/${name}`));
+  return hasLog(disk, directory) || ['IDENTITY', 'CLUSTER'].some((name) => disk.exists(`${directory}/${name}`));
 }
 
 export interface SetAside {
@@ -255,29 +257,34 @@ export interface SetAside {
  * Moves all data, valid or damaged, to `quarantine/`, but keeps the node ID. Rejects with `DirectoryLockedError` if the
  * node is running.
  */
-export async function setDirectoryAside(folder: string): Promise<SetAside> {
-  const lock = await lockFolder(folder);
+export async function setDirectoryAside(directory: string): Promise<SetAside> {
+  const lock = await lockDirectory(directory);
   try {
     const disk = new SystemDisk();
-    finishMovingAside(disk, folder);
-    return setDataAside(disk, folder, quarantineName(Date.now()));
+    finishMovingAside(disk, directory);
+    return setDataAside(disk, directory, quarantineName(Date.now()));
   } finally {
     lock.release();
   }
 }
 
 /** Works like `setDirectoryAside`, but does not take the lock. */
-export function setDataAside(disk: DiskPort, folder: string, name: string, options?: DataDirectoryOptions): SetAside {
-  const nodeId = tryReadNodeId(disk, folder);
-  const path = moveDataAside(disk, folder, name);
+export function setDataAside(
+  disk: DiskPort,
+  directory: string,
+  name: string,
+  options?: DataDirectoryOptions,
+): SetAside {
+  const nodeId = tryReadNodeId(disk, directory);
+  const path = moveDataAside(disk, directory, name);
   // Without a log, the member has never voted, so it can keep its node ID. It gets a new data ID.
-  if (nodeId !== undefined) writeIdentity(disk, folder, { ...options, nodeId }, undefined);
+  if (nodeId !== undefined) writeIdentity(disk, directory, { ...options, nodeId }, undefined);
   return { path, nodeId };
 }
 
-function tryReadNodeId(disk: DiskPort, folder: string): NodeId | undefined {
+function tryReadNodeId(disk: DiskPort, directory: string): NodeId | undefined {
   try {
-    return readIdentity(disk, folder)?.nodeId;
+    return readIdentity(disk, directory)?.nodeId;
   } catch (error) {
     if ([DamagedLogError, DiskFailedError, IdentityMismatchError].some((type) => error instanceof type))
       return undefined;
@@ -311,24 +318,24 @@ export interface PreparedDirectory {
 }
 
 /** Creates any missing files. Throws the same errors as `openDataDirectory`. The caller must hold the lock. */
-export function prepareDirectory(disk: DiskPort, folder: string, options: DataDirectoryOptions): PreparedDirectory {
-  finishMovingAside(disk, folder);
-  const { identity: found, clusterId, isUsed } = examine(disk, folder);
+export function prepareDirectory(disk: DiskPort, directory: string, options: DataDirectoryOptions): PreparedDirectory {
+  finishMovingAside(disk, directory);
+  const { identity: found, clusterId, isUsed } = examine(disk, directory);
   if (found !== undefined && options.nodeId !== undefined && found.nodeId !== options.nodeId) {
-    const owner = `data directory ${folder} belongs to node ${found.nodeId}`;
+    const owner = `data directory ${directory} belongs to node ${found.nodeId}`;
     throw new IdentityMismatchError(`${owner}, not to ${options.nodeId}`);
   }
   // Check this first, so that a directory whose CLUSTER file is missing is left unchanged.
-  if (isUsed && clusterId === undefined) readDirectory(folder, disk);
-  for (const name of ['wal', 'snap', 'quarantine']) disk.makeFolder(`${folder}/${name}`);
+  if (isUsed && clusterId === undefined) readDirectory(directory, disk);
+  for (const name of ['wal', 'snap', 'quarantine']) disk.makeDirectory(`${directory}/${name}`);
   // If there is an identity but no log, the log may have been lost before the node joined a cluster. A new data ID
   // makes the node a new member that has never voted.
-  const identity = found !== undefined && isUsed ? found : writeIdentity(disk, folder, options, found);
-  disk.syncFolder(folder);
-  syncParent(disk, folder);
+  const identity = found !== undefined && isUsed ? found : writeIdentity(disk, directory, options, found);
+  disk.syncDirectory(directory);
+  syncParent(disk, directory);
   const segmentBytes = Math.max(SEGMENT_BYTES_MIN, options.segmentBytes ?? SEGMENT_BYTES);
   const opening: LogOpenOptions = {
-    folder,
+    directory,
     clusterId,
     memberHash: memberHash(identity),
     segmentBytes,
@@ -342,9 +349,9 @@ export function prepareDirectory(disk: DiskPort, folder: string, options: DataDi
  * Syncs the parent directory, because the operator may have only just created the data directory. A parent that this
  * user can traverse but not read (mode 0711) cannot be synced.
  */
-function syncParent(disk: DiskPort, folder: string): void {
+function syncParent(disk: DiskPort, directory: string): void {
   try {
-    disk.syncFolder(dirname(folder));
+    disk.syncDirectory(dirname(directory));
   } catch (error) {
     // The parent of a mount point may be on a read-only file system, which has nothing to sync.
     if (!(error instanceof DiskFailedError && ['EACCES', 'EINVAL', 'EROFS'].includes(error.errno))) throw error;
@@ -354,26 +361,30 @@ function syncParent(disk: DiskPort, folder: string): void {
 /** Records the `abandoned` clusters and sets all data aside to make way for a new member. The log must be closed. */
 export function abandonData(
   disk: DiskPort,
-  folder: string,
+  directory: string,
   name: string,
   abandoned: readonly AbandonedCluster[],
 ): void {
-  if (abandoned.length > 0) writeAbandonedClusters(disk, folder, abandoned);
-  moveDataAside(disk, folder, name);
+  if (abandoned.length > 0) writeAbandonedClusters(disk, directory, abandoned);
+  moveDataAside(disk, directory, name);
 }
 
-async function openLocked(folder: string, lock: DirectoryLock, options: DataDirectoryOptions): Promise<DataDirectory> {
+async function openLocked(
+  directory: string,
+  lock: DirectoryLock,
+  options: DataDirectoryOptions,
+): Promise<DataDirectory> {
   const disk = new SystemDisk();
   if (options.walDir !== undefined) {
-    finishMovingAside(disk, folder);
-    placeLog(folder, options.walDir);
+    finishMovingAside(disk, directory);
+    placeLog(directory, options.walDir);
   }
-  const { identity, isNew, opening } = prepareDirectory(disk, folder, options);
+  const { identity, isNew, opening } = prepareDirectory(disk, directory, options);
   const log = await DiskLog.open(opening);
   const member = memberId(identity.nodeId, identity.dataId);
-  const abandonedClusters = readAbandonedClusters(disk, folder, member);
+  const abandonedClusters = readAbandonedClusters(disk, directory, member);
   return {
-    path: folder,
+    path: directory,
     nodeId: identity.nodeId,
     dataId: identity.dataId,
     memberId: member,
@@ -392,8 +403,8 @@ async function openLocked(folder: string, lock: DirectoryLock, options: DataDire
     startOver: async (nodeId = identity.nodeId, abandoned) => {
       await log.close();
       const name = quarantineName((options.now ?? Date.now)());
-      abandonData(disk, folder, name, abandoned === undefined ? [] : [...abandonedClusters, abandoned]);
-      return openLocked(folder, lock, { ...options, nodeId });
+      abandonData(disk, directory, name, abandoned === undefined ? [] : [...abandonedClusters, abandoned]);
+      return openLocked(directory, lock, { ...options, nodeId });
     },
   };
 }
@@ -401,24 +412,24 @@ async function openLocked(folder: string, lock: DirectoryLock, options: DataDire
 /** Reads the identity and checks whether there is a log. Throws if the combination is invalid. */
 function examine(
   disk: DiskPort,
-  folder: string,
+  directory: string,
 ): { readonly identity: Identity | undefined; readonly clusterId: ClusterId | undefined; readonly isUsed: boolean } {
-  const identity = readIdentity(disk, folder);
-  const clusterId = readCluster(disk, folder);
-  const isUsed = hasLog(disk, folder);
-  if (clusterId !== undefined && !isUsed) throw new DataLostError(folder);
+  const identity = readIdentity(disk, directory);
+  const clusterId = readCluster(disk, directory);
+  const isUsed = hasLog(disk, directory);
+  if (clusterId !== undefined && !isUsed) throw new DataLostError(directory);
   if (identity === undefined && (clusterId !== undefined || isUsed)) {
-    throw new DamagedLogError(`${folder}/IDENTITY`, 0, 'it is missing, although the directory contains data');
+    throw new DamagedLogError(`${directory}/IDENTITY`, 0, 'it is missing, although the directory contains data');
   }
   return { identity, clusterId, isUsed };
 }
 
 /** Throws if the log has content but there is no CLUSTER file, which means that the file was lost. */
-function requireClusterFile(folder: string, clusterId: ClusterId | undefined, log: RecoveredLog): void {
+function requireClusterFile(directory: string, clusterId: ClusterId | undefined, log: RecoveredLog): void {
   const { hardState, entries, snapshot } = log;
   const isLogEmpty = hardState.term === 0 && entries.length === 0 && snapshot === undefined;
   if (clusterId !== undefined || isLogEmpty) return;
-  throw new DamagedLogError(`${folder}/CLUSTER`, 0, 'it is missing, although the log belongs to a cluster member');
+  throw new DamagedLogError(`${directory}/CLUSTER`, 0, 'it is missing, although the log belongs to a cluster member');
 }
 
 /** Returns the name of the subdirectory of `quarantine/` for data that is set aside at time `now`. */
@@ -428,7 +439,7 @@ export function quarantineName(now: number): string {
 
 function writeIdentity(
   disk: DiskPort,
-  folder: string,
+  directory: string,
   options: DataDirectoryOptions,
   found: Identity | undefined,
 ): Identity {
@@ -438,31 +449,35 @@ function writeIdentity(
     dataId: randomHex(draw) as DataId,
     createdAt: (options.now ?? Date.now)(),
   };
-  writeFileDurably(disk, folder, 'IDENTITY', encodeIdentity(identity));
+  writeFileDurably(disk, directory, 'IDENTITY', encodeIdentity(identity));
   return identity;
 }
 
-function readIdentity(disk: DiskPort, folder: string): Identity | undefined {
-  return readSmallFile(disk, `${folder}/IDENTITY`, decodeIdentity);
+function readIdentity(disk: DiskPort, directory: string): Identity | undefined {
+  return readSmallFile(disk, `${directory}/IDENTITY`, decodeIdentity);
 }
 
-function readCluster(disk: DiskPort, folder: string): ClusterId | undefined {
-  return readSmallFile(disk, `${folder}/CLUSTER`, decodeClusterFile);
+function readCluster(disk: DiskPort, directory: string): ClusterId | undefined {
+  return readSmallFile(disk, `${directory}/CLUSTER`, decodeClusterFile);
 }
 
 /**
  * Reads the abandoned clusters. Records that refer to the current member are discarded, because they mean that a crash
  * occurred after the record was written but before the data was set aside.
  */
-export function readAbandonedClusters(disk: DiskPort, folder: string, self: MemberId): readonly AbandonedCluster[] {
-  const found = readSmallFile(disk, `${folder}/${DISSOLVED}`, decodeAbandonedClusters) ?? [];
+export function readAbandonedClusters(disk: DiskPort, directory: string, self: MemberId): readonly AbandonedCluster[] {
+  const found = readSmallFile(disk, `${directory}/${DISSOLVED}`, decodeAbandonedClusters) ?? [];
   const completed = found.filter(({ member }) => member !== self);
-  if (completed.length < found.length) writeAbandonedClusters(disk, folder, completed);
+  if (completed.length < found.length) writeAbandonedClusters(disk, directory, completed);
   return completed;
 }
 
-function writeAbandonedClusters(disk: DiskPort, folder: string, abandonedClusters: readonly AbandonedCluster[]): void {
-  writeFileDurably(disk, folder, DISSOLVED, encodeAbandonedClusters(abandonedClusters));
+function writeAbandonedClusters(
+  disk: DiskPort,
+  directory: string,
+  abandonedClusters: readonly AbandonedCluster[],
+): void {
+  writeFileDurably(disk, directory, DISSOLVED, encodeAbandonedClusters(abandonedClusters));
 }
 
 function readSmallFile<T>(
@@ -481,9 +496,10 @@ function readSmallFile<T>(
  * Returns whether the directory contains log segments. Snapshots are ignored because they are useless without a log,
  * which identifies the valid snapshot and holds the latest term and vote.
  */
-function hasLog(disk: DiskPort, folder: string): boolean {
+function hasLog(disk: DiskPort, directory: string): boolean {
   return (
-    disk.exists(`${folder}/wal`) && disk.list(`${folder}/wal`).some((name) => parseSegmentFileName(name) !== undefined)
+    disk.exists(`${directory}/wal`) &&
+    disk.list(`${directory}/wal`).some((name) => parseSegmentFileName(name) !== undefined)
   );
 }
 

@@ -12,13 +12,13 @@ import { type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { LogId } from '../../model/log.ts';
 import { isBorrowed } from './borrowed-directory.ts';
 import {
-  lockFolder,
-  makeFolder,
+  lockDirectory,
+  makeDirectory,
   openDataDirectory,
   peekDirectory,
   readMembership,
-  reclaimFolder,
-  tryLockFolder,
+  reclaimDirectory,
+  tryLockDirectory,
 } from './data-directory.ts';
 import type { DataDirectory, DataDirectoryOptions } from './data-directory.ts';
 import { DirectoryLock, lockHolder } from './directory-lock.ts';
@@ -57,11 +57,11 @@ export async function openDefaultDataDirectory(
 
 /** Chooses and locks a directory. If `nodeId` is given, only that node's directories and unused ones are considered. */
 export async function chooseSlot(base: string, clusterName: string, nodeId?: NodeId): Promise<SlotChoice> {
-  const folder = join(base, 'funknode', toDirectoryName(clusterName));
-  makeFolder(folder);
-  const choosing = await acquireChoosingLock(folder);
+  const directory = join(base, 'funknode', toDirectoryName(clusterName));
+  makeDirectory(directory);
+  const choosing = await acquireChoosingLock(directory);
   try {
-    return await choose(folder, nodeId);
+    return await choose(directory, nodeId);
   } finally {
     choosing.release();
   }
@@ -71,8 +71,8 @@ export async function chooseSlot(base: string, clusterName: string, nodeId?: Nod
  * Acquires the lock for choosing a directory. Keeps waiting as long as the lock changes hands, because many workers may
  * start at the same time.
  */
-export async function acquireChoosingLock(folder: string): Promise<DirectoryLock> {
-  const path = join(folder, CHOOSING_LOCK);
+export async function acquireChoosingLock(directory: string): Promise<DirectoryLock> {
+  const path = join(directory, CHOOSING_LOCK);
   let holder = '';
   let heldSince = performance.now();
   for (let retries = 0; ; retries++) {
@@ -82,23 +82,23 @@ export async function acquireChoosingLock(folder: string): Promise<DirectoryLock
     if (current !== holder) [holder, heldSince] = [current, performance.now()];
     if (performance.now() - heldSince >= CHOOSING_SECONDS_MAX * 1_000)
       throw new DirectoryUnusableError(
-        folder,
+        directory,
         `another node has held the directory selection lock for ${formatExactDuration(CHOOSING_SECONDS_MAX * 1_000)}`,
       );
     await delay(backoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX));
   }
 }
 
-async function choose(folder: string, nodeId: NodeId | undefined): Promise<SlotChoice> {
-  const slots = existingSlots(folder);
+async function choose(directory: string, nodeId: NodeId | undefined): Promise<SlotChoice> {
+  const slots = existingSlots(directory);
   const held: SlotChoice[] = [];
   let chosen: SlotChoice | undefined;
   try {
     let fallback: SlotChoice | undefined;
     let furthest: LogId | undefined;
     for (const slot of slots) {
-      const path = join(folder, String(slot));
-      const lock = await tryLockFolder(path);
+      const path = join(directory, String(slot));
+      const lock = await tryLockDirectory(path);
       if (lock === undefined) continue;
       const choice = { path, lock };
       held.push(choice);
@@ -115,7 +115,7 @@ async function choose(folder: string, nodeId: NodeId | undefined): Promise<SlotC
         furthest = lastLog;
       }
     }
-    chosen ??= (await reclaimSlot(folder, slots, nodeId)) ?? fallback ?? (await freshSlot(folder, slots));
+    chosen ??= (await reclaimSlot(directory, slots, nodeId)) ?? fallback ?? (await freshSlot(directory, slots));
     return chosen;
   } finally {
     for (const { path, lock } of held) if (path !== chosen?.path) lock.release();
@@ -128,24 +128,28 @@ function isMoreUpToDate(log: LogId | undefined, than: LogId | undefined): boolea
   return log.term === than.term ? log.index > than.index : log.term > than.term;
 }
 
-async function freshSlot(folder: string, slots: readonly number[]): Promise<SlotChoice> {
+async function freshSlot(directory: string, slots: readonly number[]): Promise<SlotChoice> {
   let fresh = 1;
   while (slots.includes(fresh)) fresh += 1;
-  if (fresh > SLOTS_MAX) throw new DirectoryUnusableError(folder, `it already contains data for ${SLOTS_MAX} nodes`);
-  const path = join(folder, String(fresh));
-  makeFolder(path);
-  return { path, lock: await lockFolder(path) };
+  if (fresh > SLOTS_MAX) throw new DirectoryUnusableError(directory, `it already contains data for ${SLOTS_MAX} nodes`);
+  const path = join(directory, String(fresh));
+  makeDirectory(path);
+  return { path, lock: await lockDirectory(path) };
 }
 
 /**
  * Reclaims a voter's directory from a stand-in. A node with a given ID reclaims only its own directory, and fails
  * rather than starting as a new member.
  */
-async function reclaimSlot(folder: string, slots: readonly number[], nodeId?: NodeId): Promise<SlotChoice | undefined> {
-  const borrowed = slots.map((slot) => join(folder, String(slot))).filter(isBorrowed);
+async function reclaimSlot(
+  directory: string,
+  slots: readonly number[],
+  nodeId?: NodeId,
+): Promise<SlotChoice | undefined> {
+  const borrowed = slots.map((slot) => join(directory, String(slot))).filter(isBorrowed);
   const path = borrowed.find((one) => nodeId === undefined || belongsTo(one, nodeId));
   if (path === undefined) return undefined;
-  const lock = await (nodeId === undefined ? reclaimFolder(path) : lockFolder(path));
+  const lock = await (nodeId === undefined ? reclaimDirectory(path) : lockDirectory(path));
   return lock && { path, lock };
 }
 
@@ -154,8 +158,8 @@ function belongsTo(path: string, nodeId: NodeId): boolean {
   return member !== undefined && nodeIdOf(member) === nodeId;
 }
 
-export function existingSlots(folder: string): number[] {
-  return readdirSync(folder)
+export function existingSlots(directory: string): number[] {
+  return readdirSync(directory)
     .filter((name) => /^[1-9][0-9]{0,3}$/.test(name))
     .map(Number)
     .sort((a, b) => a - b);

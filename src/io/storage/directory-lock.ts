@@ -56,9 +56,9 @@ export function lockHolder(path: string): string {
  * Returns the PID of the process that has locked this data directory, as seen in that process's own PID namespace.
  * Returns undefined if the directory is not locked.
  */
-export async function runningProcess(folder: string): Promise<number | undefined> {
-  checkCall({ folder: text }, folder);
-  return fileLockHolder(`${folder}/LOCK`).catch((cause: unknown) => {
+export async function runningProcess(directory: string): Promise<number | undefined> {
+  checkCall({ directory: text }, directory);
+  return fileLockHolder(`${directory}/LOCK`).catch((cause: unknown) => {
     throw cause instanceof LockingUnavailableError ? toFlockUnusable(cause) : cause;
   });
 }

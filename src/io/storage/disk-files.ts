@@ -51,8 +51,8 @@ function shortWrite(file: DiskFile, wanted: number, count: number): DiskFailedEr
 }
 
 /** Writes a temporary file, syncs it, renames it, and syncs the directory. */
-export function writeFileDurably(disk: DiskPort, folder: string, name: string, bytes: Uint8Array): void {
-  const draft = `${folder}/${name}.tmp`;
+export function writeFileDurably(disk: DiskPort, directory: string, name: string, bytes: Uint8Array): void {
+  const draft = `${directory}/${name}.tmp`;
   const file = disk.create(draft);
   try {
     writeDraft(file, bytes, 0);
@@ -60,11 +60,11 @@ export function writeFileDurably(disk: DiskPort, folder: string, name: string, b
   } finally {
     file.close();
   }
-  disk.rename(draft, `${folder}/${name}`);
-  disk.syncFolder(folder);
+  disk.rename(draft, `${directory}/${name}`);
+  disk.syncDirectory(directory);
 }
 
 /** Removes temporary files left behind by a crash. */
-export function removeDrafts(disk: DiskPort, folder: string): void {
-  for (const name of disk.list(folder)) if (name.endsWith('.tmp')) disk.remove(`${folder}/${name}`);
+export function removeDrafts(disk: DiskPort, directory: string): void {
+  for (const name of disk.list(directory)) if (name.endsWith('.tmp')) disk.remove(`${directory}/${name}`);
 }

@@ -65,9 +65,9 @@ export class LogActor {
     this.#host = host;
     this.#clusterId = opening.clusterId;
     this.#wal = new Wal(disk, {
-      walFolder: `${opening.folder}/wal`,
-      snapFolder: `${opening.folder}/snap`,
-      quarantineFolder: `${opening.folder}/quarantine/${opening.quarantineName}`,
+      walDirectory: `${opening.directory}/wal`,
+      snapDirectory: `${opening.directory}/snap`,
+      quarantineDirectory: `${opening.directory}/quarantine/${opening.quarantineName}`,
       clusterId: opening.clusterId,
       memberHash: opening.memberHash,
       segmentBytes: opening.segmentBytes,
@@ -301,7 +301,7 @@ export class LogActor {
 
   #identify(id: number, clusterId: ClusterId): void {
     if (this.#clusterId === undefined) {
-      writeFileDurably(this.#disk, this.#opening.folder, 'CLUSTER', encodeClusterFile(clusterId));
+      writeFileDurably(this.#disk, this.#opening.directory, 'CLUSTER', encodeClusterFile(clusterId));
       this.#clusterId = clusterId;
       this.#wal.identify(clusterId);
     }

@@ -17,7 +17,7 @@ import type { EncodedBatch } from './disk-log-wal.ts';
 
 /** The data that the thread receives when it starts. */
 export interface LogOpenOptions {
-  readonly folder: string;
+  readonly directory: string;
   readonly clusterId: ClusterId | undefined;
   readonly memberHash: Uint8Array;
   readonly segmentBytes: number;

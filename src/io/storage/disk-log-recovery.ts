@@ -20,8 +20,8 @@ import { chooseSnapshot } from './disk-snapshots.ts';
 
 /** The log's directories, and the identity of the member that it belongs to. */
 export interface WalLocation {
-  readonly walFolder: string;
-  readonly snapFolder: string;
+  readonly walDirectory: string;
+  readonly snapDirectory: string;
   readonly clusterId: ClusterId | undefined;
   /** The first eight bytes of the SHA-256 hash of `id@data-id`. */
   readonly memberHash: Uint8Array;
@@ -102,7 +102,7 @@ function emptyWal(): RecoveredWal {
 
 function listSegments(disk: DiskPort, location: WalLocation): SegmentName[] {
   return disk
-    .list(location.walFolder)
+    .list(location.walDirectory)
     .flatMap((name) => {
       const parsed = parseSegmentFileName(name);
       return parsed === undefined ? [] : [{ name, ...parsed }];
@@ -129,7 +129,7 @@ function readSegment(
   position: 'last' | 'inner',
   allocate?: (size: number) => Uint8Array,
 ): ReadSegment {
-  const path = `${location.walFolder}/${name.name}`;
+  const path = `${location.walDirectory}/${name.name}`;
   const bytes = readOrDamage(disk, path, allocate);
   if (bytes instanceof DamagedLogError) throw bytes;
   const header = decodeSegmentHeader(bytes);
@@ -165,14 +165,14 @@ function checkNoGaps(
 ): void {
   let expected = oldestSegment;
   for (const { name, segment } of kept) {
-    const path = `${location.walFolder}/${name}`;
+    const path = `${location.walDirectory}/${name}`;
     if (segment !== expected)
       throw new DamagedLogError(path, 0, `the preceding segment ${expected} is missing or duplicated`);
     expected += 1;
   }
   // The next segment is made durable before the current one is closed, so either the next segment or its temporary file
   // always exists.
-  const draft = `${location.walFolder}/${segmentDraftName(expected)}`;
+  const draft = `${location.walDirectory}/${segmentDraftName(expected)}`;
   if (last.scan.ended && !disk.exists(draft)) {
     throw new DamagedLogError(last.path, last.scan.end, `the log continues in segment ${expected}, which is missing`);
   }

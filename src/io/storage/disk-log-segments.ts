@@ -64,7 +64,7 @@ function finishJob<T>(job: Generator<void, T>): T {
 /** Manages the active segment and the spare segment. */
 export class SegmentFiles {
   readonly #disk: DiskPort;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #segmentBytes: number;
   /** The free space in a segment after startup. */
   readonly #startBytes: number;
@@ -84,11 +84,11 @@ export class SegmentFiles {
 
   constructor(
     disk: DiskPort,
-    folder: string,
+    directory: string,
     sizes: { readonly segmentBytes: number; readonly firstSegmentBytes: number },
   ) {
     this.#disk = disk;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#segmentBytes = roundUp(sizes.segmentBytes);
     this.#startBytes = sizes.firstSegmentBytes;
   }
@@ -162,7 +162,7 @@ export class SegmentFiles {
 
   /** Returns true if the device appears to have space for `size` bytes. */
   hasFree(size: number): boolean {
-    const free = this.#disk.freeBytes(this.#folder);
+    const free = this.#disk.freeBytes(this.#directory);
     return free === undefined || free >= size * (1 + LEFT_FREE_FRACTION);
   }
 
@@ -188,7 +188,7 @@ export class SegmentFiles {
     this.#requireFreeSpace(fileSize, isGrowth);
     // A batch is waiting for the segment, so all slices run back to back.
     const draftOptions = { size: fileSize, sync: 'once' } as const;
-    this.#keepSpare(finishJob(draftSegment(this.#disk, this.#folder, this.segment + 1, draftOptions)));
+    this.#keepSpare(finishJob(draftSegment(this.#disk, this.#directory, this.segment + 1, draftOptions)));
   }
 
   /**
@@ -218,9 +218,9 @@ export class SegmentFiles {
     const name = segmentFileName(header.segment, header.firstIndex);
     writeDraft(spare.file, encodeSegmentHeader(header), 0);
     spare.file.sync();
-    this.#disk.rename(`${this.#folder}/${segmentDraftName(spare.segment)}`, `${this.#folder}/${name}`);
-    spare.file.path = `${this.#folder}/${name}`;
-    this.#disk.syncFolder(this.#folder);
+    this.#disk.rename(`${this.#directory}/${segmentDraftName(spare.segment)}`, `${this.#directory}/${name}`);
+    spare.file.path = `${this.#directory}/${name}`;
+    this.#disk.syncDirectory(this.#directory);
     this.#active?.file.close();
     this.#active = spare;
     this.#offset = SEGMENT_HEADER_BYTES;
@@ -231,7 +231,7 @@ export class SegmentFiles {
   /** Reopens a segment that was read at startup, for appending. */
   reopen(segment: ReadSegment, tornTail: SegmentHeader['tornTail']): void {
     const size = this.#reopenedBytes(segment);
-    const file = rewriteSegment(this.#disk, this.#folder, segment, { size, tornTail });
+    const file = rewriteSegment(this.#disk, this.#directory, segment, { size, tornTail });
     this.#active = { file, size, segment: segment.segment };
     this.#offset = segment.scan.end;
   }
@@ -261,7 +261,7 @@ export class SegmentFiles {
   #draftSlices(): Generator<void, SegmentDraft> {
     const size = this.#fittingBytes();
     this.#requireFreeSpace(size, true);
-    return draftSegment(this.#disk, this.#folder, this.segment + 1, { size, sync: 'slices' });
+    return draftSegment(this.#disk, this.#directory, this.segment + 1, { size, sync: 'slices' });
   }
 
   #keepSpare(spare: SegmentDraft | undefined): void {
@@ -277,7 +277,7 @@ export class SegmentFiles {
     this.#isLowOnSpace = true;
     this.#mayTry = false;
     this.#spareJob = undefined;
-    const draft = `${this.#folder}/${segmentDraftName(this.segment + 1)}`;
+    const draft = `${this.#directory}/${segmentDraftName(this.segment + 1)}`;
     if (this.#disk.exists(draft)) this.#disk.remove(draft);
   }
 
@@ -287,7 +287,7 @@ export class SegmentFiles {
    */
   #requireFreeSpace(size: number, isGrowth: boolean): void {
     if (!(isGrowth ? this.#mayGrowBy(size) : this.hasFree(size)))
-      throw new DiskFailedError('creating a segment', this.#folder, 'ENOSPC');
+      throw new DiskFailedError('creating a segment', this.#directory, 'ENOSPC');
   }
 
   #smallBytes(): number {
@@ -333,11 +333,11 @@ export class SegmentFiles {
  */
 function* draftSegment(
   disk: DiskPort,
-  folder: string,
+  directory: string,
   segment: number,
   { size, sync }: { readonly size: number; readonly sync: 'once' | 'slices' },
 ): Generator<void, SegmentDraft> {
-  const file = disk.create(`${folder}/${segmentDraftName(segment)}`);
+  const file = disk.create(`${directory}/${segmentDraftName(segment)}`);
   let isDone = false;
   try {
     for (let at = 0; at < size; at += SLICE_BYTES) {
@@ -347,7 +347,7 @@ function* draftSegment(
       yield;
     }
     file.sync();
-    disk.syncFolder(folder);
+    disk.syncDirectory(directory);
     isDone = true;
     return { segment, size, file };
   } finally {
@@ -362,11 +362,11 @@ function* draftSegment(
  */
 function rewriteSegment(
   disk: DiskPort,
-  folder: string,
+  directory: string,
   segment: ReadSegment,
   options: { readonly size: number; readonly tornTail: SegmentHeader['tornTail'] },
 ): DiskFile {
-  const draft = `${folder}/${segment.name}-rewrite.tmp`;
+  const draft = `${directory}/${segment.name}-rewrite.tmp`;
   const file = disk.create(draft);
   try {
     writeDraft(file, encodeSegmentHeader({ ...segment.header, tornTail: options.tornTail }), 0);
@@ -379,7 +379,7 @@ function rewriteSegment(
     file.sync();
     disk.rename(draft, segment.path);
     file.path = segment.path;
-    disk.syncFolder(folder);
+    disk.syncDirectory(directory);
   } catch (error) {
     file.close();
     // Remove the temporary file, or every start on a full disk would use up more space.

@@ -41,7 +41,7 @@ export interface WalSettings extends WalLocation {
    */
   readonly firstSegmentBytes: number;
   /** The directory for unreferenced files. It is created on demand. */
-  readonly quarantineFolder: string;
+  readonly quarantineDirectory: string;
 }
 
 /** An encoded batch. `runs` describes its entries. */
@@ -112,8 +112,8 @@ export class Wal {
     this.#retention = found.retention;
     this.#logIndex = found.shape;
     this.#segments = found.segments.map(({ name, segment, firstIndex }) => ({ name, segment, firstIndex }));
-    this.#files = new SegmentFiles(disk, settings.walFolder, settings);
-    this.#hasSnapshotsOnSameDevice = disk.isSameDevice(settings.walFolder, settings.snapFolder);
+    this.#files = new SegmentFiles(disk, settings.walDirectory, settings);
+    this.#hasSnapshotsOnSameDevice = disk.isSameDevice(settings.walDirectory, settings.snapDirectory);
     this.#expectSnapshot(sizeOfState(found.log));
     this.#files.count = this.#segments.length;
     const last = found.segments[found.segments.length - 1];
@@ -148,7 +148,7 @@ export class Wal {
 
   /** Returns true if there appears to be space for a snapshot. */
   hasSpaceForSnapshot(bytes: number): boolean {
-    const free = this.#disk.freeBytes(this.#settings.snapFolder);
+    const free = this.#disk.freeBytes(this.#settings.snapDirectory);
     return free === undefined || free >= bytes * SNAPSHOT_FILE_RATIO + ALIGN_BYTES;
   }
 
@@ -207,11 +207,11 @@ export class Wal {
 
   /** Performs a request, and returns the bytes that it has read. */
   snapshotPart(request: PartRequest): Uint8Array {
-    const { snapFolder } = this.#settings;
+    const { snapDirectory } = this.#settings;
     if (request.kind === 'read') {
       if (request.offset === 0) {
         this.#reading?.return();
-        this.#reading = readSnapshotParts(this.#disk, `${snapFolder}/${snapshotFileName(request.meta.lastLog)}`);
+        this.#reading = readSnapshotParts(this.#disk, `${snapDirectory}/${snapshotFileName(request.meta.lastLog)}`);
       }
       return present(this.#reading?.next().value ?? undefined, 'a snapshot must be read in order, and only once');
     }
@@ -223,7 +223,7 @@ export class Wal {
     const { draft, meta, size, offset, bytes } = request;
     if (offset === 0) {
       if (!this.hasSpaceForSnapshot(size)) this.#dropOlderSnapshot();
-      this.#drafts.set(draft, new SnapshotDraft(this.#disk, snapFolder, `${draft}.tmp`, meta, size));
+      this.#drafts.set(draft, new SnapshotDraft(this.#disk, snapDirectory, `${draft}.tmp`, meta, size));
     }
     present(this.#drafts.get(draft), 'a draft must start at offset 0').write(bytes);
     return EMPTY_BYTES;
@@ -256,7 +256,7 @@ export class Wal {
     if (bytes instanceof Uint8Array && !this.hasSpaceForSnapshot(bytes.length)) this.#dropOlderSnapshot();
     let { snapshots } = this.#retention;
     if (newest?.lastLog.index !== index) {
-      const written = yield* writeSnapshot(this.#disk, this.#settings.snapFolder, meta, bytes);
+      const written = yield* writeSnapshot(this.#disk, this.#settings.snapDirectory, meta, bytes);
       snapshots = [written, ...snapshots].slice(0, 2);
     }
     if (!this.#files.admits(ALIGN_BYTES, 'freeing')) throw this.#discardSnapshot(meta);
@@ -289,7 +289,7 @@ export class Wal {
     let reference: SnapshotReference;
     if (newest !== undefined && newest.lastLog.index === lastLog.index && newest.lastLog.term === lastLog.term)
       reference = newest;
-    else reference = yield* writeSnapshot(this.#disk, this.#settings.snapFolder, meta, bytes);
+    else reference = yield* writeSnapshot(this.#disk, this.#settings.snapDirectory, meta, bytes);
     if (!this.#files.tryPrepareSpare(0, true)) throw this.#discardSnapshot(meta);
     this.#writeRecord({ kind: 'segmentEnd' });
     const keepFrom = (lastLog.index + 1) as LogIndex;
@@ -342,7 +342,7 @@ export class Wal {
    */
   #discardSnapshot({ lastLog }: SnapshotMeta): StorageFullError {
     this.#removeUnreferenced();
-    return new StorageFullError(`${this.#settings.snapFolder}/${snapshotFileName(lastLog)}`);
+    return new StorageFullError(`${this.#settings.snapDirectory}/${snapshotFileName(lastLog)}`);
   }
 
   #applyBatch(batch: EncodedBatch): void {
@@ -423,23 +423,23 @@ export class Wal {
 
   #removeObsoleteFiles(): void {
     const { oldestSegment } = this.#retention;
-    const { walFolder } = this.#settings;
+    const { walDirectory } = this.#settings;
     const gone = this.#segments.filter(({ segment }) => segment < oldestSegment);
     this.#segments = this.#segments.filter(({ segment }) => segment >= oldestSegment);
     this.#files.count = this.#segments.length;
-    for (const { name } of gone) this.#disk.remove(`${walFolder}/${name}`);
-    if (gone.length > 0) this.#disk.syncFolder(walFolder);
+    for (const { name } of gone) this.#disk.remove(`${walDirectory}/${name}`);
+    if (gone.length > 0) this.#disk.syncDirectory(walDirectory);
     this.#removeUnreferenced();
     this.#files.recheckFreeSpace('freed');
   }
 
   #removeUnreferenced(): void {
-    const { snapFolder } = this.#settings;
+    const { snapDirectory } = this.#settings;
     const { snapshots } = this.#retention;
     const referenced = new Set(snapshots.map(({ lastLog }) => snapshotFileName(lastLog)));
-    const unwanted = listSnapshots(this.#disk, snapFolder).filter(({ name }) => !referenced.has(name));
-    for (const { name } of unwanted) this.#disk.remove(`${snapFolder}/${name}`);
-    if (unwanted.length > 0) this.#disk.syncFolder(snapFolder);
+    const unwanted = listSnapshots(this.#disk, snapDirectory).filter(({ name }) => !referenced.has(name));
+    for (const { name } of unwanted) this.#disk.remove(`${snapDirectory}/${name}`);
+    if (unwanted.length > 0) this.#disk.syncDirectory(snapDirectory);
   }
 
   /**
@@ -447,29 +447,29 @@ export class Wal {
    * last segment is closed, the temporary file for the next segment must be kept.
    */
   #removeDrafts(last: ReadSegment | undefined): void {
-    const { walFolder, snapFolder } = this.#settings;
-    removeDrafts(this.#disk, snapFolder);
-    if (last?.scan.ended !== true) removeDrafts(this.#disk, walFolder);
+    const { walDirectory, snapDirectory } = this.#settings;
+    removeDrafts(this.#disk, snapDirectory);
+    if (last?.scan.ended !== true) removeDrafts(this.#disk, walDirectory);
   }
 
   /** Cleans up after recovery by removing files left over from compactions and setting unreferenced snapshots aside. */
   #clean(found: RecoveredWal): void {
-    const { walFolder, snapFolder, quarantineFolder } = this.#settings;
-    for (const { name } of found.leftovers) this.#disk.remove(`${walFolder}/${name}`);
-    removeDrafts(this.#disk, walFolder);
+    const { walDirectory, snapDirectory, quarantineDirectory } = this.#settings;
+    for (const { name } of found.leftovers) this.#disk.remove(`${walDirectory}/${name}`);
+    removeDrafts(this.#disk, walDirectory);
     const referenced = new Set(found.retention.snapshots.map(({ lastLog }) => snapshotFileName(lastLog)));
     const oldest = found.retention.snapshots[found.retention.snapshots.length - 1]?.lastLog.index ?? NO_INDEX;
-    for (const { name, lastLog } of listSnapshots(this.#disk, snapFolder)) {
+    for (const { name, lastLog } of listSnapshots(this.#disk, snapDirectory)) {
       if (referenced.has(name)) continue;
-      if (lastLog.index < oldest) this.#disk.remove(`${snapFolder}/${name}`);
+      if (lastLog.index < oldest) this.#disk.remove(`${snapDirectory}/${name}`);
       else {
-        this.#disk.makeFolder(quarantineFolder);
-        this.#disk.rename(`${snapFolder}/${name}`, `${quarantineFolder}/${name}`);
-        this.#disk.syncFolder(quarantineFolder);
+        this.#disk.makeDirectory(quarantineDirectory);
+        this.#disk.rename(`${snapDirectory}/${name}`, `${quarantineDirectory}/${name}`);
+        this.#disk.syncDirectory(quarantineDirectory);
       }
     }
-    this.#disk.syncFolder(walFolder);
-    this.#disk.syncFolder(snapFolder);
+    this.#disk.syncDirectory(walDirectory);
+    this.#disk.syncDirectory(snapDirectory);
   }
 }
 

@@ -31,7 +31,7 @@ export class SnapshotDraft {
   /** The size of the snapshot's content. */
   readonly length: number;
   readonly #disk: DiskPort;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #path: string;
   readonly #meta: SnapshotMeta;
   readonly #encoder: SnapshotEncoder;
@@ -41,11 +41,11 @@ export class SnapshotDraft {
   #at = 0;
   #syncedAt = 0;
 
-  constructor(disk: DiskPort, folder: string, name: string, meta: SnapshotMeta, length: number) {
+  constructor(disk: DiskPort, directory: string, name: string, meta: SnapshotMeta, length: number) {
     this.length = length;
     this.#disk = disk;
-    this.#folder = folder;
-    this.#path = `${folder}/${name}`;
+    this.#directory = directory;
+    this.#path = `${directory}/${name}`;
     this.#meta = meta;
     this.#encoder = new SnapshotEncoder(meta, length);
     this.#attempt(() => {
@@ -78,8 +78,8 @@ export class SnapshotDraft {
     this.#file?.close();
     this.#file = undefined;
     const { lastLog } = this.#meta;
-    this.#disk.rename(this.#path, `${this.#folder}/${snapshotFileName(lastLog)}`);
-    this.#disk.syncFolder(this.#folder);
+    this.#disk.rename(this.#path, `${this.#directory}/${snapshotFileName(lastLog)}`);
+    this.#disk.syncDirectory(this.#directory);
     return { lastLog, sha256: this.#encoder.sha256 };
   }
 
@@ -116,12 +116,12 @@ export class SnapshotDraft {
  */
 export function* writeSnapshot(
   disk: DiskPort,
-  folder: string,
+  directory: string,
   meta: SnapshotMeta,
   bytes: Uint8Array | SnapshotDraft,
 ): Generator<void, SnapshotReference> {
   if (bytes instanceof SnapshotDraft) return bytes.finish();
-  const draft = new SnapshotDraft(disk, folder, `${snapshotFileName(meta.lastLog)}.tmp`, meta, bytes.length);
+  const draft = new SnapshotDraft(disk, directory, `${snapshotFileName(meta.lastLog)}.tmp`, meta, bytes.length);
   for (let at = 0; at < bytes.length && !draft.isFull; at += PART_BYTES) {
     if (at > 0) yield;
     draft.write(bytes.subarray(at, at + PART_BYTES));
@@ -177,13 +177,13 @@ export interface ChosenSnapshot {
  */
 export function chooseSnapshot(
   disk: DiskPort,
-  place: { readonly snapFolder: string; readonly clusterId: ClusterId | undefined; readonly readsInParts?: boolean },
+  place: { readonly snapDirectory: string; readonly clusterId: ClusterId | undefined; readonly readsInParts?: boolean },
   references: readonly SnapshotReference[],
   first: number,
 ): ChosenSnapshot | DamagedLogError | undefined {
   let firstError: DamagedLogError | undefined;
   for (const [i, reference] of references.entries()) {
-    const path = `${place.snapFolder}/${snapshotFileName(reference.lastLog)}`;
+    const path = `${place.snapDirectory}/${snapshotFileName(reference.lastLog)}`;
     const found = readSnapshot(disk, path, reference, place.readsInParts === true);
     if (found instanceof DamagedLogError) firstError ??= found;
     else if (found.meta.clusterId !== place.clusterId) {
@@ -202,8 +202,8 @@ export function chooseSnapshot(
 }
 
 /** Lists all snapshot files, whether or not they are valid. */
-export function listSnapshots(disk: DiskPort, folder: string): { readonly name: string; readonly lastLog: LogId }[] {
-  return disk.list(folder).flatMap((name) => {
+export function listSnapshots(disk: DiskPort, directory: string): { readonly name: string; readonly lastLog: LogId }[] {
+  return disk.list(directory).flatMap((name) => {
     const lastLog = parseSnapshotFileName(name);
     return lastLog === undefined ? [] : [{ name, lastLog }];
   });

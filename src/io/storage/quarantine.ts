@@ -28,41 +28,41 @@ const NOTE_FORMAT = /^(?:replace )?([0-9A-Za-z_-]{1,64})$/;
 const PLACE = 'place';
 
 /** Moves the data to `quarantine/` and returns its new location. The log must be closed. */
-export function moveDataAside(disk: DiskPort, folder: string, name: string): string {
-  writeNote(disk, folder, name);
-  finishMovingAside(disk, folder);
-  return `${folder}/quarantine/${name}`;
+export function moveDataAside(disk: DiskPort, directory: string, name: string): string {
+  writeNote(disk, directory, name);
+  finishMovingAside(disk, directory);
+  return `${directory}/quarantine/${name}`;
 }
 
 /**
  * Moves the data to `quarantine/`, and then activates the durable data in `incoming/`. After a crash, the directory has
  * either the old or the new data.
  */
-export function replaceData(disk: DiskPort, folder: string, name: string): void {
-  writeNote(disk, folder, `replace ${name}`);
-  finishMovingAside(disk, folder);
+export function replaceData(disk: DiskPort, directory: string, name: string): void {
+  writeNote(disk, directory, `replace ${name}`);
+  finishMovingAside(disk, directory);
 }
 
 /** Activates the durable data in `incoming/`, in a directory that has no other data. */
-export function placeData(disk: DiskPort, folder: string): void {
-  writeNote(disk, folder, PLACE);
-  finishMovingAside(disk, folder);
+export function placeData(disk: DiskPort, directory: string): void {
+  writeNote(disk, directory, PLACE);
+  finishMovingAside(disk, directory);
 }
 
 /** Returns true if an interrupted move must be completed before the directory is read. */
-export function isMoveInProgress(disk: DiskPort, folder: string): boolean {
-  return disk.exists(`${folder}/${NOTE}`);
+export function isMoveInProgress(disk: DiskPort, directory: string): boolean {
+  return disk.exists(`${directory}/${NOTE}`);
 }
 
 /**
  * Completes an interrupted move. It is called at every start, before anything is read. Returns true if it activated new
  * data.
  */
-export function finishMovingAside(disk: DiskPort, folder: string): boolean {
-  const note = `${folder}/${NOTE}`;
-  for (const name of DRAFTS) if (disk.exists(`${folder}/${name}`)) disk.remove(`${folder}/${name}`);
+export function finishMovingAside(disk: DiskPort, directory: string): boolean {
+  const note = `${directory}/${NOTE}`;
+  for (const name of DRAFTS) if (disk.exists(`${directory}/${name}`)) disk.remove(`${directory}/${name}`);
   if (!disk.exists(note)) {
-    discardIncoming(disk, folder);
+    discardIncoming(disk, directory);
     return false;
   }
   const text = fromUtf8(readWholeFile(disk, note)).trimEnd();
@@ -70,55 +70,55 @@ export function finishMovingAside(disk: DiskPort, folder: string): boolean {
   if (text !== PLACE) {
     const name = NOTE_FORMAT.exec(text)?.[1];
     if (name === undefined) throw new DamagedLogError(note, 0, 'it does not name a directory');
-    moveToQuarantine(disk, folder, `${folder}/quarantine/${name}`);
+    moveToQuarantine(disk, directory, `${directory}/quarantine/${name}`);
     // From here on, the directory holds the new data, which must not be moved away if this function runs again after a
     // crash.
-    if (isReplaced) writeNote(disk, folder, PLACE);
+    if (isReplaced) writeNote(disk, directory, PLACE);
   }
-  if (isReplaced) activateIncoming(disk, folder);
+  if (isReplaced) activateIncoming(disk, directory);
   disk.remove(note);
-  disk.syncFolder(folder);
+  disk.syncDirectory(directory);
   return isReplaced;
 }
 
-function moveToQuarantine(disk: DiskPort, folder: string, aside: string): void {
-  disk.makeFolder(`${folder}/quarantine`);
-  disk.makeFolder(aside);
+function moveToQuarantine(disk: DiskPort, directory: string, aside: string): void {
+  disk.makeDirectory(`${directory}/quarantine`);
+  disk.makeDirectory(aside);
   // The target's directory entry must be durable first. Otherwise, a crash could lose the directory along with the data
   // moved into it.
-  disk.syncFolder(`${folder}/quarantine`);
-  disk.syncFolder(folder);
+  disk.syncDirectory(`${directory}/quarantine`);
+  disk.syncDirectory(directory);
   for (const moved of MOVED)
-    if (disk.exists(`${folder}/${moved}`)) disk.rename(`${folder}/${moved}`, `${aside}/${moved}`);
-  disk.syncFolder(aside);
-  disk.syncFolder(folder);
+    if (disk.exists(`${directory}/${moved}`)) disk.rename(`${directory}/${moved}`, `${aside}/${moved}`);
+  disk.syncDirectory(aside);
+  disk.syncDirectory(directory);
 }
 
-function activateIncoming(disk: DiskPort, folder: string): void {
-  const incoming = `${folder}/${INCOMING}`;
+function activateIncoming(disk: DiskPort, directory: string): void {
+  const incoming = `${directory}/${INCOMING}`;
   if (!disk.exists(incoming)) return;
   for (const moved of MOVED)
-    if (disk.exists(`${incoming}/${moved}`)) disk.rename(`${incoming}/${moved}`, `${folder}/${moved}`);
-  disk.syncFolder(folder);
-  disk.syncFolder(incoming);
-  disk.removeFolder(incoming);
+    if (disk.exists(`${incoming}/${moved}`)) disk.rename(`${incoming}/${moved}`, `${directory}/${moved}`);
+  disk.syncDirectory(directory);
+  disk.syncDirectory(incoming);
+  disk.removeDirectory(incoming);
 }
 
 /** Removes prepared data that was never activated. */
-function discardIncoming(disk: DiskPort, folder: string): void {
-  const incoming = `${folder}/${INCOMING}`;
+function discardIncoming(disk: DiskPort, directory: string): void {
+  const incoming = `${directory}/${INCOMING}`;
   if (!disk.exists(incoming)) return;
   for (const inner of ['wal', 'snap']) {
     const path = `${incoming}/${inner}`;
     if (!disk.exists(path)) continue;
     for (const name of disk.list(path)) disk.remove(`${path}/${name}`);
-    disk.removeFolder(path);
+    disk.removeDirectory(path);
   }
   for (const name of disk.list(incoming)) disk.remove(`${incoming}/${name}`);
-  disk.removeFolder(incoming);
-  disk.syncFolder(folder);
+  disk.removeDirectory(incoming);
+  disk.syncDirectory(directory);
 }
 
-function writeNote(disk: DiskPort, folder: string, text: string): void {
-  writeFileDurably(disk, folder, NOTE, utf8(`${text}\n`));
+function writeNote(disk: DiskPort, directory: string, text: string): void {
+  writeFileDurably(disk, directory, NOTE, utf8(`${text}\n`));
 }

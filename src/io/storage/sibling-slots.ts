@@ -4,7 +4,7 @@
 import { dirname, join } from 'node:path';
 import type { ClusterId, MemberId } from '../../model/ids.ts';
 import { markBorrowed, unmarkBorrowed } from './borrowed-directory.ts';
-import { readMembership, tryLockFolder } from './data-directory.ts';
+import { readMembership, tryLockDirectory } from './data-directory.ts';
 import { CHOOSING_LOCK, existingSlots, type SlotChoice, acquireChoosingLock } from './data-slots.ts';
 import { DirectoryLock } from './directory-lock.ts';
 
@@ -16,9 +16,9 @@ export interface SiblingSlot {
 
 /** Returns the sibling directories of `own` that belong to a member of any cluster, whether or not they are locked. */
 export function listSiblingSlots(own: string): SiblingSlot[] {
-  const folder = dirname(own);
-  return existingSlots(folder).flatMap((slot) => {
-    const path = join(folder, String(slot));
+  const directory = dirname(own);
+  return existingSlots(directory).flatMap((slot) => {
+    const path = join(directory, String(slot));
     const membership = path === own ? undefined : readMembership(path);
     return membership === undefined ? [] : [{ path, ...membership }];
   });
@@ -32,10 +32,10 @@ export async function decideAmongSiblings<T>(
   own: string,
   decide: (siblings: readonly string[]) => Promise<T>,
 ): Promise<T> {
-  const folder = dirname(own);
-  const choosing = await acquireChoosingLock(folder);
+  const directory = dirname(own);
+  const choosing = await acquireChoosingLock(directory);
   try {
-    const paths = existingSlots(folder).map((slot) => join(folder, String(slot)));
+    const paths = existingSlots(directory).map((slot) => join(directory, String(slot)));
     return await decide(paths.filter((path) => path !== own));
   } finally {
     choosing.release();
@@ -55,7 +55,7 @@ export async function borrowSlots(
   const borrowed: (SiblingSlot & SlotChoice)[] = [];
   try {
     for (const slot of slots) {
-      const lock = await tryLockFolder(slot.path);
+      const lock = await tryLockDirectory(slot.path);
       if (lock === undefined) continue;
       borrowed.push({ ...slot, lock });
       markBorrowed(slot.path);

@@ -19,10 +19,10 @@ export interface SnapshotVerdict {
  * Verifies every snapshot file in a data directory. Returns the results sorted by file name, or an empty list if there
  * are no snapshots.
  */
-export function verifySnapshots(folder: string): SnapshotVerdict[] {
-  checkCall({ folder: text }, folder);
+export function verifySnapshots(directory: string): SnapshotVerdict[] {
+  checkCall({ directory: text }, directory);
   const disk = new SystemDisk();
-  const snap = `${folder}/snap`;
+  const snap = `${directory}/snap`;
   const names = disk.exists(snap) ? disk.list(snap).filter((name) => parseSnapshotFileName(name) !== undefined) : [];
   return names.sort().map((name) => {
     const file = `${snap}/${name}`;

@@ -7,20 +7,20 @@ import { syncDirectorySync } from './durable-files.ts';
 import { directorySyncFlags, isDirectorySyncUnsupported, renameSync } from '../platform/files.ts';
 
 const FILE_MODE = 0o600;
-const FOLDER_MODE = 0o700;
+const DIRECTORY_MODE = 0o700;
 
 export class SystemDisk implements DiskPort {
-  list(folder: string): readonly string[] {
-    return attempt('listing', folder, () => fs.readdirSync(folder).sort());
+  list(directory: string): readonly string[] {
+    return attempt('listing', directory, () => fs.readdirSync(directory).sort());
   }
 
   exists(path: string): boolean {
     return fs.existsSync(path);
   }
 
-  makeFolder(path: string): void {
+  makeDirectory(path: string): void {
     attempt('making', path, () => {
-      if (!fs.existsSync(path)) fs.mkdirSync(path, { mode: FOLDER_MODE });
+      if (!fs.existsSync(path)) fs.mkdirSync(path, { mode: DIRECTORY_MODE });
     });
   }
 
@@ -54,25 +54,25 @@ export class SystemDisk implements DiskPort {
     attempt('removing', path, () => fs.unlinkSync(path));
   }
 
-  removeFolder(path: string): void {
+  removeDirectory(path: string): void {
     attempt('removing', path, () => fs.rmdirSync(path));
   }
 
-  freeBytes(folder: string): number | undefined {
+  freeBytes(directory: string): number | undefined {
     try {
-      const { bavail, bsize } = fs.statfsSync(folder);
+      const { bavail, bsize } = fs.statfsSync(directory);
       return bavail * bsize;
     } catch {
       return undefined;
     }
   }
 
-  isSameDevice(folder: string, other: string): boolean {
-    const [one, two] = [folder, other].map((path) => fs.statSync(path, { throwIfNoEntry: false })?.dev);
+  isSameDevice(directory: string, other: string): boolean {
+    const [one, two] = [directory, other].map((path) => fs.statSync(path, { throwIfNoEntry: false })?.dev);
     return one === two;
   }
 
-  syncFolder(path: string): void {
+  syncDirectory(path: string): void {
     attempt('syncing', path, () => {
       let fd: number | undefined;
       try {

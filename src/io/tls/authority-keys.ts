@@ -3,16 +3,16 @@
  * rotation.
  */
 import type { Authority } from './authority.ts';
-import type { IdentityFolder } from './identity-folder.ts';
+import type { IdentityDirectory } from './identity-directory.ts';
 
 export class AuthorityKeys {
-  readonly #folder: IdentityFolder | undefined;
+  readonly #directory: IdentityDirectory | undefined;
   #signing: Authority | undefined;
   #next: Authority | undefined;
 
   /** `folder` is undefined for a node that keeps its identity only in memory. */
-  constructor(folder: IdentityFolder | undefined, signing: Authority | undefined, next?: Authority) {
-    this.#folder = folder;
+  constructor(directory: IdentityDirectory | undefined, signing: Authority | undefined, next?: Authority) {
+    this.#directory = directory;
     this.#signing = signing;
     this.#next = next;
   }
@@ -28,13 +28,13 @@ export class AuthorityKeys {
 
   /** Stores the next CA. Throws `IdentityFolderError`. */
   prepare(next: Authority): void {
-    this.#folder?.saveNextAuthority(next);
+    this.#directory?.saveNextAuthority(next);
     this.#next = next;
   }
 
   /** Makes `authority` the signing CA. Throws `IdentityFolderError`. */
   setSigningAuthority(authority: Authority): void {
-    this.#folder?.saveAuthority(authority);
+    this.#directory?.saveAuthority(authority);
     this.#signing = authority;
     this.#next = undefined;
   }

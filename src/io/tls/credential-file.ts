@@ -31,7 +31,7 @@ export class CredentialFileError extends FunkError {
 const BYTES_MAX: number = 256 * 1024;
 
 /** Returns `$XDG_CONFIG_HOME/funkctl`, or `~/.config/funkctl` if that variable is not set. */
-export function credentialsFolder(environment: NodeJS.ProcessEnv = process.env): string {
+export function credentialsDirectory(environment: NodeJS.ProcessEnv = process.env): string {
   return join(configDirectory(environment), 'funkctl');
 }
 
@@ -40,13 +40,13 @@ export function credentialsFolder(environment: NodeJS.ProcessEnv = process.env):
  * cluster. If that credential belongs to another user, it is preserved at {@link keptPath}. A credential for a
  * different cluster with the same name is left in place.
  */
-export function storeCredential(credential: Credential, folder: string = credentialsFolder()): string {
+export function storeCredential(credential: Credential, directory: string = credentialsDirectory()): string {
   const { clusterName, domain, user } = credential;
-  const held = readCredentials(folder).credentials.find((one) => domain !== undefined && one.domain === domain);
+  const held = readCredentials(directory).credentials.find((one) => domain !== undefined && one.domain === domain);
   if (held !== undefined && held.user !== user) writeCredential(held, keptPath(held));
   const name = encodeURIComponent(clusterName);
-  const plain = join(folder, `${name}.json`);
-  const path = held?.path ?? (existsSync(plain) ? join(folder, `${name}-${domain ?? 'own'}.json`) : plain);
+  const plain = join(directory, `${name}.json`);
+  const path = held?.path ?? (existsSync(plain) ? join(directory, `${name}-${domain ?? 'own'}.json`) : plain);
   writeCredential(credential, path);
   return path;
 }
@@ -55,15 +55,15 @@ export function storeCredential(credential: Credential, folder: string = credent
  * Stores the first credential of a new cluster. If an earlier cluster had the same name and address, the new one has
  * replaced it and takes over its file name, which programs refer to. The earlier credential is kept under another name.
  */
-export function storeFirstCredential(credential: Credential, folder: string = credentialsFolder()): string {
+export function storeFirstCredential(credential: Credential, directory: string = credentialsDirectory()): string {
   const name = encodeURIComponent(credential.clusterName);
-  const earlier = readCredentials(folder).credentials.find(({ path }) => path === join(folder, `${name}.json`));
+  const earlier = readCredentials(directory).credentials.find(({ path }) => path === join(directory, `${name}.json`));
   const isReplaced = earlier?.endpoints.some((endpoint) => credential.endpoints.includes(endpoint)) === true;
   if (isReplaced && earlier.domain !== undefined && earlier.domain !== credential.domain) {
-    writeCredential(earlier, join(folder, `${name}-${encodeURIComponent(earlier.domain)}.json`));
+    writeCredential(earlier, join(directory, `${name}-${encodeURIComponent(earlier.domain)}.json`));
     deleteCredential(earlier);
   }
-  return storeCredential(credential, folder);
+  return storeCredential(credential, directory);
 }
 
 /**
@@ -100,15 +100,15 @@ export function readCredential(path: string): StoredCredential {
  * Reads the credentials in `folder`, sorted by file name. `damaged` has one message for each file that does not contain
  * a valid credential.
  */
-export function readCredentials(folder: string = credentialsFolder()): {
+export function readCredentials(directory: string = credentialsDirectory()): {
   readonly credentials: readonly StoredCredential[];
   readonly damaged: readonly string[];
 } {
   const credentials: StoredCredential[] = [];
   const damaged: string[] = [];
-  for (const name of filesIn(folder)) {
+  for (const name of filesIn(directory)) {
     try {
-      credentials.push(readCredential(join(folder, name)));
+      credentials.push(readCredential(join(directory, name)));
     } catch (error) {
       if (!(error instanceof CredentialFileError)) throw error;
       damaged.push(error.message);
@@ -126,14 +126,14 @@ export function deleteCredential({ path }: StoredCredential): void {
   }
 }
 
-function filesIn(folder: string): readonly string[] {
+function filesIn(directory: string): readonly string[] {
   try {
-    return readdirSync(folder)
+    return readdirSync(directory)
       .filter((name) => name.endsWith('.json'))
       .sort();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw new CredentialFileError(`${folder} cannot be read: ${messageWithoutPath(error)}`, { cause: error });
+    throw new CredentialFileError(`${directory} cannot be read: ${messageWithoutPath(error)}`, { cause: error });
   }
 }
 

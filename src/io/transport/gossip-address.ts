@@ -12,7 +12,7 @@ export const GOSSIP_ADDRESS_PATH = '/funk.v1.Peer/GossipAddress';
 const REQUEST_TIMEOUT_MS = 3_000;
 /** The size of the gRPC message prefix, which holds the compression flag and the length. */
 const PREFIX_BYTES = 5;
-const ANSWER_BYTES_MAX = 512;
+const RESPONSE_BYTES_MAX = 512;
 const CAUSES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ETIMEDOUT: 'no response',
@@ -37,12 +37,12 @@ export async function gossipAddressAt(raft: Endpoint): Promise<Endpoint> {
   throw new Error(kind === undefined ? plain.cause : `that is ${PORT_NAMES[kind]}, not a Raft port`);
 }
 
-interface Answer {
+interface Result {
   readonly address?: Endpoint | undefined;
   readonly cause: string;
 }
 
-async function ask(at: Endpoint, scheme: 'http' | 'https'): Promise<Answer> {
+async function ask(at: Endpoint, scheme: 'http' | 'https'): Promise<Result> {
   const http2 = await import('node:http2');
   // Only a signal ends a connection attempt, because a session waits for its socket to connect before it closes.
   const options = { rejectUnauthorized: false, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) };
@@ -54,7 +54,7 @@ async function ask(at: Endpoint, scheme: 'http' | 'https'): Promise<Answer> {
   }
 }
 
-function requestGossipAddress(session: ClientHttp2Session): Promise<Answer> {
+function requestGossipAddress(session: ClientHttp2Session): Promise<Result> {
   return new Promise((resolve) => {
     let cause = 'no response';
     const onError = ({ message }: Error): void => {
@@ -71,7 +71,7 @@ function requestGossipAddress(session: ClientHttp2Session): Promise<Answer> {
     });
     let received = Buffer.alloc(0);
     call.on('data', (bytes: Buffer) => {
-      if (received.length < ANSWER_BYTES_MAX) received = Buffer.concat([received, bytes]);
+      if (received.length < RESPONSE_BYTES_MAX) received = Buffer.concat([received, bytes]);
     });
     call.on('error', onError);
     const timer = setTimeout(() => call.close(), REQUEST_TIMEOUT_MS);

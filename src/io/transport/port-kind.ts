@@ -101,15 +101,15 @@ function grpcStatus(session: ClientHttp2Session, path: string): Promise<number |
 
 async function httpKind(at: Endpoint): Promise<PortKind | undefined> {
   const request = Buffer.from(`GET /readyz HTTP/1.1\r\nHost: ${formatEndpoint(at)}\r\nConnection: close\r\n\r\n`);
-  let answer = String(await probePort(at, request));
-  if (answer.includes(SPEAKS_TLS)) {
+  let response = String(await probePort(at, request));
+  if (response.includes(SPEAKS_TLS)) {
     const kind = await grpcKind(at, 'https');
     if (kind !== undefined) return kind;
     const secured = connectSecured({ host: at.host, port: at.port, ...UNCHECKED });
-    answer = String(await probePort(at, request, secured));
+    response = String(await probePort(at, request, secured));
   }
-  if (!answer.startsWith('HTTP/1')) return undefined;
-  return answer.includes('"ready":') && answer.includes('"state":') ? 'http' : 'HTTP';
+  if (!response.startsWith('HTTP/1')) return undefined;
+  return response.includes('"ready":') && response.includes('"state":') ? 'http' : 'HTTP';
 }
 
 /** Returns true if a connection's first bytes are one of the plaintext requests of {@link portKindAt}. */

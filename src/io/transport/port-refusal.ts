@@ -48,9 +48,9 @@ async function isConnectionRefused({ host, port }: Endpoint, localAddress: strin
   const socket = connect({ host, port, localAddress });
   const isRefused = await new Promise<boolean>((resolve) => {
     const timer = setTimeout(resolve, REFUSAL_TIMEOUT_MS, false);
-    const end = (answer: boolean): void => {
+    const end = (response: boolean): void => {
       clearTimeout(timer);
-      resolve(answer);
+      resolve(response);
     };
     socket.once('connect', () => end(false));
     socket.on('error', (error: NodeJS.ErrnoException) => end(error.code === 'ECONNREFUSED'));

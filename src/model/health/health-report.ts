@@ -44,7 +44,7 @@ export interface DiscoveredNode {
 /** How well a node's own protocols work with a peer. */
 export interface PeerContact {
   /** Whether this node is the leader, and the peer responds to its heartbeats. */
-  readonly answersRaft: boolean;
+  readonly respondsToRaft: boolean;
   /** Whether this node is the leader, and the peer renews its lease. */
   readonly renewsLease: boolean;
   readonly missesGossipPings: boolean;

@@ -295,7 +295,7 @@ export function diskFindings(members: readonly MemberFacts[]): Finding[] {
     ...about(
       members,
       'DiskStalled',
-      ({ ailment }) => ailment === 'disk',
+      ({ ailment: problem }) => problem === 'disk',
       (nodes) => `Disk writes are stalling for several seconds on ${nodes}.`,
     ),
   ];
@@ -308,7 +308,7 @@ export function overloadFindings(members: readonly MemberFacts[]): Finding[] {
   return about(
     members,
     'Late',
-    ({ ailment }) => ailment === 'loop',
+    ({ ailment: problem }) => problem === 'loop',
     (nodes) => `An overloaded machine is slowing down ${nodes}.`,
   );
 }

@@ -5,27 +5,27 @@
  */
 export interface DiskPort {
   /** Returns the sorted names of the directory's entries. */
-  list(folder: string): readonly string[];
+  list(directory: string): readonly string[];
   exists(path: string): boolean;
   /** Creates a directory, unless it already exists. Its parent must exist. */
-  makeFolder(path: string): void;
+  makeDirectory(path: string): void;
   openToRead(path: string): DiskFile;
   /** Creates an empty file, or truncates an existing one. */
   create(path: string): DiskFile;
   /**
-   * Renames a file, replacing `to`, or renames a directory. The rename is durable only after {@link syncFolder} has
+   * Renames a file, replacing `to`, or renames a directory. The rename is durable only after {@link syncDirectory} has
    * been called on both parent directories.
    */
   rename(from: string, to: string): void;
   remove(path: string): void;
   /** Removes an empty directory. */
-  removeFolder(path: string): void;
+  removeDirectory(path: string): void;
   /** Returns the free space on the directory's device, or undefined if it is unknown. Never throws. */
-  freeBytes(folder: string): number | undefined;
+  freeBytes(directory: string): number | undefined;
   /** Returns true if both directories are on the same device. Never throws. */
-  isSameDevice(folder: string, other: string): boolean;
+  isSameDevice(directory: string, other: string): boolean;
   /** Syncs the directory, so that file creations, renames and removals in it are durable. */
-  syncFolder(path: string): void;
+  syncDirectory(path: string): void;
 }
 
 export interface DiskFile {

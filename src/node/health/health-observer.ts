@@ -160,10 +160,10 @@ export class HealthObserver {
 
   #isWronglyFailed({ name, status }: MemberView, { view, contactWith, now }: HealthSample): boolean {
     if (status !== 'failed') return false;
-    const { answersRaft, renewsLease } = contactWith(name as NodeId);
+    const { respondsToRaft, renewsLease } = contactWith(name as NodeId);
     // Gossip can detect a killed process before its lease has expired.
     const forMs = Math.max(PERSISTS_MS, view.timing?.leaseMs ?? 0);
-    return (answersRaft || renewsLease) && this.#persists(`responsive ${name}`, now, forMs);
+    return (respondsToRaft || renewsLease) && this.#persists(`responsive ${name}`, now, forMs);
   }
 
   /** A node whose entities fail keeps its shards only if no other node can take them, as when the database is down. */
@@ -206,10 +206,10 @@ export class HealthObserver {
       const member = view.members.find(({ name }) => name === node);
       // Every node already knows about voters that gossip considers gone.
       if (lag === undefined || member === undefined) return false;
-      const { answersRaft } = contactWith(node);
-      if (member.status !== 'alive' && !answersRaft) return false;
+      const { respondsToRaft } = contactWith(node);
+      if (member.status !== 'alive' && !respondsToRaft) return false;
       // A node that has lost its data responds as a learner, while the voter with its node ID is gone.
-      const isWorking = answersRaft && member.raft === 'Voter' && raft.lastIndex - lag >= dueIndex;
+      const isWorking = respondsToRaft && member.raft === 'Voter' && raft.lastIndex - lag >= dueIndex;
       return !isWorking && this.#persists(`stalled ${node}`, now);
     });
   }
@@ -220,7 +220,7 @@ export class HealthObserver {
     const contact = sample.contactWith(node as NodeId);
     const isFailed = peer.status === 'failed';
     const suspects: Partial<Record<Service, boolean>> = {
-      raft: isFailed || !view.holdsLease || (view.role === 'Leader' && peer.raft !== '' && !contact.answersRaft),
+      raft: isFailed || !view.holdsLease || (view.role === 'Leader' && peer.raft !== '' && !contact.respondsToRaft),
       gossip: isFailed || contact.missesGossipPings,
     };
     const ageMsMax = (service: Service, state: PortState | undefined): number => {

@@ -121,8 +121,8 @@ export class JobMonitor {
   readonly #range: ReadRange = (query) =>
     new Promise((resolve, reject) => {
       const operation = { kind: 'range', ...query } as const;
-      this.#store.ask({ kind: 'store', operation, consistency: 'stale', mayRegress: true }, (answer) => {
-        if (answer.kind === 'done' && answer.result.kind === 'range') resolve(answer.result);
+      this.#store.ask({ kind: 'store', operation, consistency: 'stale', mayRegress: true }, (response) => {
+        if (response.kind === 'done' && response.result.kind === 'range') resolve(response.result);
         else reject(new StoreUnavailableError());
       });
     });
@@ -230,11 +230,14 @@ export class JobMonitor {
     const now = this.#handle.now();
     if (summary.counts.waiting === 0) return { summary, oldest: 0, dueSince: undefined, progressAt: now };
     const list = async (
-      folder: string,
+      directory: string,
       more: Partial<StoreQuery>,
     ): Promise<(readonly [id: string, created: Revision])[]> => {
-      const { kvs } = await this.#range({ ...under(prefix + folder), keysOnly: true, ...more });
-      return kvs.map(({ key, createRevision }) => [toText(key).slice(prefix.length + folder.length), createRevision]);
+      const { kvs } = await this.#range({ ...under(prefix + directory), keysOnly: true, ...more });
+      return kvs.map(({ key, createRevision }) => [
+        toText(key).slice(prefix.length + directory.length),
+        createRevision,
+      ]);
     };
     const taken = new Map(await list('taken/', {}));
     const before = this.#queues.get(prefix);

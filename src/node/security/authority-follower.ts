@@ -10,7 +10,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { Authority } from '../../io/tls/authority.ts';
 import { doneMark, signerOf } from '../../io/tls/authority-exchange.ts';
-import { certificatesIn } from '../../io/tls/identity-folder.ts';
+import { certificatesIn } from '../../io/tls/identity-directory.ts';
 import type { AuthorityExchange, AuthView } from '../../model/auth.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeView } from '../../model/node-view.ts';
@@ -153,10 +153,10 @@ export class AuthorityFollower implements Disposable {
     const { security, logger, gossipKeys } = this.#deps;
     if (signer !== undefined && security.identity.material.authorities.length > 1) {
       security.keys.dropBridge();
-      const { identity, folder } = security;
+      const { identity, directory } = security;
       const [own = ''] = certificatesIn(identity.material.certificate);
       identity.replace({ ...identity.material, certificate: own + signer });
-      folder?.renew(identity.material);
+      directory?.renew(identity.material);
       // `#gossipKey` is undefined if this node was down when the rotation finished.
       if (this.#gossipKey !== '') await gossipKeys?.dropOthers();
       this.#trust([signer]);
@@ -210,8 +210,8 @@ export class AuthorityFollower implements Disposable {
   }
 
   #trust(authorities: readonly string[]): void {
-    const { identity, folder } = this.#deps.security;
-    folder?.saveTrustedAuthorities(authorities);
+    const { identity, directory } = this.#deps.security;
+    directory?.saveTrustedAuthorities(authorities);
     identity.replace({ ...identity.material, authorities });
   }
 

@@ -10,7 +10,7 @@ import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { CERTIFICATE_LIFE_MS, BACKDATE_MS } from '../../io/tls/authority.ts';
 import { signerOf } from '../../io/tls/authority-exchange.ts';
-import { parseCertificateIdentity } from '../../io/tls/identity-folder.ts';
+import { parseCertificateIdentity } from '../../io/tls/identity-directory.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { requestCertificateFromVoter } from './certificate-by-voter.ts';
@@ -86,7 +86,7 @@ export class CertificateRenewal implements Disposable {
       if (this.#stop.signal.aborted) return false;
       // The trusted CAs may have changed in the meantime.
       const material = { ...security.identity.material, certificate, key };
-      security.folder?.renew(material);
+      security.directory?.renew(material);
       security.identity.replace(material);
       const text = `renewed this node's certificate; it is valid until ${new X509Certificate(material.certificate).validTo}`;
       logger.log('info', 'security', { text });

@@ -61,9 +61,9 @@ export class ForeignClusters implements Disposable {
       await fetchPresentedAuthority(at, { fingerprint: fingerprintOf(authority), now: now(), signal });
     } catch (error) {
       const what = error instanceof WrongAuthorityError ? 'was secured separately' : 'is not secured';
-      const isAnswer =
+      const isResponse =
         error instanceof WrongAuthorityError || (error instanceof NodeNotReachedError && error.hasAnswered);
-      if (signal.aborted || !isAnswer) return;
+      if (signal.aborted || !isResponse) return;
       const text = `${formatEndpoint(at)} belongs to another cluster named ${clusterName}, which ${what}. ${ADVICE}`;
       logger.log('warn', 'security', { text });
     }

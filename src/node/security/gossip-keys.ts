@@ -3,19 +3,19 @@
  * files could otherwise keep using them to take part in gossip.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import type { IdentityFolder } from '../../io/tls/identity-folder.ts';
+import type { IdentityDirectory } from '../../io/tls/identity-directory.ts';
 import type { NodeLoop } from '../node-loop.ts';
 
 const KEY_BYTES = 32;
 
 export class GossipKeys {
   readonly #loop: Pick<NodeLoop, 'cluster' | 'request'>;
-  readonly #folder: IdentityFolder | undefined;
+  readonly #directory: IdentityDirectory | undefined;
 
   /** `folder` is undefined for a node that keeps its identity only in memory. */
-  constructor(loop: Pick<NodeLoop, 'cluster' | 'request'>, folder: IdentityFolder | undefined) {
+  constructor(loop: Pick<NodeLoop, 'cluster' | 'request'>, directory: IdentityDirectory | undefined) {
     this.#loop = loop;
-    this.#folder = folder;
+    this.#directory = directory;
   }
 
   /**
@@ -55,7 +55,7 @@ export class GossipKeys {
   }
 
   async #change(keys: readonly Uint8Array[]): Promise<void> {
-    this.#folder?.saveGossipKeys(keys);
+    this.#directory?.saveGossipKeys(keys);
     await new Promise<void>((resolve, reject) => {
       this.#loop.request({ kind: 'setKeys', keys }, (outcome) => {
         if (outcome.kind === 'refused') reject(new Error(`failed to change the gossip keys: ${outcome.reason}`));

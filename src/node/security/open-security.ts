@@ -15,7 +15,7 @@ import { type Authority, createAuthority, issueCertificate, newDomain, newKeyPai
 import { AuthorityKeys } from '../../io/tls/authority-keys.ts';
 import { CurrentIdentity } from '../../io/tls/current-identity.ts';
 import { isReadableByAll } from '../../io/platform/files.ts';
-import { IdentityFolder, parseCertificateIdentity, type StoredIdentity } from '../../io/tls/identity-folder.ts';
+import { IdentityDirectory, parseCertificateIdentity, type StoredIdentity } from '../../io/tls/identity-directory.ts';
 import { OwnCertificateError, type OwnCertificateFiles, OwnCertificates } from '../../io/tls/own-certificates.ts';
 import type { PlainConnections, TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { fingerprintOf, parseToken } from '../../io/tls/token-text.ts';
@@ -70,7 +70,7 @@ export interface NodeSecurity {
   /** The CA keys that a voter uses to sign certificates. */
   readonly keys: AuthorityKeys;
   /** The identity's directory, or undefined if the identity is kept only in memory. */
-  readonly folder: IdentityFolder | undefined;
+  readonly directory: IdentityDirectory | undefined;
   /**
    * The configuration, including the settings that are derived from the identity. These are the gossip keyring file,
    * and whether this node creates the cluster.
@@ -99,29 +99,36 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   const { caFile, certFile, keyFile, peerTrustedCaFile, peerCertFile, peerKeyFile } = config;
   if (caFile !== undefined && certFile !== undefined && keyFile !== undefined)
     return await own({ caFile, certFile, keyFile, peerTrustedCaFile, peerCertFile, peerKeyFile }, start);
-  const folder = dataDir === undefined ? undefined : new IdentityFolder(dataDir);
-  const kept = folder?.read();
+  const directory = dataDir === undefined ? undefined : new IdentityDirectory(dataDir);
+  const kept = directory?.read();
   // The token's file may be deleted once the node has joined.
   const isNeeded = (given: string): boolean => kept === undefined || isToken(given) || existsSync(given);
   const token =
     config.token !== undefined && isNeeded(config.token) ? readTokenOption(config.token, logger) : undefined;
   if (config.token !== undefined && token === undefined)
     logger.log('info', 'security', { text: 'the token file does not exist, so this node uses its stored certificate' });
-  if (folder !== undefined && kept !== undefined) {
-    for (const text of folder.restrictPermissions()) logger.log('warn', 'security', { text });
-    checkIdentityOwner(folder, kept, start);
-    checkWayBack(folder, start);
-    await waitUntilValid(folder, kept, start);
+  if (directory !== undefined && kept !== undefined) {
+    for (const text of directory.restrictPermissions()) logger.log('warn', 'security', { text });
+    checkIdentityOwner(directory, kept, start);
+    checkWayBack(directory, start);
+    await waitUntilValid(directory, kept, start);
     // Either the cluster rotated its CA while this node was down, or the token is for a different cluster.
-    if (token !== undefined && !matchesTrustedAuthority(token, kept)) return await rejoin(start, folder, token, kept);
+    if (token !== undefined && !matchesTrustedAuthority(token, kept))
+      return await rejoin(start, directory, token, kept);
     const unusableReason = findCertificateProblem(kept, start);
-    const usable = unusableReason === undefined ? kept : kept.authority && renewed(kept.authority, folder, kept, start);
+    const usable =
+      unusableReason === undefined ? kept : kept.authority && renewed(kept.authority, directory, kept, start);
     if (usable !== undefined)
-      return secured({ ...start, plain: await fetchSecuringRound(start, usable.material) }, folder, usable, undefined);
+      return secured(
+        { ...start, plain: await fetchSecuringRound(start, usable.material) },
+        directory,
+        usable,
+        undefined,
+      );
     if (token === undefined)
       throw new ConfigError([`${unusableReason}: start the node once with a --token from "funkctl token create"`]);
   }
-  if (token !== undefined) return await join(start, folder, token);
+  if (token !== undefined) return await join(start, directory, token);
   if (!config.secure) {
     if (config.plainConnections === 'refused') return undefined;
     throw new ConfigError([
@@ -147,7 +154,7 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   const plain = isRunning ? 'sent' : 'refused';
   const create = (): NodeSecurity => {
     saveRound(dataDir, plain);
-    return createSecuredCluster({ ...start, plain }, folder);
+    return createSecuredCluster({ ...start, plain }, directory);
   };
   if (clusterId !== undefined || !config.zeroconf || dataDir === undefined || config.dataDir !== undefined)
     return create();
@@ -162,8 +169,8 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
  * Returns true if `secure` makes the node create the cluster. That includes the start after an interrupted first one,
  * but not a node that has been a member and has lost its log, as after `recover rejoin`.
  */
-function createsCluster(folder: IdentityFolder | undefined, { config, clusterId }: SecurityStart): boolean {
-  return config.secure && clusterId === undefined && config.join.length === 0 && (folder?.isUnfinished ?? true);
+function createsCluster(directory: IdentityDirectory | undefined, { config, clusterId }: SecurityStart): boolean {
+  return config.secure && clusterId === undefined && config.join.length === 0 && (directory?.isUnfinished ?? true);
 }
 
 function canFindPeers({ config, peers }: SecurityStart): boolean {
@@ -171,12 +178,12 @@ function canFindPeers({ config, peers }: SecurityStart): boolean {
 }
 
 /** Throws if a former member has lost its log, and still has only the options with which it created the cluster. */
-function checkWayBack(folder: IdentityFolder, start: SecurityStart): void {
+function checkWayBack(directory: IdentityDirectory, start: SecurityStart): void {
   const { config, clusterId } = start;
   if (!config.secure || clusterId !== undefined || config.bootstrap) return;
-  if (createsCluster(folder, start) || canFindPeers(start)) return;
+  if (createsCluster(directory, start) || canFindPeers(start)) return;
   throw new ConfigError([
-    `secure: this node has a certificate in ${folder.path} but no log, so it does not create a second cluster: ` +
+    `secure: this node has a certificate in ${directory.path} but no log, so it does not create a second cluster: ` +
       'use --join host:port or --zeroconf to rejoin its cluster, or an empty --data-dir to create a new one',
   ]);
 }
@@ -196,7 +203,7 @@ function isAlone({ nodeId, configuration, peers }: SecurityStart): boolean {
  * to the directory of a stopped one.
  */
 async function checkNoSecuredSibling({ clusterName, nodeId }: NodeConfig, siblings: readonly string[]): Promise<void> {
-  for (const path of siblings.filter((one) => existsSync(new IdentityFolder(one).path))) {
+  for (const path of siblings.filter((one) => existsSync(new IdentityDirectory(one).path))) {
     if (nodeId !== undefined && (await runningProcess(path)) === undefined) continue;
     throw new ConfigError([
       `secure: the node in ${path} already belongs to a secured cluster named ${clusterName}, and this option would create a second one. ` +
@@ -229,8 +236,8 @@ async function fetchSecuringRound(start: SecurityStart, material: TlsMaterial): 
     });
     return plainConnectionsOf(await client.whoAmI().finally(() => client.close()));
   });
-  const answers = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-  const plain = answers.reduce(laterRound, savedRound);
+  const responses = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+  const plain = responses.reduce(laterRound, savedRound);
   saveRound(dataDir, plain);
   return plain;
 }
@@ -249,7 +256,7 @@ export function identityHome({ kind, inMemory, dataDir }: NodeConfig): string | 
  */
 export function storedNodeId(config: NodeConfig): NodeId | undefined {
   const home = identityHome(config);
-  const kept = home === undefined ? undefined : new IdentityFolder(home).read();
+  const kept = home === undefined ? undefined : new IdentityDirectory(home).read();
   return kept?.identity.kind === 'node' ? kept.identity.nodeId : undefined;
 }
 
@@ -288,7 +295,7 @@ async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<No
     const parts = {
       identity,
       keys: new AuthorityKeys(undefined, undefined),
-      folder: undefined,
+      directory: undefined,
       // Only a single-member cluster may omit the key. A random one keeps everyone else out of gossip.
       gossipKeys: (encrypt ?? keyringFile) === undefined ? [new Uint8Array(randomBytes(GOSSIP_KEY_BYTES))] : undefined,
       isUnfinished: false,
@@ -335,7 +342,11 @@ function matchesTrustedAuthority(token: string, { material }: StoredIdentity): b
 }
 
 /** @throws {ConfigError} if the stored identity belongs to another node. */
-function checkIdentityOwner({ path }: IdentityFolder, { identity }: StoredIdentity, { nodeId }: SecurityStart): void {
+function checkIdentityOwner(
+  { path }: IdentityDirectory,
+  { identity }: StoredIdentity,
+  { nodeId }: SecurityStart,
+): void {
   if (identity.kind !== 'node' || identity.nodeId !== nodeId)
     throw new ConfigError([
       `${path} contains a certificate for ${identity.kind === 'node' ? identity.nodeId : 'a user'}, ` +
@@ -348,7 +359,7 @@ function checkIdentityOwner({ path }: IdentityFolder, { identity }: StoredIdenti
  * the network later. Rejects with the signal's abort reason.
  */
 async function waitUntilValid(
-  { path }: IdentityFolder,
+  { path }: IdentityDirectory,
   { authority, material }: StoredIdentity,
   { now, logger, signal }: SecurityStart,
 ): Promise<void> {
@@ -404,7 +415,7 @@ async function checkNoExistingCluster({ config, signal }: SecurityStart): Promis
 /** The startup options, together with the mode for plaintext connections. */
 type ResolvedSecurityStart = SecurityStart & { readonly plain: PlainConnections };
 
-function createSecuredCluster(start: ResolvedSecurityStart, folder: IdentityFolder | undefined): NodeSecurity {
+function createSecuredCluster(start: ResolvedSecurityStart, directory: IdentityDirectory | undefined): NodeSecurity {
   const { config, nodeId, now } = start;
   const domain = newDomain();
   const authority = createAuthority(domain, now());
@@ -417,30 +428,30 @@ function createSecuredCluster(start: ResolvedSecurityStart, folder: IdentityFold
   const present = readGossipKeys(config);
   const hasKeys = typeof present !== 'string' && present.length > 0;
   const gossipKeys = hasKeys ? present : [new Uint8Array(randomBytes(GOSSIP_KEY_BYTES))];
-  folder?.create({ material, authority }, gossipKeys, { isUnfinished: true });
-  return { ...secured(start, folder, { identity, material, authority }, gossipKeys), isUnfinished: true };
+  directory?.create({ material, authority }, gossipKeys, { isUnfinished: true });
+  return { ...secured(start, directory, { identity, material, authority }, gossipKeys), isUnfinished: true };
 }
 
 function renewed(
   authority: Authority,
-  folder: IdentityFolder,
+  directory: IdentityDirectory,
   { identity, material, nextAuthority }: StoredIdentity,
   { config, now }: SecurityStart,
 ): StoredIdentity {
   const next = { ...material, ...ownCertificate(authority, identity, { config, now: now() }) };
-  folder.renew(next);
+  directory.renew(next);
   return { identity, material: next, authority, nextAuthority };
 }
 
 async function rejoin(
   start: SecurityStart,
-  folder: IdentityFolder,
+  directory: IdentityDirectory,
   token: string,
   kept: StoredIdentity,
 ): Promise<NodeSecurity> {
-  if (canFindPeers(start)) return await join(start, folder, token, kept);
+  if (canFindPeers(start)) return await join(start, directory, token, kept);
   throw new ConfigError([
-    `token: the token is for a different cluster than the certificates in ${folder.path}: ` +
+    `token: the token is for a different cluster than the certificates in ${directory.path}: ` +
       'omit it, or use an empty --data-dir to join as a new node. If the cluster rotated ' +
       'its CA while this node was down, specify one of its nodes with --join',
   ]);
@@ -449,7 +460,7 @@ async function rejoin(
 /** Joins a cluster with a token. `kept` is the stored identity if the node was in the cluster before. */
 async function join(
   start: SecurityStart,
-  folder: IdentityFolder | undefined,
+  directory: IdentityDirectory | undefined,
   token: string,
   kept?: StoredIdentity,
 ): Promise<NodeSecurity> {
@@ -470,13 +481,13 @@ async function join(
     throw new ConfigError(['token: the certificate issued by the cluster contains no identity']);
   warnOfClockSkew(logger, clockAheadMs);
   saveRound(start.dataDir, plain);
-  folder?.create({ material, authority }, gossipKeys);
-  if (nextAuthority !== undefined) folder?.saveNextAuthority(nextAuthority);
-  if (folder === undefined) {
+  directory?.create({ material, authority }, gossipKeys);
+  if (nextAuthority !== undefined) directory?.saveNextAuthority(nextAuthority);
+  if (directory === undefined) {
     const text = 'this node keeps its certificate only in memory: every start requires an unexpired token';
     logger.log('info', 'security', { text });
   }
-  return secured({ ...start, plain }, folder, { identity, material, authority, nextAuthority }, gossipKeys);
+  return secured({ ...start, plain }, directory, { identity, material, authority, nextAuthority }, gossipKeys);
 }
 
 function warnOfClockSkew(logger: Logger, aheadMs: number): void {
@@ -489,26 +500,26 @@ function warnOfClockSkew(logger: Logger, aheadMs: number): void {
 
 function secured(
   start: ResolvedSecurityStart,
-  folder: IdentityFolder | undefined,
+  directory: IdentityDirectory | undefined,
   { material, authority, nextAuthority }: StoredIdentity,
   gossipKeys: readonly Uint8Array[] | undefined,
 ): NodeSecurity {
   const { config, plain } = start;
   const hasOwnKeys = config.encrypt !== undefined || config.keyringFile !== undefined;
-  const keyringFile = hasOwnKeys ? config.keyringFile : folder?.gossipKeysFile;
+  const keyringFile = hasOwnKeys ? config.keyringFile : directory?.gossipKeysFile;
   const { verifyIncoming, verifyOutgoing } = gossipChecks(plain);
   const checks = { gossipVerifyIncoming: verifyIncoming, gossipVerifyOutgoing: verifyOutgoing };
   return {
     identity: new CurrentIdentity(material, plain),
-    keys: new AuthorityKeys(folder, authority, nextAuthority),
-    folder,
-    isUnfinished: folder?.isUnfinished === true,
+    keys: new AuthorityKeys(directory, authority, nextAuthority),
+    directory,
+    isUnfinished: directory?.isUnfinished === true,
     gossipChecksForRound: (round) => (hasOwnKeys ? undefined : gossipChecks(round)),
     config: {
       ...config,
       ...(!hasOwnKeys && checks),
       keyringFile,
-      bootstrap: config.bootstrap || createsCluster(folder, start),
+      bootstrap: config.bootstrap || createsCluster(directory, start),
     },
     gossipKeys: hasOwnKeys || keyringFile !== undefined ? undefined : gossipKeys,
   };

@@ -110,11 +110,11 @@ async function prepare(cluster: SecuredCluster): Promise<string | undefined> {
 }
 
 async function enforce({ security, store, logger }: SecuredCluster, credential: string | undefined): Promise<void> {
-  const { folder } = security;
+  const { directory } = security;
   const { isEnabled } = await readAuth(store);
   if (isEnabled && !security.isUnfinished) return;
   if (!isEnabled) await changeAuth(store, { kind: 'enable' });
-  folder?.finish();
+  directory?.finish();
   const who =
     credential === undefined
       ? `anyone who presents a certificate from your CA with the common name ${ROOT} has full access`
@@ -147,8 +147,8 @@ function saveRootCredential(credential: Credential, { security, logger }: Secure
   try {
     return storeFirstCredential(credential);
   } catch (error) {
-    if (!(error instanceof CredentialFileError) || security.folder === undefined) throw error;
-    const path = join(security.folder.path, `${ROOT}.json`);
+    if (!(error instanceof CredentialFileError) || security.directory === undefined) throw error;
+    const path = join(security.directory.path, `${ROOT}.json`);
     writeCredential(credential, path);
     const text =
       `${error.message}: the credential was written to ${path} instead; ` +

@@ -182,8 +182,8 @@ export class SecuredNode implements AsyncDisposable {
 
   /** Returns the gossip key manager, or undefined if the user manages the gossip keys. */
   #gossipKeysOf(loop: NodeLoop): GossipKeys | undefined {
-    const { gossipChecksForRound, folder } = this.#security;
-    return gossipChecksForRound('refused') === undefined ? undefined : new GossipKeys(loop, folder);
+    const { gossipChecksForRound, directory } = this.#security;
+    return gossipChecksForRound('refused') === undefined ? undefined : new GossipKeys(loop, directory);
   }
 
   /** Starts the background tasks. It is called once the node has joined gossip. */

@@ -4,7 +4,7 @@
  * blocks on the application.
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
-import { type SyncResponse, type SyncRequest, WORD_ANSWERS } from './thread-messages.ts';
+import { type SyncResponse, type SyncRequest, WORD_RESPONSES } from './thread-messages.ts';
 
 /**
  * The timeout for a call, which is longer than any normal turn of the node's loop. After a timeout, further calls do
@@ -21,7 +21,7 @@ export class SyncCalls {
   readonly #port: MessagePort;
   readonly #words: Int32Array;
   #lastNumber = 0;
-  #lastAnswered = 0;
+  #lastResponded = 0;
 
   constructor(port: MessagePort, words: SharedArrayBuffer) {
     this.#port = port;
@@ -34,17 +34,17 @@ export class SyncCalls {
    */
   ask(syncRequest: SyncRequest): SyncResponse | undefined {
     this.#receive();
-    const timeoutMs = this.#lastAnswered === this.#lastNumber ? TIMEOUT_MS : 0;
+    const timeoutMs = this.#lastResponded === this.#lastNumber ? TIMEOUT_MS : 0;
     this.#lastNumber += 1;
     this.#port.postMessage({ number: this.#lastNumber, content: syncRequest } satisfies Numbered<SyncRequest>);
     const deadline = performance.now() + timeoutMs;
     for (;;) {
       // Read the counter before the port, so that a response that arrives in between ends the wait immediately.
-      const answers = Atomics.load(this.#words, WORD_ANSWERS);
-      const answer = this.#receive();
+      const responses = Atomics.load(this.#words, WORD_RESPONSES);
+      const response = this.#receive();
       const leftMs = deadline - performance.now();
-      if (answer !== undefined || leftMs <= 0) return answer;
-      Atomics.wait(this.#words, WORD_ANSWERS, answers, leftMs);
+      if (response !== undefined || leftMs <= 0) return response;
+      Atomics.wait(this.#words, WORD_RESPONSES, responses, leftMs);
     }
   }
 
@@ -55,9 +55,9 @@ export class SyncCalls {
   /** Returns the response to the latest request, if it has arrived. Late responses to older requests are dropped. */
   #receive(): SyncResponse | undefined {
     for (let next = receiveMessageOnPort(this.#port); next !== undefined; next = receiveMessageOnPort(this.#port)) {
-      const answer = next.message as Numbered<SyncResponse>;
-      this.#lastAnswered = answer.number;
-      if (answer.number === this.#lastNumber) return answer.content;
+      const response = next.message as Numbered<SyncResponse>;
+      this.#lastResponded = response.number;
+      if (response.number === this.#lastNumber) return response.content;
     }
     return undefined;
   }
@@ -67,12 +67,12 @@ export class SyncCalls {
 export function serveSyncCalls(
   port: MessagePort,
   words: SharedArrayBuffer,
-  answer: (syncRequest: SyncRequest) => SyncResponse,
+  respond: (syncRequest: SyncRequest) => SyncResponse,
 ): void {
   const counts = new Int32Array(words);
   port.on('message', ({ number, content }: Numbered<SyncRequest>) => {
-    port.postMessage({ number, content: answer(content) } satisfies Numbered<SyncResponse>);
-    Atomics.add(counts, WORD_ANSWERS, 1);
-    Atomics.notify(counts, WORD_ANSWERS);
+    port.postMessage({ number, content: respond(content) } satisfies Numbered<SyncResponse>);
+    Atomics.add(counts, WORD_RESPONSES, 1);
+    Atomics.notify(counts, WORD_RESPONSES);
   });
 }

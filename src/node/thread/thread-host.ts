@@ -33,13 +33,13 @@ import { serveSyncCalls } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
 import { BusyError, type KvDone } from '../../api/kv/kv-errors.ts';
 import { ChunkPump } from '../../io/chunk-pump.ts';
-import { answerChunks } from '../../wire/kv/answer-chunks.ts';
+import { responseChunks } from '../../wire/kv/response-chunks.ts';
 
 export interface ThreadPorts {
   /** The port for asynchronous messages in both directions. */
   readonly main: MessagePort;
   /** The port for synchronous calls. See `sync-calls.ts`. */
-  readonly questions: MessagePort;
+  readonly requests: MessagePort;
   readonly memory: ThreadMemory;
 }
 
@@ -74,7 +74,7 @@ export class ThreadHost {
   run(handle: NodeHandle, node: Pick<NodeRunner, 'dataDir' | 'identity' | 'reload' | 'heartbeat'>): void {
     this.#handle = handle;
     this.#node = node;
-    serveSyncCalls(this.#ports.questions, this.#ports.memory.words, (syncRequest) => this.#answer(handle, syncRequest));
+    serveSyncCalls(this.#ports.requests, this.#ports.memory.words, (syncRequest) => this.#respond(handle, syncRequest));
     const { dataDir, identity } = node;
     const words = new Int32Array(this.#ports.memory.words);
     Atomics.store(words, WORD_IDENTITY, identity?.version ?? 0);
@@ -183,7 +183,7 @@ export class ThreadHost {
   }
 
   #readings(handle: NodeHandle): ViewAndStats {
-    return { view: this.#views.answer(handle.view(), 0), stats: handle.stats() };
+    return { view: this.#views.respond(handle.view(), 0), stats: handle.stats() };
   }
 
   #log(components: readonly string[], level: LogLevel, event: string, fields: Readonly<Record<string, unknown>>): void {
@@ -234,11 +234,11 @@ export class ThreadHost {
     const controller = new AbortController();
     this.#calls.set(id, controller);
     const { signal } = controller;
-    const answer =
+    const response =
       name === 'kv'
         ? this.#askKv(handle, id, input as RequestInput<'kv'>, signal)
         : handle.ask(name, input as RequestInput<typeof name>, { signal });
-    void answer
+    void response
       .then(
         (value): FromThread => ({ kind: 'answer', id, value }),
         (error: unknown): FromThread => ({ kind: 'failed', id, failure: toThreadFailure(error) }),
@@ -254,7 +254,7 @@ export class ThreadHost {
   async #askKv(handle: NodeHandle, id: number, input: RequestInput<'kv'>, signal: AbortSignal): Promise<unknown> {
     const done = await handle.ask('kv', { ...input, delivery: 'transferred' }, { signal });
     if (!isLargeResult(done.result, done.lists)) return done;
-    return await sendInChunks(done, signal, (chunk) => this.#queue.send({ kind: 'answerChunk', id, chunk }));
+    return await sendInChunks(done, signal, (chunk) => this.#queue.send({ kind: 'responseChunk', id, chunk }));
   }
 
   #reload({ id, config, problems }: Extract<ToThread, { kind: 'reload' }>): void {
@@ -265,10 +265,10 @@ export class ThreadHost {
     );
   }
 
-  #answer(handle: NodeHandle, syncRequest: SyncRequest): SyncResponse {
+  #respond(handle: NodeHandle, syncRequest: SyncRequest): SyncResponse {
     switch (syncRequest.kind) {
       case 'view':
-        return { kind: 'view', seq: this.#queue.seq, view: this.#views.answer(handle.view(), syncRequest.basis) };
+        return { kind: 'view', seq: this.#queue.seq, view: this.#views.respond(handle.view(), syncRequest.basis) };
       case 'stats':
         return { kind: 'stats', stats: handle.stats() };
       case 'clock':
@@ -314,7 +314,7 @@ function toLoggable(value: unknown): unknown {
  */
 function sendInChunks(done: KvDone, signal: AbortSignal, send: (chunk: Uint8Array) => void): Promise<void> {
   function* chunks(): Generator<Uint8Array, void, undefined> {
-    yield yield* answerChunks({ kind: 'reply', reply: done });
+    yield yield* responseChunks({ kind: 'reply', reply: done });
   }
   return new Promise((resolve, reject) => {
     const isReady = (): boolean => {

@@ -36,8 +36,8 @@ export class ThreadIdentity implements TlsIdentity {
   /** If the node's thread does not respond, the certificate belongs to nobody. */
   identify({ subject, subjectaltname, ext_key_usage, raw, fingerprint256 }: PresentedCertificate): CertificateOwner {
     const certificate = { subject, subjectaltname, ext_key_usage, raw, fingerprint256 } as PresentedCertificate;
-    const answer = this.#read({ kind: 'identify', certificate });
-    return answer?.kind === 'identify' ? answer.owner : { identity: undefined };
+    const response = this.#read({ kind: 'identify', certificate });
+    return response?.kind === 'identify' ? response.owner : { identity: undefined };
   }
 
   onChange(listener: () => void): () => void {
@@ -51,12 +51,12 @@ export class ThreadIdentity implements TlsIdentity {
 
   #current(): IdentityState {
     if (this.#state.version === this.version) return this.#state;
-    const answer = this.#read({ kind: 'identity' });
-    if (answer?.kind !== 'identity' || answer.state === undefined) return this.#state;
+    const response = this.#read({ kind: 'identity' });
+    if (response?.kind !== 'identity' || response.state === undefined) return this.#state;
     const { material } = this.#state;
     // Callers recognize new material by its object identity.
-    const isSame = JSON.stringify(material) === JSON.stringify(answer.state.material);
-    this.#state = isSame ? { ...answer.state, material } : answer.state;
+    const isSame = JSON.stringify(material) === JSON.stringify(response.state.material);
+    this.#state = isSame ? { ...response.state, material } : response.state;
     return this.#state;
   }
 }

@@ -28,7 +28,7 @@ export interface ThreadMemory {
 }
 
 /** The indexes of the counters in `words`. */
-export const WORD_ANSWERS = 0;
+export const WORD_RESPONSES = 0;
 export const WORD_TAKEN = 1;
 export const WORD_WAITS = 2;
 export const WORD_IDENTITY = 3;
@@ -106,8 +106,8 @@ export type FromThread =
       readonly fields: Readonly<Record<string, unknown>>;
     }
   | { readonly kind: 'answer'; readonly id: number; readonly value: unknown }
-  /** Part of a large key-value result (`answer-chunks.ts`). The `answer` that follows the last part has no value. */
-  | { readonly kind: 'answerChunk'; readonly id: number; readonly chunk: Uint8Array }
+  /** Part of a large key-value result (`response-chunks.ts`). The `answer` that follows the last part has no value. */
+  | { readonly kind: 'responseChunk'; readonly id: number; readonly chunk: Uint8Array }
   | { readonly kind: 'failed'; readonly id: number; readonly failure: ThreadFailure }
   /**
    * The final message, sent when everything has been closed. It carries the last view and statistics, if the core was

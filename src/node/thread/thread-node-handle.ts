@@ -24,7 +24,7 @@ import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { Ownerships, RESUME_CHECK_MS } from '../ownership/ownerships.ts';
-import { AnswerAssembler } from '../../wire/kv/answer-chunks.ts';
+import { ResponseAssembler } from '../../wire/kv/response-chunks.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
 import type { SyncResponse, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
@@ -45,7 +45,7 @@ interface PendingRequest {
   /** Whether the request writes keys, in which case it may take effect even if the thread exits without responding. */
   readonly isWrite?: boolean;
   /** Collects a result that arrives in chunks. */
-  assembler?: AnswerAssembler;
+  assembler?: ResponseAssembler;
 }
 
 interface Subscription {
@@ -108,15 +108,15 @@ export class ThreadNodeHandle extends NodeHandle {
   }
 
   view(): NodeView {
-    const answer = this.#read({ kind: 'view', basis: this.#views.edition });
-    if (answer?.kind !== 'view') return this.#views.view;
-    this.#seen = Math.max(this.#seen, answer.seq);
-    return this.#views.take(answer.view);
+    const response = this.#read({ kind: 'view', basis: this.#views.edition });
+    if (response?.kind !== 'view') return this.#views.view;
+    this.#seen = Math.max(this.#seen, response.seq);
+    return this.#views.take(response.view);
   }
 
   stats(): NodeStats {
-    const answer = this.#read({ kind: 'stats' });
-    if (answer?.kind === 'stats') this.#stats = answer.stats;
+    const response = this.#read({ kind: 'stats' });
+    if (response?.kind === 'stats') this.#stats = response.stats;
     return this.#stats;
   }
 
@@ -175,7 +175,7 @@ export class ThreadNodeHandle extends NodeHandle {
     options?: CallOptions,
   ): Promise<RequestAnswer<Name>> {
     const checked = checkedInput(name, input, options);
-    const answer = abortable<unknown>(options?.signal, (resolve, reject) => {
+    const response = abortable<unknown>(options?.signal, (resolve, reject) => {
       if (this.#isOver) throw stopped();
       this.#lastId += 1;
       const id = this.#lastId;
@@ -188,7 +188,7 @@ export class ThreadNodeHandle extends NodeHandle {
         this.#post({ kind: 'abort', id });
       };
     });
-    return (await answer) as RequestAnswer<Name>;
+    return (await response) as RequestAnswer<Name>;
   }
 
   /** See `NodeRunner.reload`. */
@@ -202,8 +202,8 @@ export class ThreadNodeHandle extends NodeHandle {
   }
 
   confirmShardMap(node: NodeId, version: number): { readonly success: boolean; readonly currentIndex: number } {
-    const answer = this.#read({ kind: 'confirmShardMap', node, version });
-    if (answer?.kind === 'confirmShardMap') return { success: answer.success, currentIndex: answer.currentIndex };
+    const response = this.#read({ kind: 'confirmShardMap', node, version });
+    if (response?.kind === 'confirmShardMap') return { success: response.success, currentIndex: response.currentIndex };
     return { success: false, currentIndex: this.#views.view.shardMap?.version ?? 0 };
   }
 
@@ -226,7 +226,7 @@ export class ThreadNodeHandle extends NodeHandle {
   addChunk(id: number, chunk: Uint8Array): void {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined) return;
-    waiting.assembler ??= new AnswerAssembler();
+    waiting.assembler ??= new ResponseAssembler();
     waiting.assembler.add(chunk);
   }
 

@@ -129,7 +129,7 @@ export class ThreadNode implements NodeRunner {
 
   #open(): void {
     this.#openedAtMs = this.#clock.monotonic();
-    const questions = new MessageChannel();
+    const requests = new MessageChannel();
     const memory = this.#memory;
     const data: NodeThreadData = {
       config: this.#config,
@@ -138,18 +138,18 @@ export class ThreadNode implements NodeRunner {
       hasAcquireHook: this.#hooks.onAcquire !== undefined,
       servesBeforeAcquired: this.#hooks.servesBeforeAcquired === true,
       memory,
-      questions: questions.port2,
+      requests: requests.port2,
     };
     let worker: Worker;
     try {
-      worker = startWorker(this.#body, { workerData: data, transferList: [questions.port2], name: 'funknode' });
+      worker = startWorker(this.#body, { workerData: data, transferList: [requests.port2], name: 'funknode' });
     } catch (cause) {
-      questions.port1.close();
+      requests.port1.close();
       this.#onExited();
       throw unclonable(this.#config) ?? threadError(this.#body, cause);
     }
     this.#worker = worker;
-    this.#syncCalls = new SyncCalls(questions.port1, memory.words);
+    this.#syncCalls = new SyncCalls(requests.port1, memory.words);
     worker.on('message', (notice: FromThread) => {
       this.#onNotice(notice);
       this.#reader.taken(notice);
@@ -218,7 +218,7 @@ export class ThreadNode implements NodeRunner {
       case 'log':
         this.#loggerOf(notice.components)?.log(notice.level, notice.event, notice.fields);
         return;
-      case 'answerChunk':
+      case 'responseChunk':
         this.#handle?.addChunk(notice.id, notice.chunk);
         return;
       case 'answer':
@@ -243,8 +243,8 @@ export class ThreadNode implements NodeRunner {
   #run(notice: Extract<FromThread, { kind: 'running' }>): void {
     const sample = { beforeMs: this.#openedAtMs, nodeMs: notice.nowMs, afterMs: this.#clock.monotonic() };
     const readNodeClock = (): number | undefined => {
-      const answer = this.#hasEnded ? undefined : this.#syncCalls?.ask({ kind: 'clock' });
-      return answer?.kind === 'clock' ? answer.nowMs : undefined;
+      const response = this.#hasEnded ? undefined : this.#syncCalls?.ask({ kind: 'clock' });
+      return response?.kind === 'clock' ? response.nowMs : undefined;
     };
     const link = {
       memory: this.#memory,

@@ -34,7 +34,7 @@ export class ViewSender {
   #sent: NodeView | undefined;
 
   /** Returns the delta for a view. `basis` is the version number of the reader's view, or 0 if it has none. */
-  answer(view: NodeView, basis: number): ViewDelta {
+  respond(view: NodeView, basis: number): ViewDelta {
     const before = basis === this.#edition ? this.#sent : undefined;
     this.#edition += 1;
     this.#sent = view;

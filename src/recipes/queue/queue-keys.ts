@@ -32,7 +32,7 @@ export interface QueueKeys {
 
 export function queueKeys(context: Context, name: string): QueueKeys {
   const all = context.keyPrefix('queue', name);
-  const under = (folder: string): string => `${all}${folder}/`;
+  const under = (directory: string): string => `${all}${directory}/`;
   return {
     all,
     items: under('items'),

@@ -26,8 +26,8 @@ export async function commitDeletion(context: Context, write: Write, session?: S
     if (!isNoSpace(error)) throw error;
   }
   const { compares, operations } = write;
-  const answer = await context.store.txn({ kind: 'txn', compares, success: operations, failure: [] });
-  if (answer.succeeded || !answer.isRepeated) return answer;
+  const response = await context.store.txn({ kind: 'txn', compares, success: operations, failure: [] });
+  if (response.succeeded || !response.isRepeated) return response;
   throw new OutcomeUnknownError('an attempt got no response, and the keys have changed since');
 }
 

@@ -187,23 +187,23 @@ export class EtcdCalls {
       const { address } = await this.#open();
       const loginFailure = await this.#logIn(address, call);
       const token = this.#token;
-      const answer = loginFailure ?? (await this.#attemptOnce(call));
-      if (answer.kind === 'answer')
-        return { response: answer.response, isRepeated: call.doubtful > 1, wasDelayed: retries > 0 };
-      if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.expireToken(token);
-      else if (answer.isRefused && isWrite && call.doubtful > 0)
-        throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);
-      else if (answer.isRefused && answer.isUnsupported) {
+      const response = loginFailure ?? (await this.#attemptOnce(call));
+      if (response.kind === 'answer')
+        return { response: response.response, isRepeated: call.doubtful > 1, wasDelayed: retries > 0 };
+      if (response.isRefused && OLD_TOKEN.test(response.reason) && address.user !== undefined) this.expireToken(token);
+      else if (response.isRefused && isWrite && call.doubtful > 0)
+        throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${response.reason}`);
+      else if (response.isRefused && response.isUnsupported) {
         this.#portAdvice ??= advisePort(address);
-        throw new StoreRefusedError((await this.#portAdvice) + answer.reason);
-      } else if (answer.isRefused) throw new StoreRefusedError(answer.reason);
+        throw new StoreRefusedError((await this.#portAdvice) + response.reason);
+      } else if (response.isRefused) throw new StoreRefusedError(response.reason);
       await this.#followNode();
-      if (answer.reason.includes(TIMED_OUT.reason)) call.stallMsMax *= 2;
+      if (response.reason.includes(TIMED_OUT.reason)) call.stallMsMax *= 2;
       const isInBudget = call.traffic === 'urgent' || this.#retries.spend();
       const pauseMs = isInBudget ? backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX) : BACKOFF_MS_MAX;
-      const advice = !this.#hasResponded && !this.#isClosed ? this.#adviseTls(address, answer.reason) : '';
+      const advice = !this.#hasResponded && !this.#isClosed ? this.#adviseTls(address, response.reason) : '';
       if (this.#isClosed || performance.now() + pauseMs >= call.until) {
-        const why = `no response: ${answer.reason}${await advice}`;
+        const why = `no response: ${response.reason}${await advice}`;
         throw isWrite && call.doubtful > 0 ? new OutcomeUnknownError(why) : new UnreachableError(why);
       }
       await new Promise((resolve) => {
@@ -307,9 +307,9 @@ export class EtcdCalls {
     // Concurrent calls share one login, because checking a password is deliberately slow.
     const login = { ...call, path: RPC.authenticate, request: { name: user, password }, bytes: 0, doubtful: 0 };
     this.#loggingIn ??= this.#attemptOnce({ ...login, traffic: 'urgent', prefersLeader: false })
-      .then((answer) => {
-        if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
-        this.#token = answer.response.token;
+      .then((response) => {
+        if (response.kind === 'failed') return { ...response, reason: `user ${user}: ${response.reason}` };
+        this.#token = response.response.token;
         this.#isTokenExpired = false;
         return undefined;
       })
@@ -330,7 +330,7 @@ export class EtcdCalls {
     const mayHedge = (): boolean =>
       call.traffic === 'urgent' ||
       ((latest === undefined || this.#progress.isStalled(latest, HEDGE_MS)) && this.#hedges.spend());
-    const answer = await new Promise<CallResult<Path>>((resolve) => {
+    const response = await new Promise<CallResult<Path>>((resolve) => {
       members.ask<CallResult<Path>>(
         {
           hedgeMs: HEDGE_MS,
@@ -358,13 +358,13 @@ export class EtcdCalls {
       this.#leader.forget(leader);
       if (leader !== members.current) this.#progress.onLeft(leader);
     }
-    if (answer.kind === 'answer') {
-      this.#leader.onResponse(answer.response.header?.raftTerm ?? 0);
+    if (response.kind === 'answer') {
+      this.#leader.onResponse(response.response.header?.raftTerm ?? 0);
       if (call.prefersLeader) this.#leader.onWritten(members, this.#token);
     }
     // If none of the endpoints is an etcd server, retrying cannot help.
     const last = unsupported[members.all.length - 1];
-    return last === undefined ? answer : { ...last, isRefused: true };
+    return last === undefined ? response : { ...last, isRefused: true };
   }
 
   /** Sends the request to one endpoint. */

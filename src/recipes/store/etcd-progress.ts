@@ -56,7 +56,7 @@ export interface Attempt {
 export class EtcdProgress {
   readonly #attempts: Set<Attempt> = new Set();
   /** For each member, the first of the attempts that it has responded to since the last tick. */
-  readonly #answered: Map<EtcdMember, number> = new Map();
+  readonly #responded: Map<EtcdMember, number> = new Map();
   readonly #uploading: Map<EtcdConnection, number> = new Map();
   #calls = 0;
   #started = 0;
@@ -121,7 +121,7 @@ export class EtcdProgress {
     this.#reason = failure;
     if (failure !== undefined) return;
     this.#silentMs = 0;
-    this.#answered.set(member, Math.min(order, this.#answered.get(member) ?? order));
+    this.#responded.set(member, Math.min(order, this.#responded.get(member) ?? order));
   }
 
   onMoved(current: EtcdMember): void {
@@ -145,9 +145,9 @@ export class EtcdProgress {
     const blockedMs = now - this.#tickedAt - passedMs;
     this.#tickedAt = now;
     this.#wasBlocked = blockedMs > 0;
-    if (this.#calls > 0 && this.#answered.size === 0) this.#silentMs += passedMs;
+    if (this.#calls > 0 && this.#responded.size === 0) this.#silentMs += passedMs;
     for (const attempt of this.#attempts) this.#check(attempt, now, passedMs, blockedMs);
-    this.#answered.clear();
+    this.#responded.clear();
     if (this.#calls > 0 || this.#attempts.size > 0) return;
     clearInterval(this.#ticker);
     this.#ticker = undefined;
@@ -157,20 +157,20 @@ export class EtcdProgress {
     const { call, member, connection, order } = attempt;
     const bytesRead = attempt.bytesRead === undefined ? undefined : connection.bytesRead;
     const isArriving = bytesRead !== attempt.bytesRead;
-    const isMoving = isArriving || (this.#answered.get(member) ?? order) < order;
+    const isMoving = isArriving || (this.#responded.get(member) ?? order) < order;
     attempt.bytesRead = bytesRead;
     attempt.uploadMs -= passedMs;
     call.until = isMoving ? now + call.limitMs : call.until + blockedMs;
     if (isArriving) this.#silentMs = 0;
     if (attempt.leftBehindMs !== undefined)
-      attempt.leftBehindMs = isArriving || this.#answered.has(member) ? undefined : attempt.leftBehindMs + passedMs;
+      attempt.leftBehindMs = isArriving || this.#responded.has(member) ? undefined : attempt.leftBehindMs + passedMs;
     const isLeftBehind = (attempt.leftBehindMs ?? 0) >= LEFT_BEHIND_MS;
     const mayBeUploading = attempt.uploadMs > 0 && member.failure === undefined && !isLeftBehind;
     if (isMoving || mayBeUploading) {
       if (!isMoving && this.#silentMs >= PROBE_AFTER_MS) call.onSilentUpload?.();
       attempt.stalledMs = 0;
       attempt.hasProgressed = true;
-      member.unansweredSince = Number.POSITIVE_INFINITY;
+      member.awaitedSince = Number.POSITIVE_INFINITY;
       return;
     }
     attempt.stalledMs += passedMs;

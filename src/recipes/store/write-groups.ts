@@ -84,9 +84,9 @@ export class WriteGroups {
     const firstInTurn = members.map(({ step }) => step).reduceRight((rest, step) => ({ ...step, failure: [rest] }));
     const transaction = subjectToQuota(firstInTurn);
     const copies = members.map(async () => {
-      const answer = await this.#send(transaction);
-      reportEvaluated(members, answer);
-      if (answer.isRepeated) throw new OutcomeUnknownError('an attempt got no response');
+      const response = await this.#send(transaction);
+      reportEvaluated(members, response);
+      if (response.isRepeated) throw new OutcomeUnknownError('an attempt got no response');
     });
     const errors = (await Promise.allSettled(copies)).flatMap((one): unknown[] =>
       one.status === 'rejected' ? [one.reason] : [],
@@ -109,14 +109,14 @@ function subjectToQuota(transaction: StoreTransaction): StoreTransaction {
 }
 
 /** Finds the write that a copy has performed. */
-function reportEvaluated(members: readonly Member[], answer: TxnAnswer): void {
-  let [step] = answer.results;
+function reportEvaluated(members: readonly Member[], response: TxnAnswer): void {
+  let [step] = response.results;
   for (const { resolve } of members) {
     if (step?.kind !== 'txn') return;
     const [inner] = step.results;
     if (step.succeeded && inner?.kind === 'txn') {
       const { succeeded, results } = inner;
-      const committed = { succeeded, results, revision: answer.revision, isFailureRecorded: !succeeded };
+      const committed = { succeeded, results, revision: response.revision, isFailureRecorded: !succeeded };
       return resolve({ kind: 'evaluated', committed });
     }
     step = inner;

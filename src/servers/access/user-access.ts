@@ -272,16 +272,16 @@ export class UserAccess implements AccessControl, Logins {
   #refresh(): Promise<void> {
     this.#refreshing ??= new Promise<void>((resolve) => {
       const { store, followsStore } = this.#options;
-      store.ask({ kind: 'readAuth' }, (answer) => {
+      store.ask({ kind: 'readAuth' }, (response) => {
         this.#refreshing = undefined;
         this.#refreshedAt = this.#options.wall();
-        const isOld = answer.kind === 'refused' && answer.code === 'OLD_MEMBER';
+        const isOld = response.kind === 'refused' && response.code === 'OLD_MEMBER';
         // If the leader's version does not support users, the cluster cannot have any.
-        if (answer.kind === 'done' || isOld) this.#confirmedAt = performance.now();
-        const fetched = answer.kind === 'done' && answer.result.kind === 'auth' ? answer.result.auth : this.#view;
+        if (response.kind === 'done' || isOld) this.#confirmedAt = performance.now();
+        const fetched = response.kind === 'done' && response.result.kind === 'auth' ? response.result.auth : this.#view;
         const isNewer = !followsStore || fetched.revision > store.auth.revision;
         const view = isNewer ? fetched : store.auth;
-        if (answer.kind === 'done') this.#options.onConfirmed?.(view);
+        if (response.kind === 'done') this.#options.onConfirmed?.(view);
         this.#adopt(view);
         resolve();
       });

@@ -19,7 +19,7 @@ import { MemberVitals } from './member-vitals.ts';
 import { OtherConsoles } from './other-consoles.ts';
 import { otherOrigins } from './other-nodes.ts';
 import { OwnVitals, type VitalsSources } from './own-vitals.ts';
-import { type PageAnswer, PageCalls } from './page-calls.ts';
+import { type PageResponse, PageCalls } from './page-calls.ts';
 import type { PageFile, PageFiles } from './page-files.ts';
 import { ClusterStateFeed } from './cluster-state-feed.ts';
 import type { ReachabilityProbe } from './silent-members.ts';
@@ -64,13 +64,13 @@ const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
 const KEYS_MAX = 1_000;
 const TEXT = 'text/plain; charset=utf-8';
 
-interface Answer {
+interface Result {
   readonly status: number;
   readonly body: string;
 }
 
-const NOT_FOUND: Answer = { status: 404, body: 'not found; see /\n' };
-const NOT_ALLOWED: Answer = { status: 405, body: 'only GET and HEAD are allowed\n' };
+const NOT_FOUND: Result = { status: 404, body: 'not found; see /\n' };
+const NOT_ALLOWED: Result = { status: 405, body: 'only GET and HEAD are allowed\n' };
 const ASK = '/console/ask';
 /** The paths that return data, which only the console page may read. */
 const DATA_PATHS: readonly string[] = [
@@ -91,9 +91,9 @@ const LOGIN_HELP =
   'An admin can create a token with: funkctl token create NAME --permission read\n';
 /** Unlike a Basic challenge, this one does not make the browser open its login dialog. */
 const SILENT_CHALLENGE = 'Bearer realm="funknode"';
-const CROSS_SITE: Answer = { status: 403, body: 'the console does not accept cross-site requests\n' };
-const FAILED: PageAnswer = { status: 500, body: { problem: "internal error; see this node's log" } };
-const FULL: Answer = {
+const CROSS_SITE: Result = { status: 403, body: 'the console does not accept cross-site requests\n' };
+const FAILED: PageResponse = { status: 500, body: { problem: "internal error; see this node's log" } };
+const FULL: Result = {
   status: 503,
   body: `this node is already serving ${STREAMS_MAX} console pages; use another node\n`,
 };
@@ -138,10 +138,10 @@ export class Console {
   }
 
   /** Handles a request and resolves with the HTTP status code. */
-  async answer(request: IncomingMessage, response: ServerResponse): Promise<number> {
+  async respond(request: IncomingMessage, response: ServerResponse): Promise<number> {
     const path = request.url?.replace(/\?.*/s, '') ?? '/';
     try {
-      return await this.#answer(request, response, path);
+      return await this.#respond(request, response, path);
     } catch (error) {
       if (error instanceof PageProblem) return sendJson(response, { status: 409, body: { problem: error.message } });
       this.#options.reportFailure(error, `${request.method} ${DATA_PATHS.includes(path) ? path : '/console/'}`);
@@ -151,13 +151,13 @@ export class Console {
     }
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse, path: string): Promise<number> {
+  async #respond(request: IncomingMessage, response: ServerResponse, path: string): Promise<number> {
     const refused = await this.#refusal(request, path);
     if (refused !== undefined) return sendText(response, refused);
     if (path === '/console/stream') return this.#stream(request, response);
     if (path === ASK || path === '/console/caller') {
       const peer = peerOf(request.socket, this.#options.identity);
-      if (path === ASK) return sendJson(response, await this.#calls.answer(request, peer));
+      if (path === ASK) return sendJson(response, await this.#calls.respond(request, peer));
       return sendJson(response, { status: 200, body: await this.#calls.callerOf(request, peer) });
     }
     if (path === '/console/routing') return sendResult(response, await this.#routing(request));
@@ -221,9 +221,9 @@ export class Console {
     const query = parseQuery(request);
     const since = parseNumberParam(query, 'since');
     const limit = parseNumberParam(query, 'limit');
-    const asker = { access: this.#access, caller: this.#callerOf(request) };
+    const caller = { access: this.#access, caller: this.#callerOf(request) };
     const from = since === 0 ? 0 : this.#options.wall() - since;
-    return { events: await queryEventHistory(this.#options.history, asker, { from, kinds: [], limit }) };
+    return { events: await queryEventHistory(this.#options.history, caller, { from, kinds: [], limit }) };
   }
 
   #readLocks(request: IncomingMessage): Promise<object> {
@@ -252,7 +252,7 @@ export class Console {
     return { changed: await keysChanged(store, { prefix, after }, gone.signal) };
   }
 
-  async #refusal(request: IncomingMessage, path: string): Promise<Answer | undefined> {
+  async #refusal(request: IncomingMessage, path: string): Promise<Result | undefined> {
     const { headers, method } = request;
     const isAllowed = path === ASK ? method === 'POST' : method === 'GET' || method === 'HEAD';
     if (!isAllowed) return NOT_ALLOWED;
@@ -401,7 +401,7 @@ const SAFE_HEADERS: Readonly<Record<string, string>> = {
   'Cross-Origin-Resource-Policy': 'same-origin',
 };
 
-function unknownName(name: string): Answer {
+function unknownName(name: string): Result {
   const shown = name.replace(/[^\w.-]/g, '?').slice(0, 100);
   const body =
     `the console is not served under the host name ${shown}, because anyone could point ` +
@@ -410,7 +410,7 @@ function unknownName(name: string): Answer {
   return { status: 421, body };
 }
 
-function sendText(response: ServerResponse, { status, body }: Answer): number {
+function sendText(response: ServerResponse, { status, body }: Result): number {
   // The page polls in the background, and a Basic challenge would open the login dialog for each of those requests.
   const challenge = response.req.headers['sec-fetch-dest'] === 'empty' ? SILENT_CHALLENGE : AUTHENTICATE;
   response.writeHead(status, {
@@ -425,7 +425,7 @@ function sendText(response: ServerResponse, { status, body }: Answer): number {
   return status;
 }
 
-function sendJson(response: ServerResponse, { status, body }: PageAnswer): number {
+function sendJson(response: ServerResponse, { status, body }: PageResponse): number {
   const text = JSON.stringify(body);
   response.writeHead(status, {
     ...SAFE_HEADERS,

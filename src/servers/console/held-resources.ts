@@ -81,8 +81,8 @@ async function describeResource(
  * just expired.
  */
 async function readLeaseTime(store: StoreAccess, id: LeaseId): Promise<LeaseTime | undefined> {
-  const answer = await ask(store, { kind: 'readLease', id, withKeys: false }).catch(() => undefined);
-  const lease = answer?.result;
+  const response = await ask(store, { kind: 'readLease', id, withKeys: false }).catch(() => undefined);
+  const lease = response?.result;
   if (lease?.kind !== 'lease' || lease.remainingSeconds < 0) return undefined;
   return { leftSeconds: lease.remainingSeconds, ttlSeconds: lease.ttlSeconds };
 }

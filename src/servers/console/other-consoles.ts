@@ -13,7 +13,7 @@ import { TAG_EP_HTTP } from '../../model/tags.ts';
 const RESPONSE_TIMEOUT_MS = 1_500;
 /** The idle timeout for connections. It is shorter than the server's, so this side closes the connection first. */
 const IDLE_MS = 25_000;
-const ANSWER_LENGTH_MAX = 1024 * 1024;
+const RESPONSE_LENGTH_MAX = 1024 * 1024;
 
 /** The kinds of data that must be fetched from the node that they describe. */
 export type OwnPart = 'vitals' | 'routing';
@@ -62,7 +62,7 @@ function readBody(response: IncomingMessage): Promise<string> {
     response.setEncoding('utf8').on('error', reject);
     response.on('data', (part: string) => {
       text += part;
-      if (text.length > ANSWER_LENGTH_MAX) response.destroy(new Error('the response is too large'));
+      if (text.length > RESPONSE_LENGTH_MAX) response.destroy(new Error('the response is too large'));
     });
     response.on('end', () => (response.statusCode === 200 ? resolve(text) : reject(new Error(text))));
   });

@@ -51,8 +51,8 @@ export class OwnVitals {
     };
   }
 
-  async #readDisk(folder: string): Promise<void> {
-    const disk = await statfs(folder).catch(() => undefined);
+  async #readDisk(directory: string): Promise<void> {
+    const disk = await statfs(directory).catch(() => undefined);
     this.#freeBytes = disk && disk.bavail * disk.bsize;
     this.#reading = undefined;
   }

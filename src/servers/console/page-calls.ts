@@ -24,7 +24,7 @@ const NO_ACTIONS =
 
 const NO_RIGHT = 'you have read-only access to the cluster';
 
-export interface PageAnswer {
+export interface PageResponse {
   readonly status: number;
   readonly body: object;
 }
@@ -57,7 +57,7 @@ export class PageCalls {
     return { isEnforced, user: '', rights: mayChange ? ALL_RIGHTS : ['read'], why: mayChange ? '' : NO_ACTIONS };
   }
 
-  async answer(request: IncomingMessage, peer: Peer): Promise<PageAnswer> {
+  async respond(request: IncomingMessage, peer: Peer): Promise<PageResponse> {
     // Other sites can submit a form without a CORS preflight request, but they cannot send JSON that way.
     if (request.headers['content-type'] !== 'application/json')
       return problem(415, 'the content type must be application/json');
@@ -73,17 +73,17 @@ export class PageCalls {
       const { rights } = await this.#resolvePrincipal(request, peer);
       if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_RIGHT : NO_ACTIONS);
     }
-    const answer = await this.#ask({ method, request: asked.request, node, asker: this.#identify(request, peer) });
-    return answer.kind === 'done'
-      ? { status: 200, body: { response: toJsonValue(answer.response) } }
-      : problem(answer.status === UNAUTHENTICATED ? 401 : 409, answer.text);
+    const response = await this.#ask({ method, request: asked.request, node, caller: this.#identify(request, peer) });
+    return response.kind === 'done'
+      ? { status: 200, body: { response: toJsonValue(response.response) } }
+      : problem(response.status === UNAUTHENTICATED ? 401 : 409, response.text);
   }
 
   /** Fetches a node's status with the permissions of the user who is viewing the page. */
   async statusOf(node: string, request: IncomingMessage, peer: Peer): ReturnType<AskStatus> {
-    const asker = this.#identify(request, peer);
-    const answer = await this.#ask?.({ method: 'funk.v1.Node/GetStatus', request: {}, node, asker });
-    return answer?.kind === 'done' ? (answer.response as { status?: Record<string, unknown> }).status : undefined;
+    const caller = this.#identify(request, peer);
+    const response = await this.#ask?.({ method: 'funk.v1.Node/GetStatus', request: {}, node, caller });
+    return response?.kind === 'done' ? (response.response as { status?: Record<string, unknown> }).status : undefined;
   }
 
   /**
@@ -91,10 +91,10 @@ export class PageCalls {
    * that older nodes accept in forwarded calls.
    */
   #identify(request: IncomingMessage, peer: Peer): LocalCaller {
-    const asker = toManagementCaller(request, peer);
+    const caller = toManagementCaller(request, peer);
     const token = accessTokenIn(request.headers.authorization ?? '');
-    if (token === undefined || this.#access.principalOf(callerOf(peer, asker.sent)).shown !== 'token') return asker;
-    return { ...asker, sent: (name) => (name === 'authorization' ? `Bearer ${token}` : asker.sent(name)) };
+    if (token === undefined || this.#access.principalOf(callerOf(peer, caller.sent)).shown !== 'token') return caller;
+    return { ...caller, sent: (name) => (name === 'authorization' ? `Bearer ${token}` : caller.sent(name)) };
   }
 
   /**
@@ -111,7 +111,7 @@ export class PageCalls {
 /** The gRPC status code for missing or invalid credentials. */
 const UNAUTHENTICATED = 16;
 
-function problem(status: number, text: string): PageAnswer {
+function problem(status: number, text: string): PageResponse {
   return { status, body: { problem: text } };
 }
 

@@ -20,12 +20,12 @@ const TYPES: Readonly<Record<string, string>> = {
 };
 
 export class PageFiles {
-  readonly #folder: string | undefined;
+  readonly #directory: string | undefined;
   readonly #read: Map<string, Promise<PageFile | undefined>> = new Map();
 
   /** Tests can pass `folder` to read the files from a different directory. */
-  constructor(folder?: string) {
-    this.#folder = folder;
+  constructor(directory?: string) {
+    this.#directory = directory;
   }
 
   /** Reads a static file. Resolves with undefined if it does not exist. */
@@ -48,7 +48,9 @@ export class PageFiles {
   async #open(name: string, type: string): Promise<PageFile | undefined> {
     try {
       const file = `${name.slice(1)}.gz`;
-      const packed = await (this.#folder === undefined ? readBuiltPage(file) : readFile(`${this.#folder}/${file}`));
+      const packed = await (this.#directory === undefined
+        ? readBuiltPage(file)
+        : readFile(`${this.#directory}/${file}`));
       const { gunzipSync } = await import('node:zlib');
       const tag = `"${createHash('sha256').update(packed).digest('base64url').slice(0, 16)}"`;
       return { type, packed, plain: () => gunzipSync(packed), tag };

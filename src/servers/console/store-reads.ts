@@ -4,10 +4,10 @@ import { prefixRange } from '../../model/prefix-range.ts';
 import type { KeysMessage } from './view/keys.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import { type KeyValue, NO_LEASE, type Revision, type StoreQuery } from '../../model/kv.ts';
-import type { StoreAnswer, StoreRequest } from '../../model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../../model/store-request.ts';
 import { PageProblem } from './page-problem.ts';
 
-type Done = Extract<StoreAnswer, { kind: 'done' }>;
+type Done = Extract<StoreResponse, { kind: 'done' }>;
 
 /** etcd's error message for denied access, and the advice that the page shows instead. */
 const DENIED = 'etcdserver: permission denied';
@@ -18,9 +18,9 @@ const NO_ROLE =
 /** Sends a request to the store. Rejects with {@link PageProblem} if it fails. */
 export function ask(store: StoreAccess, request: StoreRequest): Promise<Done> {
   return new Promise((resolve, reject) => {
-    store.ask(request, (answer) => {
-      if (answer.kind === 'done') resolve(answer);
-      else reject(new PageProblem(answer.reason === DENIED ? NO_ROLE : answer.reason));
+    store.ask(request, (response) => {
+      if (response.kind === 'done') resolve(response);
+      else reject(new PageProblem(response.reason === DENIED ? NO_ROLE : response.reason));
     });
   });
 }

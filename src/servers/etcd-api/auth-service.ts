@@ -10,7 +10,7 @@ import { EtcdError } from './etcd-error.ts';
 import { leaderMethod } from './leader-relay.ts';
 import { asEtcdError } from './node-errors.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore } from './store-answers.ts';
+import { askStore } from './store-responses.ts';
 
 const SECURED =
   'etcdserver: authentication cannot be disabled in a secured cluster: ' +

@@ -10,7 +10,7 @@ import { leaderMethod } from './leader-relay.ts';
 import { type GroupMember, memberOf, membersOf, nodeAt } from './members.ts';
 import { etcdIdOf } from './reply-header.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore, FRESH_READ } from './store-answers.ts';
+import { askStore, FRESH_READ } from './store-responses.ts';
 
 /** Returns the `host:port` part of each URL. */
 function parsePeerUrls(peerURLs: readonly string[]): string[] {

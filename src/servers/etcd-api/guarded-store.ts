@@ -13,12 +13,12 @@ import type { Caller, AccessRequirement, Refusal } from '../../model/access.ts';
 import type { AuthView } from '../../model/auth.ts';
 import { type ItemList, keysOf, type Reader } from '../../model/item-list.ts';
 import type { LeaseId, Revision } from '../../model/kv.ts';
-import type { StoreAnswer, StoreRequest, WatchRequest } from '../../model/store-request.ts';
+import type { StoreResponse, StoreRequest, WatchRequest } from '../../model/store-request.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';
 import { EtcdError } from './etcd-error.ts';
 import { LeaseGrants } from './lease-grants.ts';
-import { codeOf, FRESH_READ } from './store-answers.ts';
+import { codeOf, FRESH_READ } from './store-responses.ts';
 
 /** The number of a lease's keys whose permissions are checked in one iteration of the event loop. */
 const KEYS_PER_CHECK = 1_024;
@@ -60,13 +60,13 @@ export class GuardedStore implements StoreAccess {
     return this.#store.onTurn(listener);
   }
 
-  ask(request: StoreRequest, answered: (answer: StoreAnswer) => void, reader?: Reader): void {
-    if (!this.#access.isEnforced) return this.#store.ask(request, answered, reader);
-    const failed = (error: unknown): StoreAnswer => {
+  ask(request: StoreRequest, responded: (response: StoreResponse) => void, reader?: Reader): void {
+    if (!this.#access.isEnforced) return this.#store.ask(request, responded, reader);
+    const failed = (error: unknown): StoreResponse => {
       this.#store.reportFailure?.(error, `checking permissions for ${request.kind}`);
       return { kind: 'unknown', reason: 'internal error' };
     };
-    this.#ask(request, reader).catch(failed).then(answered).catch(failed);
+    this.#ask(request, reader).catch(failed).then(responded).catch(failed);
   }
 
   /**
@@ -109,16 +109,16 @@ export class GuardedStore implements StoreAccess {
     };
   }
 
-  async #ask(request: StoreRequest, reader: Reader | undefined): Promise<StoreAnswer> {
-    const answer = await this.#askChecked(request, reader);
-    if ('kind' in answer) return answer;
-    const { refusal } = answer;
+  async #ask(request: StoreRequest, reader: Reader | undefined): Promise<StoreResponse> {
+    const response = await this.#askChecked(request, reader);
+    if ('kind' in response) return response;
+    const { refusal } = response;
     if (refusal.kind === 'unready') return { kind: 'refused', code: 'NO_LEADER', reason: refusal.reason };
     this.#access.record(this.#caller, methodOf(request), refusal);
     return { kind: 'refused', code: 'INVALID', reason: toEtcdMessage(refusal, this.#caller) };
   }
 
-  async #askChecked(request: StoreRequest, reader: Reader | undefined): Promise<StoreAnswer | Refused> {
+  async #askChecked(request: StoreRequest, reader: Reader | undefined): Promise<StoreResponse | Refused> {
     const needs = requirementsForRequest(request);
     const isStale = request.kind === 'store' && request.consistency === 'stale';
     const refusal = isStale ? firstRefusal(this.#access, this.#caller, needs) : await this.#decide(needs);
@@ -127,22 +127,27 @@ export class GuardedStore implements StoreAccess {
       const refused = await this.#checkLeaseAccess(lease);
       if (refused !== undefined) return refused;
     }
-    const answer = await this.#forward(request, reader);
-    if (request.kind === 'grantLease' && answer.kind === 'done' && answer.result.kind === 'lease') {
+    const response = await this.#forward(request, reader);
+    if (request.kind === 'grantLease' && response.kind === 'done' && response.result.kind === 'lease') {
       const user = this.#userWithoutWrites();
-      if (user !== undefined) this.#grants.add(answer.result.id, user);
+      if (user !== undefined) this.#grants.add(response.result.id, user);
     }
-    if (request.kind === 'readLease' && request.withKeys && answer.kind === 'done' && answer.result.kind === 'lease')
-      return (await this.#checkKeyAccess(keysOf(answer.result), 'readKeys')) ?? answer;
+    if (
+      request.kind === 'readLease' &&
+      request.withKeys &&
+      response.kind === 'done' &&
+      response.result.kind === 'lease'
+    )
+      return (await this.#checkKeyAccess(keysOf(response.result), 'readKeys')) ?? response;
     // Check again, because a permission may have been revoked before the read started, and this node may have learned
     // about it only now.
     const currentRefusal = isRead(request) ? firstRefusal(this.#access, this.#caller, needs) : undefined;
-    if (currentRefusal === undefined || currentRefusal.kind === 'unready') return answer;
-    if (answer.kind === 'done') answer.lists?.release();
+    if (currentRefusal === undefined || currentRefusal.kind === 'unready') return response;
+    if (response.kind === 'done') response.lists?.release();
     return { refusal: currentRefusal };
   }
 
-  #forward(request: StoreRequest, reader?: Reader): Promise<StoreAnswer> {
+  #forward(request: StoreRequest, reader?: Reader): Promise<StoreResponse> {
     return new Promise((resolve) => this.#store.ask(request, resolve, reader));
   }
 
@@ -154,11 +159,11 @@ export class GuardedStore implements StoreAccess {
    * Checks access to a lease. As in etcd, revoking or renewing a lease, or attaching a key to it, requires write
    * permission for all its keys.
    */
-  async #checkLeaseAccess(id: LeaseId): Promise<StoreAnswer | Refused | undefined> {
+  async #checkLeaseAccess(id: LeaseId): Promise<StoreResponse | Refused | undefined> {
     if (firstRefusal(this.#access, this.#caller, ADMIN) === undefined) return undefined;
-    const answer = await this.#forward({ kind: 'readLease', id, withKeys: true });
-    if (answer.kind !== 'done') return answer;
-    const { result } = answer;
+    const response = await this.#forward({ kind: 'readLease', id, withKeys: true });
+    if (response.kind !== 'done') return response;
+    const { result } = response;
     if (result.kind !== 'lease' || result.remainingSeconds < 0) return undefined;
     const keys = keysOf(result);
     if (keys.length > 0) return await this.#checkKeyAccess(keys, 'writeKeys');

@@ -3,7 +3,7 @@
  * intermediate message objects between the wire and the store.
  */
 import type { KvResult, StoreOperation } from '../../model/kv.ts';
-import type { StoreAnswer, StoreRequest } from '../../model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../../model/store-request.ts';
 import type { GrpcCall, GrpcMethod } from '../../io/grpc/grpc-call.ts';
 import { isLargeResult } from '../../model/item-list.ts';
 import { CallReader, largeKvReply } from './codec/large-replies.ts';
@@ -11,14 +11,14 @@ import { writeKvReply } from './codec/kv-replies.ts';
 import { readDelete, readPut, readRange, readTransaction } from './codec/kv-requests.ts';
 import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore, answerToEtcdError } from './store-answers.ts';
+import { askStore, responseToEtcdError } from './store-responses.ts';
 
 export function kvService({ store, header, writer }: ServiceContext): Service {
-  const answer = (call: GrpcCall, answered: StoreAnswer): void => {
+  const respond = (call: GrpcCall, responded: StoreResponse): void => {
     try {
-      if (answered.kind !== 'done') return call.end(answerToEtcdError(answered).status);
-      const { revision, lists } = answered;
-      const result = answered.result as KvResult;
+      if (responded.kind !== 'done') return call.end(responseToEtcdError(responded).status);
+      const { revision, lists } = responded;
+      const result = responded.result as KvResult;
       if (isLargeResult(result, lists)) call.replyLarge(largeKvReply(header, revision, result, lists));
       else if (!call.isOver) call.reply(writeKvReply(writer, header, revision, result));
     } catch (error) {
@@ -34,7 +34,7 @@ export function kvService({ store, header, writer }: ServiceContext): Service {
       } catch (error) {
         return endWithError(call, error);
       }
-      store.ask(request, (answered) => answer(call, answered), new CallReader(call));
+      store.ask(request, (responded) => respond(call, responded), new CallReader(call));
     },
   });
   return {

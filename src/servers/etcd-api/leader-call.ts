@@ -68,11 +68,11 @@ function ask(
   for (const [name, value] of Object.entries(headers)) metadata.set(name, value.replaceAll(/[^ -~]/g, '?'));
   const deadline = deadlineIn(CALL_TIMEOUT_MS);
   return new Promise((resolve, reject) => {
-    const answered = (error: ServiceError | null, response?: Buffer): void => {
+    const responded = (error: ServiceError | null, response?: Buffer): void => {
       if (error === null) resolve(response ?? Buffer.alloc(0));
       else reject(toEtcdError(error));
     };
-    client.makeUnaryRequest(path, asIs, asIs, request, metadata, { deadline }, answered);
+    client.makeUnaryRequest(path, asIs, asIs, request, metadata, { deadline }, responded);
   });
 }
 

@@ -24,11 +24,11 @@ export type RelayContext = Pick<ServiceContext, 'handle' | 'identity' | 'leaderC
 export function leaderMethod<Path extends keyof Methods>(
   path: Path,
   context: RelayContext,
-  answer: (request: Request<Path>) => Promise<MessageInit<Response<Path>>>,
+  respond: (request: Request<Path>) => Promise<MessageInit<Response<Path>>>,
 ): Service {
   return unary(path, async (request, call): Promise<MessageInit<Response<Path>>> => {
     try {
-      return await answer(request);
+      return await respond(request);
     } catch (error) {
       if (!(error instanceof NotLeaderError)) throw asEtcdError(error);
       const relays = Number(call.metadata.get(RELAYED_KEY) ?? 0);

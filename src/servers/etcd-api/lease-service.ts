@@ -5,7 +5,7 @@ import { isLargeResult } from '../../model/item-list.ts';
 import { largeLeaseReply } from './codec/large-replies.ts';
 import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore } from './store-answers.ts';
+import { askStore } from './store-responses.ts';
 
 /** The maximum number of in-flight renewals per stream. At this limit, the stream is paused. */
 const RENEWALS_MAX = 1_000;

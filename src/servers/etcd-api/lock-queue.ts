@@ -20,7 +20,7 @@ import { prefixRange } from '../../model/prefix-range.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { EtcdError } from './etcd-error.ts';
-import { askStore } from './store-answers.ts';
+import { askStore } from './store-responses.ts';
 
 /** The TTL of the lease that is created for callers who do not supply one. As in etcd, it is not renewed. */
 const LEASE_SECONDS = 60;

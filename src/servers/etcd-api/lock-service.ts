@@ -4,7 +4,7 @@
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { LockQueue } from './lock-queue.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore } from './store-answers.ts';
+import { askStore } from './store-responses.ts';
 
 export function lockService({ store, header }: ServiceContext): Service {
   return {

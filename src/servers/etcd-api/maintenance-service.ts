@@ -10,7 +10,7 @@ import { isLearner, memberOf } from './members.ts';
 import { asEtcdError } from './node-errors.ts';
 import { etcdIdOf } from './reply-header.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore, FRESH_READ } from './store-answers.ts';
+import { askStore, FRESH_READ } from './store-responses.ts';
 import { StreamLimitError } from '../../api/management/errors.ts';
 import { pacedPieces } from '../../api/paced-backup.ts';
 import { encodePaddedBackup } from '../../wire/raft/backup-file.ts';
@@ -25,8 +25,8 @@ export function maintenanceService(context: ServiceContext): Service {
     revision: number,
     call: GrpcCall,
   ): Promise<{ hash: number; compactRevision: number; at: number }> => {
-    const answer = await askStore(store, { kind: 'hash', revision }, 'hash', call);
-    return { hash: answer.result.hash, compactRevision: answer.result.compacted, at: answer.revision };
+    const response = await askStore(store, { kind: 'hash', revision }, 'hash', call);
+    return { hash: response.result.hash, compactRevision: response.result.compacted, at: response.revision };
   };
 
   return {

@@ -62,13 +62,13 @@ type Response<Path extends keyof Methods> = MessageInit<Messages[Methods[Path]['
  */
 export function unary<Path extends keyof Methods>(
   path: Path,
-  answer: (request: Request<Path>, call: GrpcCall) => Response<Path> | Promise<Response<Path> | LargeReply>,
+  respond: (request: Request<Path>, call: GrpcCall) => Response<Path> | Promise<Response<Path> | LargeReply>,
 ): Service {
   const { request: requestName, response: responseName } = METHODS[path];
   const handle = async (call: GrpcCall, bytes: Uint8Array): Promise<void> => {
     try {
       const request = decodeMessage(requestName, bytes) as Request<Path>;
-      const response = await answer(request, call);
+      const response = await respond(request, call);
       if (isLargeReply(response)) call.replyLarge(response);
       else call.reply(encodeMessage(responseName, response as never));
     } catch (error) {

@@ -7,7 +7,7 @@ import { compareBytes } from '../../base/bytes.ts';
 import type { WatchCreateRequest, WatchResponse } from '../../gen/etcd-messages.ts';
 import type { StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
 import type { KvEvent, Revision } from '../../model/kv.ts';
-import type { StoreAnswer } from '../../model/store-request.ts';
+import type { StoreResponse } from '../../model/store-request.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
@@ -17,7 +17,7 @@ import { endWithError, EtcdError } from './etcd-error.ts';
 import { AccessError } from './guarded-store.ts';
 import { batchBytes } from './large-events.ts';
 import type { ServiceContext } from './service.ts';
-import { answerToEtcdError, codeOf, FRESH_READ } from './store-answers.ts';
+import { responseToEtcdError, codeOf, FRESH_READ } from './store-responses.ts';
 import type { Recipient, WatchedEvents, WatchReplies } from './watch-replies.ts';
 
 /** The watch ID for replies that do not belong to a single watch. */
@@ -129,7 +129,7 @@ export class WatchStream {
       const { createRequest, cancelRequest, progressRequest } = decodeMessage('etcdserverpb.WatchRequest', bytes);
       if (createRequest !== undefined) this.#create(createRequest);
       else if (cancelRequest !== undefined) this.#wait(() => this.#cancel(cancelRequest.watchId));
-      else if (progressRequest !== undefined) this.#wait(() => this.#answerProgress());
+      else if (progressRequest !== undefined) this.#wait(() => this.#respondToProgress());
     } catch (error) {
       this.#onError(error);
     }
@@ -178,8 +178,8 @@ export class WatchStream {
     let now = 0;
     const waiting = this.#wait(() => this.#open(request, request.startRevision || now + 1), false);
     const { store } = this.#context;
-    const start = (answer: StoreAnswer): void => {
-      now = answer.kind === 'done' ? answer.revision : this.#revision();
+    const start = (response: StoreResponse): void => {
+      now = response.kind === 'done' ? response.revision : this.#revision();
       waiting.isReady = true;
       if (!this.#call.isOver) this.#guard(() => this.#processQueue());
     };
@@ -189,7 +189,7 @@ export class WatchStream {
         // A node that has not caught up would deliver old changes as new ones. Other refusals are reported by `#open`.
         const isBehind = local.kind === 'refused' && (local.code === 'NO_LEADER' || local.code === 'BUSY');
         if (!isBehind) start(local);
-        else if (!this.#call.isOver) this.#onError(answerToEtcdError(local));
+        else if (!this.#call.isOver) this.#onError(responseToEtcdError(local));
       });
     });
   }
@@ -272,13 +272,13 @@ export class WatchStream {
    * Responds to a progress request once all watches have caught up, because the client applies the reported revision to
    * every watch.
    */
-  #answerProgress(): void {
+  #respondToProgress(): void {
     const revision = this.#revision();
     // One response covers all progress requests that are pending.
     clearTimeout(this.#progressTimer);
     for (const open of this.#watches.values()) {
       if (hasReached(open, revision)) continue;
-      this.#progressTimer = setTimeout(() => this.#guard(() => this.#answerProgress()), PROGRESS_CHECK_MS).unref();
+      this.#progressTimer = setTimeout(() => this.#guard(() => this.#respondToProgress()), PROGRESS_CHECK_MS).unref();
       return;
     }
     this.#reply({ watchId: NO_WATCH }, revision);

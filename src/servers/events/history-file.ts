@@ -25,7 +25,7 @@ const SHARED_MS = 5_000;
 
 export interface HistoryFileOptions {
   /** The directory for the files, or undefined to keep the history in memory. */
-  readonly folder: string | undefined;
+  readonly directory: string | undefined;
   /** Returns the time in milliseconds since the Unix epoch. */
   readonly wall: () => number;
   /** Called once for each distinct write failure. Records are still kept in memory. */
@@ -108,10 +108,10 @@ export class HistoryFile implements History {
   }
 
   async #readAll(): Promise<readonly HistoryRecord[]> {
-    const { folder } = this.#options;
-    if (folder === undefined) return orderRecords(this.#records);
+    const { directory } = this.#options;
+    if (directory === undefined) return orderRecords(this.#records);
     await this.written();
-    const texts = await Promise.all([oldFile(folder), newFile(folder)].map(readTextOrEmpty));
+    const texts = await Promise.all([oldFile(directory), newFile(directory)].map(readTextOrEmpty));
     return orderRecords([...texts.flatMap(parseRecords), ...this.#records]);
   }
 
@@ -119,18 +119,18 @@ export class HistoryFile implements History {
     this.#added += 1;
     this.#records.push(record);
     if (this.#records.length > IN_MEMORY_MAX) this.#records.shift();
-    const { folder } = this.#options;
-    if (folder !== undefined) this.#writing ??= this.#write(folder);
+    const { directory } = this.#options;
+    if (directory !== undefined) this.#writing ??= this.#write(directory);
   }
 
-  async #write(folder: string): Promise<void> {
+  async #write(directory: string): Promise<void> {
     // Yield once, so that all records from the same event loop turn are written together.
     await Promise.resolve();
     while (this.#records.length > 0) {
       const batch = this.#records;
       this.#records = [];
       try {
-        await this.#append(folder, batch.map((record) => `${JSON.stringify(record)}\n`).join(''));
+        await this.#append(directory, batch.map((record) => `${JSON.stringify(record)}\n`).join(''));
         this.#failure = '';
       } catch (error) {
         this.#records = [...batch, ...this.#records].slice(-IN_MEMORY_MAX);
@@ -143,9 +143,9 @@ export class HistoryFile implements History {
     this.#writing = undefined;
   }
 
-  async #append(folder: string, text: string): Promise<void> {
+  async #append(directory: string, text: string): Promise<void> {
     const { fileBytesMax = FILE_BYTES_MAX } = this.#options;
-    const path = newFile(folder);
+    const path = newFile(directory);
     let start = '';
     if (this.#bytes === undefined) {
       this.#bytes = await sizeOf(path);
@@ -153,7 +153,7 @@ export class HistoryFile implements History {
       if (this.#bytes > 0) start = '\n';
     }
     if (this.#bytes > 0 && this.#bytes + text.length > fileBytesMax) {
-      await renameAsync(path, oldFile(folder));
+      await renameAsync(path, oldFile(directory));
       this.#bytes = 0;
       start = '';
     }
@@ -175,12 +175,12 @@ function orderRecords(records: readonly HistoryRecord[]): HistoryRecord[] {
   return ordered;
 }
 
-function newFile(folder: string): string {
-  return join(folder, 'EVENTS');
+function newFile(directory: string): string {
+  return join(directory, 'EVENTS');
 }
 
-function oldFile(folder: string): string {
-  return join(folder, 'EVENTS.old');
+function oldFile(directory: string): string {
+  return join(directory, 'EVENTS.old');
 }
 
 async function sizeOf(path: string): Promise<number> {

@@ -27,9 +27,9 @@ export interface IncomingQuery {
 export function incomingQuery(event: NodeEvent, handle: NodeHandle): IncomingQuery | undefined {
   if (event.kind !== 'queryAsked') return undefined;
   const { token, name, payload, source, lamportTime, deadline } = event;
-  const respond = async (answer: Uint8Array | string): Promise<void> => {
-    checkCall({ payload: textOrBytes }, answer);
-    const bytes = typeof answer === 'string' ? utf8(answer) : answer;
+  const respond = async (response: Uint8Array | string): Promise<void> => {
+    checkCall({ payload: textOrBytes }, response);
+    const bytes = typeof response === 'string' ? utf8(response) : response;
     const outcome = await handle.gossip({ kind: 'respond', token, payload: bytes });
     if (outcome.kind === 'refused') throw new RefusedError(outcome.reason);
   };

@@ -1,7 +1,7 @@
 /** Lets this node's other servers call the management methods in-process, without a connection. */
 import { type ServiceDefinition, status } from '@grpc/grpc-js';
 import { toAccessError } from '../../api/access/access-errors.ts';
-import type { LocalAnswer, LocalCall } from '../../api/local-calls.ts';
+import type { LocalResponse, LocalCall } from '../../api/local-calls.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
@@ -39,7 +39,7 @@ export class LocalMethods {
     this.#definitions = new Map(methods.map((definition) => [definition.path.slice(1), definition]));
   }
 
-  async ask(call: LocalCall): Promise<LocalAnswer> {
+  async ask(call: LocalCall): Promise<LocalResponse> {
     try {
       return await this.#call(call);
     } catch (error) {
@@ -48,18 +48,18 @@ export class LocalMethods {
     }
   }
 
-  async #call({ method, request: fields, node, asker }: LocalCall): Promise<LocalAnswer> {
+  async #call({ method, request: fields, node, caller: requester }: LocalCall): Promise<LocalResponse> {
     const context = this.#context;
     const definition = this.#definitions.get(method);
     const handler = this.#handlers.get(method);
     if (definition === undefined || typeof handler !== 'function')
       return refused(status.UNIMPLEMENTED, `unknown method ${method}`);
     // HTTP allows more characters in a header than gRPC does in metadata.
-    const invalid = CREDENTIAL_HEADERS.find((name) => !/^[ -~]*$/.test(asker.sent(name) ?? ''));
+    const invalid = CREDENTIAL_HEADERS.find((name) => !/^[ -~]*$/.test(requester.sent(name) ?? ''));
     if (invalid !== undefined) return refused(status.INVALID_ARGUMENT, `the header ${invalid} must be printable ASCII`);
     const sent = (name: string): string | undefined =>
-      CREDENTIAL_HEADERS.includes(name) ? asker.sent(name) : undefined;
-    const caller = identifyCaller({ ...asker, sent }, context.identity);
+      CREDENTIAL_HEADERS.includes(name) ? requester.sent(name) : undefined;
+    const caller = identifyCaller({ ...requester, sent }, context.identity);
     const refusal = await authorizeMethod(context.access, caller, `/${method}`);
     if (refusal !== undefined) return refused(statusResponse(toAccessError(refusal)).code, refusal.reason);
     let request: unknown;
@@ -79,7 +79,7 @@ export class LocalMethods {
     return { kind: 'done', response: definition.responseDeserialize(definition.responseSerialize(result.response)) };
   }
 
-  async #forward(node: NodeId, method: Definition, call: UnaryCall<unknown>): Promise<LocalAnswer> {
+  async #forward(node: NodeId, method: Definition, call: UnaryCall<unknown>): Promise<LocalResponse> {
     try {
       const to = { node, boundMs: FORWARD_TIMEOUT_MS };
       return { kind: 'done', response: await this.#context.forwarder.forwardTo(call, to, method, call.request) };
@@ -91,6 +91,6 @@ export class LocalMethods {
   }
 }
 
-function refused(code: number, text: string): LocalAnswer {
+function refused(code: number, text: string): LocalResponse {
   return { kind: 'refused', status: code, text };
 }

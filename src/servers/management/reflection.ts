@@ -36,7 +36,7 @@ export function addReflection(server: ServiceHost, report: ReportFailure): void 
       [METHOD]: (call: ServerDuplexStream<Buffer, Buffer>): void => {
         loading ??= loadReflection();
         loading
-          .then((reflection) => answer(call, reflection, report))
+          .then((reflection) => reply(call, reflection, report))
           .catch((error: unknown) => {
             report(error, METHOD);
             call.emit('error', INTERNAL_ERROR);
@@ -76,11 +76,7 @@ async function loadReflection(): Promise<Reflection> {
   return { method, respond: (request) => v1.handleServerReflectionRequest(request) };
 }
 
-function answer(
-  call: ServerDuplexStream<Buffer, Buffer>,
-  { method, respond }: Reflection,
-  report: ReportFailure,
-): void {
+function reply(call: ServerDuplexStream<Buffer, Buffer>, { method, respond }: Reflection, report: ReportFailure): void {
   const onData = (bytes: Buffer): void => {
     let request: unknown;
     try {

@@ -7,7 +7,7 @@ import { settledWithin } from '../../io/with-timeout.ts';
 import type { ManageEntities } from '../../api/entity-services.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
-import type { CallManagement, LocalAnswer, LocalCall } from '../../api/local-calls.ts';
+import type { CallManagement, LocalResponse, LocalCall } from '../../api/local-calls.ts';
 import type { Securing } from '../../api/securing.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
@@ -149,7 +149,7 @@ class RunningServer implements ManagementServer {
     this.#dependencies.listener.take(socket);
   }
 
-  ask(call: LocalCall): Promise<LocalAnswer> {
+  ask(call: LocalCall): Promise<LocalResponse> {
     return this.#dependencies.calls.local.ask(call);
   }
 

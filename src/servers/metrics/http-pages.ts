@@ -129,7 +129,7 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   const isEntitiesAdvice = hasFailedEntities && (waiting === undefined || waiting.reason === 'shards');
   const loading = loadingAdvice(handle, view);
   const advice = isEntitiesAdvice ? entitiesAdvice(handle, entities) : (waiting?.advice ?? loading);
-  const answer = {
+  const response = {
     // A node with a stalled disk is not ready, because every operation that writes to disk is blocked (raft.md 12.4).
     // If the entities' database is down for all nodes, they keep their shards, but cannot serve them.
     ready: state === 'Operational' && view.ailment !== 'disk' && !hasFailedEntities && loading === undefined,
@@ -146,7 +146,7 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
     diskRoom: view.room,
     ailment: view.ailment ?? null,
   };
-  return { status: answer.ready ? 200 : 503, contentType: JSON_TYPE, body: `${JSON.stringify(answer)}\n` };
+  return { status: response.ready ? 200 : 503, contentType: JSON_TYPE, body: `${JSON.stringify(response)}\n` };
 }
 
 /**

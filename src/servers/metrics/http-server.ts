@@ -30,7 +30,7 @@ export interface ExtraPages {
   /** Returns whether this component handles the request. */
   canHandle(request: IncomingMessage): boolean;
   /** Handles the request and resolves with the HTTP status code. */
-  answer(request: IncomingMessage, response: ServerResponse): Promise<number>;
+  respond(request: IncomingMessage, response: ServerResponse): Promise<number>;
   /** Ends responses that would otherwise stream indefinitely. */
   close(): void;
 }
@@ -107,7 +107,7 @@ class RunningServer implements HttpServer {
   readonly #sources: PageSources;
   readonly #garbage: MalformedRequestLog;
   readonly #counts: HttpCounts = new HttpCounts();
-  readonly #unanswered: WeakMap<Duplex, number> = new WeakMap();
+  readonly #pending: WeakMap<Duplex, number> = new WeakMap();
   readonly #paced: PacedRequests = new PacedRequests();
   #closing: Promise<void> | undefined;
 
@@ -202,16 +202,16 @@ class RunningServer implements HttpServer {
 
   #respond(path: HttpPath, request: IncomingMessage, response: ServerResponse): void {
     const { console } = this.#options;
-    const answer = async (): Promise<void> => {
+    const respond = async (): Promise<void> => {
       if (console?.canHandle(request) === true) {
-        this.#counts.onRequest('/console', await console.answer(request, response));
+        this.#counts.onRequest('/console', await console.respond(request, response));
         return;
       }
       const page = isRead(request.method) ? await this.#pageFor(path, request) : NOT_ALLOWED;
       this.#counts.onRequest(path, page.status);
       send(request, response, page);
     };
-    answer().catch((cause: unknown) => {
+    respond().catch((cause: unknown) => {
       this.#options.reportFailure(cause, `${request.method} ${path}`);
       this.#counts.onRequest(path, 500);
       if (response.headersSent) response.destroy();
@@ -222,14 +222,14 @@ class RunningServer implements HttpServer {
   /** Returns whether to handle the request, and closes a connection that has too many pending requests. */
   #admit(socket: Duplex, response: ServerResponse): boolean {
     if (socket.destroyed) return false;
-    const count = this.#unanswered.get(socket) ?? 0;
+    const count = this.#pending.get(socket) ?? 0;
     if (count >= PIPELINED_MAX) {
       this.#onGarbage('error');
       socket.destroy();
       return false;
     }
-    this.#unanswered.set(socket, count + 1);
-    response.once('close', () => this.#unanswered.set(socket, (this.#unanswered.get(socket) ?? 1) - 1));
+    this.#pending.set(socket, count + 1);
+    response.once('close', () => this.#pending.set(socket, (this.#pending.get(socket) ?? 1) - 1));
     response.on('error', (error) => this.#options.reportFailure(error, 'writing an HTTP response'));
     return true;
   }

@@ -154,11 +154,11 @@ function forwardInterimResponse(
   socket.write(formatHead(statusCode, statusMessage, flatHeaders(endToEndHeaders(toHeaderPairs(rawHeaders)))));
 }
 
-function relay(answer: IncomingMessage, { request, response }: Exchange, fail: (error: unknown) => void): void {
-  const { statusCode = 502, statusMessage } = answer;
-  const headers = endToEndHeaders(toHeaderPairs(answer.rawHeaders));
+function relay(reply: IncomingMessage, { request, response }: Exchange, fail: (error: unknown) => void): void {
+  const { statusCode = 502, statusMessage } = reply;
+  const headers = endToEndHeaders(toHeaderPairs(reply.rawHeaders));
   const hasBody = request.method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
-  const coding = answer.headers['transfer-encoding'] ?? '';
+  const coding = reply.headers['transfer-encoding'] ?? '';
   // Only a chunked body can have trailers, and Node.js throws if any other response has this header.
   if (!hasBody || !response.useChunkedEncodingByDefault || headers['content-length'] !== undefined)
     delete headers['trailer'];
@@ -167,23 +167,23 @@ function relay(answer: IncomingMessage, { request, response }: Exchange, fail: (
     response.writeHead(statusCode, reasonPhrase(statusCode, statusMessage), headers);
     // Send the headers now, because a streaming response's first event may take a long time. `flushHeaders` is avoided
     // because it would encode them as UTF-8.
-    if (hasBody && !answer.complete && answer.readableLength === 0) response.write('', 'latin1');
+    if (hasBody && !reply.complete && reply.readableLength === 0) response.write('', 'latin1');
   } catch (error) {
-    answer.destroy();
+    reply.destroy();
     throw error;
   }
-  finished(answer, (broken) => {
+  finished(reply, (broken) => {
     // A truncated response must not look complete.
     if (broken) return void response.destroy();
     try {
-      if (answer.rawTrailers.length > 0) response.addTrailers(toHeaderPairs(answer.rawTrailers));
+      if (reply.rawTrailers.length > 0) response.addTrailers(toHeaderPairs(reply.rawTrailers));
       response.end();
     } catch (error) {
       fail(error);
     }
   });
-  response.once('close', () => answer.destroy());
-  answer.pipe(response, { end: false });
+  response.once('close', () => reply.destroy());
+  reply.pipe(response, { end: false });
 }
 
 /**

@@ -23,7 +23,7 @@ import {
   HEADER_REDIRECT,
   HEADER_SHARD,
   type HeaderReader,
-  readRouteAnswer,
+  readRouteResponse,
   readRouteRequest,
 } from '../../api/routing/route-headers.ts';
 import { httpEnd, pathOf, RequestTrace } from '../../api/routing/request-trace.ts';
@@ -65,7 +65,7 @@ export interface HttpRoutingOptions {
   readonly methodOf?: (request: { readonly method: string; readonly url: string }) => string;
 }
 
-const ANSWER_TIMEOUT_MS = 60_000;
+const RESPONSE_TIMEOUT_MS = 60_000;
 /**
  * The default limit per owner. Each forwarded request needs a connection, and Linux has about 28,000 ephemeral ports
  * per destination.
@@ -252,16 +252,16 @@ export class HttpRouting implements Disposable {
       try {
         const send = (): Promise<OwnerAnswer> =>
           askOwner(router, this.#agents, placed, this.#forwarded(head, ask, placed));
-        const answer = await (trace === undefined ? send() : trace.send(send));
-        const { reason, map } = routeAnswerOf(answer.message);
+        const response = await (trace === undefined ? send() : trace.send(send));
+        const { reason, map } = routeResponseOf(response.message);
         // Check the status too, because an application may have copied the header from another response.
-        const isRefused = isForAnotherNode(reason) && answer.message.statusCode === statusOfRefusal(reason);
+        const isRefused = isForAnotherNode(reason) && response.message.statusCode === statusOfRefusal(reason);
         if (!isRefused || head.body !== undefined) {
           router.onAway(ask, placed);
-          if (trace !== undefined) endWith(answer, trace);
-          return { kind: 'answered', away: placed, answer };
+          if (trace !== undefined) endWith(response, trace);
+          return { kind: 'answered', away: placed, answer: response };
         }
-        answer.message.resume();
+        response.message.resume();
         router.counts.onRetried(placed.owner);
         trace?.recordRefusal(reason, placed);
         ask = forRetry(ask, map);
@@ -334,7 +334,7 @@ export class HttpRouting implements Disposable {
       path: head.url,
       headers,
       body: head.body,
-      answerTimeoutMs: Math.min(this.#options.answerTimeoutMs ?? ANSWER_TIMEOUT_MS, TIMER_MS_MAX),
+      answerTimeoutMs: Math.min(this.#options.answerTimeoutMs ?? RESPONSE_TIMEOUT_MS, TIMER_MS_MAX),
       signal: head.signal,
       keepsConnecting: () => this.#router.isStillAway(ask, away),
       agent: head.upgrade === undefined ? this.#agents.agentOf(away.endpoint) : false,
@@ -355,8 +355,8 @@ function endWith({ kind, message }: OwnerAnswer, trace: RequestTrace): void {
   else message.once('close', () => trace.ends(httpEnd(statusCode, message.complete ? undefined : 'broken')));
 }
 
-function routeAnswerOf(message: IncomingMessage): ReturnType<typeof readRouteAnswer> {
-  return readRouteAnswer((name) => message.headers[name]?.toString());
+function routeResponseOf(message: IncomingMessage): ReturnType<typeof readRouteResponse> {
+  return readRouteResponse((name) => message.headers[name]?.toString());
 }
 
 function hasNoShard(head: RequestHead, shardCount: number): boolean {

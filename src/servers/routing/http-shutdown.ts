@@ -83,8 +83,8 @@ export class HttpShutdown {
     });
     if (server.listening) await sleep(drainMs);
     // A release waits only for requests that have a shard, but the others may need entities and recipes too.
-    const unanswered = [...this.#responses.values()].filter((one) => !isAnswered(one));
-    await until(() => unanswered.every(isAnswered), graceMs);
+    const pending = [...this.#responses.values()].filter((one) => !hasResponded(one));
+    await until(() => pending.every(hasResponded), graceMs);
     // The other nodes forward requests to this one until the shards have moved.
     await node.stop();
     await this.#close(server, graceMs);
@@ -109,7 +109,7 @@ export class HttpShutdown {
   }
 }
 
-function isAnswered(response: ServerResponse): boolean {
+function hasResponded(response: ServerResponse): boolean {
   return response.headersSent || response.req.socket.destroyed;
 }
 

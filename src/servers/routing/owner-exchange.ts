@@ -98,7 +98,7 @@ export function askOwner(
 }
 
 interface Outcome {
-  readonly resolve: (answer: OwnerAnswer) => void;
+  readonly resolve: (response: OwnerAnswer) => void;
   readonly reject: (error: unknown) => void;
   /** Called once, when the connection is free or closed. */
   readonly release: () => void;
@@ -142,7 +142,7 @@ class OwnerExchange {
     if (onInformation !== undefined) request.on('information', onInformation);
     request.on('response', (message) => {
       agents.onResponse(message);
-      this.#answer({ kind: 'answer', message });
+      this.#respond({ kind: 'answer', message });
     });
     request.on('upgrade', (message, socket, head) => this.#onUpgrade(message, socket, head));
     request.on('error', (cause) => this.#onLost(cause));
@@ -253,17 +253,17 @@ class OwnerExchange {
     // Node.js has removed its own error listener, so add one. The `close` event that follows handles the failure.
     socket.on('error', () => undefined);
     if (this.#ownerRequest.headers['upgrade'] !== undefined) {
-      this.#answer({ kind: 'upgrade', message, socket, head });
+      this.#respond({ kind: 'upgrade', message, socket, head });
       return;
     }
     socket.destroy();
     this.#fail(this.#refusal('not-forwardable', `${this.#away.owner} switched protocols, which was not requested`));
   }
 
-  #answer(answer: OwnerAnswer): void {
+  #respond(response: OwnerAnswer): void {
     this.#isSettled = true;
     clearTimeout(this.#timer);
-    this.#outcome.resolve(answer);
+    this.#outcome.resolve(response);
   }
 
   #onLost(cause: Error | undefined): void {

@@ -141,7 +141,7 @@ export class OwnerSession {
   /** Sends pings to detect a host that has disappeared without closing its connections. */
   #startPings(): void {
     const { session } = this;
-    let isAnswered = true;
+    let hasResponded = true;
     let bytesReadBefore = 0;
     const check = (): void => {
       if (session.destroyed) return;
@@ -149,9 +149,9 @@ export class OwnerSession {
       // On a slow link, a ping or its response can be queued behind messages, so any data counts as a sign of life.
       const isSilent = bytesRead === bytesReadBefore;
       bytesReadBefore = bytesRead;
-      if (isAnswered) {
-        isAnswered = !session.ping(() => {
-          isAnswered = true;
+      if (hasResponded) {
+        hasResponded = !session.ping(() => {
+          hasResponded = true;
         });
       } else if (isSilent) session.destroy();
     };

@@ -32,7 +32,7 @@ import {
   HEADER_OWNER,
   HEADER_REDIRECT,
   HEADER_SHARD,
-  readRouteAnswer,
+  readRouteResponse,
   readRouteRequest,
   type RouteReason,
   type RouteRequest,
@@ -419,16 +419,16 @@ export class RoutedCall extends ServerInterceptingCall {
 
   #onOwnerEnded(ask: RouteAsk, away: Away, { status, how, isBare }: OwnerCallEnd): void {
     if (this.#phase.kind !== 'away') return;
-    const answer = readRouteAnswer((name) => status.metadata.get(name)[0]?.toString());
+    const response = readRouteResponse((name) => status.metadata.get(name)[0]?.toString());
     // A status with a fencing token comes from a handler, which may have copied the reason from a nested call.
     // A handler can only redirect a call that has a single message.
     const isHandled = status.metadata.get(HEADER_EPOCH).length > 0;
-    const isRedirect = answer.reason === 'moved' && this.#held.length <= 1;
-    const isElsewhere = isBare && (!isHandled || isRedirect) && isForAnotherNode(answer.reason);
+    const isRedirect = response.reason === 'moved' && this.#held.length <= 1;
+    const isElsewhere = isBare && (!isHandled || isRedirect) && isForAnotherNode(response.reason);
     if ((how === 'unsent' || isElsewhere) && this.#isRetryable) {
       this.#host.router.counts.onRetried(away.owner);
-      this.#trace?.recordRefusal(answer.reason ?? 'unreachable', away);
-      void this.#dispatch({ ...forRetry(ask, answer.map), bytes: sizeOf(this.#held) }, away, answer.reason);
+      this.#trace?.recordRefusal(response.reason ?? 'unreachable', away);
+      void this.#dispatch({ ...forRetry(ask, response.map), bytes: sizeOf(this.#held) }, away, response.reason);
       return;
     }
     if (how === 'answered') this.#finish(status);

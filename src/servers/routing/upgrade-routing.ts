@@ -59,9 +59,9 @@ export async function serveUpgrade(
     });
     const routed = await host.bring({ ...requestHead, upgrade: request.headers.upgrade });
     if (routed.kind === 'answered') {
-      const { answer, away } = routed;
-      if (answer.kind === 'upgrade') openTunnel(host, formatEndpoint(away.endpoint), answer, { socket, head });
-      else decline(answer.message, request, socket);
+      const { answer: response, away } = routed;
+      if (response.kind === 'upgrade') openTunnel(host, formatEndpoint(away.endpoint), response, { socket, head });
+      else decline(response.message, request, socket);
       return;
     }
     if (routed.kind === 'here') {
@@ -95,11 +95,11 @@ export async function serveUpgrade(
 function openTunnel(
   host: UpgradeHost,
   address: string,
-  answer: OwnerAnswer & { readonly kind: 'upgrade' },
+  response: OwnerAnswer & { readonly kind: 'upgrade' },
   caller: { readonly socket: Duplex; readonly head: Buffer },
 ): void {
   const { socket } = caller;
-  const owner = answer.socket as Socket;
+  const owner = response.socket as Socket;
   const end = (): void => {
     socket.destroy();
     owner.destroy();
@@ -111,9 +111,9 @@ function openTunnel(
   // The owner may continue reading after it has finished sending.
   owner.allowHalfOpen = true;
   owner.setKeepAlive(true, KEEPALIVE_MS);
-  const { statusCode = 101, statusMessage, rawHeaders } = answer.message;
+  const { statusCode = 101, statusMessage, rawHeaders } = response.message;
   socket.write(formatHead(statusCode, statusMessage, toHeaderPairs(rawHeaders)));
-  if (answer.head.length > 0) socket.write(answer.head);
+  if (response.head.length > 0) socket.write(response.head);
   if (caller.head.length > 0) owner.write(caller.head);
   let limit: NodeJS.Timeout | undefined;
   const unsubscribe = host.router.onEndpointGone((gone) => {
@@ -144,24 +144,24 @@ function openTunnel(
 }
 
 /** Relays the owner's response to the caller when the owner declines the upgrade. */
-function decline(answer: IncomingMessage, request: IncomingMessage, socket: Duplex): void {
-  const { statusCode = 502, statusMessage } = answer;
+function decline(response: IncomingMessage, request: IncomingMessage, socket: Duplex): void {
+  const { statusCode = 502, statusMessage } = response;
   const hasBody = request.method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
   // A chunked body stays chunked, so that the caller notices if it is truncated.
-  const isChunked = hasBody && request.httpVersion === '1.1' && answer.headers['transfer-encoding'] !== undefined;
-  const headers = endToEndHeaders(toHeaderPairs(answer.rawHeaders));
+  const isChunked = hasBody && request.httpVersion === '1.1' && response.headers['transfer-encoding'] !== undefined;
+  const headers = endToEndHeaders(toHeaderPairs(response.rawHeaders));
   // Keep the `Upgrade` header, which a 426 response uses to list the protocols that the owner would accept.
-  if (answer.headers.upgrade !== undefined) headers['upgrade'] = answer.headers.upgrade;
+  if (response.headers.upgrade !== undefined) headers['upgrade'] = response.headers.upgrade;
   if (isChunked) headers['transfer-encoding'] = 'chunked';
   socket.write(formatHead(statusCode, statusMessage, [...flatHeaders(headers), ['connection', 'close']]));
-  socket.on('drain', () => answer.resume());
-  answer.on('data', (chunk: Buffer) => {
+  socket.on('drain', () => response.resume());
+  response.on('data', (chunk: Buffer) => {
     if (isChunked) socket.write(`${chunk.length.toString(16)}\r\n`);
-    if (!socket.write(chunk)) answer.pause();
+    if (!socket.write(chunk)) response.pause();
     if (isChunked) socket.write('\r\n');
   });
-  finished(answer, (broken) => {
-    if (!broken && isChunked) socket.write(`0\r\n${formatFields(toHeaderPairs(answer.rawTrailers))}\r\n`, 'latin1');
+  finished(response, (broken) => {
+    if (!broken && isChunked) socket.write(`0\r\n${formatFields(toHeaderPairs(response.rawTrailers))}\r\n`, 'latin1');
     closeAfterSending(socket);
   });
 }

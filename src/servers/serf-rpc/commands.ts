@@ -2,7 +2,7 @@
 import { unreachable } from '../../base/assert.ts';
 import type { GossipRequest, KeyOperation } from '../../model/gossip-request.ts';
 import { TAG_CLUSTER_ID, TAG_DATA_ID, TAG_ROLE, TAG_SERVICE_NAME, TAG_SET } from '../../model/tags.ts';
-import type { RpcBody } from '../../wire/serf/rpc-answer.ts';
+import type { RpcBody } from '../../wire/serf/rpc-response.ts';
 import type { RpcRequest } from '../../wire/serf/rpc-request.ts';
 import { agentStats } from './agent-stats.ts';
 import { errorText, RPC_ERRORS } from './errors.ts';

@@ -13,7 +13,7 @@ export const RPC_ERRORS = {
   invalidQueryId: 'No pending queries matching ID',
   authRequired: 'Authentication required',
   invalidAuthToken: 'Invalid authentication token',
-  alreadyAnswered: 'failed to respond to key query: response already sent',
+  alreadyResponded: 'failed to respond to key query: response already sent',
   internalQuery: "Queries cannot contain the '_serf_' prefix",
 } as const;
 

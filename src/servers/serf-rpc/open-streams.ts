@@ -6,7 +6,7 @@ import { unreachable } from '../../base/assert.ts';
 import { type AgentEvent, MEMBER_EVENT_NAMES } from '../../model/agent-event.ts';
 import type { GossipEvent, QueryParameters } from '../../model/gossip-request.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
-import { encodeRpcAnswer, type RpcBody } from '../../wire/serf/rpc-answer.ts';
+import { encodeRpcResponse, type RpcBody } from '../../wire/serf/rpc-response.ts';
 import { errorText, RPC_ERRORS } from './errors.ts';
 import type { RpcLogLevel } from './log-lines.ts';
 import type { ClientWriter, RecordSink } from './outlet.ts';
@@ -25,7 +25,7 @@ const QUERY_RECORDS_MAX = 4_096;
 interface Pending {
   readonly token: number;
   readonly deadline: number;
-  isAnswered: boolean;
+  hasResponded: boolean;
 }
 
 interface OwnQuery {
@@ -59,7 +59,7 @@ export class OpenStreams {
     const sink = this.#outlet.open();
     const { events, log } = this.#host;
     const listener = (event: AgentEvent): void => {
-      if (passes(event)) sink.push(encodeRpcAnswer(seq, '', this.#recordOf(event)));
+      if (passes(event)) sink.push(encodeRpcResponse(seq, '', this.#recordOf(event)));
     };
     const unsubscribe = { now: (): void => undefined };
     const end = (): void => {
@@ -77,7 +77,7 @@ export class OpenStreams {
   /** Opens the monitor, like `openEvents`. A client can have at most one. */
   openMonitor(seq: number, minLevel: RpcLogLevel): string | { readonly start: () => void } {
     if (this.#monitor !== undefined) return RPC_ERRORS.monitorExists;
-    const line = (text: string): Uint8Array => encodeRpcAnswer(seq, '', { kind: 'log', line: text });
+    const line = (text: string): Uint8Array => encodeRpcResponse(seq, '', { kind: 'log', line: text });
     const sink = this.#outlet.open((lost) =>
       line(`[WARN] agent.ipc: dropped ${lost} lines because the client is reading too slowly`),
     );
@@ -145,10 +145,10 @@ export class OpenStreams {
     this.#removeExpiredQueries();
     const pending = this.#pending.get(id);
     if (pending === undefined) return RPC_ERRORS.invalidQueryId;
-    if (pending.isAnswered) return RPC_ERRORS.alreadyAnswered;
+    if (pending.hasResponded) return RPC_ERRORS.alreadyResponded;
     const outcome = await this.#host.handle.gossip({ kind: 'respond', token: pending.token, payload });
     if (outcome.kind === 'refused') return `failed to respond to key query: ${outcome.reason}`;
-    pending.isAnswered = true;
+    pending.hasResponded = true;
     return '';
   }
 
@@ -175,7 +175,7 @@ export class OpenStreams {
         const id = this.#nextPendingId;
         this.#nextPendingId += 1;
         this.#removeExpiredQueries();
-        if (this.#pending.size < PENDING_MAX) this.#pending.set(id, { token, deadline, isAnswered: false });
+        if (this.#pending.size < PENDING_MAX) this.#pending.set(id, { token, deadline, hasResponded: false });
         return { kind: 'queryEvent', id, lamportTime, name, payload };
       }
       default:
@@ -192,7 +192,7 @@ export class OpenStreams {
     if (event.kind !== 'queryAck' && event.kind !== 'queryResponse' && event.kind !== 'queryEnded') return;
     const open = this.#queries.get(event.query);
     if (open === undefined) return;
-    const record = encodeRpcAnswer(open.seq, '', queryRecord(event));
+    const record = encodeRpcResponse(open.seq, '', queryRecord(event));
     if (open.held === undefined) open.sink.push(record);
     else open.held.push(record);
   }

@@ -47,7 +47,7 @@ export class ClientWriter {
   }
 
   /** Sends a response ahead of any queued records, because the client may be waiting for it. */
-  answer(bytes: Uint8Array): void {
+  respond(bytes: Uint8Array): void {
     if (this.#socket.writable) this.#socket.write(bytes);
   }
 
@@ -98,13 +98,13 @@ export class ClientWriter {
   #sendOne(queue: Queue): boolean {
     const record = queue.records.shift();
     if (record === undefined) {
-      if (queue.lost > 0 && queue.noticeOf !== undefined) this.answer(queue.noticeOf(queue.lost));
+      if (queue.lost > 0 && queue.noticeOf !== undefined) this.respond(queue.noticeOf(queue.lost));
       queue.lost = 0;
       if (queue.isEnded) this.#queues.delete(queue);
       return false;
     }
     queue.bytes -= record.length;
-    this.answer(record);
+    this.respond(record);
     return true;
   }
 }

@@ -6,7 +6,7 @@ import { createHash, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
-import { encodeRpcAnswer, type RpcBody } from '../../wire/serf/rpc-answer.ts';
+import { encodeRpcResponse, type RpcBody } from '../../wire/serf/rpc-response.ts';
 import { readRpcRequest, RPC_REQUEST_BYTES_MAX, type RpcRequest } from '../../wire/serf/rpc-request.ts';
 import { executeCommand } from './commands.ts';
 import { RPC_ERRORS } from './errors.ts';
@@ -78,7 +78,7 @@ export class Session {
 
   /** Responds to a pending `leave` request and closes the connection. It is called when the node has stopped. */
   finish(): void {
-    if (this.#leaveSeq !== undefined) this.#outlet.answer(encodeRpcAnswer(this.#leaveSeq, ''));
+    if (this.#leaveSeq !== undefined) this.#outlet.respond(encodeRpcResponse(this.#leaveSeq, ''));
     this.#leaveSeq = undefined;
     this.#hangUp();
   }
@@ -161,17 +161,17 @@ export class Session {
 
   async #serve(request: RpcRequest): Promise<void> {
     this.#host.counts.onRequest();
-    const answer = this.#admit(request) ?? (await executeCommand(request, this.#host, this.streams));
+    const response = this.#admit(request) ?? (await executeCommand(request, this.#host, this.streams));
     if (this.#socket.destroyed) return;
-    if (answer === 'unanswerable') return this.#disconnect('malformed');
-    if (answer.isHeld === true) {
+    if (response === 'unanswerable') return this.#disconnect('malformed');
+    if (response.isHeld === true) {
       this.#leaveSeq = request.seq;
       return;
     }
-    if (answer.error !== '') this.#host.log.note('DEBUG', 'agent.ipc', `${request.command}: ${answer.error}`);
-    this.#outlet.answer(encodeRpcAnswer(request.seq, answer.error, answer.body));
-    answer.after?.();
-    if (answer.isLast === true) this.#hangUp();
+    if (response.error !== '') this.#host.log.note('DEBUG', 'agent.ipc', `${request.command}: ${response.error}`);
+    this.#outlet.respond(encodeRpcResponse(request.seq, response.error, response.body));
+    response.after?.();
+    if (response.isLast === true) this.#hangUp();
   }
 
   /**
@@ -208,7 +208,7 @@ export class Session {
     this.#host.log.note('ERR', 'agent.ipc', `command ${JSON.stringify(command.slice(0, 64))} not recognized`);
     const error = this.#hasHandshake ? RPC_ERRORS.unsupportedCommand : RPC_ERRORS.handshakeRequired;
     this.#host.counts.onCut('unknownCommand');
-    this.#outlet.answer(encodeRpcAnswer(seq, error));
+    this.#outlet.respond(encodeRpcResponse(seq, error));
     this.#hangUp();
   }
 

@@ -5,7 +5,7 @@
 import { unreachable } from '../../base/assert.ts';
 import { type ByteReader, type ByteWriter, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { KeyValue, KvAnswer, KvRefusal, KvReply, KvResult, KvStateRefusal, Revision } from '../../model/kv.ts';
+import type { KeyValue, KvResponse, KvRefusal, KvReply, KvResult, KvStateRefusal, Revision } from '../../model/kv.ts';
 import type { LogIndex } from '../../model/ids.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import type { StoreResult } from '../../model/store-request.ts';
@@ -44,7 +44,7 @@ export type StoreOnlyResult = Exclude<StoreResult, KvResult>;
  * request.
  */
 export type ForwardedResponse =
-  | KvAnswer
+  | KvResponse
   /** The read is large, so the forwarding node must serve it from its own replica once it has applied `index`. */
   | { readonly kind: 'readLocally'; readonly index: LogIndex }
   | { readonly kind: 'refused'; readonly code: 'OLD_MEMBER'; readonly reason: string }
@@ -82,29 +82,29 @@ export function readReply(reader: ByteReader): KvReply {
   return { kind: 'refused', code, reason: reader.text(REASON_BYTES_MAX) };
 }
 
-export function writeAnswer(out: ByteWriter, answer: ForwardedResponse): void {
-  switch (answer.kind) {
+export function writeResponse(out: ByteWriter, response: ForwardedResponse): void {
+  switch (response.kind) {
     case 'reply':
       out.u8(1);
       writeReply(
         out,
-        answer.reply.kind === 'done' ? answer.reply : { ...answer.reply, reason: fit(answer.reply.reason) },
+        response.reply.kind === 'done' ? response.reply : { ...response.reply, reason: fit(response.reply.reason) },
       );
       return;
     case 'refused':
-      out.u8(2).u8(REFUSALS.indexOf(answer.code)).text(fit(answer.reason));
+      out.u8(2).u8(REFUSALS.indexOf(response.code)).text(fit(response.reason));
       return;
     case 'unknown':
-      out.u8(3).text(fit(answer.reason));
+      out.u8(3).text(fit(response.reason));
       return;
     case 'store':
-      writeStoreResult(out.u8(4).varint(answer.revision), answer.result);
+      writeStoreResult(out.u8(4).varint(response.revision), response.result);
       return;
     case 'readLocally':
-      out.u8(5).varint(answer.index);
+      out.u8(5).varint(response.index);
       return;
     default:
-      unreachable(answer);
+      unreachable(response);
   }
 }
 
@@ -116,7 +116,7 @@ function fit(reason: string): string {
 }
 
 /** Reads the response to a forwarded request. Throws {@link DecodeError} if the data is malformed. */
-export function readAnswer(reader: ByteReader): ForwardedResponse {
+export function readResponse(reader: ByteReader): ForwardedResponse {
   const kind = reader.u8();
   switch (kind) {
     case 1:

@@ -80,10 +80,10 @@ function startsWith(bytes: Uint8Array, start: Uint8Array): boolean {
 /** Returns a buffer size that is large enough for most messages, so that their payload is copied only once. */
 function estimateMessageSize(message: PeerMessage): number {
   if (message.kind === 'raft') return 8 + message.bytes.length;
-  if (message.kind === 'kvAnswerPart') return 32 + message.bytes.length;
+  if (message.kind === 'kvResponsePart') return 32 + message.bytes.length;
   if (message.kind === 'snapshotChunk') return 1_024 + message.bytes.length;
   if (message.kind === 'followEntries') return message.entries.reduce((sum, { data }) => sum + 24 + data.length, 128);
-  if (message.kind === 'kvAnswers') return 64 * message.answers.length;
+  if (message.kind === 'kvResponses') return 64 * message.responses.length;
   if (message.kind !== 'kvRequests') return 128;
   return message.asks.reduce((sum, { request }) => sum + 64 + (request.kind === 'item' ? request.item.length : 0), 8);
 }

@@ -12,7 +12,7 @@ import type { Entry, SnapshotMeta } from '../../model/log.ts';
 import { LOAD_MAX, LOAD_SPAN_MS, LOAD_SPAN_MS_MAX, type LoadReport } from '../../model/shard-load.ts';
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { readId, readOptionalId } from '../decoded.ts';
-import { type ForwardedResponse, readAnswer, writeAnswer } from '../kv/reply.ts';
+import { type ForwardedResponse, readResponse, writeResponse } from '../kv/reply.ts';
 import { type ForwardedKvRequest, readCarried, writeForwardedRequest } from '../kv/request.ts';
 import { decodeConfiguration, encodeConfiguration, readEntry, writeEntry } from '../raft/entry.ts';
 import { readClaim, writeClaim } from './cluster-claim.ts';
@@ -96,17 +96,17 @@ export type PeerMessage =
    * times that they have been forwarded.
    */
   | { readonly kind: 'kvRequests'; readonly hops: number; readonly asks: readonly ForwardedRequest[] }
-  | { readonly kind: 'kvAnswers'; readonly answers: readonly ForwardedAnswer[] }
-  /** One chunk of a large response (`answer-chunks.ts`), or an announcement without any bytes. */
+  | { readonly kind: 'kvResponses'; readonly responses: readonly NumberedResponse[] }
+  /** One chunk of a large response (`response-chunks.ts`), or an announcement without any bytes. */
   | {
-      readonly kind: 'kvAnswerPart';
+      readonly kind: 'kvResponsePart';
       readonly id: number;
       readonly index: number;
       readonly state: (typeof PART_STATES)[number];
       readonly bytes: Uint8Array;
     }
   /** Requests a chunk. Requesting the one after the last lets the other node discard the response. */
-  | { readonly kind: 'kvAnswerPull'; readonly id: number; readonly index: number }
+  | { readonly kind: 'kvResponsePull'; readonly id: number; readonly index: number }
   /**
    * Transfers shards' application state, in pieces, from their current owner to their next owner. `version` identifies
    * the proposal that moves them. The message is resent until a `handOverAck` with the same `seq` arrives.
@@ -123,13 +123,13 @@ export type PeerMessage =
   /** A node's load, for the leader. `relayFor` is the originating node if a voter forwards the report. */
   | { readonly kind: 'load'; readonly report: LoadReport; readonly relayFor: MemberId | undefined }
   | { readonly kind: 'request'; readonly id: number; readonly ask: PeerRequest }
-  | { readonly kind: 'response'; readonly id: number; readonly answer: PeerResponse };
+  | { readonly kind: 'response'; readonly id: number; readonly response: PeerResponse };
 
 export type KvMessage = Extract<PeerMessage, { kind: `kv${string}` }>;
 
 export function isKvMessage(message: PeerMessage): message is KvMessage {
   const { kind } = message;
-  return kind === 'kvRequests' || kind === 'kvAnswers' || kind === 'kvAnswerPart' || kind === 'kvAnswerPull';
+  return kind === 'kvRequests' || kind === 'kvResponses' || kind === 'kvResponsePart' || kind === 'kvResponsePull';
 }
 
 /**
@@ -144,9 +144,9 @@ export interface ForwardedRequest {
   readonly request: ForwardedKvRequest;
 }
 
-export interface ForwardedAnswer {
+export interface NumberedResponse {
   readonly id: number;
-  readonly answer: ForwardedResponse;
+  readonly response: ForwardedResponse;
 }
 
 /** One piece of a shard's state. `epoch` is the epoch in which the sender served the shard. */
@@ -297,7 +297,7 @@ export function writeMessage(out: ByteWriter, message: PeerMessage): void {
       return;
     case 'response':
       out.u8(8).varint(message.id);
-      writeResponse(out, message.answer);
+      writePeerResponse(out, message.response);
       return;
     case 'digest':
       out
@@ -313,14 +313,14 @@ export function writeMessage(out: ByteWriter, message: PeerMessage): void {
       out.u8(11).u8(message.hops).varint(message.asks.length);
       for (const { id, request } of message.asks) writeForwardedRequest(out.varint(id), request);
       return;
-    case 'kvAnswers':
-      out.u8(12).varint(message.answers.length);
-      for (const { id, answer } of message.answers) writeAnswer(out.varint(id), answer);
+    case 'kvResponses':
+      out.u8(12).varint(message.responses.length);
+      for (const { id, response } of message.responses) writeResponse(out.varint(id), response);
       return;
-    case 'kvAnswerPart':
+    case 'kvResponsePart':
       out.u8(30).varint(message.id).varint(message.index).u8(PART_STATES.indexOf(message.state)).blob(message.bytes);
       return;
-    case 'kvAnswerPull':
+    case 'kvResponsePull':
       out.u8(31).varint(message.id).varint(message.index);
       return;
     case 'handOver':
@@ -377,7 +377,7 @@ function readMessage(reader: ByteReader): PeerMessage {
     case 7:
       return { kind: 'request', id: reader.varint(), ask: readRequest(reader) };
     case 8:
-      return { kind: 'response', id: reader.varint(), answer: readResponse(reader) };
+      return { kind: 'response', id: reader.varint(), response: readPeerResponse(reader) };
     case 9: {
       const index = reader.varint() as LogIndex;
       return { kind: 'digest', index, digest: reader.u32(), relayFor: readOptionalId(reader, isMemberId) };
@@ -387,7 +387,7 @@ function readMessage(reader: ByteReader): PeerMessage {
     case 11:
       return { kind: 'kvRequests', hops: reader.u8(), asks: readList(reader, readForwardedRequest) };
     case 12:
-      return { kind: 'kvAnswers', answers: readList(reader, readForwardedAnswer) };
+      return { kind: 'kvResponses', responses: readList(reader, readForwardedResponse) };
     case 13:
       return { kind: 'follow', appliedIndex: reader.varint() as LogIndex, reads: reader.varint() };
     case 20:
@@ -398,14 +398,14 @@ function readMessage(reader: ByteReader): PeerMessage {
       return { kind: 'load', relayFor: readOptionalId(reader, isMemberId), report: readLoadReport(reader) };
     case 30:
       return {
-        kind: 'kvAnswerPart',
+        kind: 'kvResponsePart',
         id: reader.varint(),
         index: reader.varint(),
         state: readPartState(reader),
         bytes: reader.blob(),
       };
     case 31:
-      return { kind: 'kvAnswerPull', id: reader.varint(), index: reader.varint() };
+      return { kind: 'kvResponsePull', id: reader.varint(), index: reader.varint() };
     default:
       throw new DecodeError(`peer message kind ${kind} is unknown`);
   }
@@ -421,8 +421,8 @@ function readForwardedRequest(reader: ByteReader): ForwardedRequest {
   return { id: reader.varint(), request: readCarried(reader) };
 }
 
-function readForwardedAnswer(reader: ByteReader): ForwardedAnswer {
-  return { id: reader.varint(), answer: readAnswer(reader) };
+function readForwardedResponse(reader: ByteReader): NumberedResponse {
+  return { id: reader.varint(), response: readResponse(reader) };
 }
 
 function readList<T>(reader: ByteReader, readOne: (reader: ByteReader) => T): T[] {
@@ -501,35 +501,35 @@ function readRequest(reader: ByteReader): PeerRequest {
   throw new DecodeError(`unknown peer request type ${code}`);
 }
 
-function writeResponse(out: ByteWriter, answer: PeerResponse): void {
-  switch (answer.kind) {
+function writePeerResponse(out: ByteWriter, response: PeerResponse): void {
+  switch (response.kind) {
     case 'done':
       out.u8(1);
       return;
     case 'refused':
       out
         .u8(2)
-        .text(answer.reason)
-        .text(answer.leader ?? '');
+        .text(response.reason)
+        .text(response.leader ?? '');
       return;
     case 'description':
       out
         .u8(3)
-        .text(answer.clusterId ?? '')
-        .varint(answer.voters)
-        .bool(answer.isEmpty);
+        .text(response.clusterId ?? '')
+        .varint(response.voters)
+        .bool(response.isEmpty);
       return;
     case 'abandoned':
-      out.u8(4).text(answer.clusterId).text(answer.member);
+      out.u8(4).text(response.clusterId).text(response.member);
       return;
     case 'claim':
-      out.u8(10).section((section) => writeClaim(section, answer.claim));
+      out.u8(10).section((section) => writeClaim(section, response.claim));
       return;
     case 'shardHold':
-      out.u8(11).varint(answer.deaths).varint(answer.leftMs);
+      out.u8(11).varint(response.deaths).varint(response.leftMs);
       return;
     case 'tooOld':
-      out.u8(12).text(answer.since);
+      out.u8(12).text(response.since);
       return;
     case 'voteKept':
       out.u8(13);
@@ -537,7 +537,7 @@ function writeResponse(out: ByteWriter, answer: PeerResponse): void {
   }
 }
 
-function readResponse(reader: ByteReader): PeerResponse {
+function readPeerResponse(reader: ByteReader): PeerResponse {
   const code = reader.u8();
   switch (code) {
     case 1:

@@ -11,7 +11,7 @@ import { readClaim, writeClaim } from '../peer/cluster-claim.ts';
 import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';
 
 export interface NameClaimMessage {
-  readonly kind: 'nameClaim' | 'nameClaimAnswer';
+  readonly kind: 'nameClaim' | 'nameClaimResponse';
   readonly claim: NameClaim;
   /**
    * The run ID of the process that the request is intended for, or an empty string if the sender does not know it yet.
@@ -19,7 +19,7 @@ export interface NameClaimMessage {
   readonly to: string;
 }
 
-const TYPES = { nameClaim: 0xf3, nameClaimAnswer: 0xf4 } as const;
+const TYPES = { nameClaim: 0xf3, nameClaimResponse: 0xf4 } as const;
 const FIELD_BYTES_MAX = 1_024;
 export const NAME_CLAIM_BYTES_MAX: number = 4_096;
 
@@ -65,7 +65,7 @@ interface RawClaim {
  */
 export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecodeFailure | undefined {
   const [type] = bytes;
-  if (type !== TYPES.nameClaim && type !== TYPES.nameClaimAnswer) return undefined;
+  if (type !== TYPES.nameClaim && type !== TYPES.nameClaimResponse) return undefined;
   return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes, 1, NAME_CLAIM_BYTES_MAX);
     const zero: RawClaim = {
@@ -112,6 +112,6 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
       term: raw.Term,
       address: { host: raw.Host, port: raw.Port },
     };
-    return { kind: type === TYPES.nameClaim ? 'nameClaim' : 'nameClaimAnswer', claim, to: raw.To };
+    return { kind: type === TYPES.nameClaim ? 'nameClaim' : 'nameClaimResponse', claim, to: raw.To };
   });
 }

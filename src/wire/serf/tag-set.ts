@@ -18,7 +18,7 @@ import { decodeTags, encodeTags, META_SIZE_MAX } from './tags.ts';
 export const TAG_SET_BYTES_MAX = 128_000;
 
 const TYPE_REQUEST = 0xf1;
-const TYPE_ANSWER = 0xf2;
+const TYPE_RESPONSE = 0xf2;
 const DIGEST_FORMAT = '1';
 const HASH_BYTES = 16;
 const HASH = /^[A-Za-z0-9_-]{22}$/;
@@ -44,7 +44,7 @@ export interface TagSetRequest {
   readonly digest: string;
 }
 
-export interface TagSetAnswer {
+export interface TagSetResponse {
   readonly kind: 'tagSetAnswer';
   readonly digest: string;
   /** The tags as encoded by {@link encodeTags}, or undefined if the responding node does not have them yet. */
@@ -172,12 +172,12 @@ export function readTagSet(set: Uint8Array): ReadonlyMap<string, string> | undef
   return tags !== undefined && equalBytes(encodeTags(tags), set) ? tags : undefined;
 }
 
-export function encodeTagSetMessage(message: TagSetRequest | TagSetAnswer): Uint8Array {
+export function encodeTagSetMessage(message: TagSetRequest | TagSetResponse): Uint8Array {
   if (message.kind === 'tagSetRequest') {
     const out = new MsgpackWriter().u8(TYPE_REQUEST).mapHeader(2);
     return out.text('Digest').text(message.digest).text('Node').text(message.node).finish();
   }
-  const out = new MsgpackWriter(128 + (message.set?.length ?? 0)).u8(TYPE_ANSWER).mapHeader(2);
+  const out = new MsgpackWriter(128 + (message.set?.length ?? 0)).u8(TYPE_RESPONSE).mapHeader(2);
   return out.text('Digest').text(message.digest).text('Set').bytesOrNil(message.set).finish();
 }
 
@@ -185,12 +185,12 @@ export function encodeTagSetMessage(message: TagSetRequest | TagSetAnswer): Uint
  * Decodes a tag set request or response, and returns a failure instead of throwing. Returns undefined for other
  * messages, such as Serf's. The set is a view into `bytes`.
  */
-export function decodeTagSetMessage(bytes: Uint8Array): TagSetRequest | TagSetAnswer | SerfDecodeFailure | undefined {
+export function decodeTagSetMessage(bytes: Uint8Array): TagSetRequest | TagSetResponse | SerfDecodeFailure | undefined {
   const [type] = bytes;
-  if (type !== TYPE_REQUEST && type !== TYPE_ANSWER) return undefined;
+  if (type !== TYPE_REQUEST && type !== TYPE_RESPONSE) return undefined;
   return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes, 1, TAG_SET_BYTES_MAX);
-    return type === TYPE_REQUEST ? readRequest(reader) : readAnswer(reader);
+    return type === TYPE_REQUEST ? readRequest(reader) : readResponse(reader);
   });
 }
 
@@ -200,7 +200,7 @@ function readRequest(reader: MsgpackReader): TagSetRequest {
   return { kind: 'tagSetRequest', node: raw.Node, digest: raw.Digest };
 }
 
-function readAnswer(reader: MsgpackReader): TagSetAnswer {
+function readResponse(reader: MsgpackReader): TagSetResponse {
   const zero: { readonly Digest: string; readonly Set: Uint8Array | undefined } = { Digest: '', Set: undefined };
   const raw = reader.struct(
     { Digest: (r) => r.text(FIELD_BYTES_MAX), Set: (r) => r.bytesOrNil(TAG_SET_BYTES_MAX) },

@@ -34,7 +34,7 @@ export interface LeaseRenew {
   readonly isStopping?: boolean;
   /**
    * An earlier process of this node that has exited, which the sender knows because it holds the same lock (O-13). It
-   * is encoded in place of `answeredSeq`, which must be 0, because older releases reject additional bytes.
+   * is encoded in place of `respondedSeq`, which must be 0, because older releases reject additional bytes.
    */
   readonly exitedBoot?: Boot;
   /** Whether the leader should assign shards to the node. This is false with `--no-shards` and while draining. */
@@ -42,8 +42,8 @@ export interface LeaseRenew {
   /**
    * The term and sequence number of the latest response that this process has received, or 0 for both if there is none.
    */
-  readonly answeredTerm: Term;
-  readonly answeredSeq: number;
+  readonly respondedTerm: Term;
+  readonly respondedSeq: number;
   /**
    * Set by a former leader that has just been deposed. It is the length of the series of incidents that this ended,
    * from 1 to {@link INCIDENTS_MAX} (docs/internals/ownership.md section 12). Releases before 0.3.0 ignore it.
@@ -152,7 +152,7 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
       const exited = message.exitedBoot === undefined ? 0 : HAS_EXITED_BOOT;
       const incidents = (message.incidents ?? 0) << INCIDENTS_SHIFT;
       writer.u8((message.wantsShards ? WANTS_SHARDS : 0) | incidents | releasing | resending | stopping | exited);
-      writer.varint(message.answeredTerm).varint(message.exitedBoot ?? message.answeredSeq);
+      writer.varint(message.respondedTerm).varint(message.exitedBoot ?? message.respondedSeq);
       return;
     }
     case 'grant':
@@ -222,7 +222,7 @@ function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
   const appliedIndex = reader.varint() as LogIndex;
   const releasedVersion = reader.varint() as LogIndex;
   const flags = reader.u8();
-  const answeredTerm = reader.varint() as Term;
+  const respondedTerm = reader.varint() as Term;
   const seqOrBoot = reader.varint();
   const incidents = (flags >> INCIDENTS_SHIFT) & INCIDENTS_MAX;
   return {
@@ -236,10 +236,10 @@ function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
     ...((flags & IS_RESENDING) !== 0 && { isResending: true }),
     ...((flags & IS_STOPPING) !== 0 && { isStopping: true }),
     wantsShards: (flags & WANTS_SHARDS) !== 0,
-    answeredTerm,
+    respondedTerm,
     ...((flags & HAS_EXITED_BOOT) === 0
-      ? { answeredSeq: seqOrBoot }
-      : { answeredSeq: 0, exitedBoot: seqOrBoot as Boot }),
+      ? { respondedSeq: seqOrBoot }
+      : { respondedSeq: 0, exitedBoot: seqOrBoot as Boot }),
     ...(incidents > 0 && { incidents }),
   };
 }

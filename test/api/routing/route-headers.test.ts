@@ -42,14 +42,14 @@ describe('route headers', () => {
       [headers.HEADER_MAP]: '16',
       [headers.HEADER_REASON]: 'moved',
     });
-    assert.deepEqual(headers.readRouteAnswer(moved), {
+    assert.deepEqual(headers.readRouteResponse(moved), {
       owner: 'n2',
       epoch: 17,
       endpoint: '10.0.0.2:8080',
       map: 16,
       reason: 'moved',
     });
-    const foreign = headers.readRouteAnswer(
+    const foreign = headers.readRouteResponse(
       reader({ [headers.HEADER_OWNER]: 'not a node', [headers.HEADER_REASON]: 'toString' }),
     );
     assert.deepEqual([foreign.owner, foreign.reason], [undefined, undefined]);

@@ -32,7 +32,7 @@ export const FIXED_TIMING: Stub<OwnMember['timing']> = {
 export const SILENT_ROUTER: PeerSender = {
   send: () => undefined,
   sendToNode: () => undefined,
-  onAnswer: () => undefined,
+  onResponse: () => undefined,
   periodicMode: () => undefined,
 };
 

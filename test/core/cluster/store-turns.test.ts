@@ -72,7 +72,7 @@ describe('a turn with only store traffic', () => {
     const acknowledgement = follower.receive(appends);
     assert.deepEqual(kindsOf(acknowledgement), ['persist', 'sendPeer']);
     const notices = leader.receive(acknowledgement);
-    assert.deepEqual(kindsOf(notices), ['sendPeer', 'sendPeer', 'kvAnswers']);
+    assert.deepEqual(kindsOf(notices), ['sendPeer', 'sendPeer', 'kvResponses']);
     assert.deepEqual(follower.receive(notices), []);
     assert.equal(follower.cluster.revision, leader.cluster.revision);
   });
@@ -83,14 +83,14 @@ describe('a turn with only store traffic', () => {
     const response = leader.receive(follower.receive(leader.receive(forwarded)));
     const modes = [...forwarded, ...response].flatMap((effect) => (effect.kind === 'sendPeer' ? [effect.when] : []));
     assert.deepEqual(modes, ['routine', 'routine', 'routine', 'routine']);
-    assert.ok(kindsOf(follower.receive(response)).includes('kvAnswers'));
+    assert.ok(kindsOf(follower.receive(response)).includes('kvResponses'));
   });
 
   it('does not keep a leader from renewing its lease if its timer never gets to fire', () => {
     const [leader] = formed(1);
     for (let i = 0; i < 2_000; i++, leader.now += 1) {
       assert.ok(leader.cluster.mayServeUntil > leader.now + 100, `the lease is about to end after ${i} ms`);
-      assert.ok(kindsOf(leader.turn(PUT)).includes('kvAnswers'));
+      assert.ok(kindsOf(leader.turn(PUT)).includes('kvResponses'));
     }
   });
 

@@ -8,7 +8,7 @@ import { utf8 } from '../../../src/base/bytes.ts';
 import { EtcdLog } from '../../../src/core/etcd-backend/etcd-backend.ts';
 import { encodeEntry, encodeImageHeader, encodeIndex, KeyLayout } from '../../../src/core/etcd-backend/key-layout.ts';
 import type {
-  EtcdAnswer,
+  EtcdResponse,
   EtcdInput,
   EtcdLogEffect,
   EtcdPut,
@@ -38,12 +38,12 @@ class World {
   readonly #queue: { at: number; act: () => void }[] = [];
   readonly #nodes: Node[] = [];
   #asks = 0;
-  readonly #answers: Map<number, (answer: EtcdAnswer) => void> = new Map();
+  readonly #answers: Map<number, (answer: EtcdResponse) => void> = new Map();
   readonly #outsider: EtcdClient = {
     machine: -1,
     isUp: true,
-    receive: ({ answer: told }) => {
-      if (told.kind === 'etcdAnswer') this.#answers.get(told.id)?.(told.answer);
+    receive: ({ response: told }) => {
+      if (told.kind === 'etcdResponse') this.#answers.get(told.id)?.(told.response);
     },
   };
 
@@ -122,7 +122,7 @@ class Node implements EtcdClient {
     this.log = new EtcdLog(config, this.self, new Chance(machine + 1, 'node'));
   }
 
-  receive({ answer: told }: { readonly answer: EtcdInput }): void {
+  receive({ response: told }: { readonly response: EtcdInput }): void {
     if (this.isUp) this.#act((effects) => this.log.onEtcd(told, this.#world.now, effects));
   }
 
@@ -193,7 +193,7 @@ describe('a node that uses etcd for consensus', () => {
     const before = words().length;
     while (words().length === before) world.run(0.05);
     const answer = { kind: 'lease', ttlSeconds: 0 } as const;
-    leader.receive({ answer: { kind: 'etcdAnswer', id: words().at(-1) as number, answer } });
+    leader.receive({ response: { kind: 'etcdResponse', id: words().at(-1) as number, response: answer } });
     assert.equal(leader.log.role, 'leader');
     world.run(5_000);
     assert.deepEqual([leader.log.role, leader.log.term], ['leader', term]);

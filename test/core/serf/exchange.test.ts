@@ -64,7 +64,7 @@ function side(membersMax = 100): Side {
         notify: () => undefined,
       }),
       sendLater: () => undefined,
-      answerSelf: () => undefined,
+      respondToSelf: () => undefined,
       isClaimant: () => false,
       deliver: () => undefined,
     }),

@@ -60,7 +60,7 @@ describe('the ranking of two processes with the same name', () => {
 
   it('is exchanged in a message that survives a round trip and whose decoder never throws', () => {
     fc.assert(
-      fc.property(claims, fc.constantFrom('nameClaim' as const, 'nameClaimAnswer' as const), (claim, kind) => {
+      fc.property(claims, fc.constantFrom('nameClaim' as const, 'nameClaimResponse' as const), (claim, kind) => {
         const message = { kind, claim, to: 'x' };
         const bytes = encodeNameClaim(message);
         assert.deepEqual(decodeNameClaim(bytes), message);

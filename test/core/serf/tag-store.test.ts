@@ -11,7 +11,7 @@ import {
   decodeTagSetMessage,
   computeTagDigest,
   encodeTagSetMessage,
-  type TagSetAnswer,
+  type TagSetResponse,
 } from '../../../src/wire/serf/tag-set.ts';
 import { encodeTags } from '../../../src/wire/serf/tags.ts';
 
@@ -67,7 +67,7 @@ class Harness {
   #answered = 0;
 }
 
-function answerOf(bytes: Uint8Array | undefined): TagSetAnswer {
+function answerOf(bytes: Uint8Array | undefined): TagSetResponse {
   const answer = bytes === undefined ? undefined : decodeTagSetMessage(bytes);
   assert.ok(answer?.kind === 'tagSetAnswer');
   return answer;
@@ -88,7 +88,7 @@ describe('fetching tag sets', () => {
       many.run(1);
       for (const { request, at } of many.asked.splice(0)) {
         begun.push(at);
-        request.client.onAnswer(set, many.now);
+        request.client.onResponse(set, many.now);
       }
     }
     assert.ok(begun.length >= 180 && begun.length <= 201, `${begun.length} in two seconds`);
@@ -125,7 +125,10 @@ describe('fetching tag sets', () => {
     bench.run(1_000);
     bench.desk.read('n2', new Map([[TAG_SET, computeTagDigest(encodeTags(new Map([['a', 'x']]))).text]]), new Map());
     const late = bench.asked.at(-1) as FetchRequest;
-    late.request.client.onAnswer(encodeTagSetMessage({ kind: 'tagSetAnswer', digest: DIGEST, set: BYTES }), bench.now);
+    late.request.client.onResponse(
+      encodeTagSetMessage({ kind: 'tagSetAnswer', digest: DIGEST, set: BYTES }),
+      bench.now,
+    );
     assert.deepEqual(bench.changed, []);
     bench.desk.pump(bench.now);
     bench.desk.check();
@@ -147,18 +150,18 @@ describe('serving tag sets', () => {
   it("returns the node's own or a cached set that matches the requested digest", () => {
     const { desk } = new Harness();
     desk.setOwn(SET);
-    assert.deepEqual(answerOf(desk.answer(ask('self'), 0)).set, BYTES);
-    assert.equal(answerOf(desk.answer(ask('n1'), 0)).set, undefined);
-    assert.equal(answerOf(desk.answer(ask('self', '1:1:aaaaaaaaaaaaaaaaaaaaaa'), 0)).set, undefined);
+    assert.deepEqual(answerOf(desk.respond(ask('self'), 0)).set, BYTES);
+    assert.equal(answerOf(desk.respond(ask('n1'), 0)).set, undefined);
+    assert.equal(answerOf(desk.respond(ask('self', '1:1:aaaaaaaaaaaaaaaaaaaaaa'), 0)).set, undefined);
     for (const bytes of [new Uint8Array(0), Uint8Array.of(0xf1), Uint8Array.of(0xf1, 0xc1), Uint8Array.of(3, 0x80)])
-      assert.equal(desk.answer(bytes, 0), undefined);
+      assert.equal(desk.respond(bytes, 0), undefined);
   });
 
   it('is limited to 200 responses per second, after which requesters can try another node', () => {
     const { desk } = new Harness();
     desk.setOwn(SET);
     const given = (now: number): number =>
-      Array.from({ length: 300 }, () => answerOf(desk.answer(ask('self'), now)).set).filter((set) => set !== undefined)
+      Array.from({ length: 300 }, () => answerOf(desk.respond(ask('self'), now)).set).filter((set) => set !== undefined)
         .length;
     assert.deepEqual([given(0), given(999), given(1_000)], [200, 0, 200]);
     assert.equal(desk.stats.answered, 400);

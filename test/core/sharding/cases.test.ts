@@ -98,9 +98,9 @@ describe('sharding: cases', () => {
     rig.applyAppended();
     rig.applyAppended();
     rig.hear('c', { appliedIndex: index(2) });
-    assert.equal(rig.answers()[0]?.kind, 'refusal');
+    assert.equal(rig.isResponsive()[0]?.kind, 'refusal');
     rig.hear('c');
-    assert.equal(rig.answers()[0]?.kind, 'grant');
+    assert.equal(rig.isResponsive()[0]?.kind, 'grant');
   });
 
   it('C-7: a node that renews but never acknowledges delays no others, loses its shards on expiry, and later regains some', () => {
@@ -185,7 +185,7 @@ describe('sharding: cases', () => {
     while (rig.unapplied === undefined && rig.now < diedAt + 2_000) {
       reborn.seq += 1;
       rig.pass(50).hear('c').hear('b', reborn);
-      assert.ok(rig.unapplied !== undefined || rig.answers()[0]?.kind === 'refusal');
+      assert.ok(rig.unapplied !== undefined || rig.isResponsive()[0]?.kind === 'refusal');
     }
     assert.ok(rig.now - diedAt > W && rig.now - diedAt <= W + 51);
     assert.equal(ownersOf(rig.unapplied), 'aabbcc', 'no shard changes its node');
@@ -199,7 +199,7 @@ describe('sharding: cases', () => {
       .lead()
       .hear('c')
       .hear('b', { boot: boot(2) });
-    assert.equal(rig.answers()[0]?.kind, 'grant');
+    assert.equal(rig.isResponsive()[0]?.kind, 'grant');
     while (rig.now < electedAt + W) {
       assert.equal(rig.unapplied, undefined, 'its older boot may still serve');
       rig

@@ -16,21 +16,21 @@ describe('sharding: holder edge cases', () => {
     const [second] = rig.renewals();
     assert.ok(first !== undefined && second !== undefined && second.seq > first.seq);
     rig.grantFor(second).grantFor(first).pass(100);
-    assert.equal(rig.renewals()[0]?.answeredSeq, second.seq);
+    assert.equal(rig.renewals()[0]?.respondedSeq, second.seq);
   });
 
   it('O-16: a refusal also counts as a response, because it shows that the leader is alive', () => {
     const rig = new Rig().follow('l');
     const [renewal] = rig.renewals();
     assert.ok(renewal !== undefined);
-    assert.equal(rig.machine.answeredAt, Number.NEGATIVE_INFINITY);
+    assert.equal(rig.machine.respondedAt, Number.NEGATIVE_INFINITY);
     rig.pass(30);
     const { node: self, boot: itsBoot, seq } = renewal;
     rig.receive({ kind: 'refusal', node: self, boot: itsBoot, seq, term: rig.term, reason: 'behind' });
-    assert.equal(rig.machine.answeredAt, rig.now);
+    assert.equal(rig.machine.respondedAt, rig.now);
     rig.pass(30);
     rig.receive({ kind: 'refusal', node: self, boot: boot(9), seq: seq + 1, term: rig.term, reason: 'behind' });
-    assert.equal(rig.machine.answeredAt, rig.now - 30, 'another boot was meant');
+    assert.equal(rig.machine.respondedAt, rig.now - 30, 'another boot was meant');
   });
 });
 

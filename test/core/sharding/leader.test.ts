@@ -20,13 +20,13 @@ function leader(options: ConstructorParameters<typeof Rig>[0] = {}): Rig {
 
 /** Returns the responses from the last step, as their kind or refusal reason. */
 function answers(rig: Rig): string[] {
-  return rig.answers().map((answer) => (answer.kind === 'refusal' ? answer.reason : answer.kind));
+  return rig.isResponsive().map((answer) => (answer.kind === 'refusal' ? answer.reason : answer.kind));
 }
 
 /** Returns the renewal with which a holder confirms that it has received the response to `answered`. */
 function echo(rig: Rig, answered: LeaseRenew, fields: Partial<LeaseRenew> = {}): LeaseRenew {
   const { node: from, boot: itsBoot } = answered;
-  const seen = { answeredTerm: rig.term, answeredSeq: answered.seq };
+  const seen = { respondedTerm: rig.term, respondedSeq: answered.seq };
   return rig.renewal(from, { boot: itsBoot, ...seen, ...fields });
 }
 
@@ -42,10 +42,10 @@ describe('sharding: the leader’s grants', () => {
   it("O-9: each holder's newest renewal is kept until the leader is ready, and is then answered", () => {
     const rig = new Rig();
     rig.lead({ isReady: false }).hear('b').hear('b').hear('c');
-    assert.deepEqual(rig.answers(), []);
+    assert.deepEqual(rig.isResponsive(), []);
     rig.becomeReady(rig.now);
     assert.deepEqual(
-      rig.answers().map((answer) => [answer.kind, answer.node, 'seq' in answer ? answer.seq : 0]),
+      rig.isResponsive().map((answer) => [answer.kind, answer.node, 'seq' in answer ? answer.seq : 0]),
       [
         ['grant', 'b', 2],
         ['grant', 'c', 3],
@@ -70,7 +70,7 @@ describe('sharding: the leader’s grants', () => {
     // The next leader does not report it again.
     rig
       .follow('b')
-      .lead({ term: 9 as LeaseRenew['answeredTerm'] })
+      .lead({ term: 9 as LeaseRenew['respondedTerm'] })
       .hear('b');
     assert.deepEqual([rig.holdsLease(), answers(rig)], [false, []]);
     rig.step({ kind: 'suspended', active: false });
@@ -79,7 +79,7 @@ describe('sharding: the leader’s grants', () => {
 
   it('O-9: a node that is not the leader grants nothing', () => {
     const rig = leader().follow('b').hear('c');
-    assert.deepEqual(rig.answers(), []);
+    assert.deepEqual(rig.isResponsive(), []);
   });
 
   it('O-10: a duplicate of an old renewal is not answered and does not extend the wait', () => {
@@ -204,7 +204,7 @@ describe('sharding: the leader’s grants', () => {
     rig.receive({ kind: 'release', node: node('b'), boot: boot(1) });
     assert.deepEqual(rig.gone(), ['b1']);
     rig.hear('b');
-    assert.deepEqual(rig.answers(), [], 'a late copy of its renewal is nobody');
+    assert.deepEqual(rig.isResponsive(), [], 'a late copy of its renewal is nobody');
   });
 
   it('O-14: the leader’s own previous boot is gone immediately because of the lock', () => {
@@ -262,10 +262,10 @@ describe('sharding: the leader’s grants', () => {
 
   it('O-16: the time of the last response is exposed, so that a non-voter knows when to try another voter', () => {
     const rig = new Rig().follow('v1');
-    assert.equal(rig.machine.answeredAt, Number.NEGATIVE_INFINITY);
+    assert.equal(rig.machine.respondedAt, Number.NEGATIVE_INFINITY);
     const [renewal] = rig.renewals();
     rig.pass(20).grantFor(renewal as LeaseRenew);
-    assert.equal(rig.machine.answeredAt, rig.now);
+    assert.equal(rig.machine.respondedAt, rig.now);
   });
 
   it('O-19: a holder is silent after 300 ms without a renewal, or sooner if liveness fails, until it renews', () => {

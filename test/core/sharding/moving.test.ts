@@ -289,7 +289,7 @@ describe('sharding: moving shards', () => {
     assert.equal(ownersOf(rig.applyAppended()), 'aaaaaa');
     const version = rig.lastIndex;
     rig.hear('b', { wantsShards: false, releasedVersion: version });
-    assert.equal(rig.answers()[0]?.kind, 'grant');
+    assert.equal(rig.isResponsive()[0]?.kind, 'grant');
     assert.equal(rig.unapplied?.kind, 'shardCommit');
   });
 

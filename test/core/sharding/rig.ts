@@ -112,7 +112,7 @@ export class Rig {
   }
 
   /** Returns the responses sent in the last step. */
-  answers(): LeaseMessage[] {
+  isResponsive(): LeaseMessage[] {
     return this.of('sendToHolder').map(({ message }) => message);
   }
 
@@ -135,8 +135,8 @@ export class Rig {
       appliedIndex: index(this.#last),
       releasedVersion: index(0),
       wantsShards: true,
-      answeredTerm: 0 as Term,
-      answeredSeq: 0,
+      respondedTerm: 0 as Term,
+      respondedSeq: 0,
       ...fields,
     };
   }

@@ -262,7 +262,7 @@ describe('a plan that takes several steps', () => {
 
   it('grants leases in between, and runs at most one slice at a time', () => {
     const rig = startLargePlan();
-    for (let renewals = 0; renewals < 50; renewals++) assert.equal(rig.hear('b').answers()[0]?.kind, 'grant');
+    for (let renewals = 0; renewals < 50; renewals++) assert.equal(rig.hear('b').isResponsive()[0]?.kind, 'grant');
     assert.equal(rig.unapplied, undefined);
     assert.equal(rig.pass(20).appended()[0]?.kind, 'shardPropose');
   });

@@ -33,9 +33,9 @@ const leaseMessages: fc.Arbitrary<LeaseMessage> = fc.oneof(
     appliedIndex: safe.map(index),
     releasedVersion: safe.map(index),
     wantsShards: fc.boolean(),
-    answeredTerm: safe.map((term) => term as Term),
-    answeredSeq: safe,
-  }).chain((renew) => fc.constantFrom(renew, { ...renew, answeredSeq: 0, exitedBoot: boot(renew.answeredSeq) })),
+    respondedTerm: safe.map((term) => term as Term),
+    respondedSeq: safe,
+  }).chain((renew) => fc.constantFrom(renew, { ...renew, respondedSeq: 0, exitedBoot: boot(renew.respondedSeq) })),
   plain({
     kind: fc.constant('grant' as const),
     ...heads,

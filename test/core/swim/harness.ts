@@ -27,7 +27,7 @@ const PORT = 7946;
 export class TestDelegate implements SwimDelegate {
   readonly events: SwimEvent[] = [];
   /** The responses to stream requests, by request text. */
-  readonly answers: Map<string, Uint8Array> = new Map();
+  readonly responses: Map<string, Uint8Array> = new Map();
   readonly userMessages: string[] = [];
   readonly merged: string[] = [];
   readonly payloads: { node: string; bytes: number; roundTripMs: number | undefined }[] = [];
@@ -49,8 +49,8 @@ export class TestDelegate implements SwimDelegate {
     this.userMessages.push(new TextDecoder().decode(bytes));
   }
 
-  answerRequest(bytes: Uint8Array): Uint8Array | undefined {
-    return this.answers.get(new TextDecoder().decode(bytes));
+  respondToRequest(bytes: Uint8Array): Uint8Array | undefined {
+    return this.responses.get(new TextDecoder().decode(bytes));
   }
 
   localState(): Uint8Array {

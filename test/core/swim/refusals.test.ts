@@ -24,7 +24,7 @@ class RefusalBench extends SwimHarness {
   }
 
   /** Completes the most recent port check. */
-  answer(isRefused: boolean): void {
+  respond(isRefused: boolean): void {
     const last = this.asked().at(-1);
     assert.ok(last !== undefined, 'a port was asked');
     this.step({ kind: 'portAsked', ask: last.ask, isRefused });
@@ -56,13 +56,13 @@ test('a member whose port refuses connections for a second is checked by other m
     bench.asked().map(({ to }) => to.host),
     ['10.0.0.5'],
   );
-  bench.answer(true);
+  bench.respond(true);
   bench.advance(990);
   assert.equal(bench.asked().length, 1);
   bench.advance(20);
   assert.equal(bench.asked().length, 2, 'it may have started again');
   assert.deepEqual(bench.requests(), []);
-  bench.answer(true);
+  bench.respond(true);
   assert.deepEqual(bench.requests(), ['n5', 'n5', 'n5']);
   assert.equal(bench.stateOf(5), 'alive@1', 'one witness is not enough');
 });
@@ -81,7 +81,7 @@ test('a helper that is also refused declares the member dead and notifies all me
     sourcePort: 7946,
     sourceNode: 'n2',
   });
-  bench.answer(true);
+  bench.respond(true);
   assert.equal(bench.stateOf(5), 'dead@1');
   const told = bench.sentOf('dead').map(({ to, message }) => `${to} ${message.node}`);
   assert.deepEqual(told.sort(), ['10.0.0.2 n5', '10.0.0.3 n5', '10.0.0.4 n5']);
@@ -90,11 +90,11 @@ test('a helper that is also refused declares the member dead and notifies all me
 test('a process that restarts within the second is not reported', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  bench.answer(true);
+  bench.respond(true);
   bench.advance(1_010);
   const [, last] = bench.asked();
   bench.hear({ kind: 'ack', sequence: last?.ask ?? 0, payload: undefined });
-  bench.answer(false);
+  bench.respond(false);
   bench.advance(500);
   assert.deepEqual(bench.requests(), []);
   assert.notEqual(bench.stateOf(5), 'dead@1');
@@ -103,9 +103,9 @@ test('a process that restarts within the second is not reported', () => {
 test('an ack relayed by another member cancels the check, because only this node is refused', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  bench.answer(true);
+  bench.respond(true);
   bench.advance(1_010);
-  bench.answer(true);
+  bench.respond(true);
   const [request] = bench.sentOf('indirectPing').filter(({ message }) => message.isRefused === true);
   bench.forget();
   bench.hear({ kind: 'ack', sequence: request?.message.sequence ?? 0, payload: undefined });
@@ -117,7 +117,7 @@ test('an ack relayed by another member cancels the check, because only this node
 test('after three unanswered port checks, the decision is left to normal suspicion', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  for (let tries = 0; tries < 3; tries++) bench.answer(false);
+  for (let tries = 0; tries < 3; tries++) bench.respond(false);
   assert.equal(bench.asked().length, 3);
   bench.advance(2_000);
   assert.deepEqual(bench.requests(), []);
@@ -128,7 +128,7 @@ test('a member that has moved to another port in the meantime is not checked aga
   const bench = new RefusalBench().withFunknodes();
   bench.delegate.reclaims = () => true;
   bench.losePredecessor();
-  bench.answer(true);
+  bench.respond(true);
   bench.hear(alive(5, 2, { port: 8000 }));
   bench.forget();
   bench.advance(1_100);
@@ -139,10 +139,10 @@ test('a member that has moved to another port in the meantime is not checked aga
 test('an update that the member sent before it exited does not cancel the check', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  bench.answer(true);
+  bench.respond(true);
   bench.hear(alive(5, 2, { meta: Uint8Array.of(55) }));
   bench.advance(1_010);
-  bench.answer(true);
+  bench.respond(true);
   assert.deepEqual(bench.requests(), ['n5', 'n5', 'n5']);
 });
 
@@ -166,7 +166,7 @@ test('a neighbor that is unreachable over TCP is not dialed repeatedly', () => {
 test('a process that claims the name from another port delays the verdict', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.losePredecessor();
-  bench.answer(true);
+  bench.respond(true);
   bench.advance(800);
   bench.hear(alive(5, 1, { port: 8000 }));
   bench.forget();

@@ -23,7 +23,7 @@ export class Alerting implements AsyncDisposable {
   readonly #process: PeerProcess;
 
   /** All durations in the rules are divided by `speedup`, as is the scrape interval. */
-  constructor({ folder, credentials }: MonitoredCluster, speedup: number) {
+  constructor({ directory: folder, credentials }: MonitoredCluster, speedup: number) {
     const scale = (amount: string, unit: string): string => `${(Number(amount) * (UNIT_MS[unit] ?? 0)) / speedup}ms`;
     const rules = readShipped('grafana/alerts.yaml').replace(
       /(?<=for: |interval: |offset |\[)(\d+)([smh])\b/g,

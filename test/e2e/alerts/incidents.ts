@@ -25,7 +25,7 @@ const EVERY_FIVE_SECONDS = '*/5 * * * * *';
 const DECLARED: Setup = { options: () => ({ minVoters: 3 }) };
 const ON_ETCD: Setup = {
   options: () => ({ etcdEndpoints: `http://${MIDDLE}:2379`, bootstrap: undefined }),
-  prepare: ({ folder, cleanups }) => {
+  prepare: ({ directory: folder, cleanups }) => {
     const urls = ['listen', 'advertise'].map((use) => `--${use}-client-urls=http://${MIDDLE}:2379`);
     const etcd = new PeerProcess('etcd', [`--data-dir=${join(folder, 'etcd')}`, ...urls]);
     cleanups.push(() => etcd.stop());
@@ -34,7 +34,7 @@ const ON_ETCD: Setup = {
 /** A node's application check fails while a file with its number exists. */
 const CHECKED: Setup = {
   options: (at) => ({ appCheck: `http://${MIDDLE}:8080/${at}` }),
-  prepare: ({ folder, cleanups }) => {
+  prepare: ({ directory: folder, cleanups }) => {
     const server = createServer(({ url = '' }, response) =>
       response.writeHead(existsSync(join(folder, url)) ? 500 : 200).end(),
     );
@@ -43,7 +43,7 @@ const CHECKED: Setup = {
   },
 };
 
-function failApplications({ folder }: MonitoredCluster, nodes: readonly number[]): void {
+function failApplications({ directory: folder }: MonitoredCluster, nodes: readonly number[]): void {
   for (const at of VOTERS)
     if (nodes.includes(at)) writeFileSync(join(folder, String(at)), '');
     else rmSync(join(folder, String(at)), { force: true });
@@ -75,7 +75,7 @@ async function crowdStore(cluster: MonitoredCluster): Promise<void> {
 }
 
 async function slowDownDisks(cluster: MonitoredCluster): Promise<void> {
-  const library = join(cluster.folder, 'slow-sync.so');
+  const library = join(cluster.directory, 'slow-sync.so');
   execFileSync('gcc', ['-shared', '-fPIC', '-o', library, join(ROOT, 'test/e2e/programs/slow-sync.c'), '-ldl']);
   for (const at of [2, 3]) {
     await cluster.stop(at, 'SIGTERM');
@@ -354,10 +354,10 @@ const WORKLOADS: readonly Scenario[] = [
     alerts: ['ScheduleFailing'],
     says: /latest run has failed for shop\/.schedule\/report/,
     cause: (cluster) => {
-      const job = (): void => assert.ok(existsSync(join(cluster.folder, 'fixed')));
+      const job = (): void => assert.ok(existsSync(join(cluster.directory, 'fixed')));
       connectRecipes(cluster).schedule('report', EVERY_FIVE_SECONDS, job, QUIET);
     },
-    later: [{ ...OK, cause: ({ folder }) => writeFileSync(join(folder, 'fixed'), '') }],
+    later: [{ ...OK, cause: ({ directory: folder }) => writeFileSync(join(folder, 'fixed'), '') }],
   },
   {
     name: 'a hung and a stopped schedule',

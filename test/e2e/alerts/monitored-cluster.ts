@@ -48,7 +48,7 @@ export interface Setup {
 }
 
 export class MonitoredCluster implements AsyncDisposable {
-  readonly folder: string = tempDir('alerts');
+  readonly directory: string = tempDir('alerts');
   readonly nodes: Map<number, PeerProcess> = new Map();
   readonly disks: Map<number, SmallDisk> = new Map();
   /** Embedded nodes are also secured, and host entities. */
@@ -57,7 +57,7 @@ export class MonitoredCluster implements AsyncDisposable {
   readToken = '';
   credentials: Credential | undefined;
   readonly #prefix: string;
-  readonly #env: NodeJS.ProcessEnv = { ...process.env, XDG_CONFIG_HOME: this.folder, FUNKNODE_TESTS: undefined };
+  readonly #env: NodeJS.ProcessEnv = { ...process.env, XDG_CONFIG_HOME: this.directory, FUNKNODE_TESTS: undefined };
 
   readonly #setup: Setup;
   /** The nodes that the cluster starts with. */
@@ -74,7 +74,7 @@ export class MonitoredCluster implements AsyncDisposable {
 
   async form(): Promise<void> {
     await this.#setup.prepare?.(this);
-    for (const at of VOTERS) this.disks.set(at, await SmallDisk.mount(join(this.folder, `n${at}`), DISK_MIB));
+    for (const at of VOTERS) this.disks.set(at, await SmallDisk.mount(join(this.directory, `n${at}`), DISK_MIB));
     this.start(1, {
       options: {
         bootstrap: true,
@@ -85,9 +85,9 @@ export class MonitoredCluster implements AsyncDisposable {
       },
     });
     if (this.isEmbedded) {
-      writeFileSync(join(this.folder, 'token'), await this.#createToken(), { mode: 0o600 });
+      writeFileSync(join(this.directory, 'token'), await this.#createToken(), { mode: 0o600 });
       await this.renewReadToken('8760h');
-      this.credentials = readCredential(join(this.folder, 'funkctl', 'shop.json'));
+      this.credentials = readCredential(join(this.directory, 'funkctl', 'shop.json'));
     }
     for (const at of this.founders.slice(1)) this.start(at);
   }
@@ -120,7 +120,7 @@ export class MonitoredCluster implements AsyncDisposable {
 
   #useReadToken(token: string): void {
     this.readToken = token;
-    writeFileSync(join(this.folder, 'read-token'), token);
+    writeFileSync(join(this.directory, 'read-token'), token);
   }
 
   start(at: number, { options, hasEntities = true, memoryBytes, env }: Variation = {}): void {
@@ -128,12 +128,12 @@ export class MonitoredCluster implements AsyncDisposable {
       nodeId: `n${at}`,
       clusterName: 'shop',
       interface: addressOf(at),
-      dataDir: join(this.folder, `n${at}`, 'data'),
+      dataDir: join(this.directory, `n${at}`, 'data'),
       join: VOTERS.filter((other) => other !== at).map((other) => `${addressOf(other)}:7946`),
       quotaBackendBytes: memoryBytes === undefined ? QUOTA_BYTES : undefined,
       // Otherwise, a node would get no shards for minutes after a few states.
       flapHold: '0ms',
-      token: this.isEmbedded ? join(this.folder, 'token') : undefined,
+      token: this.isEmbedded ? join(this.directory, 'token') : undefined,
       ...this.#setup.options?.(at),
       ...options,
     };
@@ -146,7 +146,7 @@ export class MonitoredCluster implements AsyncDisposable {
     const program = this.isEmbedded
       ? [APPLICATION, PACKAGE, JSON.stringify(all), hasEntities ? 'entities' : '']
       : [join(PACKAGE, 'dist/cmd/funknode/start.js'), ...flags];
-    const preload = join(this.folder, 'small.cjs');
+    const preload = join(this.directory, 'small.cjs');
     if (memoryBytes !== undefined) {
       writeFileSync(preload, `require('node:os').totalmem = () => ${memoryBytes};`);
       program.unshift('--require', preload);
@@ -165,7 +165,7 @@ export class MonitoredCluster implements AsyncDisposable {
     this.nodes.get(at)?.signal(signal);
     await this.nodes.get(at)?.ended;
     this.nodes.delete(at);
-    if (!VOTERS.includes(at)) rmSync(join(this.folder, `n${at}`), { recursive: true, force: true });
+    if (!VOTERS.includes(at)) rmSync(join(this.directory, `n${at}`), { recursive: true, force: true });
   }
 
   /** Drops the packets that match an nftables expression. */

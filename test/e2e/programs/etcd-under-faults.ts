@@ -33,7 +33,7 @@ const FAULT_KINDS = ['kill', 'pause', 'split', 'fill'] as const;
 const [, , prefix = '', faultsMs] = process.argv;
 const random = testRandom('etcd-under-faults');
 await using scratch = new Scratch();
-await using disk = await SmallDisk.mount(join(scratch.folder, 'n1'), DISK_MIB);
+await using disk = await SmallDisk.mount(join(scratch.directory, 'n1'), DISK_MIB);
 const cluster = freshClusterName();
 const nodes = new Map<number, NodeProcess>(ALL.map((at) => [at, start(at)]));
 await settled([...nodes.values()], { voters: 3 });

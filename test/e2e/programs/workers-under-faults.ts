@@ -109,11 +109,11 @@ const FAULTS: Readonly<Record<string, (at: number) => Promise<void>>> = {
 };
 
 try {
-  execFileSync('protoc', ['-I', join(ROOT, 'proto'), `--python_out=${scratch.folder}`, 'funk/v1/ownership.proto']);
+  execFileSync('protoc', ['-I', join(ROOT, 'proto'), `--python_out=${scratch.directory}`, 'funk/v1/ownership.proto']);
   startNode(1, mode === 'secured' ? ['--secure'] : ['--bootstrap']);
   if (mode === 'secured') {
     const { token } = await securedStart(scratch, node(1));
-    secured = { token, file: join(scratch.folder, 'admin', 'funkctl', `${cluster}.json`) };
+    secured = { token, file: join(scratch.directory, 'admin', 'funkctl', `${cluster}.json`) };
   }
   for (const at of ALL.slice(1)) startNode(at);
   for (const at of ALL) startWorker(at);
@@ -162,7 +162,7 @@ function startNode(at: number, first?: readonly string[]): void {
 
 function startWorker(at: number): void {
   const words = [PYTHON, join(ROOT, 'examples', 'worker.py'), '127.0.0.1:7948', ...(secured ? [secured.file] : [])];
-  const options = { name: `worker${at}`, env: { PATH: process.env['PATH'], PYTHONPATH: scratch.folder } };
+  const options = { name: `worker${at}`, env: { PATH: process.env['PATH'], PYTHONPATH: scratch.directory } };
   const started = new SpawnedProcess('ip', ['netns', 'exec', namespaceOf(prefix, at), ...words], options);
   workers.set(at, started);
   started.onLine((line) => {

@@ -119,9 +119,9 @@ async function fuzz(context: TestContext, seeds: readonly number[], security: No
     await Promise.all(stops.map((stop) => stop()));
     await scratch[Symbol.asyncDispose]();
   });
-  const env = { ...process.env, XDG_CONFIG_HOME: join(scratch.folder, 'home') };
+  const env = { ...process.env, XDG_CONFIG_HOME: join(scratch.directory, 'home') };
   const clusterName = freshClusterName();
-  const named = (nodeId: string): NodeOptions => ({ clusterName, nodeId, dataDir: join(scratch.folder, nodeId) });
+  const named = (nodeId: string): NodeOptions => ({ clusterName, nodeId, dataDir: join(scratch.directory, nodeId) });
   const first = await start(stops, { ...named('a'), bootstrap: true, ...security }, env);
   const createToken = async (): Promise<string> =>
     (

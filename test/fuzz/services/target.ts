@@ -136,7 +136,7 @@ function startNode(scratch: Scratch, number: number, args: readonly string[]): T
     id,
     cluster: CLUSTER_NAME,
     interface: host,
-    env: { XDG_CONFIG_HOME: join(scratch.folder, 'config') },
+    env: { XDG_CONFIG_HOME: join(scratch.directory, 'config') },
     args: [...args, ...services, ...rpc, '--event-handler', 'cat'],
   });
   return { id, host, process: node };

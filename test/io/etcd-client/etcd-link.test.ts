@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { status } from '@grpc/grpc-js';
-import type { EtcdAnswer, EtcdInput } from '../../../src/core/etcd-backend/messages.ts';
+import type { EtcdResponse, EtcdInput } from '../../../src/core/etcd-backend/messages.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { EtcdLink } from '../../../src/io/etcd-client/etcd-link.ts';
 import { until } from '../../support/until.ts';
@@ -16,13 +16,13 @@ class LinkClient implements Disposable {
   readonly told: EtcdInput[] = [];
   readonly log: readonly string[];
   readonly #link: EtcdLink;
-  readonly #answers: Map<number, (answer: EtcdAnswer) => void> = new Map();
+  readonly #answers: Map<number, (answer: EtcdResponse) => void> = new Map();
 
   private constructor(log: readonly string[], open: (post: (input: EtcdInput) => void) => EtcdLink) {
     this.log = log;
     this.#link = open((input) => {
       this.told.push(input);
-      if (input.kind === 'etcdAnswer') this.#answers.get(input.id)?.(input.answer);
+      if (input.kind === 'etcdResponse') this.#answers.get(input.id)?.(input.response);
     });
   }
 
@@ -37,7 +37,7 @@ class LinkClient implements Disposable {
     });
   }
 
-  ask(): Promise<EtcdAnswer> {
+  ask(): Promise<EtcdResponse> {
     const ask = this.#answers.size + 1;
     return new Promise((resolve) => {
       this.#answers.set(ask, resolve);

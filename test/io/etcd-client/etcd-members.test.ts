@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { credentials } from '@grpc/grpc-js';
-import type { EtcdAnswer } from '../../../src/core/etcd-backend/messages.ts';
+import type { EtcdResponse } from '../../../src/core/etcd-backend/messages.ts';
 import { EtcdMembers } from '../../../src/io/etcd-client/etcd-members.ts';
 import { type CallResult, callEtcd, RPC } from '../../../src/io/etcd-client/etcd-rpc.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
@@ -9,14 +9,14 @@ import { FakeEtcdMember } from './fake-etcd-member.ts';
 
 const URLS = ['http://127.0.0.1:1', 'http://127.0.0.1:2', 'http://127.0.0.1:3'];
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };
-const FAILURE: EtcdAnswer = { kind: 'failed', reason: 'gone', isRefused: false };
+const FAILURE: EtcdResponse = { kind: 'failed', reason: 'gone', isRefused: false };
 
 it('closing the members during a request tries no other member, and still delivers the response', async () => {
   const members = new EtcdMembers(URLS, credentials.createInsecure(), { logger: SILENT, onMoved: () => undefined });
-  const asked: ((answer: EtcdAnswer) => void)[] = [];
-  const answers: EtcdAnswer[] = [];
+  const asked: ((answer: EtcdResponse) => void)[] = [];
+  const answers: EtcdResponse[] = [];
   const ask = (): void =>
-    members.ask<EtcdAnswer>(
+    members.ask<EtcdResponse>(
       { hedgeMs: 0, limitMs: 60_000 },
       (_member, _deadline, onEnd) => void asked.push(onEnd),
       (answer) => answers.push(answer),
@@ -53,7 +53,7 @@ it('connects again when its only endpoint is silent, because a load balancer may
   // Two requests go unanswered, because the end of the last response may arrive during the first.
   for (let count = 0; count < 2; count++)
     await new Promise((resolve) => {
-      members.ask<EtcdAnswer>(
+      members.ask<EtcdResponse>(
         { hedgeMs: 60_000, limitMs: 60_000 },
         (_member, _deadline, onEnd) => void setTimeout(onEnd, 1_100, FAILURE),
         resolve,
@@ -72,7 +72,7 @@ it('keeps the connection for watches when one of several endpoints is silent', a
   const { brief, bulk } = current;
   t.mock.getter(brief, 'bytesRead', () => 100);
   await new Promise((resolve) => {
-    members.ask<EtcdAnswer>(
+    members.ask<EtcdResponse>(
       { hedgeMs: 60_000, limitMs: 60_000 },
       (member, _deadline, onEnd) => void setTimeout(onEnd, member === current ? 1_100 : 0, FAILURE),
       resolve,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { adminCredential } from '../../../src/io/offline/admin-credential.ts';
 import { NothingToRecoverError } from '../../../src/io/offline/offline-recovery.ts';
-import { IdentityFolder, parseCertificateIdentity } from '../../../src/io/tls/identity-folder.ts';
+import { IdentityDirectory, parseCertificateIdentity } from '../../../src/io/tls/identity-directory.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { TestAuthority } from '../tls/test-authority.ts';
 
@@ -13,7 +13,7 @@ const ours = new TestAuthority();
 
 function dataOf(name: string, authority: TestAuthority['authority'] | undefined): string {
   const folder = join(base, name);
-  new IdentityFolder(folder).create({ material: ours.node(name).material, authority }, []);
+  new IdentityDirectory(folder).create({ material: ours.node(name).material, authority }, []);
   return folder;
 }
 

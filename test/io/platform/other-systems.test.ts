@@ -18,10 +18,10 @@ import { isAccessibleToOthers } from '../../../src/io/platform/files.ts';
 import { killShell, spawnShell } from '../../../src/io/platform/shell.ts';
 import { stateDirectory, userName } from '../../../src/io/platform/user.ts';
 import { markBorrowed } from '../../../src/io/storage/borrowed-directory.ts';
-import { lockFolder } from '../../../src/io/storage/data-directory.ts';
+import { lockDirectory } from '../../../src/io/storage/data-directory.ts';
 import { DirectoryLock, lockHolder, runningProcess } from '../../../src/io/storage/directory-lock.ts';
 import { writeDurablySync } from '../../../src/io/storage/durable-files.ts';
-import { placeLog } from '../../../src/io/storage/log-folder.ts';
+import { placeLog } from '../../../src/io/storage/log-directory.ts';
 import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
 import { readCredentials } from '../../../src/io/tls/credential-file.ts';
 import { bindAny } from '../../../src/io/transport/bind.ts';
@@ -100,12 +100,12 @@ describe('the data directory lock', () => {
     const directory = newDirectory();
     simulate('win32');
     simulateExclusiveOpen(0x1000_0000, 'EBUSY');
-    const lock = await lockFolder(directory);
+    const lock = await lockDirectory(directory);
     replace(fs, 'readFileSync', () => fail('EBUSY'));
-    await assert.rejects(lockFolder(directory), { code: 'FUNK_DIRECTORY_LOCKED', exitCode: 78 });
+    await assert.rejects(lockDirectory(directory), { code: 'FUNK_DIRECTORY_LOCKED', exitCode: 78 });
     markBorrowed(directory);
     replace(fs, 'unlinkSync', () => fail('EPERM'));
-    await assert.rejects(lockFolder(directory), { code: 'FUNK_DIRECTORY_UNUSABLE', exitCode: 78 });
+    await assert.rejects(lockDirectory(directory), { code: 'FUNK_DIRECTORY_UNUSABLE', exitCode: 78 });
     lock.release();
   });
 
@@ -131,10 +131,10 @@ describe('file handling on Windows', () => {
     const directory = newDirectory();
     simulate('win32');
     const calls = replace(fs, 'openSync', () => fail('EPERM'));
-    new SystemDisk().syncFolder(directory);
+    new SystemDisk().syncDirectory(directory);
     assert.deepEqual(calls, [[directory, 'r+']]);
     simulate('linux');
-    assert.throws(() => new SystemDisk().syncFolder(directory), { errno: 'EPERM' });
+    assert.throws(() => new SystemDisk().syncDirectory(directory), { errno: 'EPERM' });
   });
 
   it('retries a rename while another program has the target open', () => {

@@ -50,8 +50,8 @@ function begin(disk: SimulatedDisk, clusterId: ClusterId, dataId: DataId, aside:
 
 function emptyDisk(): SimulatedDisk {
   const disk = new SimulatedDisk();
-  disk.makeFolder(FOLDER);
-  disk.syncFolder('');
+  disk.makeDirectory(FOLDER);
+  disk.syncDirectory('');
   return disk;
 }
 

@@ -333,7 +333,7 @@ describe('the log on a failing disk', () => {
     for (const [operation, errno] of [
       ['write', 'EIO'],
       ['sync', 'EIO'],
-      ['syncFolder', 'EIO'],
+      ['syncDirectory', 'EIO'],
       ['create', 'EMFILE'],
     ] as const) {
       for (let skip = 0; ; skip++) {

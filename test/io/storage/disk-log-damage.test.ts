@@ -30,8 +30,8 @@ const DAMAGES: number = budget({ quick: 50, full: 400, long: 5_000 });
 const WAL = `${FOLDER}/wal`;
 const SNAP = `${FOLDER}/snap`;
 const PLACE: WalLocation = {
-  walFolder: WAL,
-  snapFolder: SNAP,
+  walDirectory: WAL,
+  snapDirectory: SNAP,
   clusterId: CLUSTER,
   memberHash: new Uint8Array(8).fill(7),
 };

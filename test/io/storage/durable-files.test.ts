@@ -7,12 +7,12 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { dirname, join } from 'node:path';
 import { describe, it, mock } from 'node:test';
-import { makeFolder, prepareDirectory } from '../../../src/io/storage/data-directory.ts';
-import { placeLog } from '../../../src/io/storage/log-folder.ts';
+import { makeDirectory, prepareDirectory } from '../../../src/io/storage/data-directory.ts';
+import { placeLog } from '../../../src/io/storage/log-directory.ts';
 import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
 import { createAuthority, issueCertificate, newDomain, newKeyPair } from '../../../src/io/tls/authority.ts';
 import { writeCredential } from '../../../src/io/tls/credential-file.ts';
-import { IdentityFolder, type StoredIdentity } from '../../../src/io/tls/identity-folder.ts';
+import { IdentityDirectory, type StoredIdentity } from '../../../src/io/tls/identity-directory.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { saveRound } from '../../../src/node/security/secure-rounds.ts';
 import { tempDir } from '../../support/temp-dir.ts';
@@ -79,9 +79,9 @@ describe('a power failure preserves', () => {
   const { material, authority } = newIdentity();
   const credential = { ...material, clusterName: 'shop', user: 'ann', endpoints: [] };
   const cases: Readonly<Record<string, (base: string) => void>> = {
-    'a new data directory and its parents': (base) => makeFolder(join(base, 'state/funknode/shop/1')),
+    'a new data directory and its parents': (base) => makeDirectory(join(base, 'state/funknode/shop/1')),
     'the directory of --wal-dir': (base) => placeLog(base, join(base, 'fast/logs')),
-    'a new tls/': (base) => new IdentityFolder(base).create({ material, authority }, [new Uint8Array(16)]),
+    'a new tls/': (base) => new IdentityDirectory(base).create({ material, authority }, [new Uint8Array(16)]),
     'the stage of securing a running cluster': (base) => saveRound(join(base, 'data'), 'sent'),
     'a credential': (base) => writeCredential(credential, join(base, 'config/funkctl/shop.json')),
   };
@@ -96,7 +96,7 @@ describe('a power failure preserves', () => {
 
   it('a change to tls/', () => {
     const base = tempDir('case', root);
-    const folder = new IdentityFolder(base);
+    const folder = new IdentityDirectory(base);
     folder.create({ material, authority }, [], { isUnfinished: true });
     const next = createAuthority(newDomain(), Date.now());
     for (const change of [
@@ -112,7 +112,7 @@ describe('a power failure preserves', () => {
 
 describe('replacing tls/', () => {
   it('leaves a complete identity when the process is killed before the last rename', () => {
-    const folder = new IdentityFolder(tempDir('case', root));
+    const folder = new IdentityDirectory(tempDir('case', root));
     const before = newIdentity();
     const next = newIdentity();
     folder.create(before, []);
@@ -126,7 +126,7 @@ describe('replacing tls/', () => {
   });
 
   it("keeps the operator's copy in tls.old", () => {
-    const folder = new IdentityFolder(tempDir('case', root));
+    const folder = new IdentityDirectory(tempDir('case', root));
     folder.create(newIdentity(), []);
     fs.renameSync(folder.path, `${folder.path}.old`);
     assert.equal(folder.read(), undefined);
@@ -148,7 +148,7 @@ it('a data directory works under a parent that can be entered but not read', {
   if (isRoot) process.seteuid?.(NOBODY);
   try {
     assert.throws(() => fs.readdirSync(dirname(folder)), /EACCES/);
-    makeFolder(folder);
+    makeDirectory(folder);
     assert.equal(prepareDirectory(new SystemDisk(), folder, {}).isNew, true);
   } finally {
     if (isRoot) process.seteuid?.(0);

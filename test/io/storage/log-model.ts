@@ -135,7 +135,7 @@ export class DrivenLog<Disk extends DiskPort = SimulatedDisk> {
   constructor(disk: Disk, options: Partial<LogOpenOptions> = {}) {
     this.disk = disk;
     const opening: LogOpenOptions = {
-      folder: FOLDER,
+      directory: FOLDER,
       clusterId: CLUSTER,
       memberHash: new Uint8Array(8).fill(7),
       segmentBytes: SMALL_SEGMENT,
@@ -206,8 +206,8 @@ export class DrivenLog<Disk extends DiskPort = SimulatedDisk> {
 
 export function newDisk(): SimulatedDisk {
   const disk = new SimulatedDisk();
-  for (const folder of ['', '/wal', '/snap', '/quarantine']) disk.makeFolder(`${FOLDER}${folder}`);
-  for (const parent of ['', FOLDER]) disk.syncFolder(parent);
+  for (const folder of ['', '/wal', '/snap', '/quarantine']) disk.makeDirectory(`${FOLDER}${folder}`);
+  for (const parent of ['', FOLDER]) disk.syncDirectory(parent);
   return disk;
 }
 

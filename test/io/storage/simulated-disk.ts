@@ -83,11 +83,11 @@ class Content {
  * A pending change to a directory entry. `contentOf` maps a content object to its counterpart in a copy of the disk.
  */
 type NameChange = {
-  readonly folder: string;
+  readonly directory: string;
   readonly apply: (names: Map<string, Content>, contentOf: (content: Content) => Content) => void;
 };
 const ITSELF = (content: Content): Content => content;
-export type FaultyOperation = 'write' | 'shortWrite' | 'sync' | 'read' | 'create' | 'syncFolder';
+export type FaultyOperation = 'write' | 'shortWrite' | 'sync' | 'read' | 'create' | 'syncDirectory';
 
 export class SimulatedDisk implements DiskPort {
   readonly #names: Map<string, Content> = new Map();
@@ -155,8 +155,8 @@ export class SimulatedDisk implements DiskPort {
     };
     for (const [path, content] of this.#names) next.#names.set(path, copyOf(content));
     for (const [path, content] of this.#durableNames) next.#durableNames.set(path, copyOf(content));
-    next.#nameChanges = this.#nameChanges.map(({ folder, apply }) => ({
-      folder,
+    next.#nameChanges = this.#nameChanges.map(({ directory: folder, apply }) => ({
+      directory: folder,
       apply: (names, contentOf) => apply(names, (content) => contentOf(copyOf(content))),
     }));
     return next;
@@ -186,9 +186,9 @@ export class SimulatedDisk implements DiskPort {
     return this.#names.has(path);
   }
 
-  makeFolder(path: string): void {
+  makeDirectory(path: string): void {
     if (this.#names.has(path)) return;
-    this.#operate('makeFolder', path);
+    this.#operate('makeDirectory', path);
     const content = new Content(true);
     this.#rename(folderOf(path), (names, contentOf) => names.set(path, contentOf(content)));
   }
@@ -230,9 +230,9 @@ export class SimulatedDisk implements DiskPort {
     this.#rename(folderOf(path), (names) => names.delete(path));
   }
 
-  removeFolder(path: string): void {
-    this.#operate('removeFolder', path);
-    if (this.list(path).length > 0) throw new DiskFailedError('removeFolder', path, 'ENOTEMPTY');
+  removeDirectory(path: string): void {
+    this.#operate('removeDirectory', path);
+    if (this.list(path).length > 0) throw new DiskFailedError('removeDirectory', path, 'ENOTEMPTY');
     this.#rename(folderOf(path), (names) => names.delete(path));
   }
 
@@ -249,10 +249,10 @@ export class SimulatedDisk implements DiskPort {
     return [...this.#names.values()].reduce((sum, { visible }) => sum + visible.length, 0);
   }
 
-  syncFolder(path: string): void {
-    this.#operate('syncFolder', path);
-    for (const change of this.#nameChanges) if (change.folder === path) change.apply(this.#durableNames, ITSELF);
-    this.#nameChanges = this.#nameChanges.filter(({ folder }) => folder !== path);
+  syncDirectory(path: string): void {
+    this.#operate('syncDirectory', path);
+    for (const change of this.#nameChanges) if (change.directory === path) change.apply(this.#durableNames, ITSELF);
+    this.#nameChanges = this.#nameChanges.filter(({ directory: folder }) => folder !== path);
   }
 
   #open(path: string, content: Content): DiskFile {
@@ -304,7 +304,7 @@ export class SimulatedDisk implements DiskPort {
 
   #rename(folder: string, apply: NameChange['apply']): void {
     apply(this.#names, ITSELF);
-    this.#nameChanges.push({ folder, apply });
+    this.#nameChanges.push({ directory: folder, apply });
   }
 
   #operate(operation: string, path: string, onFault?: () => void): void {

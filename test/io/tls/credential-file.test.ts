@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import {
   type Credential,
   CredentialFileError,
-  credentialsFolder,
+  credentialsDirectory,
   deleteCredential,
   readCredential,
   readCredentials,
@@ -91,7 +91,7 @@ describe('credential files', () => {
   });
 
   it('are stored in the standard configuration directory', () => {
-    assert.equal(credentialsFolder({ XDG_CONFIG_HOME: '/etc/me' }), join('/etc/me', 'funkctl'));
-    assert.ok(credentialsFolder({}).endsWith(join('.config', 'funkctl')));
+    assert.equal(credentialsDirectory({ XDG_CONFIG_HOME: '/etc/me' }), join('/etc/me', 'funkctl'));
+    assert.ok(credentialsDirectory({}).endsWith(join('.config', 'funkctl')));
   });
 });

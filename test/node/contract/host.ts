@@ -27,7 +27,7 @@ import type { World } from './world.ts';
 
 export const VOTERS = 3;
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };
-const IN_CONTACT = { answersRaft: true, renewsLease: true, missesGossipPings: false, missesLivenessPings: false };
+const IN_CONTACT = { respondsToRaft: true, renewsLease: true, missesGossipPings: false, missesLivenessPings: false };
 
 export interface HostOptions {
   readonly index: number;

@@ -8,7 +8,7 @@ import { PortChecks } from '../../../src/node/health/port-checks.ts';
 import { type FakeMember, fakeView } from '../../fake-node-handle.ts';
 import { zeroStats } from '../../fake-node-stats.ts';
 
-const CONTACT = { answersRaft: false, renewsLease: false, missesGossipPings: false, missesLivenessPings: false };
+const CONTACT = { respondsToRaft: false, renewsLease: false, missesGossipPings: false, missesLivenessPings: false };
 const REPORT = 'discovered=n2@10.0.0.2:7946';
 
 /** The node n1. The fields describe the peers that it has discovered. */

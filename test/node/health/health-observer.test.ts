@@ -13,12 +13,12 @@ import { type FakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.
 import { zeroStats } from '../../fake-node-stats.ts';
 
 const WORKING: PeerContact = {
-  answersRaft: true,
+  respondsToRaft: true,
   renewsLease: true,
   missesGossipPings: false,
   missesLivenessPings: false,
 };
-const SILENT: PeerContact = { ...WORKING, answersRaft: false, renewsLease: false };
+const SILENT: PeerContact = { ...WORKING, respondsToRaft: false, renewsLease: false };
 
 /** The leader n1, which commits ten entries a second. The fields describe n3. */
 class Leader {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ReadRange } from '../../../src/api/recipe-survey.ts';
 import { formatHealthReport, JOB_LISTS, parseHealthReport } from '../../../src/model/health/health-report.ts';
-import type { StoreAnswer, StoreRequest } from '../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../../../src/model/store-request.ts';
 import { JobMonitor } from '../../../src/node/health/job-monitor.ts';
 import { RevisionTimes } from '../../../src/node/health/revision-times.ts';
 import { reading } from '../../../src/recipes/store/store.ts';
@@ -16,10 +16,10 @@ function monitorOf(read: ReadRange) {
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
   const store = {
     revision: 2,
-    ask: (request: StoreRequest, respond: (answer: StoreAnswer) => void): void => {
+    ask: (request: StoreRequest, respond: (answer: StoreResponse) => void): void => {
       assert.ok(request.kind === 'store' && request.operation.kind === 'range');
       void read(request.operation).then((found) =>
-        respond({ kind: 'done', result: { ...found, kind: 'range' } } as StoreAnswer),
+        respond({ kind: 'done', result: { ...found, kind: 'range' } } as StoreResponse),
       );
     },
   };

@@ -87,7 +87,7 @@ async function start(id: string, kind: NodeKind): Promise<void> {
   const security = {
     identity,
     keys,
-    folder: undefined,
+    directory: undefined,
     config,
     gossipKeys: undefined,
     isUnfinished: false,

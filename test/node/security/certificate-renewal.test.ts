@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { describe, it } from 'node:test';
 import { resolveNodeConfig } from '../../../src/config/node-config.ts';
-import { IdentityFolder } from '../../../src/io/tls/identity-folder.ts';
+import { IdentityDirectory } from '../../../src/io/tls/identity-directory.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { CertificateRenewal } from '../../../src/node/security/certificate-renewal.ts';
 import { openSecurity } from '../../../src/node/security/open-security.ts';
@@ -47,6 +47,6 @@ describe('a voter’s certificate', () => {
     const { material } = identity;
     assert.notEqual(material.key, first.key);
     assert.ok(Date.parse(new X509Certificate(material.certificate).validTo) < Date.now() + 2_000);
-    assert.deepEqual(new IdentityFolder(dataDir).read()?.material, material);
+    assert.deepEqual(new IdentityDirectory(dataDir).read()?.material, material);
   });
 });

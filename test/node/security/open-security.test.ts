@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { ConfigError } from '../../../src/config/config-error.ts';
 import { resolveNodeConfig } from '../../../src/config/node-config.ts';
-import { certificatesIn, IdentityFolder, IdentityFolderError } from '../../../src/io/tls/identity-folder.ts';
+import { certificatesIn, IdentityDirectory, IdentityFolderError } from '../../../src/io/tls/identity-directory.ts';
 import { newToken } from '../../../src/io/tls/token-text.ts';
 import type { ClusterId, NodeId } from '../../../src/model/ids.ts';
 import { type Configuration, EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
@@ -69,7 +69,7 @@ describe('a node’s identity', () => {
     const first = await openSecurity(securityStartFor('emptied'));
     assert.equal(await bootstraps({}), true);
     assert.equal(await bootstraps({ join: ['127.0.0.1:1'] }), false);
-    first?.folder?.finish();
+    first?.directory?.finish();
     assert.equal(await bootstraps({ join: ['127.0.0.1:1'] }), false);
     assert.equal(await bootstraps({ zeroconf: true }), false);
     assert.equal(await bootstraps({ bootstrap: true }), true);
@@ -127,7 +127,7 @@ describe('a node’s identity', () => {
     const now = (): number => Date.now() + 200 * DAY_MS;
     const second = await openSecurity(securityStartFor('ended', { now }));
     assert.notEqual(second?.identity.material.certificate, first?.identity.material.certificate);
-    assert.deepEqual(new IdentityFolder(join(base, 'ended')).read()?.material, second?.identity.material);
+    assert.deepEqual(new IdentityDirectory(join(base, 'ended')).read()?.material, second?.identity.material);
   });
 
   it('waits for the clock to be set, and logs that it is waiting', async () => {

@@ -9,7 +9,7 @@ import { fakeView } from '../../fake-node-handle.ts';
 
 it('a write that is in progress when the thread exits has an unknown outcome', async () => {
   const memory = { ownership: new SharedArrayBuffer(1_024) } as unknown as ThreadMemory;
-  const readings = { view: new ViewSender().answer(fakeView({ id: 'n1' }), 0), stats: {} } as ViewAndStats;
+  const readings = { view: new ViewSender().respond(fakeView({ id: 'n1' }), 0), stats: {} } as ViewAndStats;
   const handle = new ThreadNodeHandle(
     { memory, clock: new SystemClock(), post: () => undefined, read: () => undefined },
     readings,

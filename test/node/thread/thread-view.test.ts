@@ -57,10 +57,10 @@ describe('a view that is sent to another thread', () => {
       const sender = new ViewSender();
       const receiver = new ViewReceiver();
       const before = fakeView({ id: 'n1' });
-      receiver.take(sender.answer(before, 0));
+      receiver.take(sender.respond(before, 0));
       const changed = { ...before, members: before.members.map((member) => ({ ...member, ...fields })) };
       assert.notDeepEqual(changed, before);
-      assert.deepEqual(receiver.take(sender.answer(changed, receiver.edition)), changed);
+      assert.deepEqual(receiver.take(sender.respond(changed, receiver.edition)), changed);
     });
 
   it('arrives intact, regardless of what changed since the previous one and which responses were lost', () => {
@@ -69,10 +69,10 @@ describe('a view that is sent to another thread', () => {
         const sender = new ViewSender();
         const receiver = new ViewReceiver();
         let view = fakeView({ id: 'n1' });
-        assert.deepEqual(receiver.take(structuredClone(sender.answer(view, 0))), view);
+        assert.deepEqual(receiver.take(structuredClone(sender.respond(view, 0))), view);
         for (const one of changes) {
           view = after(view, one);
-          const answer = structuredClone(sender.answer(view, receiver.edition));
+          const answer = structuredClone(sender.respond(view, receiver.edition));
           if (one.kind !== 'lost') assert.deepEqual(receiver.take(answer), view);
         }
       }),
@@ -82,10 +82,10 @@ describe('a view that is sent to another thread', () => {
   it('omits the map and the members that the receiver already has', () => {
     const sender = new ViewSender();
     const view = { ...fakeView({ id: 'n1' }), shardMap: fakeShardMap(['n1'], 10, 60) };
-    const { edition } = sender.answer(view, 0);
+    const { edition } = sender.respond(view, 0);
     const [first, ...others] = view.members;
     assert.ok(first !== undefined);
-    const again = sender.answer({ ...view, members: [{ ...first, lastHeard: 77 }, ...others] }, edition);
+    const again = sender.respond({ ...view, members: [{ ...first, lastHeard: 77 }, ...others] }, edition);
     assert.equal(again.shardMap, undefined);
     assert.ok(again.members.kind === 'changes');
     assert.deepEqual(again.members.changed, []);

@@ -3,7 +3,7 @@ import { randomBytes, scryptSync } from 'node:crypto';
 import { utf8 } from '../../../src/base/bytes.ts';
 import type { Caller } from '../../../src/model/access.ts';
 import type { AuthChange, KeyPermission } from '../../../src/model/auth.ts';
-import type { StoreAnswer } from '../../../src/model/store-request.ts';
+import type { StoreResponse } from '../../../src/model/store-request.ts';
 import { UserAccess, type UserAccessOptions } from '../../../src/servers/access/user-access.ts';
 import { MemoryStore } from '../etcd-api/memory-store.ts';
 
@@ -34,7 +34,7 @@ export class Users {
     });
   }
 
-  change(change: AuthChange): Promise<StoreAnswer> {
+  change(change: AuthChange): Promise<StoreResponse> {
     return new Promise((resolve) => this.store.ask({ kind: 'changeAuth', change }, resolve));
   }
 

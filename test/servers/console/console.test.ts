@@ -10,7 +10,7 @@ import { gzipSync } from 'node:zlib';
 import type { ClusterStateMessage } from '../../../src/servers/console/view/messages.ts';
 import type { AccessControl } from '../../../src/api/access/access-control.ts';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
-import type { CallManagement, LocalAnswer, LocalCall } from '../../../src/api/local-calls.ts';
+import type { CallManagement, LocalResponse, LocalCall } from '../../../src/api/local-calls.ts';
 import type { PageCaller } from '../../../src/servers/console/page-calls.ts';
 import { Console } from '../../../src/servers/console/console.ts';
 import { foreignHost, isForeignScript } from '../../../src/servers/console/request-origin.ts';
@@ -187,7 +187,7 @@ describe('the console on the HTTP port', () => {
 
   it('calls the management port only for its own page, and allows changes only from the local machine', async () => {
     const asked: LocalCall[] = [];
-    const answer = async (call: LocalCall): Promise<LocalAnswer> => {
+    const answer = async (call: LocalCall): Promise<LocalResponse> => {
       asked.push(call);
       return { kind: 'done', response: { key: Buffer.from('a') } };
     };

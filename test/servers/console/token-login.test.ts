@@ -107,7 +107,7 @@ describe('a token as the password of the console', () => {
   it('is passed to the management API as a bearer token', async (t) => {
     const { call, calls } = await serve(t, await usersWithToken());
     assert.equal((await call('funk.v1.Node/GetStatus')).status, 200);
-    assert.equal(calls[0]?.asker.sent('authorization'), `Bearer ${TOKEN}`);
+    assert.equal(calls[0]?.caller.sent('authorization'), `Bearer ${TOKEN}`);
   });
 
   it('does not shadow a stored password that looks like a token', async (t) => {
@@ -116,7 +116,7 @@ describe('a token as the password of the console', () => {
     users.now += VALID_MS;
     const { call, calls } = await serve(t, users);
     assert.equal((await call('funk.v1.Node/GetStatus', `ann:${TOKEN}`)).status, 200);
-    assert.match(calls[0]?.asker.sent('authorization') ?? '', /^Basic /);
+    assert.match(calls[0]?.caller.sent('authorization') ?? '', /^Basic /);
   });
 
   it('leaves logins and failed attempts in the audit log, without the secret', async (t) => {

@@ -4,7 +4,7 @@ import type { StoreAccess, StoreWatch } from '../../../src/api/store-access.ts';
 import type { AuthView } from '../../../src/model/auth.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
 import type { KvReply } from '../../../src/model/kv.ts';
-import type { StoreAnswer, StoreRequest, StoreResult } from '../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest, StoreResult } from '../../../src/model/store-request.ts';
 import type { KvItem } from '../../../src/wire/kv/batch.ts';
 
 const TERM = 1 as Term;
@@ -31,7 +31,7 @@ export class FakeStoreAccess implements StoreAccess {
     return () => this.#authListeners.delete(listener);
   }
 
-  ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void {
+  ask(request: StoreRequest, answered: (answer: StoreResponse) => void): void {
     const answer = this.#answer(request);
     queueMicrotask(() => answered(answer));
   }
@@ -44,7 +44,7 @@ export class FakeStoreAccess implements StoreAccess {
     return () => undefined;
   }
 
-  #answer(request: StoreRequest): StoreAnswer {
+  #answer(request: StoreRequest): StoreResponse {
     switch (request.kind) {
       case 'store':
         return request.operation.kind === 'range'
@@ -72,12 +72,12 @@ export class FakeStoreAccess implements StoreAccess {
     return this.kv.apply(this.#index as LogIndex, TERM, { timeMs: 1_000, items: [item] })[0] as KvReply;
   }
 
-  #done(result: StoreResult): StoreAnswer {
+  #done(result: StoreResult): StoreResponse {
     return { kind: 'done', revision: this.kv.revision, result };
   }
 }
 
-function answerOf(reply: KvReply, result?: StoreResult): StoreAnswer {
+function answerOf(reply: KvReply, result?: StoreResult): StoreResponse {
   if (reply.kind === 'done') return { ...reply, result: result ?? reply.result };
   const { reason } = reply;
   return { kind: 'refused', code: reply.code === 'NO_SPACE' ? 'NO_SPACE' : 'INVALID', reason };

@@ -10,7 +10,7 @@ import type { StoreAccess, StoreWatch } from '../../../src/api/store-access.ts';
 import type { AuthView } from '../../../src/model/auth.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
 import type { KvReply, Revision, StoreOperation } from '../../../src/model/kv.ts';
-import type { StoreAnswer, StoreRequest, WatchOutcome, WatchRequest } from '../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest, WatchOutcome, WatchRequest } from '../../../src/model/store-request.ts';
 import { StoreWatches, type WatchHost } from '../../../src/node/store-watches.ts';
 import type { KvItem } from '../../../src/wire/kv/batch.ts';
 import { isReadOnly } from '../../../src/wire/kv/store-checks.ts';
@@ -61,7 +61,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
     return () => this.#authListeners.delete(listener);
   }
 
-  ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void {
+  ask(request: StoreRequest, answered: (answer: StoreResponse) => void): void {
     this.#asked.push(() => answered(this.#answer(request)));
     this.#schedule();
   }
@@ -135,7 +135,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
     if (watchers.isBehind) this.#schedule();
   }
 
-  #answer(request: StoreRequest): StoreAnswer {
+  #answer(request: StoreRequest): StoreResponse {
     switch (request.kind) {
       case 'store':
         return answerOf(
@@ -192,12 +192,12 @@ export class MemoryStore implements StoreAccess, WatchHost {
 }
 
 /** Builds the response to a request that returns no data. */
-function doneOf(reply: KvReply): StoreAnswer {
+function doneOf(reply: KvReply): StoreResponse {
   const answer = answerOf(reply);
   return answer.kind === 'done' ? { ...answer, result: { kind: 'done' } } : answer;
 }
 
-function answerOf(reply: KvReply): StoreAnswer {
+function answerOf(reply: KvReply): StoreResponse {
   if (reply.kind === 'done') return reply;
   return { kind: 'refused', code: 'INVALID', reason: reply.reason };
 }

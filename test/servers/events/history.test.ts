@@ -107,7 +107,7 @@ describe('the node history', () => {
   });
 
   it('lists a move that was explained late at the time when it happened', async () => {
-    const history = new HistoryFile({ folder: undefined, wall: () => 5_000, onFailure: assert.fail });
+    const history = new HistoryFile({ directory: undefined, wall: () => 5_000, onFailure: assert.fail });
     history.note({ kind: 'member', text: 'n2 is not responding' });
     history.note({ kind: 'map', text: 'n2 failed' }, 3_000);
     assert.deepEqual(
@@ -127,7 +127,7 @@ describe('the node history', () => {
 });
 
 describe('history files', () => {
-  const options = { folder, onFailure: (text: string) => assert.fail(text), fileBytesMax: 4_000 };
+  const options = { directory: folder, onFailure: (text: string) => assert.fail(text), fileBytesMax: 4_000 };
 
   it('keep the newest records within the size limit, across a restart and a truncated line', async () => {
     let at = 0;
@@ -152,7 +152,7 @@ describe('history files', () => {
   });
 
   it('are read once for concurrent readers, who still see every record that was noted before their call', async () => {
-    const history = new HistoryFile({ ...options, folder: tempDir('shared-history'), wall: () => 1 });
+    const history = new HistoryFile({ ...options, directory: tempDir('shared-history'), wall: () => 1 });
     const readings = ['a', 'b', 'c'].flatMap((text) => {
       history.note({ kind: 'warning', text });
       return [history.read(), history.read()];
@@ -163,7 +163,7 @@ describe('history files', () => {
   });
 
   it('are queried within the time budget, and show callers only to administrators', async () => {
-    const history = new HistoryFile({ folder: undefined, onFailure: assert.fail, wall: () => 1 });
+    const history = new HistoryFile({ directory: undefined, onFailure: assert.fail, wall: () => 1 });
     history.note({ kind: 'command', text: 'pause', by: 'ann' });
     history.note({ kind: 'refusal', text: 'no', by: 'bob' });
     const reader: AccessControl = { ...OPEN_ACCESS, refusal: () => ({ kind: 'unknown', reason: 'not an admin' }) };
@@ -181,7 +181,7 @@ describe('history files', () => {
 
   it('count events instead of storing them when one kind exceeds its rate limit', async () => {
     let at = 0;
-    const history = new HistoryFile({ folder: undefined, onFailure: assert.fail, wall: () => at });
+    const history = new HistoryFile({ directory: undefined, onFailure: assert.fail, wall: () => at });
     for (let i = 0; i < 150; i++) history.note({ kind: 'refusal', text: 'no' });
     history.note({ kind: 'member', text: 'n2 joined' });
     at = 60_000;
@@ -194,7 +194,7 @@ describe('history files', () => {
   it('fall back to memory when disk writes fail, and report the failure once', async () => {
     const failures: string[] = [];
     const history = new HistoryFile({
-      folder: join(folder, 'none'),
+      directory: join(folder, 'none'),
       wall: () => 1,
       onFailure: (text) => failures.push(text),
     });

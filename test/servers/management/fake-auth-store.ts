@@ -2,7 +2,7 @@
 import { Auth } from '../../../src/core/kv/auth.ts';
 import type { StoreAccess, StoreWatch } from '../../../src/api/store-access.ts';
 import type { AuthChange, AuthView } from '../../../src/model/auth.ts';
-import type { StoreAnswer, StoreRequest } from '../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../../../src/model/store-request.ts';
 
 export class FakeAuthStore implements StoreAccess {
   readonly #auth: Auth = new Auth();
@@ -23,7 +23,7 @@ export class FakeAuthStore implements StoreAccess {
     if (refusal !== undefined) throw new Error(refusal);
   }
 
-  ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void {
+  ask(request: StoreRequest, answered: (answer: StoreResponse) => void): void {
     setImmediate(() => answered(this.#answer(request)));
   }
 
@@ -41,7 +41,7 @@ export class FakeAuthStore implements StoreAccess {
     return refusal;
   }
 
-  #answer(request: StoreRequest): StoreAnswer {
+  #answer(request: StoreRequest): StoreResponse {
     if (request.kind === 'readAuth') return { kind: 'done', revision: 1, result: { kind: 'auth', auth: this.auth } };
     const refusal =
       request.kind === 'changeAuth' ? this.#apply(request.change) : 'this store has users, roles and tokens only';

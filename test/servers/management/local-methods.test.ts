@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
-import type { LocalAnswer } from '../../../src/api/local-calls.ts';
+import type { LocalResponse } from '../../../src/api/local-calls.ts';
 import type { AccessRequirement } from '../../../src/model/access.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
@@ -30,7 +30,8 @@ describe("management methods called by the node's other servers", () => {
       access,
       endpoint: { host: '127.0.0.1', port: 0 },
     });
-    const ask = (method: string, request: unknown): Promise<LocalAnswer> => server.ask({ method, request, asker });
+    const ask = (method: string, request: unknown): Promise<LocalResponse> =>
+      server.ask({ method, request, caller: asker });
     assert.equal((await ask('funk.v1.Node/Drain', {})).kind, 'done');
     assert.equal(handle.view().state, 'Draining');
     const told = await ask('funk.v1.Node/GetStatus', {});
@@ -48,12 +49,12 @@ describe("management methods called by the node's other servers", () => {
   it('read only the credential headers, and reject those that gRPC could not forward', async () => {
     await using cluster = await clusterOfTwo();
     const read = new Set<string>();
-    const call = (token: string): Promise<LocalAnswer> => {
+    const call = (token: string): Promise<LocalResponse> => {
       const sent = (name: string): string => {
         read.add(name);
         return token;
       };
-      return cluster.leader.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, asker: { ...asker, sent } });
+      return cluster.leader.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, caller: { ...asker, sent } });
     };
     assert.equal((await call('plain')).kind, 'done');
     assert.deepEqual([...read].sort(), ['authorization', 'token']);
@@ -63,8 +64,8 @@ describe("management methods called by the node's other servers", () => {
 
   it('are forwarded to another node if the call names one', async () => {
     await using cluster = await clusterOfTwo();
-    const ask = (node: string): Promise<LocalAnswer> =>
-      cluster.follower.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, node, asker });
+    const ask = (node: string): Promise<LocalResponse> =>
+      cluster.follower.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, node, caller: asker });
     for (const name of ['n1', 'n2']) {
       const answer = await ask(name);
       assert.ok(answer.kind === 'done' && JSON.stringify(answer.response).includes(`"nodeId":"${name}"`), name);

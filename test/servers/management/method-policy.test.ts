@@ -124,7 +124,7 @@ async function observeConsole(method: string): Promise<string> {
       headers: { 'content-type': 'application/json', host: '192.0.2.1' },
       socket: { remoteAddress: '192.0.2.2' },
     }) as unknown as IncomingMessage;
-    return (await calls.answer(request, { address: '192.0.2.2:5', identity: undefined })).status;
+    return (await calls.respond(request, { address: '192.0.2.2:5', identity: undefined })).status;
   };
   const access: Readonly<Record<string, string>> = {
     '404 404': '-',

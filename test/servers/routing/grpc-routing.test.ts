@@ -234,7 +234,7 @@ describe('gRPC routing', () => {
   it('responds with "moved" and the owner\'s details when the sender asks for a redirect', async () => {
     const said = await client.say(1, 'hello', { metadata: routed({ [headers.HEADER_REDIRECT]: '1' }) });
     assert.equal(said.error?.code, Status.FAILED_PRECONDITION);
-    const answer = headers.readRouteAnswer((name) => said.error?.metadata.get(name)[0]?.toString());
+    const answer = headers.readRouteResponse((name) => said.error?.metadata.get(name)[0]?.toString());
     assert.deepEqual(answer, {
       owner: 'n2',
       epoch: undefined,

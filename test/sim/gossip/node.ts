@@ -38,7 +38,7 @@ export class GossipNode extends GossipProcess<SwimInput, SwimEffect> {
 const DEFAULT_DELEGATE: SwimDelegate = {
   onEvent: () => undefined,
   onUserMessage: () => undefined,
-  answerRequest: () => undefined,
+  respondToRequest: () => undefined,
   localState: () => EMPTY_BYTES,
   mergeRemoteState: () => undefined,
   hasBroadcasts: () => false,

@@ -23,7 +23,7 @@ const FOLDERS: readonly string[] = [
 const OF_CLUSTER: readonly string[] = [
   'core/cluster/replica/replicated-state',
   'core/cluster/shards/sharding-driver',
-  'core/cluster/replica/late-answers',
+  'core/cluster/replica/late-responses',
   'core/cluster/shards/shard-state-transfer',
   'core/cluster/replica/following',
 ];

@@ -73,7 +73,7 @@ export interface NodeStateInput {
     readonly clusterId: ClusterId | undefined;
   }[];
   /** Returns true if the node is alive and gossip does not suspect it. */
-  readonly answers: (node: NodeId) => boolean;
+  readonly isResponsive: (node: NodeId) => boolean;
   /** Whether an operator has removed this member. */
   readonly isExcluded: boolean;
   /**
@@ -134,7 +134,7 @@ interface NodeStateContext extends Pick<BaseContext, 'config'> {
     readonly shardingDriver: Pick<ShardingDriver, 'boot' | 'sharding'>;
     readonly timing: Pick<ClusterTiming, 'current'>;
   };
-  readonly peers: Pick<Peers, 'alive' | 'answers' | 'refusals' | 'tags' | 'unreached'>;
+  readonly peers: Pick<Peers, 'alive' | 'isResponsive' | 'refusals' | 'tags' | 'unreached'>;
   readonly shardHolds: Pick<ShardHolds, 'own'>;
 }
 
@@ -183,7 +183,7 @@ export function buildNodeStateInput(
     awaitsEndpoint: peers.tags.get(TAG_ATTACHMENT) === 'starting',
     hold: shardHolds.own,
     aliveOthers: () => peers.alive().filter((peer) => peer.member !== self),
-    answers: (node) => peers.answers(node),
+    isResponsive: (node) => peers.isResponsive(node),
     isExcluded: replica.state.isExcluded(self),
     requiredVersion: ownMember.features.requiredUpgrade(now),
     etcd: config.etcd && {

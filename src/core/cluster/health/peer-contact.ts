@@ -20,7 +20,7 @@ export function contactWith(context: PeerContactContext, node: NodeId): PeerCont
   const { replica, shardingDriver } = context.ownMember;
   const member = context.peers.peer(node)?.member;
   return {
-    answersRaft: member !== undefined && replica.raft?.hears?.(member) === true,
+    respondsToRaft: member !== undefined && replica.raft?.hears?.(member) === true,
     renewsLease: shardingDriver.sharding.holderBoot(node) !== undefined,
     missesGossipPings: context.serf.missesPings(node),
     missesLivenessPings: member !== undefined && context.livenessWatch.liveness.isAlive(member) === false,

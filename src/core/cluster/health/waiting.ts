@@ -51,7 +51,7 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
   const alive = new Set(input.aliveOthers().map((other) => other.member));
   const { voters } = input.configuration;
   const isDown = (member: MemberId): boolean =>
-    member !== input.self && !(alive.has(member) && input.answers(nodeIdOf(member)));
+    member !== input.self && !(alive.has(member) && input.isResponsive(nodeIdOf(member)));
   const missing = voters.filter(isDown);
   if (voters.length === 0) return waitingWithoutVoters(input);
   const nodes = missing.map(nodeIdOf);

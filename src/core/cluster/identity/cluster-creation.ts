@@ -58,7 +58,7 @@ export interface CreationInput {
   /** The other undecided nodes that have announced that they may create the cluster. */
   readonly eligible?: readonly NodeId[];
   /** Whether the search has finished, and a gossip join has been attempted with every node that it found. */
-  readonly isSearchAnswered: boolean;
+  readonly hasSearchResponse: boolean;
 }
 
 export class ClusterCreation {
@@ -112,7 +112,7 @@ export class ClusterCreation {
     // More nodes than expected may be starting, and one of them may already be creating the cluster.
     const { expect } = this.#mode;
     if (expect > 0) return ranked.length >= expect && now - this.#stableSince >= delayMs + (expect > 1 ? STABLE_MS : 0);
-    return this.#mode.isZeroconf && input.isSearchAnswered && now - this.#stableSince >= STABLE_MS + delayMs;
+    return this.#mode.isZeroconf && input.hasSearchResponse && now - this.#stableSince >= STABLE_MS + delayMs;
   }
 }
 

@@ -85,7 +85,7 @@ interface ClusterIdentityContext extends Pick<BaseContext, 'config'> {
   };
   readonly peers: Pick<
     Peers,
-    'alive' | 'all' | 'gossipOf' | 'hasLeft' | 'hasOtherCluster' | 'isSearchAnswered' | 'peer'
+    'alive' | 'all' | 'gossipOf' | 'hasLeft' | 'hasOtherCluster' | 'hasSearchResponse' | 'peer'
   >;
 }
 
@@ -311,7 +311,7 @@ export class ClusterIdentity {
     const self = nodeIdOf(ownMember.self);
     const undecided = others.filter((peer) => peer.kind === 'voter').map((peer) => peer.node);
     const eligible = others.filter(({ merge }) => merge?.mode === 'eligible').map((peer) => peer.node);
-    const input = { self, undecided: [...undecided, self], eligible, isSearchAnswered: peers.isSearchAnswered };
+    const input = { self, undecided: [...undecided, self], eligible, hasSearchResponse: peers.hasSearchResponse };
     return clusterCreation.evaluate(input, now) ? { kind: 'create' } : undefined;
   }
 

@@ -110,13 +110,13 @@ export class ClusterJoin {
     }
   }
 
-  onAnswer(from: MemberId, answer: PeerResponse, now: MonotonicMs): void {
+  onResponse(from: MemberId, response: PeerResponse, now: MonotonicMs): void {
     const { clusterIdentity, peers } = this.#context;
     // Accept claims and descriptions only from known gossip members with this cluster name.
     const isKnown = peers.peer(nodeIdOf(from))?.member === from;
-    if (answer.kind === 'abandoned') clusterIdentity.onAbandoned(from, answer, now);
-    else if (answer.kind === 'description' && isKnown) clusterIdentity.onDescription(answer, now);
-    else if (answer.kind === 'claim' && isKnown) clusterIdentity.onClaim(answer.claim, now);
+    if (response.kind === 'abandoned') clusterIdentity.onAbandoned(from, response, now);
+    else if (response.kind === 'description' && isKnown) clusterIdentity.onDescription(response, now);
+    else if (response.kind === 'claim' && isKnown) clusterIdentity.onClaim(response.claim, now);
   }
 
   /**
@@ -127,7 +127,7 @@ export class ClusterJoin {
     const { router, ownMember } = this.#context;
     const claim = lacksClaims ? undefined : ownMember.claim(now);
     if (claim !== undefined) {
-      router.send(member, { kind: 'response', id: 0, answer: { kind: 'claim', claim } }, effects);
+      router.send(member, { kind: 'response', id: 0, response: { kind: 'claim', claim } }, effects);
       router.send(member, { kind: 'request', id: 0, ask: 'claim' }, effects);
     }
     router.send(member, { kind: 'request', id: 0, ask: 'describe' }, effects);

@@ -4,7 +4,7 @@
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { Steps, Work } from '../../../base/steps.ts';
-import type { KvAnswer, StoreOperation } from '../../../model/kv.ts';
+import type { KvResponse, StoreOperation } from '../../../model/kv.ts';
 import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
 import { decodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_REQUEST_BYTES_MAX, KV_RESULT_BYTES_MAX } from '../../../wire/kv/limits.ts';
@@ -21,7 +21,12 @@ const SHARE_OF_COPY: number = KV_REQUEST_BYTES_MAX / KV_RESULT_BYTES_MAX;
  * Returns a refusal if the encoded write must be rejected. Otherwise returns its cost as a fraction of the limits,
  * estimated from the applied state.
  */
-export function* assessWrite(kv: Kv, encoded: Uint8Array, limits: ResultLimits, work: Work): Steps<KvAnswer | number> {
+export function* assessWrite(
+  kv: Kv,
+  encoded: Uint8Array,
+  limits: ResultLimits,
+  work: Work,
+): Steps<KvResponse | number> {
   let item: KvItem;
   try {
     item = decodeKvItem(encoded);

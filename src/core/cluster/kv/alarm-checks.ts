@@ -1,6 +1,6 @@
 /** Decides which client writes the leader rejects while an alarm is raised. The rules are the same as in etcd. */
 import type { Alarm } from '../../../model/alarm.ts';
-import type { KvAnswer, StoreOperation } from '../../../model/kv.ts';
+import type { KvResponse, StoreOperation } from '../../../model/kv.ts';
 import { decodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import { invalid, type OpenRequest, refused } from './pending-requests.ts';
@@ -8,8 +8,8 @@ import { invalid, type OpenRequest, refused } from './pending-requests.ts';
 const KEY_AND_LEASE_WRITES: readonly KvItem['kind'][] = ['mutate', 'store', 'compact', 'grantLease', 'revokeLease'];
 
 /** Returns a refusal if an alarm prevents the write. The leader's own writes, such as lease expiry, always proceed. */
-export function refusalByAlarm(alarms: readonly Alarm[], { asker, request }: OpenRequest): KvAnswer | undefined {
-  if (alarms.length === 0 || asker.kind === 'nobody' || request.kind !== 'item') return undefined;
+export function refusalByAlarm(alarms: readonly Alarm[], { caller, request }: OpenRequest): KvResponse | undefined {
+  if (alarms.length === 0 || caller.kind === 'nobody' || request.kind !== 'item') return undefined;
   const item = decodeKvItem(request.item);
   const type = alarms.some((alarm) => alarm.type === 'CORRUPT') ? 'CORRUPT' : 'NOSPACE';
   if (!(type === 'CORRUPT' ? KEY_AND_LEASE_WRITES.includes(item.kind) : addsData(item))) return undefined;

@@ -8,7 +8,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import { estimateSize } from '../../../wire/kv/request.ts';
-import type { ForwardedAnswer, ForwardedRequest, PeerMessage } from '../../../wire/peer/peer-message.ts';
+import type { NumberedResponse, ForwardedRequest, PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -17,9 +17,9 @@ import {
   announcePreparing,
   FIRST_PULLING_ID,
   FIRST_REPLICA_ID,
-  type LargeAnswersContext,
-  PulledAnswers,
-} from './large-answers.ts';
+  type LargeResponsesContext,
+  PulledResponses,
+} from './large-responses.ts';
 import type { MonotonicReads } from './monotonic-reads.ts';
 import { Pace } from './pace.ts';
 import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRequests } from './pending-requests.ts';
@@ -47,7 +47,7 @@ interface Sent {
 }
 
 export type KvForwardingContext = Pick<BaseContext, 'random' | 'router'> &
-  LargeAnswersContext & {
+  LargeResponsesContext & {
     readonly ownMember: {
       readonly replica: Pick<Replica, 'backlog' | 'links'>;
     };
@@ -65,7 +65,7 @@ export class KvForwarding {
   #nextId: number | undefined;
   readonly #sent: InFlightMap<number, Sent> = new InFlightMap();
   readonly #gathered: Map<string, { to: MemberId; hops: number; asks: ForwardedRequest[]; bytes: number }> = new Map();
-  readonly #pulled: PulledAnswers;
+  readonly #pulled: PulledResponses;
   readonly #pace: Pace = new Pace();
   /** The number of the batch that is being gathered, and the sent batches in which no request has ended yet. */
   #batch = 0;
@@ -79,7 +79,7 @@ export class KvForwarding {
     this.#reads = reads;
     this.#context = context;
     this.#pending = pending;
-    this.#pulled = new PulledAnswers(context);
+    this.#pulled = new PulledResponses(context);
   }
 
   nextDeadline(): MonotonicMs {
@@ -122,23 +122,23 @@ export class KvForwarding {
     this.#gathered.clear();
   }
 
-  onAnswers(from: MemberId, answers: readonly ForwardedAnswer[], now: MonotonicMs): void {
-    for (const { id, answer } of answers) {
+  onResponses(from: MemberId, responses: readonly NumberedResponse[], now: MonotonicMs): void {
+    for (const { id, response } of responses) {
       const sent = this.#sent.get(id);
       if (sent === undefined || sent.to !== from) continue;
       this.#forget(id, sent);
-      if (answer.kind === 'refused' && answer.code === 'NO_LEADER') this.#pending.retry(sent.request, now);
-      else if (answer.kind === 'readLocally' && id >= FIRST_REPLICA_ID)
-        this.#reads.serveAt(sent.request, answer.index, now);
-      else if (sent.request.request.kind === 'item' && answer.kind === 'refused' && answer.reason === OLD_TOO_LARGE)
-        this.#pending.answer(sent.request.asker, committedWithoutResult(TOO_LARGE_FOR_OLD_LEADER));
-      else this.#monotonic.answer(sent.request, answer, now);
+      if (response.kind === 'refused' && response.code === 'NO_LEADER') this.#pending.retry(sent.request, now);
+      else if (response.kind === 'readLocally' && id >= FIRST_REPLICA_ID)
+        this.#reads.serveAt(sent.request, response.index, now);
+      else if (sent.request.request.kind === 'item' && response.kind === 'refused' && response.reason === OLD_TOO_LARGE)
+        this.#pending.respond(sent.request.caller, committedWithoutResult(TOO_LARGE_FOR_OLD_LEADER));
+      else this.#monotonic.respond(sent.request, response, now);
     }
   }
 
-  onAnswerPart(
+  onResponsePart(
     from: MemberId,
-    part: Extract<PeerMessage, { kind: 'kvAnswerPart' }>,
+    part: Extract<PeerMessage, { kind: 'kvResponsePart' }>,
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
@@ -147,16 +147,16 @@ export class KvForwarding {
     if (sent?.to !== from) return this.#pulled.onPart(from, part, now, effects);
     if (state === 'preparing') {
       sent.deadline = Math.max(sent.deadline, now + RESPONSE_TIMEOUT_MS);
-      if (sent.request.asker.kind === 'peer') announcePreparing(this.#context, sent.request.asker, effects);
+      if (sent.request.caller.kind === 'peer') announcePreparing(this.#context, sent.request.caller, effects);
       return;
     }
     this.#forget(id, sent);
     const { request } = sent;
-    const done = (answer: ForwardedResponse | undefined, at: MonotonicMs): void => {
-      if (answer !== undefined) this.#monotonic.answer(request, answer, at);
+    const done = (response: ForwardedResponse | undefined, at: MonotonicMs): void => {
+      if (response !== undefined) this.#monotonic.respond(request, response, at);
       else if (request.request.kind !== 'item') this.#pending.retry(request, at);
       // The write must have been committed, because refusals are small and are never sent in parts.
-      else this.#pending.answer(request.asker, committedWithoutResult('its response was lost between nodes'));
+      else this.#pending.respond(request.caller, committedWithoutResult('its response was lost between nodes'));
     };
     this.#pulled.add(from, { id, done }, now, effects);
   }
@@ -186,13 +186,13 @@ export class KvForwarding {
       }
       this.#forget(id, sent);
       if (request.request.kind !== 'item') this.#pending.retry(request, now);
-      else this.#pending.answer(request.asker, { kind: 'unknown', reason: 'the leader did not respond' });
+      else this.#pending.respond(request.caller, { kind: 'unknown', reason: 'the leader did not respond' });
     }
   }
 
   end(reason: string): void {
     this.#pulled.end();
-    for (const { request } of this.#sent.values()) this.#pending.answer(request.asker, { kind: 'unknown', reason });
+    for (const { request } of this.#sent.values()) this.#pending.respond(request.caller, { kind: 'unknown', reason });
     this.#sent.clear();
     this.#gathered.clear();
     this.#inFlight.clear();

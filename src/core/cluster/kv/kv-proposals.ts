@@ -9,7 +9,7 @@ import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Steps, Work } from '../../../base/steps.ts';
 import type { LogIndex, RequestId, Term } from '../../../model/ids.ts';
-import type { KvAnswer, KvReply, LeaseId } from '../../../model/kv.ts';
+import type { KvResponse, KvReply, LeaseId } from '../../../model/kv.ts';
 import type { Entry } from '../../../model/log.ts';
 import { encodeKvCommand } from '../../../wire/command/command.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, isPlainPut } from '../../../wire/kv/batch.ts';
@@ -65,7 +65,7 @@ export class KvProposals {
    */
   #waitingShare = 0;
   /** The queued request whose cost takes several turns to estimate. */
-  #assessing: { readonly open: OpenRequest; readonly steps: Steps<KvAnswer | number> } | undefined;
+  #assessing: { readonly open: OpenRequest; readonly steps: Steps<KvResponse | number> } | undefined;
   readonly #work: Work = { left: 0 };
   #hasStoreRequests = false;
   /** The batches that were proposed but not yet applied, by log index. */
@@ -185,8 +185,8 @@ export class KvProposals {
       if (share === undefined) break;
       const { alarms } = this.#context.ownMember.replica.state.kv;
       const refusal = typeof share === 'number' ? refusalByAlarm(alarms, open) : undefined;
-      if (typeof share !== 'number') this.#pending.answer(open.asker, share);
-      else if (refusal !== undefined) this.#pending.answer(open.asker, refusal);
+      if (typeof share !== 'number') this.#pending.respond(open.caller, share);
+      else if (refusal !== undefined) this.#pending.respond(open.caller, refusal);
       else if (fitsWithinLimits(total, share)) {
         admitted.push(open);
         if (share > 0) shares.set(open, share);
@@ -203,7 +203,7 @@ export class KvProposals {
   }
 
   /** Returns the result of {@link assessWrite}, or undefined if it must continue in the next turn. */
-  #assess(open: OpenRequest): KvAnswer | number | undefined {
+  #assess(open: OpenRequest): KvResponse | number | undefined {
     const { request } = open;
     if (request.kind !== 'item' || isPlainPut(request.item)) return 0;
     const { kv } = this.#context.ownMember.replica.state;
@@ -255,13 +255,13 @@ export class KvProposals {
     this.commitSeconds.observe((now - batch.proposedAt) / 1_000);
     this.#proposed.delete(index);
     this.#resumeDeferred();
-    for (const [at, { asker, rejects }] of batch.requests.entries()) {
+    for (const [at, { caller, rejects }] of batch.requests.entries()) {
       const reply = replies[at];
       const isOurs = batch.term === term && reply !== undefined;
-      if (!isOurs) this.#pending.answer(asker, unknown("another leader has replaced this request's log entry"));
+      if (!isOurs) this.#pending.respond(caller, unknown("another leader has replaced this request's log entry"));
       else if (rejects !== undefined && reply.kind === 'refused' && reply.code === 'INVALID')
-        this.#pending.answer(asker, rejects.answer);
-      else this.#pending.answer(asker, { kind: 'reply', reply });
+        this.#pending.respond(caller, rejects.response);
+      else this.#pending.respond(caller, { kind: 'reply', reply });
     }
     return batch.term === term ? batch.requests : [];
   }
@@ -278,7 +278,7 @@ export class KvProposals {
   /** Fails all requests when this node leaves the cluster. */
   end(reason: string): void {
     this.#resumeDeferred();
-    for (const { asker } of this.#queued.splice(0)) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
+    for (const { caller } of this.#queued.splice(0)) this.#pending.respond(caller, refused('NOT_A_MEMBER', reason));
     for (const [index] of this.#proposed.entries()) this.#giveUp(index, reason);
     this.#indexOf.clear();
   }
@@ -294,11 +294,12 @@ export class KvProposals {
     if (reason !== undefined) {
       const unreadable = this.#queued.filter(({ request }) => isEtcdApiRequest(request));
       this.#queued = this.#queued.filter(({ request }) => !isEtcdApiRequest(request));
-      for (const { asker } of unreadable) this.#pending.answer(asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
+      for (const { caller } of unreadable)
+        this.#pending.respond(caller, { kind: 'refused', code: 'OLD_MEMBER', reason });
     } else if (!replica.state.kv.keepsHistory) {
       this.#pending.open += 1;
       const item = encodeKvItem({ kind: 'keepHistory', limits: HISTORY });
-      this.#queued.unshift({ asker: { kind: 'nobody' }, request: { kind: 'item', item }, hops: 0, deadline: now });
+      this.#queued.unshift({ caller: { kind: 'nobody' }, request: { kind: 'item', item }, hops: 0, deadline: now });
     }
   }
 
@@ -309,7 +310,7 @@ export class KvProposals {
     if (reason === undefined) return;
     const unreadable = this.#queued.filter(({ request }) => isEtcd35Request(request));
     this.#queued = this.#queued.filter(({ request }) => !isEtcd35Request(request));
-    for (const { asker } of unreadable) this.#pending.answer(asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
+    for (const { caller } of unreadable) this.#pending.respond(caller, { kind: 'refused', code: 'OLD_MEMBER', reason });
   }
 
   #propose({ requests, share }: Pick<Batch, 'requests' | 'share'>, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -342,8 +343,8 @@ export class KvProposals {
   ): void {
     for (const request of requests) {
       if (code === 'BUSY' || code === 'TOO_LARGE' || code === 'STORAGE_FULL')
-        this.#pending.answer(request.asker, refused(code, reason));
-      else if (code === 'STOPPED') this.#pending.answer(request.asker, refused('STOPPED', reason));
+        this.#pending.respond(request.caller, refused(code, reason));
+      else if (code === 'STOPPED') this.#pending.respond(request.caller, refused('STOPPED', reason));
       else this.#pending.retry(request.rejects?.original ?? request, now);
     }
   }
@@ -352,7 +353,7 @@ export class KvProposals {
     const batch = this.#proposed.get(index);
     this.#proposed.delete(index);
     this.#resumeDeferred();
-    for (const { asker } of batch?.requests ?? []) this.#pending.answer(asker, unknown(reason));
+    for (const { caller } of batch?.requests ?? []) this.#pending.respond(caller, unknown(reason));
   }
 }
 

@@ -15,7 +15,7 @@ import type { RaftOutcome } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Replica } from '../replica/replica.ts';
-import { FIRST_REPLICA_ID } from './large-answers.ts';
+import { FIRST_REPLICA_ID } from './large-responses.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import { LongReads, type LongReadsContext } from './long-reads.ts';
 import { Pace } from './pace.ts';
@@ -83,9 +83,9 @@ export class KvReads {
   }
 
   /** Returns whether this node could serve a request that it is about to forward, if it knew the read index. */
-  canServeLocally({ asker, request, isRetried }: OpenRequest): boolean {
+  canServeLocally({ caller, request, isRetried }: OpenRequest): boolean {
     const { config, ownMember } = this.#context;
-    if ((request.kind !== 'read' && request.kind !== 'store') || asker.kind === 'peer' || isRetried === true)
+    if ((request.kind !== 'read' && request.kind !== 'store') || caller.kind === 'peer' || isRetried === true)
       return false;
     return (
       config.kind !== 'non-member' &&
@@ -101,10 +101,10 @@ export class KvReads {
   }
 
   /** Computes a checksum of this node's keys. The request must be counted in `pending.open`. */
-  hash(asker: KvCaller, revision: Revision, now: MonotonicMs): void {
+  hash(caller: KvCaller, revision: Revision, now: MonotonicMs): void {
     const { kv, isLoading } = this.#context.ownMember.replica.state;
-    if (isLoading) this.#pending.answer(asker, refused('BUSY', 'this node is loading a snapshot'));
-    else this.#long.begin(hashRead(kv, asker, revision), now);
+    if (isLoading) this.#pending.respond(caller, refused('BUSY', 'this node is loading a snapshot'));
+    else this.#long.begin(hashRead(kv, caller, revision), now);
   }
 
   /** Serves the deferred reads at the start of a turn. */
@@ -133,13 +133,13 @@ export class KvReads {
 
   #rejectExpired(requests: readonly OpenRequest[], now: MonotonicMs): readonly OpenRequest[] {
     return requests.filter((request) => {
-      const { asker } = request;
+      const { caller } = request;
       const dueAt = localDeadline(request);
       if (dueAt > now) {
         this.#dueAt = Math.min(this.#dueAt, dueAt);
         return true;
       }
-      this.#pending.answer(asker, refused('NO_LEADER', 'no leader confirmed the read in time'));
+      this.#pending.respond(caller, refused('NO_LEADER', 'no leader confirmed the read in time'));
       return false;
     });
   }
@@ -188,8 +188,8 @@ export class KvReads {
     }
     const code = outcome.kind === 'refused' ? outcome.code : 'NOT_LEADER';
     for (const request of requests) {
-      if (code === 'BUSY') this.#pending.answer(request.asker, refused('BUSY', 'too many reads are pending'));
-      else if (code === 'STOPPED') this.#pending.answer(request.asker, refused('STOPPED', 'the node is stopping'));
+      if (code === 'BUSY') this.#pending.respond(request.caller, refused('BUSY', 'too many reads are pending'));
+      else if (code === 'STOPPED') this.#pending.respond(request.caller, refused('STOPPED', 'the node is stopping'));
       else this.#pending.retry(request, now);
     }
     return true;
@@ -217,7 +217,7 @@ export class KvReads {
       ...this.#awaitingIndex.values(),
       ...this.#confirmed.map(({ requests }) => requests),
     ];
-    for (const { asker } of all.flat()) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
+    for (const { caller } of all.flat()) this.#pending.respond(caller, refused('NOT_A_MEMBER', reason));
     this.#queued = [];
     this.#awaitingIndex.clear();
     this.#awaitingStore.clear();
@@ -236,7 +236,7 @@ export class KvReads {
   /** Serves a read as soon as the store has reached the current applied index. */
   #serve(open: OpenRequest, now: MonotonicMs): void {
     const { backlog } = this.#context.ownMember.replica;
-    if (!backlog.isBusy || this.#leases.canAnswerEarly(open.request)) return this.#serveNow(open, now);
+    if (!backlog.isBusy || this.#leases.canRespondEarly(open.request)) return this.#serveNow(open, now);
     this.#awaitingStore.add(open);
     backlog.after((at) => {
       if (this.#awaitingStore.delete(open)) this.#serveNow(open, at);
@@ -251,40 +251,40 @@ export class KvReads {
       this.#dueAt = Math.min(this.#dueAt, localDeadline(open));
       return;
     }
-    const { asker, request } = open;
+    const { caller, request } = open;
     const { kv } = this.#context.ownMember.replica.state;
     const limits = this.#limits;
     if (request.kind === 'read' || request.kind === 'store') this.#serveKeys(open, request, now);
     else if (request.kind === 'readLease' && request.withKeys && kv.keyCountOfLease(request.id) > limits.keysMax)
-      this.#pending.answer(asker, refused('TOO_LARGE', resultLimitText(`return more than ${limits.keysMax} keys`)));
+      this.#pending.respond(caller, refused('TOO_LARGE', resultLimitText(`return more than ${limits.keysMax} keys`)));
     else if (request.kind === 'readLease' && request.withKeys && this.#long.isTurnSpent) this.#deferred.push(open);
     else if (request.kind === 'readAuth')
-      this.#pending.answer(asker, {
+      this.#pending.respond(caller, {
         kind: 'store',
         revision: kv.revision,
         result: { kind: 'auth', auth: kv.auth },
       });
     else if (request.kind !== 'item')
-      this.#leases.answer(open, request, now, (lease) => this.#long.begin(leaseKeysRead(kv, asker, lease), now));
+      this.#leases.respond(open, request, now, (lease) => this.#long.begin(leaseKeysRead(kv, caller, lease), now));
   }
 
   #serveKeys(open: OpenRequest, request: KeyRead, now: MonotonicMs): void {
-    const { asker } = open;
+    const { caller } = open;
     const { kv, appliedIndex } = this.#context.ownMember.replica.state;
     if (this.#limits.load >= TURN_LOAD_MAX) return void this.#deferred.push(open);
     const problem = request.kind === 'store' ? validateStoreRequest(request.operation) : undefined;
-    if (problem !== undefined) return this.#pending.answer(asker, invalid(problem));
+    if (problem !== undefined) return this.#pending.respond(caller, invalid(problem));
     const operation = request.kind === 'store' ? request.operation : ({ kind: 'range', ...request.query } as const);
     const reply = operation.kind === 'range' ? kv.readKey(operation, this.#limits) : undefined;
-    if (reply !== undefined) return this.#pending.answer(asker, { kind: 'reply', reply });
+    if (reply !== undefined) return this.#pending.respond(caller, { kind: 'reply', reply });
     if (this.#long.isTurnSpent) return void this.#deferred.push(open);
-    const hasReplica = asker.kind === 'peer' && asker.id >= FIRST_REPLICA_ID;
+    const hasReplica = caller.kind === 'peer' && caller.id >= FIRST_REPLICA_ID;
     const instead = hasReplica ? ({ kind: 'readLocally', index: appliedIndex } as const) : undefined;
-    this.#long.begin(operationRead(kv, asker, operation, this.#limits), now, instead);
+    this.#long.begin(operationRead(kv, caller, operation, this.#limits), now, instead);
   }
 }
 
 /** A forwarded read has no deadline here, because the node that forwarded it enforces the timeout. */
-function localDeadline({ asker, deadline }: OpenRequest): MonotonicMs {
-  return asker.kind === 'peer' ? Number.POSITIVE_INFINITY : deadline;
+function localDeadline({ caller, deadline }: OpenRequest): MonotonicMs {
+  return caller.kind === 'peer' ? Number.POSITIVE_INFINITY : deadline;
 }

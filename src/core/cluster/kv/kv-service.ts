@@ -38,7 +38,7 @@ import { HISTORY } from './history.ts';
 import { KvForwarding, type KvForwardingContext } from './kv-forwarding.ts';
 import { KvProposals, type KvProposalsContext } from './kv-proposals.ts';
 import { KvReads, type KvReadsContext } from './kv-reads.ts';
-import { announcePreparing, FIRST_PULLING_ID, type LargeAnswersContext } from './large-answers.ts';
+import { announcePreparing, FIRST_PULLING_ID, type LargeResponsesContext } from './large-responses.ts';
 import { LeaseClock, type LeaseClockContext } from './lease-clock.ts';
 import { MonotonicReads, type MonotonicReadsContext } from './monotonic-reads.ts';
 import {
@@ -78,7 +78,7 @@ type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs
   KvReadsContext &
   MonotonicReadsContext &
   KvForwardingContext &
-  LargeAnswersContext & {
+  LargeResponsesContext & {
     readonly ownMember: {
       readonly features: Pick<Features, 'refusalBy'>;
       readonly replica: Pick<
@@ -111,7 +111,7 @@ export class KvService {
 
   constructor(context: KvServiceContext) {
     this.#context = context;
-    this.#leaderTimeoutMs = context.config.requestPatienceMs ?? LEADER_TIMEOUT_MS;
+    this.#leaderTimeoutMs = context.config.requestWaitMs ?? LEADER_TIMEOUT_MS;
     this.#pending = new PendingRequests(context);
     this.#proposals = new KvProposals(context, this.#pending);
     this.#leases = new LeaseClock(context, this.#pending, this.#proposals);
@@ -147,7 +147,7 @@ export class KvService {
 
   /** Whether there are no pending requests and no responses to send. */
   get isIdle(): boolean {
-    return this.#pending.open === 0 && !this.#pending.hasAnswers;
+    return this.#pending.open === 0 && !this.#pending.hasResponses;
   }
 
   /** Whether the leader has applied its whole log, apart from key-value writes (ownership.md O-22). */
@@ -175,7 +175,7 @@ export class KvService {
   }
 
   nextDeadline(): MonotonicMs {
-    if (this.#pending.hasAnswers) return Number.NEGATIVE_INFINITY;
+    if (this.#pending.hasResponses) return Number.NEGATIVE_INFINITY;
     return Math.min(
       this.#pending.nextDeadline(),
       this.#sweepAt,
@@ -189,12 +189,12 @@ export class KvService {
 
   onRequests(requests: readonly KvCall[], now: MonotonicMs, effects: ClusterEffect[]): void {
     for (const { requestId, request, reader, leaderWaitMs = this.#leaderTimeoutMs } of requests) {
-      const asker: KvCaller = { kind: 'local', requestId, reader };
+      const caller: KvCaller = { kind: 'local', requestId, reader };
       const read = readRequest(request);
-      if (typeof read === 'string') this.#pending.answerUncounted(asker, invalid(read));
+      if (typeof read === 'string') this.#pending.respondUncounted(caller, invalid(read));
       else
         this.#accept(
-          asker,
+          caller,
           read,
           { hops: 0, until: now + Math.min(this.#leaderTimeoutMs, leaderWaitMs) },
           now,
@@ -208,14 +208,14 @@ export class KvService {
     for (const { requestId, request, reader } of requests) {
       if (request.kind === 'hash') {
         this.#pending.open += 1;
-        const open = { asker: { kind: 'store', requestId, reader }, deadline: now + this.#leaderTimeoutMs } as const;
-        const hash = (at: MonotonicMs): void => this.#reads.hash(open.asker, request.revision, at);
+        const open = { caller: { kind: 'store', requestId, reader }, deadline: now + this.#leaderTimeoutMs } as const;
+        const hash = (at: MonotonicMs): void => this.#reads.hash(open.caller, request.revision, at);
         if (this.#context.config.kind === 'non-member') hash(now);
         else this.#monotonic.whenCaughtUp(open, now, hash);
         continue;
       }
       const read = this.#readStoreRequest(request);
-      if (typeof read === 'string') this.#pending.answerUncounted({ kind: 'store', requestId }, invalid(read));
+      if (typeof read === 'string') this.#pending.respondUncounted({ kind: 'store', requestId }, invalid(read));
       else
         this.#accept(
           { kind: 'store', requestId, done: read.done, reader },
@@ -248,9 +248,9 @@ export class KvService {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    if (message.kind === 'kvAnswers') return this.#forwarding.onAnswers(from, message.answers, now);
-    if (message.kind === 'kvAnswerPart') return this.#forwarding.onAnswerPart(from, message, now, effects);
-    if (message.kind === 'kvAnswerPull') return this.#pending.kept.onPull(from, message, now, effects);
+    if (message.kind === 'kvResponses') return this.#forwarding.onResponses(from, message.responses, now);
+    if (message.kind === 'kvResponsePart') return this.#forwarding.onResponsePart(from, message, now, effects);
+    if (message.kind === 'kvResponsePull') return this.#pending.kept.onPull(from, message, now, effects);
     for (const { id, request } of message.asks)
       this.#accept(
         {
@@ -285,7 +285,7 @@ export class KvService {
   }
 
   #announce(requests: readonly OpenRequest[], effects: ClusterEffect[]): void {
-    for (const { asker } of requests) if (asker.kind === 'peer') announcePreparing(this.#context, asker, effects);
+    for (const { caller } of requests) if (caller.kind === 'peer') announcePreparing(this.#context, caller, effects);
   }
 
   onPeerUnreachable(peer: MemberId, now: MonotonicMs): void {
@@ -335,7 +335,7 @@ export class KvService {
   }
 
   /** Sends the responses. It is called after Raft's tick. */
-  flushAnswers(now: MonotonicMs, effects: ClusterEffect[]): void {
+  flushResponses(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#pending.flush(now, effects);
   }
 
@@ -345,12 +345,13 @@ export class KvService {
     this.#monotonic.end();
     this.#reads.end(reason);
     this.#forwarding.end(reason);
-    for (const { asker } of this.#pending.takeAllHeld()) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
+    for (const { caller } of this.#pending.takeAllHeld())
+      this.#pending.respond(caller, refused('NOT_A_MEMBER', reason));
     this.#pending.flush(now, effects);
   }
 
   #accept(
-    asker: KvCaller,
+    caller: KvCaller,
     request: ForwardedKvRequest,
     { hops, until }: { readonly hops: number; readonly until: MonotonicMs },
     now: MonotonicMs,
@@ -361,21 +362,21 @@ export class KvService {
       const { requestBytesMax = KV_REQUEST_BYTES_MAX } = this.#context.config;
       const bytesMax = Math.min(
         itemBytesMax(request.item[0]),
-        asker.kind === 'peer' ? Number.POSITIVE_INFINITY : requestBytesMax,
+        caller.kind === 'peer' ? Number.POSITIVE_INFINITY : requestBytesMax,
       );
       if (request.item.length > bytesMax)
-        return this.#pending.answerUncounted(
-          asker,
+        return this.#pending.respondUncounted(
+          caller,
           refused('TOO_LARGE', `a request must not exceed ${bytesMax} bytes`),
         );
     }
     // Renewals have a reserve, so that requests that pile up behind a large write do not cause leases to expire.
     if (this.#pending.open >= (request.kind === 'renewLease' ? 2 * WAITING_MAX : WAITING_MAX))
-      return this.#pending.answerUncounted(
-        asker,
+      return this.#pending.respondUncounted(
+        caller,
         refused('BUSY', `${WAITING_MAX} requests are already pending on this node`),
       );
-    this.#begin({ asker, request, hops, deadline: until }, now, effects);
+    this.#begin({ caller, request, hops, deadline: until }, now, effects);
   }
 
   #begin(open: OpenRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -388,17 +389,17 @@ export class KvService {
     const { self, replica, features } = this.#context.ownMember;
     const { request } = open;
     if ((request.kind === 'item' || request.kind === 'renewLease') && replica.yieldsTo !== undefined) {
-      this.#pending.answer(open.asker, refused('NOT_A_MEMBER', yieldedMessage(replica.yieldsTo)));
+      this.#pending.respond(open.caller, refused('NOT_A_MEMBER', yieldedMessage(replica.yieldsTo)));
       return true;
     }
     if (replica.state.hasRemoved(self) && !isAuthRequest(request)) {
       // NO_LEADER makes a forwarding node try another voter.
-      const code = open.asker.kind === 'peer' ? 'NO_LEADER' : 'NOT_A_MEMBER';
-      this.#pending.answer(open.asker, refused(code, NODE_REMOVED));
+      const code = open.caller.kind === 'peer' ? 'NO_LEADER' : 'NOT_A_MEMBER';
+      this.#pending.respond(open.caller, refused(code, NODE_REMOVED));
       return true;
     }
     if (this.#context.config.isServiceNode === true) {
-      this.#pending.answer(open.asker, refused('NOT_A_MEMBER', NO_PEER_PORT));
+      this.#pending.respond(open.caller, refused('NOT_A_MEMBER', NO_PEER_PORT));
       return true;
     }
     const isInGroup = replica.isInGroup(self);
@@ -417,7 +418,7 @@ export class KvService {
       return true;
     }
     if (open.hops >= HOPS_MAX) {
-      this.#pending.answer(open.asker, refused('NO_LEADER', 'this node is not the leader'));
+      this.#pending.respond(open.caller, refused('NO_LEADER', 'this node is not the leader'));
       return true;
     }
     const to = isInGroup ? replica.raft?.leader : this.#outsideTarget(open, now);
@@ -426,12 +427,12 @@ export class KvService {
       ? features.refusalBy(to, isEtcd35Request(request) ? 'etcd-3.5' : 'store')
       : undefined;
     if (reason !== undefined) {
-      this.#pending.answer(open.asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
+      this.#pending.respond(open.caller, { kind: 'refused', code: 'OLD_MEMBER', reason });
       return true;
     }
     const isPipelined = request.kind === 'item' && request.after !== undefined;
     if (isPipelined && features.refusalBy(to, 'pipelining') !== undefined) {
-      this.#pending.answer(open.asker, refused('BUSY', 'a node with an older version cannot order pipelined writes'));
+      this.#pending.respond(open.caller, refused('BUSY', 'a node with an older version cannot order pipelined writes'));
       return true;
     }
     this.#forwarding.forward(isStale && !mayRegress ? this.#monotonic.forForwarding(open) : open, to, now, effects);
@@ -459,7 +460,7 @@ export class KvService {
 
   #retryHeld(now: MonotonicMs, effects: ClusterEffect[]): void {
     for (const open of this.#pending.takeHeld(now)) {
-      if (now >= open.deadline) this.#pending.answer(open.asker, refused('NO_LEADER', 'no leader was found in time'));
+      if (now >= open.deadline) this.#pending.respond(open.caller, refused('NO_LEADER', 'no leader was found in time'));
       else if (!this.#dispatch(open, now, effects)) this.#pending.hold(open, now);
     }
   }
@@ -490,7 +491,7 @@ export class KvService {
       return;
     const item = encodeKvItem({ kind: 'expireSessions', term: replica.raft.term, idleMs: SESSION_IDLE_MS });
     this.#pending.open += 1;
-    this.#proposals.add({ asker: { kind: 'nobody' }, request: { kind: 'item', item }, hops: HOPS_MAX, deadline: now });
+    this.#proposals.add({ caller: { kind: 'nobody' }, request: { kind: 'item', item }, hops: HOPS_MAX, deadline: now });
   }
 }
 

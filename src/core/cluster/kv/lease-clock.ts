@@ -123,7 +123,7 @@ export class LeaseClock {
    * Returns true if the response to a request does not depend on the entries that the store has yet to apply. This lets
    * clients renew their leases during a large write.
    */
-  canAnswerEarly(request: ForwardedKvRequest): boolean {
+  canRespondEarly(request: ForwardedKvRequest): boolean {
     const isAboutTime = request.kind === 'renewLease' || (request.kind === 'readLease' && !request.withKeys);
     return isAboutTime && this.#held.has(request.id) && !this.#proposals.isRevoking(request.id);
   }
@@ -156,17 +156,17 @@ export class LeaseClock {
   }
 
   /** Responds to a request once it is confirmed that no other node was the leader when the request arrived. */
-  answer(
+  respond(
     open: OpenRequest,
     leaseRequest: LeaderLeaseRequest,
     now: MonotonicMs,
-    answerWithKeys: (lease: LeaseResult) => void,
+    respondWithKeys: (lease: LeaseResult) => void,
   ): void {
     const { raft, state } = this.#context.ownMember.replica;
     if (this.#term === undefined || raft?.term !== this.#term || raft.role !== 'leader')
       return this.#pending.retry(open, now);
     if (leaseRequest.kind === 'listLeases') {
-      this.#answer(open, { kind: 'leases', ids: state.kv.leaseIds() });
+      this.#respond(open, { kind: 'leases', ids: state.kv.leaseIds() });
       return;
     }
     const { id } = leaseRequest;
@@ -174,7 +174,7 @@ export class LeaseClock {
     if (stored !== undefined) this.#load(stored, this.#time(now));
     const lease = this.#held.get(id);
     if (lease === undefined) {
-      this.#answer(open, { kind: 'lease', id, ttlSeconds: 0, remainingSeconds: -1, keys: [] });
+      this.#respond(open, { kind: 'lease', id, ttlSeconds: 0, remainingSeconds: -1, keys: [] });
       return;
     }
     const ttlSeconds = lease.ttlMs / 1_000;
@@ -182,8 +182,8 @@ export class LeaseClock {
     if (leaseRequest.kind === 'readLease') {
       const remainingSeconds = Math.min(ttlSeconds, Math.max(0, Math.floor((lease.endsAt - time) / 1_000)));
       const result: LeaseResult = { kind: 'lease', id, ttlSeconds, remainingSeconds, keys: [] };
-      if (leaseRequest.withKeys) answerWithKeys(result);
-      else this.#answer(open, result);
+      if (leaseRequest.withKeys) respondWithKeys(result);
+      else this.#respond(open, result);
       return;
     }
     // The lease's revocation is already in the log, so the result is known only once that entry is applied.
@@ -191,7 +191,7 @@ export class LeaseClock {
     lease.endsAt = time + lease.ttlMs;
     const renewed = { kind: 'lease', id, ttlSeconds, remainingSeconds: ttlSeconds, keys: [] } as const;
     if (lease.writtenMs >= lease.ttlMs) {
-      this.#answer(open, renewed);
+      this.#respond(open, renewed);
       return;
     }
     const item = encodeKvItem({
@@ -199,9 +199,9 @@ export class LeaseClock {
       term: this.#term,
       leases: [{ id, remainingMs: lease.ttlMs }],
     });
-    const { asker } = open;
-    const renewalCaller = asker.kind === 'nobody' || asker.kind === 'local' ? asker : { ...asker, done: renewed };
-    this.#proposals.add({ ...open, asker: renewalCaller, request: { kind: 'item', item } });
+    const { caller } = open;
+    const renewalCaller = caller.kind === 'nobody' || caller.kind === 'local' ? caller : { ...caller, done: renewed };
+    this.#proposals.add({ ...open, caller: renewalCaller, request: { kind: 'item', item } });
   }
 
   /** The minimum TTL of a lease, in whole seconds. */
@@ -316,15 +316,15 @@ export class LeaseClock {
   #propose(item: Uint8Array): void {
     this.#pending.open += 1;
     this.#proposals.add({
-      asker: { kind: 'nobody' },
+      caller: { kind: 'nobody' },
       request: { kind: 'item', item },
       hops: 0,
       deadline: this.#seenAt,
     });
   }
 
-  #answer({ asker }: OpenRequest, result: StoreOnlyResult): void {
-    this.#pending.answer(asker, {
+  #respond({ caller }: OpenRequest, result: StoreOnlyResult): void {
+    this.#pending.respond(caller, {
       kind: 'store',
       revision: this.#context.ownMember.replica.state.kv.revision,
       result,

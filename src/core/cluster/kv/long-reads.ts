@@ -9,7 +9,7 @@ import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import type { PinnedRead } from '../../kv/kv.ts';
 import type { ClusterEffect } from '../messages.ts';
-import { announcePreparing, type LargeAnswersContext } from './large-answers.ts';
+import { announcePreparing, type LargeResponsesContext } from './large-responses.ts';
 import { invalid, type KvCaller, listsOf, type PendingRequests, refused } from './pending-requests.ts';
 
 /** The work in one slice, measured in keys that are examined. It takes one or two milliseconds. */
@@ -34,7 +34,7 @@ const UNUSED_MS = 120_000;
 const SWEEP_MS = 1_000;
 
 export interface LongRead {
-  readonly asker: KvCaller;
+  readonly caller: KvCaller;
   readonly read: PinnedRead;
   readonly steps: Steps<ForwardedResponse>;
 }
@@ -44,7 +44,7 @@ interface Job extends LongRead {
   readonly number: number;
 }
 
-export type LongReadsContext = LargeAnswersContext;
+export type LongReadsContext = LargeResponsesContext;
 
 export class LongReads {
   readonly #context: LongReadsContext;
@@ -82,16 +82,16 @@ export class LongReads {
    * Runs the first step of a read, which is counted in `pending.open`. If that does not produce a complete response and
    * `instead` is given, the read is dropped, and the caller receives `instead`.
    */
-  begin({ asker, read, steps }: LongRead, now: MonotonicMs, instead?: ForwardedResponse): void {
+  begin({ caller, read, steps }: LongRead, now: MonotonicMs, instead?: ForwardedResponse): void {
     read.work.left = FIRST_STEP_WORK;
     const step = steps.next();
     this.#firstStepsLeft -= FIRST_STEP_WORK - read.work.left;
     if (instead !== undefined && (step.done !== true || listsOf(step.value) !== undefined)) {
-      this.#finish(asker, read, instead, now);
-    } else if (step.done === true) this.#finish(asker, read, step.value, now);
+      this.#finish(caller, read, instead, now);
+    } else if (step.done === true) this.#finish(caller, read, step.value, now);
     else {
       this.#lastNumber += 1;
-      this.#jobs.add({ asker, read, steps, number: this.#lastNumber });
+      this.#jobs.add({ caller, read, steps, number: this.#lastNumber });
       this.#isBlocked = false;
       this.#sweepAt = Math.min(this.#sweepAt, now + SWEEP_MS);
     }
@@ -110,26 +110,26 @@ export class LongReads {
   #nextSliceAt(): MonotonicMs {
     if (this.#jobs.size === 0) return Number.POSITIVE_INFINITY;
     if (this.#isBlocked) return this.#slicedAt + BLOCKED_RETRY_MS;
-    const hasOtherRequests = this.#pending.open > this.#jobs.size || this.#pending.hasAnswers;
+    const hasOtherRequests = this.#pending.open > this.#jobs.size || this.#pending.hasResponses;
     return this.#slicedAt + (hasOtherRequests ? SHARED_INTERVAL_MS : 0);
   }
 
   #runSlice(now: MonotonicMs): void {
     this.#slicedAt = now;
     for (const job of this.#jobs)
-      if (job.asker.reader?.isOver === true) this.#abandon(job, refused('STOPPED', 'the read was canceled'));
+      if (job.caller.reader?.isOver === true) this.#abandon(job, refused('STOPPED', 'the read was canceled'));
     const runnable = this.#runnable();
     this.#isBlocked = runnable.length === 0;
     const share = Math.max(STEP_WORK_MIN, SLICE_WORK / runnable.length);
     let left = SLICE_WORK;
     for (const job of runnable) {
       if (left <= 0) return;
-      const { asker, read, steps } = job;
+      const { caller, read, steps } = job;
       read.work.left = share;
       const step = steps.next();
       left -= share - read.work.left;
       this.#jobs.delete(job);
-      if (step.done === true) this.#finish(asker, read, step.value, now);
+      if (step.done === true) this.#finish(caller, read, step.value, now);
       else this.#jobs.add(job);
     }
   }
@@ -148,27 +148,27 @@ export class LongReads {
     return jobs.filter((job) => isSmall(job) || (job.number === oldest && sendingBytes < HELD_BYTES_MAX));
   }
 
-  #finish(asker: KvCaller, read: PinnedRead, answer: ForwardedResponse, now: MonotonicMs): void {
-    if (listsOf(answer) === undefined) read.release();
+  #finish(caller: KvCaller, read: PinnedRead, response: ForwardedResponse, now: MonotonicMs): void {
+    if (listsOf(response) === undefined) read.release();
     else {
       this.#sending.set(read, now);
       this.#sweepAt = Math.min(this.#sweepAt, now + SWEEP_MS);
     }
-    this.#pending.answer(asker, answer);
+    this.#pending.respond(caller, response);
   }
 
-  #abandon(job: Job, answer: ForwardedResponse): void {
+  #abandon(job: Job, response: ForwardedResponse): void {
     this.#jobs.delete(job);
     // This runs the generator's `finally` blocks.
-    job.steps.return(answer);
+    job.steps.return(response);
     job.read.release();
-    this.#pending.answer(job.asker, answer);
+    this.#pending.respond(job.caller, response);
   }
 
   #sweep(now: MonotonicMs, effects: ClusterEffect[]): void {
     for (const job of this.#jobs) {
       if (job.read.retainedBytes > RETAINED_BYTES_MAX) this.#abandon(job, invalid(STORE_ERRORS.compacted));
-      else if (job.asker.kind === 'peer') announcePreparing(this.#context, job.asker, effects);
+      else if (job.caller.kind === 'peer') announcePreparing(this.#context, job.caller, effects);
     }
     for (const [read, usedAt] of this.#sending) {
       if (read.retainedBytes > RETAINED_BYTES_MAX || (!read.wasRead && now - usedAt >= UNUSED_MS)) read.release();

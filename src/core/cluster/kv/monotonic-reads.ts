@@ -79,13 +79,13 @@ export class MonotonicReads {
     const { replica, self } = this.#context.ownMember;
     if (replica.knownLeader(self, now).leader === undefined || replica.state.hasRemoved(self)) return undefined;
     this.#attemptAt = Number.POSITIVE_INFINITY;
-    const onAnswer = (answer: ForwardedResponse): void => {
+    const onResponse = (response: ForwardedResponse): void => {
       this.#attemptAt = now + FIRST_TIMEOUT_MS;
-      this.#initial = Math.min(this.#initial, revisionOf(answer) ?? this.#initial);
+      this.#initial = Math.min(this.#initial, revisionOf(response) ?? this.#initial);
     };
     const deadline = now + this.#timeoutMs;
     this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MAX_MS);
-    return { asker: { kind: 'nobody', onAnswer }, request: INITIAL_READ, hops: 0, deadline };
+    return { caller: { kind: 'nobody', onResponse }, request: INITIAL_READ, hops: 0, deadline };
   }
 
   /**
@@ -100,26 +100,26 @@ export class MonotonicReads {
   }
 
   /** Passes on the response to a forwarded request. */
-  answer(open: OpenRequest, answer: ForwardedResponse, now: MonotonicMs): void {
-    const { asker, request, revisionMin = 0 } = open;
-    const revision = revisionOf(answer);
-    if (revision === undefined || asker.kind === 'peer') return this.#pending.answer(asker, answer);
+  respond(open: OpenRequest, response: ForwardedResponse, now: MonotonicMs): void {
+    const { caller, request, revisionMin = 0 } = open;
+    const revision = revisionOf(response);
+    if (revision === undefined || caller.kind === 'peer') return this.#pending.respond(caller, response);
     if (revision < revisionMin) return this.#pending.retry(open, now);
     this.#passedOn = Math.max(this.#passedOn, revision);
     if ('consistency' in request && request.consistency === 'linearizable')
       this.#initial = Math.min(this.#initial, revision);
     const { state } = this.#context.ownMember.replica;
     const item = request.kind === 'item' && isCompactItem(request.item) ? decodeKvItem(request.item) : undefined;
-    if (item?.kind !== 'compact' || state.creation === undefined) return this.#pending.answer(asker, answer);
+    if (item?.kind !== 'compact' || state.creation === undefined) return this.#pending.respond(caller, response);
     // A compaction is rare, and affects watches as well as reads, so its response waits.
-    const respond = (): void => this.#pending.answer(asker, answer);
+    const respond = (): void => this.#pending.respond(caller, response);
     const isReady = (): boolean => state.kv.compacted >= item.revision;
     this.#waiters.push({ isReady, until: now + COMPACTION_WAIT_MS, onReady: respond, onTimeout: respond });
   }
 
   /** Calls `serve` once the store has every revision that this node has returned, or refuses at the deadline. */
   whenCaughtUp(
-    { asker, deadline }: Pick<OpenRequest, 'asker' | 'deadline'>,
+    { caller, deadline }: Pick<OpenRequest, 'caller' | 'deadline'>,
     now: MonotonicMs,
     serve: (now: MonotonicMs) => void,
   ): void {
@@ -127,7 +127,7 @@ export class MonotonicReads {
     const { kv } = this.#context.ownMember.replica.state;
     const isReady = (): boolean => kv.watchers.published >= Math.max(this.#initial, passedOn);
     if (isReady()) return serve(now);
-    const onTimeout = (): void => this.#pending.answer(asker, refused('NO_LEADER', NOT_CAUGHT_UP));
+    const onTimeout = (): void => this.#pending.respond(caller, refused('NO_LEADER', NOT_CAUGHT_UP));
     this.#waiters.push({ isReady, until: deadline, onReady: serve, onTimeout });
   }
 
@@ -152,6 +152,6 @@ export class MonotonicReads {
   }
 }
 
-function revisionOf(answer: ForwardedResponse): Revision | undefined {
-  return answer.kind === 'reply' && answer.reply.kind === 'done' ? answer.reply.revision : undefined;
+function revisionOf(response: ForwardedResponse): Revision | undefined {
+  return response.kind === 'reply' && response.reply.kind === 'done' ? response.reply.revision : undefined;
 }

@@ -3,20 +3,20 @@ import { ByteWriter } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
 import { type PinnedLists, type Reader, sizeOfResult } from '../../../model/item-list.ts';
-import type { KvAnswer, KvRefusal, Revision } from '../../../model/kv.ts';
-import type { StoreAnswer, StoreResult } from '../../../model/store-request.ts';
-import { type ForwardedResponse, type StoreOnlyResult, writeAnswer } from '../../../wire/kv/reply.ts';
+import type { KvResponse, KvRefusal, Revision } from '../../../model/kv.ts';
+import type { StoreResponse, StoreResult } from '../../../model/store-request.ts';
+import { type ForwardedResponse, type StoreOnlyResult, writeResponse } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
-import type { ForwardedAnswer } from '../../../wire/peer/peer-message.ts';
+import type { NumberedResponse } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect, KvOutcome, StoreOutcome } from '../messages.ts';
-import { FIRST_PULLING_ID, KeptAnswers, type LargeAnswersContext } from './large-answers.ts';
+import { FIRST_PULLING_ID, KeptResponses, type LargeResponsesContext } from './large-responses.ts';
 
 /**
  * The maximum size of a response to a version 0.2.0 node. That version cannot pull responses, so the response must fit
  * in one frame.
  */
-const OLD_ANSWER_BYTES_MAX: number = 4 * 1024 * 1024;
+const OLD_RESPONSE_BYTES_MAX: number = 4 * 1024 * 1024;
 /** The error message that version 0.2.0 sends instead of a larger response, even for a committed write. */
 export const OLD_TOO_LARGE = 'the answer is too large to be sent between nodes: ask for a part of the range';
 /**
@@ -24,8 +24,8 @@ export const OLD_TOO_LARGE = 'the answer is too large to be sent between nodes: 
  * The node must pull any further responses, except for small ones.
  */
 const PUSHED_BYTES_MAX: number = 1024 * 1024;
-const SMALL_ANSWER_BYTES = 1_024;
-const SMALLEST_ANSWER_BYTES = 64;
+const SMALL_RESPONSE_BYTES = 1_024;
+const SMALLEST_RESPONSE_BYTES = 64;
 /** `sizeOfResult` exceeds the encoded size by at most this factor, except for keys and values of a few bytes. */
 const ESTIMATE_FACTOR_MAX = 4;
 /** A frame is sent when it reaches this size. */
@@ -39,7 +39,7 @@ const MISMATCH = { kind: 'unknown', reason: 'the response does not match the req
 
 export type WriteKind = 'kv' | 'etcd';
 
-interface PeerAnswer extends ForwardedAnswer {
+interface PeerResponse extends NumberedResponse {
   readonly write: WriteKind | undefined;
 }
 
@@ -61,11 +61,11 @@ type Caller =
       readonly hidesPasswords?: boolean;
     }
   /** This node itself, which usually does not need the response. */
-  | { readonly kind: 'nobody'; readonly onAnswer?: (answer: ForwardedResponse) => void };
+  | { readonly kind: 'nobody'; readonly onResponse?: (response: ForwardedResponse) => void };
 
 /** A request that has been accepted and awaits a response. */
 export interface OpenRequest {
-  readonly asker: KvCaller;
+  readonly caller: KvCaller;
   readonly request: ForwardedKvRequest;
   /** The number of times the request was forwarded before it reached this node. */
   readonly hops: number;
@@ -76,10 +76,10 @@ export interface OpenRequest {
   /** A forwarded stale read is retried if the response has an older revision than this. */
   readonly revisionMin?: Revision;
   /** Set on a placeholder for a write that exceeds the quota (store-space.ts). */
-  readonly rejects?: { readonly original: OpenRequest; readonly answer: KvAnswer };
+  readonly rejects?: { readonly original: OpenRequest; readonly response: KvResponse };
 }
 
-export type PendingRequestsContext = Pick<BaseContext, 'router'> & LargeAnswersContext;
+export type PendingRequestsContext = Pick<BaseContext, 'router'> & LargeResponsesContext;
 
 export class PendingRequests {
   readonly #context: PendingRequestsContext;
@@ -89,20 +89,20 @@ export class PendingRequests {
   #retryAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #local: KvOutcome[] = [];
   #store: StoreOutcome[] = [];
-  readonly #peers: Map<MemberId, PeerAnswer[]> = new Map();
+  readonly #peers: Map<MemberId, PeerResponse[]> = new Map();
   /** The large responses that other nodes have yet to pull. */
-  readonly kept: KeptAnswers;
+  readonly kept: KeptResponses;
   /** The number of accepted requests that await a response. */
   open = 0;
   readonly counts = { refused: 0, unknown: 0, unavailable: 0 };
 
   constructor(context: PendingRequestsContext) {
     this.#context = context;
-    this.kept = new KeptAnswers(context);
+    this.kept = new KeptResponses(context);
   }
 
   /** Whether any responses are waiting to be sent. */
-  get hasAnswers(): boolean {
+  get hasResponses(): boolean {
     return this.#local.length > 0 || this.#store.length > 0 || this.#peers.size > 0;
   }
 
@@ -136,159 +136,163 @@ export class PendingRequests {
   }
 
   /** Responds to a request that is counted in `open`. */
-  answer(asker: KvCaller, answer: ForwardedResponse): void {
+  respond(caller: KvCaller, response: ForwardedResponse): void {
     this.open -= 1;
-    this.answerUncounted(asker, answer);
+    this.respondUncounted(caller, response);
   }
 
-  answerUncounted(asker: KvCaller, answer: ForwardedResponse): void {
-    if (asker.kind === 'nobody' && asker.onAnswer !== undefined) return asker.onAnswer(answer);
-    if (answer.kind === 'refused') this.counts.refused += 1;
-    else if (answer.kind === 'unknown') this.counts.unknown += 1;
-    if (answer.kind === 'refused' && (answer.code === 'BUSY' || answer.code === 'NO_LEADER'))
+  respondUncounted(caller: KvCaller, response: ForwardedResponse): void {
+    if (caller.kind === 'nobody' && caller.onResponse !== undefined) return caller.onResponse(response);
+    if (response.kind === 'refused') this.counts.refused += 1;
+    else if (response.kind === 'unknown') this.counts.unknown += 1;
+    if (response.kind === 'refused' && (response.code === 'BUSY' || response.code === 'NO_LEADER'))
       this.counts.unavailable += 1;
-    if (asker.kind === 'store') {
-      this.#store.push({ requestId: asker.requestId, answer: toStoreAnswer(answer, asker.done) });
-    } else if (asker.kind === 'local') {
-      this.#local.push({ requestId: asker.requestId, answer: toKvAnswer(answer) });
-    } else if (asker.kind === 'peer') {
-      const given = asker.hidesPasswords === true ? withoutPasswords(answer) : answer;
+    if (caller.kind === 'store') {
+      this.#store.push({ requestId: caller.requestId, response: toStoreResponse(response, caller.done) });
+    } else if (caller.kind === 'local') {
+      this.#local.push({ requestId: caller.requestId, response: toKvResponse(response) });
+    } else if (caller.kind === 'peer') {
+      const given = caller.hidesPasswords === true ? withoutPasswords(response) : response;
       const forwarded = {
-        id: asker.id,
-        write: asker.write,
-        answer: asker.done === undefined ? given : withStoreResult(given, asker.done),
+        id: caller.id,
+        write: caller.write,
+        response: caller.done === undefined ? given : withStoreResult(given, caller.done),
       };
-      const answers = this.#peers.get(asker.from);
-      if (answers === undefined) this.#peers.set(asker.from, [forwarded]);
-      else answers.push(forwarded);
+      const responses = this.#peers.get(caller.from);
+      if (responses === undefined) this.#peers.set(caller.from, [forwarded]);
+      else responses.push(forwarded);
     }
   }
 
   /** Sends the responses at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#local.length > 0) {
-      effects.push({ kind: 'kvAnswers', answers: this.#local });
+      effects.push({ kind: 'kvResponses', responses: this.#local });
       this.#local = [];
     }
     if (this.#store.length > 0) {
-      effects.push({ kind: 'storeAnswers', answers: this.#store });
+      effects.push({ kind: 'storeResponses', responses: this.#store });
       this.#store = [];
     }
     if (this.#peers.size === 0) return;
-    for (const [peer, answers] of this.#peers) this.#flushTo(peer, answers, now, effects);
+    for (const [peer, responses] of this.#peers) this.#flushTo(peer, responses, now, effects);
     this.#peers.clear();
   }
 
-  #flushTo(to: MemberId, all: readonly PeerAnswer[], now: MonotonicMs, effects: ClusterEffect[]): void {
+  #flushTo(to: MemberId, all: readonly PeerResponse[], now: MonotonicMs, effects: ClusterEffect[]): void {
     const { router } = this.#context;
-    let answers: ForwardedAnswer[] = [];
+    let responses: NumberedResponse[] = [];
     let frameBytes = 0;
     let pushedBytes = this.kept.hasAnyFor(to) ? PUSHED_BYTES_MAX : 0;
-    for (const { id, answer, write } of all) {
+    for (const { id, response, write } of all) {
       const canPull = id >= FIRST_PULLING_ID;
-      const bytesMax = canPull ? Math.max(SMALL_ANSWER_BYTES, PUSHED_BYTES_MAX - pushedBytes) : OLD_ANSWER_BYTES_MAX;
-      const encodedSize = sizeToPush(answer, bytesMax);
+      const bytesMax = canPull
+        ? Math.max(SMALL_RESPONSE_BYTES, PUSHED_BYTES_MAX - pushedBytes)
+        : OLD_RESPONSE_BYTES_MAX;
+      const encodedSize = sizeToPush(response, bytesMax);
       const isPushed = encodedSize <= bytesMax;
-      if (!isPushed && canPull && this.#offer(to, { id, answer }, effects)) continue;
-      if (canPull) answers.push({ id, answer: isPushed ? answer : whenOutOfSpace(write) });
-      else answers.push({ id, answer: forOldNode(isPushed ? answer : whenTooLargeForOldNode(write), write) });
-      const size = isPushed ? encodedSize : SMALLEST_ANSWER_BYTES;
+      if (!isPushed && canPull && this.#offer(to, { id, response }, effects)) continue;
+      if (canPull) responses.push({ id, response: isPushed ? response : whenOutOfSpace(write) });
+      else responses.push({ id, response: forOldNode(isPushed ? response : whenTooLargeForOldNode(write), write) });
+      const size = isPushed ? encodedSize : SMALLEST_RESPONSE_BYTES;
       pushedBytes += size;
       frameBytes += size;
       if (frameBytes < FRAME_BYTES) continue;
-      router.send(to, { kind: 'kvAnswers', answers }, effects);
-      answers = [];
+      router.send(to, { kind: 'kvResponses', responses }, effects);
+      responses = [];
       frameBytes = 0;
     }
-    if (answers.length > 0) router.send(to, { kind: 'kvAnswers', answers }, effects, router.periodicMode(to, now));
+    if (responses.length > 0)
+      router.send(to, { kind: 'kvResponses', responses }, effects, router.periodicMode(to, now));
   }
 
-  #offer(to: MemberId, { id, answer }: ForwardedAnswer, effects: ClusterEffect[]): boolean {
-    const result = resultIn(answer);
-    const release = (): void => listsOf(answer)?.release();
-    if (this.kept.offer(to, { id, answer, bytes: result === undefined ? 0 : sizeOfResult(result), release }, effects))
+  #offer(to: MemberId, { id, response }: NumberedResponse, effects: ClusterEffect[]): boolean {
+    const result = resultIn(response);
+    const release = (): void => listsOf(response)?.release();
+    if (this.kept.offer(to, { id, response, bytes: result === undefined ? 0 : sizeOfResult(result), release }, effects))
       return true;
     release();
     return false;
   }
 }
 
-export function listsOf(answer: ForwardedResponse): PinnedLists | undefined {
-  return answer.kind === 'reply' && answer.reply.kind === 'done' ? answer.reply.lists : undefined;
+export function listsOf(response: ForwardedResponse): PinnedLists | undefined {
+  return response.kind === 'reply' && response.reply.kind === 'done' ? response.reply.lists : undefined;
 }
 
-function whenOutOfSpace(write: WriteKind | undefined): KvAnswer {
+function whenOutOfSpace(write: WriteKind | undefined): KvResponse {
   const why = 'too many large responses are being sent between nodes';
   return write === undefined ? refused('BUSY', why) : committedWithoutResult(why);
 }
 
-function whenTooLargeForOldNode(write: WriteKind | undefined): KvAnswer {
+function whenTooLargeForOldNode(write: WriteKind | undefined): KvResponse {
   if (write === undefined) return refused('TOO_LARGE', OLD_TOO_LARGE);
   return committedWithoutResult('its response is too large for a node of version 0.2.0 or older');
 }
 
-function withoutPasswords(answer: ForwardedResponse): ForwardedResponse {
-  if (answer.kind !== 'store' || answer.result.kind !== 'auth') return answer;
-  const { auth } = answer.result;
+function withoutPasswords(response: ForwardedResponse): ForwardedResponse {
+  if (response.kind !== 'store' || response.result.kind !== 'auth') return response;
+  const { auth } = response.result;
   const users = auth.users.map((user) => ({ ...user, passwordHash: '' }));
-  return { ...answer, result: { kind: 'auth', auth: { ...auth, users } } };
+  return { ...response, result: { kind: 'auth', auth: { ...auth, users } } };
 }
 
-export function refused(code: KvRefusal, reason: string): KvAnswer {
+export function refused(code: KvRefusal, reason: string): KvResponse {
   return { kind: 'refused', code, reason };
 }
 
-export function invalid(reason: string): KvAnswer {
+export function invalid(reason: string): KvResponse {
   return { kind: 'reply', reply: { kind: 'refused', code: 'INVALID', reason } };
 }
 
 /** Returns the response to a write that took effect, but whose result cannot reach the caller. */
-export function committedWithoutResult(why: string): KvAnswer {
+export function committedWithoutResult(why: string): KvResponse {
   return { kind: 'reply', reply: { kind: 'refused', code: 'REPLY_GONE', reason: `the request took effect; ${why}` } };
 }
 
 /** Adapts a response for version 0.2.0, which would report REPLY_GONE to an etcd client as a rejection. */
-function forOldNode(answer: ForwardedResponse, write: WriteKind | undefined): ForwardedResponse {
-  if (write !== 'etcd' || answer.kind !== 'reply' || answer.reply.kind === 'done') return answer;
-  return answer.reply.code === 'REPLY_GONE' ? { kind: 'unknown', reason: answer.reply.reason } : answer;
+function forOldNode(response: ForwardedResponse, write: WriteKind | undefined): ForwardedResponse {
+  if (write !== 'etcd' || response.kind !== 'reply' || response.reply.kind === 'done') return response;
+  return response.reply.code === 'REPLY_GONE' ? { kind: 'unknown', reason: response.reply.reason } : response;
 }
 
-function toKvAnswer(answer: ForwardedResponse): KvAnswer {
-  const isForStore = answer.kind === 'store' || (answer.kind === 'refused' && answer.code === 'OLD_MEMBER');
-  return isForStore || answer.kind === 'readLocally' ? MISMATCH : (answer as KvAnswer);
+function toKvResponse(response: ForwardedResponse): KvResponse {
+  const isForStore = response.kind === 'store' || (response.kind === 'refused' && response.code === 'OLD_MEMBER');
+  return isForStore || response.kind === 'readLocally' ? MISMATCH : (response as KvResponse);
 }
 
-function toStoreAnswer(answer: ForwardedResponse, done: StoreResult | undefined): StoreAnswer {
-  if (answer.kind === 'store') return { kind: 'done', revision: answer.revision, result: answer.result };
-  if (answer.kind !== 'reply') return answer.kind === 'readLocally' ? MISMATCH : answer;
-  const { reply } = answer;
+function toStoreResponse(response: ForwardedResponse, done: StoreResult | undefined): StoreResponse {
+  if (response.kind === 'store') return { kind: 'done', revision: response.revision, result: response.result };
+  if (response.kind !== 'reply') return response.kind === 'readLocally' ? MISMATCH : response;
+  const { reply } = response;
   if (reply.kind === 'done')
     return done === undefined ? reply : { kind: 'done', revision: reply.revision, result: done };
   if (reply.code === 'REPLY_GONE') return { kind: 'unknown', reason: reply.reason, isCommitted: true };
   // Session-related refusals occur only for requests that belong to a session.
-  return reply as Extract<StoreAnswer, { kind: 'refused' }>;
+  return reply as Extract<StoreResponse, { kind: 'refused' }>;
 }
 
-function withStoreResult(answer: ForwardedResponse, result: StoreOnlyResult): ForwardedResponse {
-  const isDone = answer.kind === 'reply' && answer.reply.kind === 'done';
-  return isDone ? { kind: 'store', revision: answer.reply.revision, result } : answer;
+function withStoreResult(response: ForwardedResponse, result: StoreOnlyResult): ForwardedResponse {
+  const isDone = response.kind === 'reply' && response.reply.kind === 'done';
+  return isDone ? { kind: 'store', revision: response.reply.revision, result } : response;
 }
 
-function resultIn(answer: ForwardedResponse): StoreResult | undefined {
-  if (answer.kind === 'store') return answer.result;
-  return answer.kind === 'reply' && answer.reply.kind === 'done' ? answer.reply.result : undefined;
+function resultIn(response: ForwardedResponse): StoreResult | undefined {
+  if (response.kind === 'store') return response.result;
+  return response.kind === 'reply' && response.reply.kind === 'done' ? response.reply.result : undefined;
 }
 
 /**
  * Returns the encoded size of a response, or Infinity if it clearly exceeds `bytesMax`. The most common responses are
  * known to be small, which avoids encoding them twice.
  */
-function sizeToPush(answer: ForwardedResponse, bytesMax: number): number {
-  const result = resultIn(answer);
-  if (result === undefined || (result.kind === 'put' && result.prev === undefined)) return SMALLEST_ANSWER_BYTES;
+function sizeToPush(response: ForwardedResponse, bytesMax: number): number {
+  const result = resultIn(response);
+  if (result === undefined || (result.kind === 'put' && result.prev === undefined)) return SMALLEST_RESPONSE_BYTES;
   const estimateMax = ESTIMATE_FACTOR_MAX * bytesMax;
-  if (listsOf(answer) !== undefined || sizeOfResult(result, estimateMax) > estimateMax) return Number.POSITIVE_INFINITY;
+  if (listsOf(response) !== undefined || sizeOfResult(result, estimateMax) > estimateMax)
+    return Number.POSITIVE_INFINITY;
   const out = new ByteWriter(1_024);
-  writeAnswer(out, answer);
+  writeResponse(out, response);
   return out.size;
 }

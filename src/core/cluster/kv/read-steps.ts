@@ -12,37 +12,37 @@ import { invalid, type KvCaller, refused } from './pending-requests.ts';
 const FORWARDED_RESULT_BYTES: number = 512 * 1024;
 
 /** Reads a range or a read-only transaction, which must be valid. */
-export function operationRead(kv: Kv, asker: KvCaller, operation: StoreOperation, limits: ResultLimits): LongRead {
-  const delivery = asker.reader?.delivery;
-  const listedFrom = asker.kind === 'peer' ? FORWARDED_RESULT_BYTES : SMALL_RESULT_BYTES;
+export function operationRead(kv: Kv, caller: KvCaller, operation: StoreOperation, limits: ResultLimits): LongRead {
+  const delivery = caller.reader?.delivery;
+  const listedFrom = caller.kind === 'peer' ? FORWARDED_RESULT_BYTES : SMALL_RESULT_BYTES;
   const budget = limits.budgetFor(operation.kind, kv.stats.bytes, delivery === 'streamed');
   const read = kv.beginRead();
   function* steps(): Steps<ForwardedResponse> {
     const copiedBytesMax = delivery === undefined ? Number.POSITIVE_INFINITY : listedFrom;
     return toResponse(yield* read.perform(operation, budget, copiedBytesMax));
   }
-  return { asker, read, steps: steps() };
+  return { caller, read, steps: steps() };
 }
 
-export function hashRead(kv: Kv, asker: KvCaller, revision: Revision): LongRead {
+export function hashRead(kv: Kv, caller: KvCaller, revision: Revision): LongRead {
   const read = kv.beginRead();
   function* steps(): Steps<ForwardedResponse> {
     const hash = yield* read.hash(revision);
     if (typeof hash === 'string') return invalid(hash);
     return { kind: 'store', revision: read.revision, result: { kind: 'hash', hash, compacted: read.compacted } };
   }
-  return { asker, read, steps: steps() };
+  return { caller, read, steps: steps() };
 }
 
 /** Adds the attached keys to a lease's time to live. */
-export function leaseKeysRead(kv: Kv, asker: KvCaller, lease: LeaseResult): LongRead {
+export function leaseKeysRead(kv: Kv, caller: KvCaller, lease: LeaseResult): LongRead {
   const read = kv.beginRead();
   function* steps(): Steps<ForwardedResponse> {
     const keys = yield* read.leaseKeys(lease.id);
     const result = Array.isArray(keys) ? { ...lease, keys } : withLazyArray({ ...lease }, 'keys', keys);
     return { kind: 'store', revision: read.revision, result };
   }
-  return { asker, read, steps: steps() };
+  return { caller, read, steps: steps() };
 }
 
 function toResponse(reply: KvReply): ForwardedResponse {

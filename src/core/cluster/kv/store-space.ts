@@ -5,7 +5,7 @@
 import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { featureNumber } from '../../../model/features.ts';
-import { type KvAnswer, sizeLimitReason } from '../../../model/kv.ts';
+import { type KvResponse, sizeLimitReason } from '../../../model/kv.ts';
 import { decodeKvItem, encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { BaseContext } from '../base-context.ts';
@@ -68,25 +68,28 @@ export class StoreSpace {
 
   /** Rejects a write that exceeds the quota, or returns a placeholder that must be proposed in order to reject it. */
   reject(open: OpenRequest): OpenRequest | undefined {
-    const answer = this.#refusal();
+    const response = this.#refusal();
     const { request } = open;
     if (request.kind === 'item' && request.after !== undefined) {
-      this.#pending.answer(open.asker, refused('BUSY', 'the store is full, unless the earlier writes free some space'));
+      this.#pending.respond(
+        open.caller,
+        refused('BUSY', 'the store is full, unless the earlier writes free some space'),
+      );
       return undefined;
     }
-    const item = answer.kind === 'reply' && request.kind === 'item' ? decodeKvItem(request.item) : undefined;
-    if (answer.kind !== 'reply' || item?.kind !== 'mutate' || item.session === undefined) {
-      this.#pending.answer(open.asker, answer);
+    const item = response.kind === 'reply' && request.kind === 'item' ? decodeKvItem(request.item) : undefined;
+    if (response.kind !== 'reply' || item?.kind !== 'mutate' || item.session === undefined) {
+      this.#pending.respond(open.caller, response);
       return undefined;
     }
     // In a session, the store's error code promises that no attempt takes effect. The replicas reject a put without a
     // key and remember that, unless an earlier attempt has succeeded, in which case they return its reply.
     const mutation = { kind: 'put', key: EMPTY_BYTES, value: EMPTY_BYTES, prevKv: false } as const;
     const placeholder = { kind: 'item', item: encodeKvItem({ ...item, mutation }) } as const;
-    return { ...open, request: placeholder, rejects: { original: open, answer } };
+    return { ...open, request: placeholder, rejects: { original: open, response } };
   }
 
-  #refusal(): KvAnswer {
+  #refusal(): KvResponse {
     const quota = this.#quotaBytes;
     const reached = `have reached the quota of ${quota} bytes: delete some keys`;
     if (this.chargedHistoryBytes !== undefined)
@@ -147,6 +150,6 @@ export class StoreSpace {
   #add(item: KvItem, now: MonotonicMs): void {
     this.#pending.open += 1;
     const request = { kind: 'item', item: encodeKvItem(item) } as const;
-    this.#propose({ asker: { kind: 'nobody' }, request, hops: 0, deadline: now });
+    this.#propose({ caller: { kind: 'nobody' }, request, hops: 0, deadline: now });
   }
 }

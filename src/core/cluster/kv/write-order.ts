@@ -15,13 +15,13 @@ export interface LogContents {
 
 export class WriteOrder {
   readonly #log: LogContents;
-  readonly #pending: Pick<PendingRequests, 'answer'>;
+  readonly #pending: Pick<PendingRequests, 'respond'>;
   readonly #namesByEntry: WeakMap<readonly OpenRequest[], ReadonlySet<string>> = new WeakMap();
   /** The writes that wait until an earlier one has been applied. */
   readonly #deferred: OpenRequest[] = [];
   readonly #deferredNames: Set<string> = new Set();
 
-  constructor(log: LogContents, pending: Pick<PendingRequests, 'answer'>) {
+  constructor(log: LogContents, pending: Pick<PendingRequests, 'respond'>) {
     this.#log = log;
     this.#pending = pending;
   }
@@ -43,7 +43,7 @@ export class WriteOrder {
       } else if (unapplied.every((write) => isProposed(write) || this.#deferredNames.has(nameOf(write)))) {
         this.#deferred.push(open);
         this.#deferredNames.add(nameOf(own));
-      } else this.#pending.answer(open.asker, refused('BUSY', 'a write that this one must follow has not arrived'));
+      } else this.#pending.respond(open.caller, refused('BUSY', 'a write that this one must follow has not arrived'));
     }
     return admitted;
   }

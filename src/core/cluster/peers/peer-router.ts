@@ -34,11 +34,11 @@ import { checkSenderPermission } from './sender-permissions.ts';
 /** A peer's response proves for this many heartbeat intervals that the link to it works. */
 const PROOF_HEARTBEATS = 3;
 /** Only members of the Raft group respond, so more entries than this are left over from former members. */
-const ANSWERING_MAX = 64;
+const RESPONDING_MAX = 64;
 
 interface PeerRouterContext extends Pick<BaseContext, 'hasChanged' | 'hasOnlyStoreTraffic' | 'timing'> {
   readonly clusterIdentity: Pick<ClusterIdentity, 'abandonedCluster'>;
-  readonly clusterJoin: Pick<ClusterJoin, 'bind' | 'onAnswer'>;
+  readonly clusterJoin: Pick<ClusterJoin, 'bind' | 'onResponse'>;
   readonly gracefulLeave: Pick<GracefulLeave, 'onEndDrain' | 'onLeaderReported' | 'onRetired' | 'onVoteKept'>;
   readonly livenessWatch: Pick<LivenessWatch, 'onHeardFrom'>;
   readonly ownMember: {
@@ -55,14 +55,14 @@ interface PeerRouterContext extends Pick<BaseContext, 'hasChanged' | 'hasOnlySto
     readonly shardingDriver: Pick<ShardingDriver, 'onLeaseFrame' | 'onRaftFrame' | 'onStateAck' | 'onStateMessage'>;
   };
   readonly peers: Pick<Peers, 'onHeardFrom' | 'peer' | 'raftEndpoint'>;
-  readonly shardHolds: Pick<ShardHolds, 'answerTo' | 'onAnswer'>;
+  readonly shardHolds: Pick<ShardHolds, 'respondTo' | 'onResponse'>;
   readonly startCheck: Pick<StartCheck, 'isWaiting'>;
 }
 
 export class PeerRouter {
   readonly #context: PeerRouterContext;
   readonly #codec: FrameCodec = new FrameCodec();
-  readonly #answeredAt: Map<MemberId, MonotonicMs> = new Map();
+  readonly #respondedAt: Map<MemberId, MonotonicMs> = new Map();
 
   constructor(context: PeerRouterContext) {
     this.#context = context;
@@ -84,9 +84,9 @@ export class PeerRouter {
   }
 
   /** Records that a peer has responded to a heartbeat or to a lease renewal. */
-  onAnswer(from: MemberId, now: MonotonicMs): void {
-    if (this.#answeredAt.size > ANSWERING_MAX) this.#answeredAt.clear();
-    this.#answeredAt.set(from, now);
+  onResponse(from: MemberId, now: MonotonicMs): void {
+    if (this.#respondedAt.size > RESPONDING_MAX) this.#respondedAt.clear();
+    this.#respondedAt.set(from, now);
   }
 
   /**
@@ -94,7 +94,7 @@ export class PeerRouter {
    * needs no echoes, which would wake up both nodes.
    */
   periodicMode(to: MemberId, now: MonotonicMs): 'routine' | undefined {
-    const ageMs = now - (this.#answeredAt.get(to) ?? Number.NEGATIVE_INFINITY);
+    const ageMs = now - (this.#respondedAt.get(to) ?? Number.NEGATIVE_INFINITY);
     return ageMs <= PROOF_HEARTBEATS * this.#context.timing.heartbeatMs ? 'routine' : undefined;
   }
 
@@ -142,7 +142,7 @@ export class PeerRouter {
     const isStoreTraffic = message.kind === 'raft' ? isEncodedStoreTraffic(message.bytes) : isKvMessage(message);
     if (!isStoreTraffic) this.#context.hasOnlyStoreTraffic = false;
     if (message.kind === 'request') this.#onRequest(frame, message, now, effects);
-    else if (message.kind === 'response') this.#onResponse(from, message.answer, now, effects);
+    else if (message.kind === 'response') this.#routeResponse(from, message.response, now, effects);
     else if (!isOurs || (isForRaft(message) && replica.raft === undefined)) this.#onForeign(frame, effects);
     else if (message.kind === 'lease') shardingDriver.onLeaseFrame(from, message, now, effects);
     else if (message.kind === 'load') loadReports.onMessage(from, message, now, effects);
@@ -168,14 +168,14 @@ export class PeerRouter {
     drop('peer', 'of another cluster', effects);
   }
 
-  #onResponse(from: MemberId, answer: PeerResponse, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (answer.kind === 'description' && answer.clusterId === this.#context.ownMember.replica.clusterId)
+  #routeResponse(from: MemberId, response: PeerResponse, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (response.kind === 'description' && response.clusterId === this.#context.ownMember.replica.clusterId)
       this.#context.gracefulLeave.onLeaderReported(from, now);
-    if (answer.kind === 'done') this.#context.gracefulLeave.onRetired(from, now, effects);
-    else if (answer.kind === 'voteKept') this.#context.gracefulLeave.onVoteKept(from);
-    else if (answer.kind === 'shardHold') this.#context.shardHolds.onAnswer(from, answer, now);
-    else if (answer.kind === 'tooOld') this.#context.ownMember.features.onTooOld(answer.since, now);
-    else this.#context.clusterJoin.onAnswer(from, answer, now);
+    if (response.kind === 'done') this.#context.gracefulLeave.onRetired(from, now, effects);
+    else if (response.kind === 'voteKept') this.#context.gracefulLeave.onVoteKept(from);
+    else if (response.kind === 'shardHold') this.#context.shardHolds.onResponse(from, response, now);
+    else if (response.kind === 'tooOld') this.#context.ownMember.features.onTooOld(response.since, now);
+    else this.#context.clusterJoin.onResponse(from, response, now);
   }
 
   #onRequest(
@@ -186,8 +186,8 @@ export class PeerRouter {
   ): void {
     const { ownMember, clusterIdentity } = this.#context;
     const { replica, autopilot, self } = ownMember;
-    const respond = (answer: PeerResponse, out: ClusterEffect[]): void =>
-      this.send(frame.from, { kind: 'response', id: request.id, answer }, out);
+    const respond = (response: PeerResponse, out: ClusterEffect[]): void =>
+      this.send(frame.from, { kind: 'response', id: request.id, response }, out);
     if (request.ask === 'describe') {
       // Do not respond without a leader. Another cluster must not yield to a leaderless one, which may never elect a
       // leader again.
@@ -206,7 +206,7 @@ export class PeerRouter {
     } else if (frame.clusterId !== replica.clusterId) {
       drop('peer', 'of another cluster', effects);
     } else if (request.ask === 'shardHold') {
-      const hold = this.#context.shardHolds.answerTo(frame.from, now);
+      const hold = this.#context.shardHolds.respondTo(frame.from, now);
       if (hold !== undefined) respond(hold, effects);
     } else if (request.ask === 'endDrain') {
       this.#context.gracefulLeave.onEndDrain();

@@ -159,7 +159,7 @@ export class Peers {
   }
 
   /** Returns true if the node is alive and not suspect. */
-  answers(node: NodeId): boolean {
+  isResponsive(node: NodeId): boolean {
     return this.peer(node)?.isAlive === true && !this.#serf.isSuspect(node);
   }
 
@@ -332,7 +332,7 @@ export class Peers {
   }
 
   /** Whether the mDNS search has finished, and every address that it found has either responded or failed. */
-  get isSearchAnswered(): boolean {
+  get hasSearchResponse(): boolean {
     return this.#isSearchOver && !this.hasPendingJoins;
   }
 
@@ -375,7 +375,7 @@ export class Peers {
   isAwaiting(since: MonotonicMs): boolean {
     for (const { endpoint, retryMs, isTrying, nextAt } of this.#found.values()) {
       if (retryMs !== RETRY_MIN_MS || this.#isMember(endpoint)) continue;
-      if (!isTrying || nextAt > since || this.#serf.awaitsAnswerOf(endpoint)) return true;
+      if (!isTrying || nextAt > since || this.#serf.awaitsResponseFrom(endpoint)) return true;
     }
     return false;
   }
@@ -420,7 +420,7 @@ export class Peers {
       const keys = addresses.map(formatEndpoint);
       const isJoined = addresses.some((at) => this.#isMember(at)) || keys.some((key) => this.#hasJoined(key));
       if (isJoined) return [];
-      const failure = keys.map((key) => this.#joinResults.get(key)).find((answer) => answer !== undefined);
+      const failure = keys.map((key) => this.#joinResults.get(key)).find((response) => response !== undefined);
       if (failure === undefined) return [`${name}: no response yet`];
       return [keys.includes(name) ? failure.text : `${name}: ${failure.text}`];
     });
@@ -433,7 +433,9 @@ export class Peers {
 
   /** Returns the addresses that refused to gossip with this node, each with the reason. */
   refusals(): string[] {
-    return [...this.#joinResults.values()].flatMap((answer) => (answer?.hasAnswered === true ? [answer.text] : []));
+    return [...this.#joinResults.values()].flatMap((response) =>
+      response?.hasAnswered === true ? [response.text] : [],
+    );
   }
 
   #hasJoined(key: string): boolean {

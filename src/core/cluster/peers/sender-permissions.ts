@@ -14,8 +14,8 @@ const SENDERS: Readonly<Record<PeerMessage['kind'], NodeKind>> = {
   followEntries: 'voter',
   snapshotChunk: 'voter',
   digestDiffers: 'voter',
-  kvAnswers: 'voter',
-  kvAnswerPart: 'voter',
+  kvResponses: 'voter',
+  kvResponsePart: 'voter',
   lease: 'non-voter',
   handOver: 'non-voter',
   handOverAck: 'non-voter',
@@ -26,7 +26,7 @@ const SENDERS: Readonly<Record<PeerMessage['kind'], NodeKind>> = {
   digest: 'non-voter',
   kvRequests: 'non-voter',
   // A node can pull only the responses to its own requests.
-  kvAnswerPull: 'non-member',
+  kvResponsePull: 'non-member',
   request: 'non-member',
   response: 'non-member',
 };

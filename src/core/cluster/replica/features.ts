@@ -168,8 +168,8 @@ export class Features {
     if (reads >= this.needed) return true;
     // Gossip may not know yet that the node has been upgraded or downgraded.
     if (this.isLockedOut(member)) this.#report(member, effects);
-    const answer = { kind: 'tooOld', since: this.#firstVersionWith(this.needed) } as const;
-    if (reads > 0) this.#context.router.send(member, { kind: 'response', id: 0, answer }, effects);
+    const response = { kind: 'tooOld', since: this.#firstVersionWith(this.needed) } as const;
+    if (reads > 0) this.#context.router.send(member, { kind: 'response', id: 0, response }, effects);
     return false;
   }
 

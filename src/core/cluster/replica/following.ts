@@ -13,7 +13,7 @@ const OVERDUE_RETRIES = 0.8;
 /** The same while entries are on their way, because they delay responses, and the next voter would send them again. */
 const RECEIVING_OVERDUE_RETRIES = 2.8;
 /** The number of retry intervals allowed for the leader's first response to arrive through a newly chosen voter. */
-const FIRST_ANSWER_RETRIES = 5;
+const FIRST_RESPONSE_RETRIES = 5;
 /**
  * A voter drops a follower that it has not heard from for this long, or for three intervals if that is longer. If the
  * follower is alive, it will poll again.
@@ -229,7 +229,7 @@ export interface FollowChoice {
    * The last time that the leader responded to this node's lease renewal. It is used to replace a voter that is cut off
    * from the leader (O-16).
    */
-  readonly answeredAt: MonotonicMs;
+  readonly respondedAt: MonotonicMs;
 }
 
 /** The follower's side, which tracks the followed voter and decides when to switch to another one. */
@@ -264,7 +264,7 @@ export class FollowClient {
   }
 
   /** Whether the followed voter has responded since the last poll. */
-  get isAnswered(): boolean {
+  get hasResponded(): boolean {
     return this.#heardAt > this.#polledAt;
   }
 
@@ -326,21 +326,21 @@ export class FollowClient {
    * A newly chosen voter gets extra time, because it may have to send a snapshot before the leader can respond through
    * it.
    */
-  #isSilent(answeredAt: MonotonicMs, now: MonotonicMs, isReceiving: boolean): boolean {
+  #isSilent(respondedAt: MonotonicMs, now: MonotonicMs, isReceiving: boolean): boolean {
     const { intervalMs, retryMs } = this.pace;
     const silentMs = intervalMs + (isReceiving ? RECEIVING_OVERDUE_RETRIES : OVERDUE_RETRIES) * retryMs;
     const retries = (now - this.#chosenAt - this.#extraMs) / retryMs;
     const isQuiet = now - this.#heardAt > silentMs;
-    const isUnanswered = now - answeredAt > silentMs;
+    const awaitsResponse = now - respondedAt > silentMs;
     // Responses that still arrive through the previous voter show that the cluster is slow. Switching would add load.
-    const isBridged = !isUnanswered && this.#heardAt < this.#chosenAt;
+    const isBridged = !awaitsResponse && this.#heardAt < this.#chosenAt;
     if (isQuiet && !isBridged) return retries > 1 + OVERDUE_RETRIES;
-    return (isQuiet || isUnanswered) && retries > FIRST_ANSWER_RETRIES;
+    return (isQuiet || awaitsResponse) && retries > FIRST_RESPONSE_RETRIES;
   }
 
   /** Returns the voter to poll, if a poll is due. Switches voters if the followed one is silent, cut off or gone. */
   poll(
-    { known, possible, answeredAt }: FollowChoice,
+    { known, possible, respondedAt }: FollowChoice,
     now: MonotonicMs,
     toleratesSilence = false,
     isReceiving = false,
@@ -351,7 +351,7 @@ export class FollowClient {
     this.#nextPollAt = now + (this.#isSeeking() ? seekMs : this.pace.retryMs);
     this.#polledAt = now;
     const hasVoter = this.#followed !== undefined && !this.#isSeeking() && possible.includes(this.#followed);
-    const hasLostContact = !toleratesSilence && (this.#isCutOff || this.#isSilent(answeredAt, now, isReceiving));
+    const hasLostContact = !toleratesSilence && (this.#isCutOff || this.#isSilent(respondedAt, now, isReceiving));
     if (!hasVoter || hasLostContact) {
       this.#misses = this.#heardAt > this.#chosenAt ? 0 : this.#misses + 1;
       if (this.#wasHasty) this.#extraMs = Math.min(EXTRA_MS_MAX, 2 * this.#extraMs + this.pace.retryMs);

@@ -381,7 +381,7 @@ export class Replica {
     this.links.onChange(peer, change, now);
     if (change === 'advanced') this.step({ kind: 'peerReceiving', peer }, now, effects);
     else if (change === 'ended' && this.#followers.onDrained(peer, this.state.appliedIndex, now))
-      this.answerPoll(peer, undefined, now, effects);
+      this.respondToPoll(peer, undefined, now, effects);
   }
 
   /** Called when a node that follows this one has received its snapshot. */
@@ -396,7 +396,7 @@ export class Replica {
 
   /** Polls a voter for new entries, if a poll is due. */
   follow(choice: FollowChoice, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { followed, isAnswered } = this.#client;
+    const { followed, hasResponded } = this.#client;
     const { ownMember, router } = this.#context;
     // A new learner would ignore the responses, which would only compete with the leader's transfer.
     if (this.#hasLiveLeaderAt(now)) return this.#client.skipPoll(this.#consensus?.leader, now);
@@ -412,21 +412,21 @@ export class Replica {
       appliedIndex: this.state.appliedIndex,
       reads: ownMember.features.readsFor(voter),
     } as const;
-    router.send(voter, poll, effects, isAnswered && voter === followed ? 'routine' : undefined);
+    router.send(voter, poll, effects, hasResponded && voter === followed ? 'routine' : undefined);
   }
 
   /** Sends a lease message to the followed voter, if there is one. A poll follows in the same turn. */
   sendThroughVoter(bytes: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { followed, isAnswered } = this.#client;
+    const { followed, hasResponded } = this.#client;
     // With a lease, a joining node would be assigned shards long before it learns about them.
     if (followed === undefined || this.catchUp.isReplayingLog) return;
-    const when = isAnswered ? 'routine' : undefined;
+    const when = hasResponded ? 'routine' : undefined;
     this.#context.router.send(followed, { kind: 'lease', bytes, relayFor: undefined }, effects, when);
     this.#client.onRenewal(now);
   }
 
   /** Responds to a follower's poll. Without a leader, not responding makes the follower switch to another voter. */
-  answerPoll(to: MemberId, when: 'routine' | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
+  respondToPoll(to: MemberId, when: 'routine' | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.raftLeader !== undefined) this.#sendEntries(to, when, now, effects);
   }
 
@@ -451,7 +451,7 @@ export class Replica {
         this.#onFollowEntries(from, message, now, effects);
         return;
       case 'snapshotChunk':
-        if (message.forRaft || this.#isFollowAnswer(from, now)) this.snapshots.onChunk(from, message, now, effects);
+        if (message.forRaft || this.#isFollowResponse(from, now)) this.snapshots.onChunk(from, message, now, effects);
         return;
       case 'snapshotAck':
         this.snapshots.onAck(from, message, now, effects);
@@ -516,7 +516,7 @@ export class Replica {
       return;
     }
     this.messagesReceived += 1;
-    if (message.kind === 'heartbeatResp') this.#context.router.onAnswer(from, now);
+    if (message.kind === 'heartbeatResp') this.#context.router.onResponse(from, now);
     this.step({ kind: 'message', from, message }, now, effects);
     // Check the sender after the step, so that the first message from a new leader also updates the time.
     if (from !== this.#consensus.leader) return;
@@ -677,7 +677,7 @@ export class Replica {
    * Returns true if a response from the followed voter should be accepted. A member that has a leader updates its state
    * only from its own log, so that a late response cannot change state that the leader has already used for planning.
    */
-  #isFollowAnswer(from: MemberId, now: MonotonicMs): boolean {
+  #isFollowResponse(from: MemberId, now: MonotonicMs): boolean {
     return !this.state.isLoading && !this.#hasLiveLeaderAt(now) && this.#client.onHeard(from, now);
   }
 
@@ -687,7 +687,7 @@ export class Replica {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    if (!this.#isFollowAnswer(from, now)) return;
+    if (!this.#isFollowResponse(from, now)) return;
     if (message.leader !== this.#followedLeader.leader || message.term !== this.#followedLeader.term)
       this.#context.hasChanged = true;
     this.#followedLeader = { leader: message.leader, term: message.term };

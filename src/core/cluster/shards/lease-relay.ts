@@ -25,7 +25,7 @@ type Exchange = 'renewed' | 'answered' | { readonly poller: MemberId };
 
 export interface LeaseRelayContext extends Pick<BaseContext, 'router'> {
   readonly ownMember: {
-    readonly replica: Pick<Replica, 'answerPoll' | 'pace' | 'raft'>;
+    readonly replica: Pick<Replica, 'respondToPoll' | 'pace' | 'raft'>;
     readonly self: MemberId;
   };
 }
@@ -48,7 +48,7 @@ export class LeaseRelay {
   onRequest(lease: LeaseRenew | LeaseRelease): void {
     const { raft } = this.#context.ownMember.replica;
     const isRoutine =
-      lease.kind === 'renew' && lease.answeredSeq === lease.seq - 1 && lease.answeredTerm === raft?.term;
+      lease.kind === 'renew' && lease.respondedSeq === lease.seq - 1 && lease.respondedTerm === raft?.term;
     if (this.#exchanges.size >= EXCHANGES_MAX) this.#exchanges.clear();
     if (isRoutine) this.#exchanges.set(lease.node, 'renewed');
     else this.#exchanges.delete(lease.node);
@@ -89,7 +89,7 @@ export class LeaseRelay {
     router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects, when);
     if (exchange === 'renewed') this.#exchanges.set(node, 'answered');
     else this.#exchanges.delete(node);
-    if (typeof exchange === 'object') ownMember.replica.answerPoll(exchange.poller, 'routine', now, effects);
+    if (typeof exchange === 'object') ownMember.replica.respondToPoll(exchange.poller, 'routine', now, effects);
   }
 
   /**

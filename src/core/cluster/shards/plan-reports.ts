@@ -30,11 +30,11 @@ export class PlanReports {
     const first = this.#queue[0];
     if (first === undefined || now < this.#resumeAt) return;
     this.#resumeAt = now + SLICE_PAUSE_MS;
-    const answer = runContained(first.steps, effects);
-    if (answer === undefined) return;
+    const response = runContained(first.steps, effects);
+    if (response === undefined) return;
     this.#queue.shift();
     const outcome =
-      'problem' in answer ? refusal('REFUSED', answer.problem) : { kind: 'shardPlan' as const, report: answer };
+      'problem' in response ? refusal('REFUSED', response.problem) : { kind: 'shardPlan' as const, report: response };
     reply(first.requestId, outcome, effects);
   }
 }

@@ -66,14 +66,14 @@ export class ShardHolds {
    * Returns the response for a node that is waiting for shards, or undefined if this leader is not withholding shards
    * from it.
    */
-  answerTo(member: MemberId, now: MonotonicMs): PeerResponse | undefined {
+  respondTo(member: MemberId, now: MonotonicMs): PeerResponse | undefined {
     const hold = this.#held.get(nodeIdOf(member));
     if (hold === undefined || hold.until <= now) return undefined;
     return { kind: 'shardHold', deaths: hold.deaths, leftMs: Math.ceil(hold.until - now) };
   }
 
-  onAnswer(from: MemberId, answer: Extract<PeerResponse, { kind: 'shardHold' }>, now: MonotonicMs): void {
+  onResponse(from: MemberId, response: Extract<PeerResponse, { kind: 'shardHold' }>, now: MonotonicMs): void {
     if (nodeIdOf(from) !== this.#context.nodeState.leader) return;
-    this.#own = { deaths: answer.deaths, until: now + answer.leftMs };
+    this.#own = { deaths: response.deaths, until: now + response.leftMs };
   }
 }

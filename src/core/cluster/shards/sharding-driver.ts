@@ -410,7 +410,7 @@ export class ShardingDriver {
     const { config, peers, ownMember, livenessWatch, router } = this.#context;
     const holder = peers.peer(lease.node)?.member;
     if (lease.kind === 'grant' || lease.kind === 'refusal') {
-      router.onAnswer(from, now);
+      router.onResponse(from, now);
       if (lease.node === config.nodeId) this.step({ kind: 'received', message: lease }, now, effects);
       else if (holder !== undefined) this.relay.toHolder(holder, message.bytes, now, effects);
       return;

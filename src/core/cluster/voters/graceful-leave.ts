@@ -226,7 +226,7 @@ export class GracefulLeave {
   }
 
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#answerDrains(effects);
+    this.#respondToDrains(effects);
     const { shardingDriver, replica, self } = this.#context.ownMember;
     this.#leaderSince = replica.isLeader ? (this.#leaderSince ?? now) : undefined;
     if (this.#steps === undefined) return;
@@ -287,11 +287,11 @@ export class GracefulLeave {
     const outcome = this.#isNotReplaced
       ? refusal('OUTCOME_UNKNOWN', NOT_REPLACED)
       : ({ kind: 'done', count: 1 } as const);
-    this.#answerStopServing(effects);
+    this.#responseStopServing(effects);
     reply(this.#leaveRequest, outcome, effects);
   }
 
-  #answerStopServing(effects: ClusterEffect[]): void {
+  #responseStopServing(effects: ClusterEffect[]): void {
     if (this.#servingRequest !== undefined) reply(this.#servingRequest, { kind: 'done', count: 1 }, effects);
     this.#servingRequest = undefined;
   }
@@ -320,7 +320,7 @@ export class GracefulLeave {
       this.#isDraining = true;
       shardingDriver.step({ kind: 'drain', isStopping: true }, now, effects);
     } else if (step === 'stopServing') shardingDriver.step({ kind: 'stopping' }, now, effects);
-    else if (step === 'pause') this.#answerStopServing(effects);
+    else if (step === 'pause') this.#responseStopServing(effects);
     else if (step === 'askToRetire') {
       const leader = replica.raft?.leader;
       // Only nodes that have a leader respond to `describe`.
@@ -471,7 +471,7 @@ export class GracefulLeave {
       .some((peer) => peer.member !== self && peer.kind !== 'non-member' && peer.clusterId === replica.clusterId);
   }
 
-  #answerDrains(effects: ClusterEffect[]): void {
+  #respondToDrains(effects: ClusterEffect[]): void {
     const { config, ownMember } = this.#context;
     if (this.#drains.size === 0 || (config.kind !== 'non-member' && !ownMember.shardingDriver.isDrained)) return;
     for (const requestId of this.#drains) reply(requestId, { kind: 'done', count: 1 }, effects);

@@ -158,17 +158,17 @@ export class Grants {
   onReady(now: number, effects: ShardingEffect[]): void {
     this.#isReady = true;
     this.#hasChanged = true;
-    this.#answerDeferred(now, effects);
+    this.#respondToDeferred(now, effects);
   }
 
   onLeaderLease(until: number, now: number, effects: ShardingEffect[]): void {
     this.#leaseUntil = until;
-    this.#answerDeferred(now, effects);
+    this.#respondToDeferred(now, effects);
   }
 
   onSuspended(active: boolean, now: number, effects: ShardingEffect[]): void {
     this.#isSuspended = active;
-    this.#answerDeferred(now, effects);
+    this.#respondToDeferred(now, effects);
   }
 
   /** Sets whether this leader itself may get shards. */
@@ -246,7 +246,7 @@ export class Grants {
     }
     if (heard.isNew || wasSilent || hasNews) this.#hasChanged = true;
     this.#expireHeld(holder);
-    this.#answer(holder, renew, now, effects);
+    this.#respond(holder, renew, now, effects);
   }
 
   onRelease(release: LeaseRelease, now: number): void {
@@ -424,7 +424,7 @@ export class Grants {
     );
   }
 
-  #answer(holder: Holder, renew: LeaseRenew, now: number, effects: ShardingEffect[]): void {
+  #respond(holder: Holder, renew: LeaseRenew, now: number, effects: ShardingEffect[]): void {
     const holdsLease = now < this.#leaseUntil;
     const leader = { isReady: this.#isReady, isSuspended: this.#isSuspended, holdsLease };
     if (!this.#rules.mayGrant(leader)) {
@@ -457,12 +457,12 @@ export class Grants {
     effects.push({ kind: 'sendToHolder', node, message });
   }
 
-  #answerDeferred(now: number, effects: ShardingEffect[]): void {
+  #respondToDeferred(now: number, effects: ShardingEffect[]): void {
     if (!this.#isReady || this.#isSuspended || now >= this.#leaseUntil) return;
     if (!this.#hasDeferred) return;
     this.#hasDeferred = false;
     for (const holder of this.#holders.accepted()) {
-      if (holder.kept !== undefined) this.#answer(holder, holder.kept, now, effects);
+      if (holder.kept !== undefined) this.#respond(holder, holder.kept, now, effects);
     }
   }
 
@@ -484,7 +484,7 @@ export class Grants {
       this.#hasDeferred = true;
       this.#hasChanged = true;
       const { kept } = claimant;
-      if (kept !== undefined && !this.#isSilent(claimant, now)) this.#answer(claimant, kept, now, effects);
+      if (kept !== undefined && !this.#isSilent(claimant, now)) this.#respond(claimant, kept, now, effects);
     }
   }
 

@@ -63,8 +63,8 @@ export class HolderLease {
   #intervalMs: number | undefined;
   /** The time at which this node last responded to a frame from the leader. */
   #leaderHeardAt = NEVER;
-  #answered: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
-  #answeredAt = NEVER;
+  #responded: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
+  #respondedAt = NEVER;
 
   constructor(config: ShardingConfig, self: LockHolder, random: Random, rules: OwnershipRules) {
     this.#config = config;
@@ -87,12 +87,12 @@ export class HolderLease {
   }
 
   /** The time of the last response, or -Infinity if there has been none. */
-  get answeredAt(): number {
-    return this.#answeredAt;
+  get respondedAt(): number {
+    return this.#respondedAt;
   }
 
-  get answeredSeq(): number {
-    return this.#answered.seq;
+  get respondedSeq(): number {
+    return this.#responded.seq;
   }
 
   get lastSeq(): number {
@@ -150,22 +150,22 @@ export class HolderLease {
     this.#renewAt = now + share * (this.#intervalMs ?? this.#config.renewIntervalMs);
     // The previous process's exit is reported to each leader until that leader responds (O-13).
     const { exitedBoot } = this.#self;
-    const reportsExit = exitedBoot !== undefined && this.#answered.term < this.#term;
+    const reportsExit = exitedBoot !== undefined && this.#responded.term < this.#term;
     return {
       kind: 'renew',
       node: this.#self.node,
       boot: this.#self.boot,
       seq: this.#seq,
       ...report,
-      answeredTerm: this.#answered.term,
-      ...(reportsExit ? { answeredSeq: 0, exitedBoot } : { answeredSeq: this.#answered.seq }),
+      respondedTerm: this.#responded.term,
+      ...(reportsExit ? { respondedSeq: 0, exitedBoot } : { respondedSeq: this.#responded.seq }),
     };
   }
 
   /** Handles a grant (O-2). It has no effect unless it responds to an outstanding request from this process. */
   onGrant(grant: LeaseGrant, now: number, effects: ShardingEffect[]): void {
     if (grant.boot !== this.#self.boot || this.#isStopped) return;
-    this.#onAnswer(grant, now);
+    this.#onResponse(grant, now);
     const sentAt = this.#open.get(grant.seq);
     if (sentAt === undefined) return;
     const bounds = { term: grant.term, sentAt, receivedAt: now, leaderNow: grant.leaderNow };
@@ -188,7 +188,7 @@ export class HolderLease {
   }
 
   onRefusal(refusal: LeaseRefusal, now: number): void {
-    if (refusal.boot === this.#self.boot && !this.#isStopped) this.#onAnswer(refusal, now);
+    if (refusal.boot === this.#self.boot && !this.#isStopped) this.#onResponse(refusal, now);
   }
 
   /**
@@ -236,7 +236,7 @@ export class HolderLease {
   /** Discards what was granted to the previous boot ID, and reports its exit with the next renewal (O-34). */
   onNewBoot(now: number): void {
     this.#open.clear();
-    this.#answered = { term: 0 as Term, seq: 0 };
+    this.#responded = { term: 0 as Term, seq: 0 };
     this.discardGrant(now);
   }
 
@@ -262,12 +262,12 @@ export class HolderLease {
    * Records the latest response. The first response in a term is followed immediately by a renewal, so that a
    * process that was refused a lease does not wait a whole interval.
    */
-  #onAnswer(answer: LeaseGrant | LeaseRefusal, now: number): void {
-    if (answer.seq > this.#seq || answer.term < this.#answered.term) return;
-    const isFirst = answer.term > this.#answered.term;
-    if (!isFirst && answer.seq <= this.#answered.seq) return;
-    this.#answered = { term: answer.term, seq: answer.seq };
-    this.#answeredAt = now;
+  #onResponse(response: LeaseGrant | LeaseRefusal, now: number): void {
+    if (response.seq > this.#seq || response.term < this.#responded.term) return;
+    const isFirst = response.term > this.#responded.term;
+    if (!isFirst && response.seq <= this.#responded.seq) return;
+    this.#responded = { term: response.term, seq: response.seq };
+    this.#respondedAt = now;
     if (isFirst) this.renewNow(now);
   }
 }

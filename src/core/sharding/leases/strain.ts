@@ -112,7 +112,7 @@ export class Strain {
   }
 
   /** Called when a leader has responded to this node, and so has received its report. */
-  onAnswered(): void {
+  onResponded(): void {
     this.#deposed = undefined;
   }
 
@@ -158,10 +158,10 @@ export class Strain {
       const isOwnStall = voters.has(renew.node) && this.#lateRoundAt < holder.heardAt && !this.#isRoundLate(now);
       if (isOwnStall && silenceMs > VOTER_STALL_FRACTION * this.#config.leaseMs) this.#voterStalledAt = now;
       this.onSilence(renew.node, silenceMs, now);
-    } else if (renew.answeredTerm === election.term) {
+    } else if (renew.respondedTerm === election.term) {
       // This leader has responded to the process before, and has forgotten it because its lease expired.
       this.#onIncident(renew.node, now);
-    } else if (voters.has(renew.node) && (renew.answeredTerm > 0 || renew.incidents !== undefined)) {
+    } else if (voters.has(renew.node) && (renew.respondedTerm > 0 || renew.incidents !== undefined)) {
       election.survivors.add(renew.node);
       // A node that has not applied the last change reports incidents that have already led to that change.
       if (renew.appliedIndex > this.#changedAfter && (renew.incidents ?? 0) > election.incidents) {

@@ -122,7 +122,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   );
 }
 
-interface PlanAnswer {
+interface PlanResponse {
   readonly moved: number;
   readonly nodes: readonly { readonly nodeId: string; readonly before: number; readonly after: number }[];
   readonly notes: readonly string[];
@@ -133,26 +133,26 @@ const PLAN_MS = 4_000;
 /** The maximum number of rows in the table of changes. */
 const NODES_MAX = 12;
 
-function Plan({ question }: { readonly question: object }): JSX.Element {
+function Plan({ question: request }: { readonly question: object }): JSX.Element {
   const { picture } = usePageState();
-  const { answer, problem } = usePolled<PlanAnswer>(() => callNode('funk.v1.Node/PlanShards', question), {
-    inputs: [JSON.stringify(question)],
+  const { answer: response, problem } = usePolled<PlanResponse>(() => callNode('funk.v1.Node/PlanShards', request), {
+    inputs: [JSON.stringify(request)],
     everyMs: PLAN_MS,
   });
   if (problem !== undefined) return <p class="quiet">The preview is unavailable: {problem}</p>;
-  if (answer === undefined) return <p class="quiet">Loading the preview…</p>;
-  const changed = answer.nodes.filter(({ before, after }) => before !== after);
+  if (response === undefined) return <p class="quiet">Loading the preview…</p>;
+  const changed = response.nodes.filter(({ before, after }) => before !== after);
   if (changed.length === 0) return <p>No shards will move.</p>;
   return (
     <div class="plan">
       {picture !== undefined && picture.node.pauses.length > 0 && (
         <p>Moves are paused, so voluntary moves will wait until the pause ends.</p>
       )}
-      {answer.moved === 0 ? (
+      {response.moved === 0 ? (
         <p>No shards will move, but the shard counts will change:</p>
       ) : (
         <p>
-          <b>{countText(answer.moved)}</b> {answer.moved === 1 ? 'shard' : 'shards'} will move:
+          <b>{countText(response.moved)}</b> {response.moved === 1 ? 'shard' : 'shards'} will move:
         </p>
       )}
       <table>
@@ -174,7 +174,7 @@ function Plan({ question }: { readonly question: object }): JSX.Element {
         </tbody>
       </table>
       {changed.length > NODES_MAX && <p class="quiet">and {changed.length - NODES_MAX} more nodes</p>}
-      {answer.notes.map((note) => (
+      {response.notes.map((note) => (
         <p key={note}>{note}</p>
       ))}
     </div>

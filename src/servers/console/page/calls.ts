@@ -15,14 +15,14 @@ export interface PageCaller {
  * failure, it rejects with a human-readable error.
  */
 export async function callNode<Response>(method: string, request: object, node?: string): Promise<Response> {
-  const answer = await fetch('console/ask', {
+  const response = await fetch('console/ask', {
     method: 'POST',
     headers: { 'Content-Type': 'application/json' },
     body: JSON.stringify({ method, request, node }),
   }).catch(() => undefined);
-  if (answer === undefined)
+  if (response === undefined)
     throw new Error('the node did not respond, so the request may or may not have taken effect');
-  const text = await answer.text();
+  const text = await response.text();
   // Errors from the HTTP server itself are plain text.
   if (!text.startsWith('{')) throw new Error(text.trim());
   const parsed = JSON.parse(text) as { readonly response?: Response; readonly problem?: string };
@@ -32,9 +32,9 @@ export async function callNode<Response>(method: string, request: object, node?:
 
 /** Fetches JSON from the node. On failure, it rejects with a human-readable error. */
 export async function fetchFromNode<Response extends object>(path: string, signal?: AbortSignal): Promise<Response> {
-  const answer = await fetch(path, { cache: 'no-store', signal: signal ?? null }).catch(() => undefined);
-  if (answer === undefined) throw new Error('the node is not responding');
-  const text = await answer.text();
+  const response = await fetch(path, { cache: 'no-store', signal: signal ?? null }).catch(() => undefined);
+  if (response === undefined) throw new Error('the node is not responding');
+  const text = await response.text();
   if (!text.startsWith('{')) throw new Error(text.trim());
   const parsed = JSON.parse(text) as Response & { readonly problem?: string };
   if (parsed.problem !== undefined) throw new Error(parsed.problem);
@@ -42,8 +42,8 @@ export async function fetchFromNode<Response extends object>(path: string, signa
 }
 
 export async function readJson<Response>(path: string): Promise<Response | undefined> {
-  const answer = await fetch(path, { cache: 'no-store' }).catch(() => undefined);
-  return answer?.ok === true ? ((await answer.json()) as Response) : undefined;
+  const response = await fetch(path, { cache: 'no-store' }).catch(() => undefined);
+  return response?.ok === true ? ((await response.json()) as Response) : undefined;
 }
 
 /** Decodes base64 to text. Returns undefined for binary data. */

@@ -35,12 +35,12 @@ async function readOnce(follower: Follower): Promise<Disconnect> {
   let hadNews = false;
   let watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
   try {
-    const answer = await fetch('console/stream', { signal: aborter.signal, cache: 'no-store' });
-    if (!answer.ok || answer.body === null) {
-      const needsLogin = answer.status === 401 || answer.status === 403;
-      return { text: (await answer.text()).trim(), isRefused: answer.status < 500, needsLogin, hadNews };
+    const response = await fetch('console/stream', { signal: aborter.signal, cache: 'no-store' });
+    if (!response.ok || response.body === null) {
+      const needsLogin = response.status === 401 || response.status === 403;
+      return { text: (await response.text()).trim(), isRefused: response.status < 500, needsLogin, hadNews };
     }
-    const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let unread = '';
     for (;;) {
       const { value, done } = await reader.read();

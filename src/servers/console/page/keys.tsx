@@ -1,7 +1,7 @@
 /** Lists the store's keys by prefix. Values are loaded on demand. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { groupByFolder, type KeyPair, type KeysMessage } from '../view/keys.ts';
+import { groupByDirectory, type KeyPair, type KeysMessage } from '../view/keys.ts';
 import { countText } from '../view/times.ts';
 import { usePolled } from './use-polled.ts';
 import { callNode, decodeBase64Text, fetchFromNode } from './calls.ts';
@@ -22,7 +22,7 @@ export function KeysView(): JSX.Element {
     everyMs: POLL_INTERVAL_MS,
   });
   useChanges(prefix, answer?.revision, again);
-  const { folders, keys } = groupByFolder(answer?.pairs ?? [], prefix);
+  const { folders, keys } = groupByDirectory(answer?.pairs ?? [], prefix);
   return (
     <section class="panel keys" aria-labelledby="keys">
       <div class="head">
@@ -138,7 +138,7 @@ function keysUnder(prefix: string, limit: number): Promise<KeysMessage> {
   return fetchFromNode(`console/keys?under=${encodeURIComponent(prefix)}&limit=${limit}`);
 }
 
-interface RangeAnswer {
+interface RangeResponse {
   readonly kvs: readonly { readonly value: string }[];
 }
 
@@ -148,7 +148,7 @@ interface RangeAnswer {
  */
 async function fetchValue(key: string): Promise<string | undefined> {
   const bytes = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
-  const { kvs } = await callNode<RangeAnswer>('funk.v1.Kv/Range', { key: bytes, limit: 1, stale: true });
+  const { kvs } = await callNode<RangeResponse>('funk.v1.Kv/Range', { key: bytes, limit: 1, stale: true });
   const value = kvs[0]?.value;
   return value === undefined ? undefined : (decodeBase64Text(value) ?? `${value} (base64)`);
 }

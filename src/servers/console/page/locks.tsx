@@ -34,39 +34,39 @@ async function fetchLocks(): Promise<LocksSnapshot> {
 
 export function LocksView(): JSX.Element {
   const { performed } = usePageState();
-  const { answer, problem } = usePolled(fetchLocks, { inputs: [performed], everyMs: POLL_INTERVAL_MS });
-  const age = useElapsedSince(answer?.at ?? 0);
+  const { answer: response, problem } = usePolled(fetchLocks, { inputs: [performed], everyMs: POLL_INTERVAL_MS });
+  const age = useElapsedSince(response?.at ?? 0);
   const mayRelease = useHasPermission('operate');
   return (
     <>
       <section class="panel" aria-labelledby="locks">
         <div class="head">
           <h1 id="locks">Locks, elections and jobs</h1>
-          {answer !== undefined && answer.firstKeys > 0 && (
+          {response !== undefined && response.firstKeys > 0 && (
             <p class="quiet">The store is too large to search completely, so some entries may be missing.</p>
           )}
         </div>
         <CurrentOnlyNotice what="Locks" />
         {problem !== undefined && <p role="alert">{problem}</p>}
-        {answer === undefined && problem === undefined && <p class="quiet">Loading…</p>}
-        {answer?.rooms.length === 0 && <p class="quiet">There are no active locks, elections or jobs.</p>}
-        {answer !== undefined && answer.rooms.length > 0 && (
+        {response === undefined && problem === undefined && <p class="quiet">Loading…</p>}
+        {response?.rooms.length === 0 && <p class="quiet">There are no active locks, elections or jobs.</p>}
+        {response !== undefined && response.rooms.length > 0 && (
           <GroupedTable
             heads={['Name', 'Holder', 'Fencing token', 'Lease remaining', 'Waiters', ...(mayRelease ? ['Action'] : [])]}
           >
-            {answer.rooms.map((room) => (
+            {response.rooms.map((room) => (
               <ResourceRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
             ))}
           </GroupedTable>
         )}
-        {answer !== undefined && answer.rooms.length > 0 && (
+        {response !== undefined && response.rooms.length > 0 && (
           <p class="quiet why">
             A holder loses its lock when its lease expires. A running process renews its lease after a third of the
             lease time.
           </p>
         )}
       </section>
-      {answer !== undefined && <JobTables queues={answer.queues} schedules={answer.schedules} />}
+      {response !== undefined && <JobTables queues={response.queues} schedules={response.schedules} />}
     </>
   );
 }

@@ -32,7 +32,7 @@ interface Status {
 }
 
 export function SelfReport({ name }: { readonly name: string }): JSX.Element {
-  const { answer, problem } = usePolled(
+  const { answer: response, problem } = usePolled(
     () => callNode<{ status: Status }>('funk.v1.Node/GetStatus', {}, name).then(({ status }) => status),
     { inputs: [name], everyMs: POLL_INTERVAL_MS },
   );
@@ -41,12 +41,12 @@ export function SelfReport({ name }: { readonly name: string }): JSX.Element {
       <h2>Reported by this member</h2>
       {problem !== undefined ? (
         <p class="failed">Failed to load its status: {problem}</p>
-      ) : answer === undefined ? (
+      ) : response === undefined ? (
         <p class="quiet">Loading…</p>
       ) : (
         <table class="pairs">
           <tbody>
-            {statusRows(answer).map(([title, text]) => (
+            {statusRows(response).map(([title, text]) => (
               <tr key={title}>
                 <th scope="row">{title}</th>
                 <td>{text}</td>
@@ -60,7 +60,7 @@ export function SelfReport({ name }: { readonly name: string }): JSX.Element {
 }
 
 function statusRows(status: Status): readonly (readonly [title: string, text: string])[] {
-  const { room, ailment, certificateEndsInMs: certificateMs } = status;
+  const { room, ailment: problem, certificateEndsInMs: certificateMs } = status;
   return [
     ['State', `${status.state} for ${formatShortDuration(status.stateForMs)}`],
     ['Role', `${status.role}, term ${status.term}`],
@@ -70,9 +70,9 @@ function statusRows(status: Status): readonly (readonly [title: string, text: st
     ['Applied log index', countText(status.appliedIndex)],
     ['Event loop delay (p99)', `${status.loopDelayMs.toFixed(1)} ms`],
     ['Disk space', room === 'enough' || room === '' ? 'sufficient' : room],
-    ...(ailment === ''
+    ...(problem === ''
       ? []
-      : [['Problem', ailment === 'disk' ? 'disk writes are stalling' : 'the machine is overloaded'] as const]),
+      : [['Problem', problem === 'disk' ? 'disk writes are stalling' : 'the machine is overloaded'] as const]),
     ...(certificateMs === 0 ? [] : [['Certificate expiry', formatExpiry(certificateMs)] as const]),
     ['Version', status.version || 'older than 0.2.0'],
   ];

@@ -134,7 +134,7 @@ interface VitalsProps {
 
 /** Renders the vitals, and highlights any that the member has flagged as a problem. */
 function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
-  const { room, ailment } = factsFromTags((tag) => (row.status === 'alive' ? row.tags[tag] : undefined));
+  const { room, ailment: problem } = factsFromTags((tag) => (row.status === 'alive' ? row.tags[tag] : undefined));
   const unknown = vitals === undefined ? '…' : DASH;
   return (
     <>
@@ -144,7 +144,7 @@ function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
       >
         {vitals ? leaseText(vitals) : unknown}
       </div>
-      <div class={ailment === 'loop' ? 'delay failed' : 'delay'} role="cell">
+      <div class={problem === 'loop' ? 'delay failed' : 'delay'} role="cell">
         {vitals ? msText(vitals.loopDelayMs) : unknown}
       </div>
       <div class={room === '' ? 'room' : 'room failed'} role="cell">

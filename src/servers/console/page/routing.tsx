@@ -61,7 +61,7 @@ export function RoutingView(): JSX.Element | null {
 
 function Flows({ from }: { readonly from: string }): JSX.Element {
   const samples = useRef<readonly RoutingSample[]>([]);
-  const { answer, problem } = usePolled(
+  const { answer: response, problem } = usePolled(
     async () => {
       const stats = await fetchFromNode<RoutingStats>(`console/routing?name=${encodeURIComponent(from)}`);
       const sample = { at: performance.now(), stats };
@@ -71,8 +71,8 @@ function Flows({ from }: { readonly from: string }): JSX.Element {
     { inputs: [], everyMs: POLL_INTERVAL_MS },
   );
   if (problem !== undefined) return <p class="failed">Failed to load the request statistics: {problem}.</p>;
-  if (answer === undefined) return <p class="quiet">Loading…</p>;
-  const { stats, flows } = answer;
+  if (response === undefined) return <p class="quiet">Loading…</p>;
+  const { stats, flows } = response;
   if (flows.length === 0) return <p class="quiet">No requests have been routed through {from}.</p>;
   const { waiting, waits, retries, refusals } = stats;
   const most = Math.max(1, ...flows.map(({ perSecond = 0 }) => perSecond));

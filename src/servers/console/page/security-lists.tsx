@@ -23,7 +23,7 @@ interface ReloadableListProps {
 }
 
 export function ReloadableList({ title, asked, heads, children }: ReloadableListProps): JSX.Element {
-  const { answer, problem, again } = asked;
+  const { answer: response, problem, again } = asked;
   return (
     <>
       <div class="head below">
@@ -33,9 +33,9 @@ export function ReloadableList({ title, asked, heads, children }: ReloadableList
         </button>
       </div>
       {problem !== undefined && <p role="alert">{problem}</p>}
-      {answer === undefined && problem === undefined && <p class="quiet">Loading…</p>}
-      {answer?.length === 0 && <p class="quiet">None.</p>}
-      {answer !== undefined && answer.length > 0 && <PlainTable heads={heads}>{children}</PlainTable>}
+      {response === undefined && problem === undefined && <p class="quiet">Loading…</p>}
+      {response?.length === 0 && <p class="quiet">None.</p>}
+      {response !== undefined && response.length > 0 && <PlainTable heads={heads}>{children}</PlainTable>}
     </>
   );
 }
@@ -96,13 +96,13 @@ interface Certificate {
   readonly problem?: string;
 }
 
-interface StatusAnswer {
+interface StatusResponse {
   readonly status: { readonly certificateEndsInMs: number; readonly certificateIsOverdue: boolean };
 }
 
 async function fetchCertificate(name: string): Promise<Certificate> {
   try {
-    const { status } = await callNode<StatusAnswer>('funk.v1.Node/GetStatus', {}, name);
+    const { status } = await callNode<StatusResponse>('funk.v1.Node/GetStatus', {}, name);
     return { name, endsInMs: status.certificateEndsInMs, isOverdue: status.certificateIsOverdue };
   } catch (error) {
     return { name, endsInMs: 0, isOverdue: false, problem: errorMessage(error) };

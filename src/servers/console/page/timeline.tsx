@@ -133,9 +133,9 @@ function useHistory(changes: number): readonly ReportedEvent[] {
       if (document.hidden) return;
       const now = performance.now();
       const sinceMs = fetchedAt.current === undefined ? 0 : Math.ceil(now - fetchedAt.current) + OVERLAP_MS;
-      const answer = await fetchFromNode<{ events: ReportedEvent[] }>(`console/events?since=${sinceMs}&limit=500`);
+      const response = await fetchFromNode<{ events: ReportedEvent[] }>(`console/events?since=${sinceMs}&limit=500`);
       fetchedAt.current = now;
-      setEvents((known) => withEvents(known, answer.events));
+      setEvents((known) => withEvents(known, response.events));
     };
     // The banner at the top already reports that the node is unreachable.
     const readQuietly = (): void => void read().catch(() => undefined);

@@ -1,8 +1,8 @@
 /** A hook that fetches data for a view from the node, and polls while the page is visible. */
 import { useEffect, useState } from 'preact/hooks';
 
-export interface PolledResult<Answer> {
-  readonly answer: Answer | undefined;
+export interface PolledResult<Result> {
+  readonly answer: Result | undefined;
   readonly problem: string | undefined;
   readonly again: () => void;
 }
@@ -14,8 +14,8 @@ interface PollOptions {
   readonly everyMs: number;
 }
 
-export function usePolled<Answer>(load: () => Promise<Answer>, { inputs, everyMs }: PollOptions): PolledResult<Answer> {
-  const [answer, setAnswer] = useState<Answer>();
+export function usePolled<Result>(load: () => Promise<Result>, { inputs, everyMs }: PollOptions): PolledResult<Result> {
+  const [response, setResponse] = useState<Result>();
   const [problem, setProblem] = useState<string>();
   const [round, setRound] = useState(0);
   useEffect(() => {
@@ -25,7 +25,7 @@ export function usePolled<Answer>(load: () => Promise<Answer>, { inputs, everyMs
       load().then(
         (found) => {
           if (isCancelled) return;
-          setAnswer(() => found);
+          setResponse(() => found);
           setProblem(undefined);
         },
         (error: Error) => isCancelled || setProblem(error.message),
@@ -40,5 +40,5 @@ export function usePolled<Answer>(load: () => Promise<Answer>, { inputs, everyMs
       document.removeEventListener('visibilitychange', poll);
     };
   }, [...inputs, round, everyMs]);
-  return { answer, problem, again: () => setRound((old) => old + 1) };
+  return { answer: response, problem, again: () => setRound((old) => old + 1) };
 }

@@ -16,17 +16,17 @@ const NONE: KnownVitals = new Map();
  */
 export function useVitals(names: readonly string[], everyMs: number): KnownVitals {
   const query = buildQuery(names);
-  const answers = useRef<readonly (VitalsMessage & { readonly at: number })[]>([]);
-  const { answer } = usePolled(
+  const responses = useRef<readonly (VitalsMessage & { readonly at: number })[]>([]);
+  const { answer: response } = usePolled(
     async () => {
       const fetched = query === '' ? { members: [] } : await fetchFromNode<VitalsMessage>(`console/vitals?${query}`);
       const now = performance.now();
-      answers.current = [...answers.current.filter(({ at }) => now - at < CACHE_TTL_MS), { ...fetched, at: now }];
-      return new Map(answers.current.flatMap(({ members }) => members));
+      responses.current = [...responses.current.filter(({ at }) => now - at < CACHE_TTL_MS), { ...fetched, at: now }];
+      return new Map(responses.current.flatMap(({ members }) => members));
     },
     { inputs: [query], everyMs },
   );
-  return answer ?? NONE;
+  return response ?? NONE;
 }
 
 /** Builds a query string that does not depend on the order of the names. */
@@ -47,8 +47,8 @@ interface MeasuredLoad {
 export function useLoad(isWanted: boolean): MeasuredLoad {
   const read = async (): Promise<MeasuredLoad | undefined> =>
     isWanted ? await callNode<MeasuredLoad>('funk.v1.Node/GetLoad', {}) : undefined;
-  const { answer, problem } = usePolled(read, { inputs: [isWanted], everyMs: isWanted ? 2_000 : 0 });
-  return problem === undefined && answer !== undefined
-    ? answer
+  const { answer: response, problem } = usePolled(read, { inputs: [isWanted], everyMs: isWanted ? 2_000 : 0 });
+  return problem === undefined && response !== undefined
+    ? response
     : { state: problem ?? 'loading', nodes: [], hottest: [] };
 }

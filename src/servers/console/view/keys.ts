@@ -24,7 +24,7 @@ export interface KeyLevel {
 }
 
 /** Splits the pairs into folders and keys. All pairs must start with `prefix`. */
-export function groupByFolder(pairs: readonly KeyPair[], prefix: string): KeyLevel {
+export function groupByDirectory(pairs: readonly KeyPair[], prefix: string): KeyLevel {
   const counts = new Map<string, number>();
   const keys: KeyPair[] = [];
   for (const pair of pairs) {

@@ -151,12 +151,16 @@ function callMethod(url: string, options: GatewayOptions, request: IncomingMessa
   const call = new HttpCall(path, request, response, options, options.methods.get(path)?.tally);
   const { requestBytesMax = DEFAULT_LIMITS.requestBytes } = options;
   const bytesMax = Math.max(OPEN_BODY_BYTES_MAX, isOpenToAnybody(path) ? 0 : BODY_FACTOR * requestBytesMax);
-  answer(call, options, () => readBody(request, response, bytesMax)).catch((error: unknown) =>
+  respond(call, options, () => readBody(request, response, bytesMax)).catch((error: unknown) =>
     endWithError(call, error),
   );
 }
 
-async function answer(call: HttpCall, options: GatewayOptions, read: () => Promise<string | undefined>): Promise<void> {
+async function respond(
+  call: HttpCall,
+  options: GatewayOptions,
+  read: () => Promise<string | undefined>,
+): Promise<void> {
   const { path } = call;
   const method = options.methods.get(path);
   if (method === undefined)

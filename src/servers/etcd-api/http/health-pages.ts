@@ -4,7 +4,7 @@ import type { StoreAccess } from '../../../api/store-access.ts';
 import type { KvConsistency } from '../../../model/kv.ts';
 import { activeAlarms } from '../alarms.ts';
 import { isLearner } from '../members.ts';
-import { answerToEtcdError, FRESH_READ } from '../store-answers.ts';
+import { responseToEtcdError, FRESH_READ } from '../store-responses.ts';
 import type { Page, PageHandler } from './gateway.ts';
 
 interface HealthContext {
@@ -71,8 +71,8 @@ async function runChecks(checks: readonly (readonly [string, Check])[], query: U
 function readProblem(store: StoreAccess, consistency: KvConsistency): Promise<string | undefined> {
   return new Promise((resolve) => {
     // No data is returned, and a liveness probe must pass while a restarted node waits for a leader.
-    store.ask({ ...FRESH_READ, consistency, mayRegress: true }, (answer) =>
-      resolve(answer.kind === 'done' ? undefined : answerToEtcdError(answer).message),
+    store.ask({ ...FRESH_READ, consistency, mayRegress: true }, (response) =>
+      resolve(response.kind === 'done' ? undefined : responseToEtcdError(response).message),
     );
   });
 }

@@ -15,7 +15,7 @@ import { SystemClock } from '../../../io/system-clock.ts';
 import { exchangeProgress } from '../../../io/tls/authority-exchange.ts';
 import { createAuthority, issueCertificate as sign } from '../../../io/tls/authority.ts';
 import type { CertificateIssuer } from '../../../io/tls/certificate-issuer.ts';
-import { serializeAuthority } from '../../../io/tls/identity-folder.ts';
+import { serializeAuthority } from '../../../io/tls/identity-directory.ts';
 import { fingerprintOf, parseToken, verifySecret } from '../../../io/tls/token-text.ts';
 import type { Caller } from '../../../model/access.ts';
 import { type AccessToken, type AuthorityExchange, type AuthUser, belongsToUser } from '../../../model/auth.ts';
@@ -239,7 +239,7 @@ async function step(
 ): Promise<ExchangeAuthorityResponse> {
   const { store } = rotation;
   if (exchange === undefined) {
-    if (wanted === '') return answer(rotation, await startRotation(rotation));
+    if (wanted === '') return respond(rotation, await startRotation(rotation));
     // Revoke the tokens here too, in case the leader changed between the two store updates.
     await revokeTokensOfOtherCAs(store, wanted);
     return { exchange: wanted, phase: 'ended', ...progress(rotation, undefined) };
@@ -248,11 +248,12 @@ async function step(
   if (wanted !== '' && wanted !== fingerprintOf(next))
     throw new RefusedError('another CA rotation has started in the meantime: run the command again to continue it');
   const { waitingFor } = progress(rotation, exchange);
-  if (phase === 'trusting' && isNextKeyLost(rotation, exchange)) return answer(rotation, await startRotation(rotation));
-  if (waitingFor.length > 0 || (phase === 'signing' && !dropsFormer)) return answer(rotation, exchange);
+  if (phase === 'trusting' && isNextKeyLost(rotation, exchange))
+    return respond(rotation, await startRotation(rotation));
+  if (waitingFor.length > 0 || (phase === 'signing' && !dropsFormer)) return respond(rotation, exchange);
   if (phase === 'trusting') {
     await changeAuth(store, { kind: 'signByNextAuthority', next });
-    return answer(rotation, { ...exchange, phase: 'signing' });
+    return respond(rotation, { ...exchange, phase: 'signing' });
   }
   await changeAuth(store, { kind: 'endAuthorityExchange', next });
   await revokeTokensOfOtherCAs(store, fingerprintOf(next));
@@ -285,7 +286,7 @@ async function startRotation({ store, issuer, domain, view }: RotationContext): 
   return { phase: 'trusting', ...exchange };
 }
 
-function answer(rotation: RotationContext, exchange: AuthorityExchange): ExchangeAuthorityResponse {
+function respond(rotation: RotationContext, exchange: AuthorityExchange): ExchangeAuthorityResponse {
   return { exchange: fingerprintOf(exchange.next), phase: exchange.phase, ...progress(rotation, exchange) };
 }
 

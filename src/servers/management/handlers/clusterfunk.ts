@@ -214,11 +214,11 @@ export interface Refusal {
  * An error response. clusterfunk's services report errors in a response field rather than as a gRPC status. Returns the
  * result of `work`, or converts its error to an error response from this node.
  */
-export async function orRefusal<Answer>(
+export async function orRefusal<Result>(
   context: HandlerContext,
   call: UnaryCall<unknown>,
-  work: () => Answer | Promise<Answer>,
-): Promise<Answer | Refusal> {
+  work: () => Result | Promise<Result>,
+): Promise<Result | Refusal> {
   try {
     return await work();
   } catch (error) {

@@ -10,7 +10,7 @@ import type { KvExchangeResponse } from '../../../gen/funk/v1/KvExchangeResponse
 import type { KvTold } from '../../../gen/funk/v1/KvTold.ts';
 import { BusyError } from '../../../api/kv/kv-errors.ts';
 import type { Caller } from '../../../model/access.ts';
-import { errorAnswer, toKvResponseMessage } from '../../../api/management/kv-replies.ts';
+import { errorResponse, toKvResponseMessage } from '../../../api/management/kv-replies.ts';
 import { fromKvRequestMessage } from '../../../api/management/kv-requests.ts';
 import type { StreamRegistry } from '../stream-registry.ts';
 import type { LargeReply } from '../../../io/grpc/large-reply.ts';
@@ -34,7 +34,7 @@ const OPEN_MAX = 2_048;
  */
 const REQUESTS_PER_MESSAGE_MAX: number = REQUEST_BYTES_MAX / 16;
 /** This response is created only once, because capturing an error's stack trace costs more than handling a request. */
-const BUSY: KvTold = errorAnswer(new BusyError(`${OPEN_MAX} requests are already pending on this stream`));
+const BUSY: KvTold = errorResponse(new BusyError(`${OPEN_MAX} requests are already pending on this stream`));
 /**
  * Responses are batched into messages of up to about this size. Messages are encoded one at a time, as the client reads
  * them.
@@ -65,7 +65,7 @@ class Exchange {
   readonly #caller: Caller;
   readonly #leave: () => void;
   #forget: () => void = () => undefined;
-  #answers: KvTold[] = [];
+  #responses: KvTold[] = [];
   /** The large responses that are waiting to be sent. They must be released if the stream is canceled first. */
   readonly #large: Set<LargeReply> = new Set();
   /** Stops the reads that are in progress when the stream is canceled. */
@@ -105,7 +105,7 @@ class Exchange {
     call.on('drain', () => call.resume());
     call.on('end', () => {
       this.#isHalfClosed = true;
-      this.#endWhenAnswered();
+      this.#endAfterResponses();
     });
     call.on('cancelled', () => this.#cancel());
     call.on('error', () => this.#finish('CANCELLED'));
@@ -115,7 +115,7 @@ class Exchange {
   #ask(ask: KvAsk__Output, position: number): void {
     this.#open += 1;
     if (this.#open > OPEN_MAX || position >= OPEN_MAX) {
-      this.#answer({ ...BUSY, id: ask.id });
+      this.#respond({ ...BUSY, id: ask.id });
       return;
     }
     try {
@@ -128,8 +128,8 @@ class Exchange {
         ...(isRange && { signal: this.#aborter.signal }),
       })
         .then((done) => {
-          if (isLargeResult(done.result, done.lists)) this.#answerLarge(largeResponse(done, ask.id));
-          else this.#answer({ ...toKvResponseMessage(request, done), id: ask.id });
+          if (isLargeResult(done.result, done.lists)) this.#respondLarge(largeResponse(done, ask.id));
+          else this.#respond({ ...toKvResponseMessage(request, done), id: ask.id });
         })
         .catch((error: unknown) => this.#refuse(ask.id, error));
     } catch (error) {
@@ -139,22 +139,22 @@ class Exchange {
 
   #refuse(id: number, error: unknown): void {
     reportIfUnexpected(this.#context, METHOD, error);
-    this.#answer({ ...errorAnswer(error), id });
+    this.#respond({ ...errorResponse(error), id });
   }
 
-  #answer(answer: KvTold): void {
+  #respond(response: KvTold): void {
     this.#open -= 1;
     if (this.#isClosed) return;
-    this.#answers.push(answer);
-    if (this.#answers.length === 1) queueMicrotask(this.#flushSafely);
+    this.#responses.push(response);
+    if (this.#responses.length === 1) queueMicrotask(this.#flushSafely);
   }
 
-  #answerLarge(response: LargeReply): void {
+  #respondLarge(response: LargeReply): void {
     this.#open -= 1;
     if (this.#isClosed) return response.release();
     this.#large.add(response);
     if (!this.#call.write(response as KvExchangeResponse, () => this.#large.delete(response))) this.#call.pause();
-    this.#endWhenAnswered();
+    this.#endAfterResponses();
   }
 
   #cancel(): void {
@@ -165,15 +165,15 @@ class Exchange {
 
   #flush(): void {
     if (this.#isClosed) return;
-    const answers = this.#answers;
-    this.#answers = [];
-    for (const message of splitBySize(answers))
+    const responses = this.#responses;
+    this.#responses = [];
+    for (const message of splitBySize(responses))
       if (!this.#call.write({ answers: message, keepsOrder: true })) this.#call.pause();
-    this.#endWhenAnswered();
+    this.#endAfterResponses();
   }
 
-  #endWhenAnswered(): void {
-    if (this.#open > 0 || this.#answers.length > 0 || this.#isOver) return;
+  #endAfterResponses(): void {
+    if (this.#open > 0 || this.#responses.length > 0 || this.#isOver) return;
     if (this.#abortError !== undefined) {
       const response = statusResponse(this.#abortError);
       this.#finish(status[response.code ?? status.UNKNOWN] ?? 'UNKNOWN');
@@ -190,7 +190,7 @@ class Exchange {
    */
   #abort(error: Error): void {
     this.#abortError ??= error;
-    this.#endWhenAnswered();
+    this.#endAfterResponses();
   }
 
   #finish(code: string): void {
@@ -206,11 +206,11 @@ class Exchange {
  * Groups responses into messages. A large response gets its own message, so that batching cannot push a message over
  * the size limit.
  */
-function splitBySize(answers: readonly KvTold[]): KvTold[][] {
+function splitBySize(responses: readonly KvTold[]): KvTold[][] {
   const messages: KvTold[][] = [];
   let bytesLeft = 0;
-  for (const answer of answers) {
-    const bytes = (answer.txn?.results ?? [answer]).reduce(
+  for (const response of responses) {
+    const bytes = (response.txn?.results ?? [response]).reduce(
       (sum: number, part) => sum + estimateBytes(part),
       OVERHEAD_BYTES,
     );
@@ -218,7 +218,7 @@ function splitBySize(answers: readonly KvTold[]): KvTold[][] {
       messages.push([]);
       bytesLeft = BATCH_BYTES_MAX;
     }
-    messages.at(-1)?.push(answer);
+    messages.at(-1)?.push(response);
     bytesLeft -= bytes;
   }
   return messages;

@@ -22,8 +22,8 @@ import type { HandlerContext, UnaryCall } from '../rpc.ts';
 /** Implements funk.v1 Join, which makes this node join gossip at the given addresses. */
 export async function join(context: HandlerContext, call: UnaryCall<JoinRequest__Output>): Promise<JoinResponse> {
   const addresses = requireAddresses(call.request.addresses);
-  const answered = await context.handle.join(addresses, { signal: call.signal });
-  return { nodeId: context.handle.view().id, answered };
+  const responded = await context.handle.join(addresses, { signal: call.signal });
+  return { nodeId: context.handle.view().id, answered: responded };
 }
 
 /** Implements funk.v1 ForceLeave, which marks a failed member as having left. Any node can serve it, in any state. */
@@ -62,9 +62,9 @@ export async function query(
   call: ServerWritableStream<QueryRequest__Output, QueryResponse>,
   signal: AbortSignal,
 ): Promise<void> {
-  const answers = askQuery(handle, toQueryParameters(call.request), { signal });
+  const responses = askQuery(handle, toQueryParameters(call.request), { signal });
   for (;;) {
-    const { done, value } = await answers.next();
+    const { done, value } = await responses.next();
     if (done === true) {
       call.write({ end: value });
       return;

@@ -172,7 +172,7 @@ export function planShards(
 ): Promise<PlanShardsResponse> {
   const { handle, protos } = context;
   const { without, joined, change } = call.request;
-  const question = {
+  const request = {
     without: without.map(requireNodeId),
     joined: joined.map(requireNodeId),
     change: parseSettingsChange(change),
@@ -182,7 +182,7 @@ export function planShards(
     call,
     protos.node.PlanShards,
     async (): Promise<PlanShardsResponse> =>
-      planMessage(await handle.ask('planShards', { question }, call), handle.view().id),
+      planMessage(await handle.ask('planShards', { question: request }, call), handle.view().id),
   );
 }
 

@@ -38,7 +38,7 @@ function nodeState(changes: Partial<NodeStateInput> = {}): NodeStateInput {
     holdsLease: true,
     hold: undefined,
     aliveOthers: () => [{ node: 'b' as NodeId, member: OTHER, clusterId: OURS }],
-    answers: () => true,
+    isResponsive: () => true,
     isExcluded: false,
     isApplicationDown: false,
     requiredVersion: undefined,
@@ -130,7 +130,7 @@ describe('the waiting status', () => {
   });
 
   it('names a voter that gossip suspects, long before it is declared failed', () => {
-    const waiting = deriveWaiting(nodeState({ leader: undefined, answers: () => false }));
+    const waiting = deriveWaiting(nodeState({ leader: undefined, isResponsive: () => false }));
     assert.deepEqual([waiting?.reason, waiting?.nodes], ['quorum', ['b']]);
   });
 

@@ -67,10 +67,10 @@ describe('a node that failed repeatedly', () => {
   it('asks its leader how long its shards will be withheld', () => {
     const leader = new ShardHolds(fakeContext({ config: { nodeId: 'a' as NodeId } }));
     leader.onHeld('b' as NodeId, { deaths: 3, until: 70_000 }, 60_000);
-    const answer = leader.answerTo(HELD, 62_500) as Extract<PeerResponse, { kind: 'shardHold' }>;
+    const answer = leader.respondTo(HELD, 62_500) as Extract<PeerResponse, { kind: 'shardHold' }>;
     assert.deepEqual(answer, { kind: 'shardHold', deaths: 3, leftMs: 7_500 });
-    assert.equal(leader.answerTo(LEADER, 62_500), undefined);
-    assert.equal(leader.answerTo(HELD, 70_000), undefined);
+    assert.equal(leader.respondTo(LEADER, 62_500), undefined);
+    assert.equal(leader.respondTo(HELD, 70_000), undefined);
 
     const sent: [NodeId, PeerMessage][] = [];
     const router = { sendToNode: (node: NodeId, message: PeerMessage) => sent.push([node, message]) };
@@ -81,9 +81,9 @@ describe('a node that failed repeatedly', () => {
     held.evaluate(waits, effects);
     held.evaluate({ ...waits, now: 20_100 }, effects);
     assert.deepEqual(sent, [['a', { kind: 'request', id: 0, ask: 'shardHold' }]]);
-    held.onAnswer(HELD, answer, 20_200);
+    held.onResponse(HELD, answer, 20_200);
     assert.equal(held.own, undefined, 'only the leader knows');
-    held.onAnswer(LEADER, answer, 20_200);
+    held.onResponse(LEADER, answer, 20_200);
     assert.deepEqual(held.own, { deaths: 3, until: 27_700 });
   });
 });

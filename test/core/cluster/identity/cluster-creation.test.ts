@@ -18,7 +18,7 @@ function nodes(...names: string[]): NodeId[] {
 describe('a new cluster', () => {
   it('is created immediately with --bootstrap', () => {
     const creation = new ClusterCreation({ ...NEVER, isBootstrap: true });
-    const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), isSearchAnswered: false };
+    const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), hasSearchResponse: false };
     assert.equal(creation.evaluate(facts, 0), true);
   });
 
@@ -26,25 +26,25 @@ describe('a new cluster', () => {
     const first = new ClusterCreation(ZEROCONF);
     const second = new ClusterCreation(ZEROCONF);
     const undecided = nodes('b', 'a');
-    assert.equal(first.evaluate({ self: 'a' as NodeId, undecided, isSearchAnswered: false }, 0), false);
-    assert.equal(first.evaluate({ self: 'a' as NodeId, undecided, isSearchAnswered: false }, 5_000), false);
-    assert.equal(first.evaluate({ self: 'a' as NodeId, undecided, isSearchAnswered: true }, 5_001), true);
-    assert.equal(second.evaluate({ self: 'b' as NodeId, undecided, isSearchAnswered: true }, 0), false);
-    assert.equal(second.evaluate({ self: 'b' as NodeId, undecided, isSearchAnswered: true }, 1_000), false);
+    assert.equal(first.evaluate({ self: 'a' as NodeId, undecided, hasSearchResponse: false }, 0), false);
+    assert.equal(first.evaluate({ self: 'a' as NodeId, undecided, hasSearchResponse: false }, 5_000), false);
+    assert.equal(first.evaluate({ self: 'a' as NodeId, undecided, hasSearchResponse: true }, 5_001), true);
+    assert.equal(second.evaluate({ self: 'b' as NodeId, undecided, hasSearchResponse: true }, 0), false);
+    assert.equal(second.evaluate({ self: 'b' as NodeId, undecided, hasSearchResponse: true }, 1_000), false);
   });
 
   it('is delayed again when another node appears', () => {
     const creation = new ClusterCreation(ZEROCONF);
     const self = 'a' as NodeId;
-    creation.evaluate({ self, undecided: nodes('a'), isSearchAnswered: true }, 0);
-    assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), isSearchAnswered: true }, 400), false);
-    assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), isSearchAnswered: true }, 800), false);
-    assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), isSearchAnswered: true }, 900), true);
+    creation.evaluate({ self, undecided: nodes('a'), hasSearchResponse: true }, 0);
+    assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), hasSearchResponse: true }, 400), false);
+    assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), hasSearchResponse: true }, 800), false);
+    assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), hasSearchResponse: true }, 900), true);
   });
 
   it('is created by the node with the next ID if the first has not done so within three seconds', () => {
     const creation = new ClusterCreation(ZEROCONF);
-    const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), isSearchAnswered: true };
+    const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), hasSearchResponse: true };
     assert.equal(creation.evaluate(facts, 0), false);
     assert.equal(creation.evaluate(facts, 3_400), false);
     assert.equal(creation.evaluate(facts, 3_500), true);
@@ -53,15 +53,15 @@ describe('a new cluster', () => {
   it('waits for the number of nodes in --bootstrap-expect, but not for discovery', () => {
     const creation = new ClusterCreation({ ...NEVER, expect: 3 });
     const self = 'a' as NodeId;
-    assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), isSearchAnswered: false }, 60_000), false);
-    const facts = { self, undecided: nodes('a', 'b', 'c'), isSearchAnswered: false };
+    assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), hasSearchResponse: false }, 60_000), false);
+    const facts = { self, undecided: nodes('a', 'b', 'c'), hasSearchResponse: false };
     assert.equal(creation.evaluate(facts, 60_001), false, 'another node may already be creating it');
     assert.equal(creation.evaluate(facts, 60_501), true);
   });
 
   it('waits much longer for a node that is known to be allowed to create it', () => {
     const creation = new ClusterCreation({ ...NEVER, isZeroconf: true });
-    const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), eligible: nodes('a'), isSearchAnswered: true };
+    const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), eligible: nodes('a'), hasSearchResponse: true };
     assert.deepEqual(
       [0, 30_000, 33_500].map((now) => creation.evaluate(facts, now)),
       [false, false, true],
@@ -70,7 +70,7 @@ describe('a new cluster', () => {
 
   it('gives the first node more time to create it with --bootstrap-expect', () => {
     const creation = new ClusterCreation({ ...NEVER, expect: 2 });
-    const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), isSearchAnswered: false };
+    const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), hasSearchResponse: false };
     assert.equal(creation.evaluate(facts, 0), false);
     assert.equal(creation.evaluate(facts, 9_900), false, 'its machine may be busy');
     assert.equal(creation.evaluate(facts, 10_500), true);
@@ -82,7 +82,7 @@ describe('a new cluster', () => {
     const facts = (...undecided: string[]): CreationInput => ({
       self: 'b' as NodeId,
       undecided: nodes(...undecided),
-      isSearchAnswered: false,
+      hasSearchResponse: false,
     });
     assert.equal(creation.mayCreate, true);
     assert.equal(creation.evaluate(facts('b', 'x', 'y'), 0), false);
@@ -101,7 +101,7 @@ describe('a new cluster', () => {
     const creation = new ClusterCreation(NEVER);
     assert.equal(creation.mayCreate, false);
     assert.equal(
-      creation.evaluate({ self: 'a' as NodeId, undecided: nodes('a'), isSearchAnswered: true }, 60_000),
+      creation.evaluate({ self: 'a' as NodeId, undecided: nodes('a'), hasSearchResponse: true }, 60_000),
       false,
     );
   });

@@ -65,7 +65,7 @@ class Harness {
   ) {
     const peers: Pick<
       Peers,
-      'alive' | 'all' | 'hasOtherCluster' | 'peer' | 'hasLeft' | 'isSearchAnswered' | 'gossipOf'
+      'alive' | 'all' | 'hasOtherCluster' | 'peer' | 'hasLeft' | 'hasSearchResponse' | 'gossipOf'
     > = {
       hasOtherCluster: (ours) => this.peers.some(({ clusterId = ours }) => clusterId !== ours),
       all: () => this.peers,
@@ -73,7 +73,7 @@ class Harness {
       gossipOf: () => undefined,
       alive: () => this.peers.filter(({ isAlive }) => isAlive),
       peer: (node) => this.peers.find((one) => one.node === node),
-      isSearchAnswered: true,
+      hasSearchResponse: true,
     };
     const ownMember = { self: SELF, replica: {}, claim: () => this.#claim() };
     Object.defineProperty(ownMember, 'replica', { get: () => this.#replica() });

@@ -36,7 +36,7 @@ function form(simulation: Simulation): void {
 
 /** Sends requests that write to the log in the same turn in which a node moves its data aside. */
 class RequestsDuringReset extends Simulation {
-  readonly answers: ClusterOutcome[] = [];
+  readonly responses: ClusterOutcome[] = [];
   asked = 0;
   writtenAfter: string[] = [];
   #resetting: SimulatedProcess | undefined;
@@ -52,7 +52,7 @@ class RequestsDuringReset extends Simulation {
     const requests: ClusterRequest[] = [{ kind: 'removeNode', node }, { kind: 'addNode', node }, { kind: 'stepDown' }];
     for (const request of requests) {
       this.asked += 1;
-      process.request(request, (outcome) => this.answers.push(outcome));
+      process.request(request, (outcome) => this.responses.push(outcome));
     }
   }
 
@@ -74,7 +74,7 @@ describe('abandoning a cluster', () => {
     mustBecome(simulation, 'becoming one', () => missing(simulation), 45_000);
     assert.equal(simulation.asked, 3);
     assert.deepEqual(simulation.writtenAfter, []);
-    assert.equal(simulation.answers.length, 3);
+    assert.equal(simulation.responses.length, 3);
   });
 });
 
@@ -147,7 +147,7 @@ describe('handing over a vote to a spare node', () => {
       clusterId: undefined,
       from: 'stranger@0123456789abcdef' as MemberId,
       to: self,
-      message: { kind: 'response', id: 1, answer: { kind: 'done' } },
+      message: { kind: 'response', id: 1, response: { kind: 'done' } },
     });
     // Cut the peer links, so that the leader does not receive the request for a while.
     for (const other of simulation.machines) simulation.network.cut(leaving.number, other.number, ['peer']);

@@ -8,7 +8,7 @@ import { utf8 } from '../../../../src/base/bytes.ts';
 import { copyOfLog, forcedState, logOfCopy } from '../../../../src/core/cluster/cluster.ts';
 import type { ClusterId, ShardId, DataId } from '../../../../src/model/ids.ts';
 import { memberId } from '../../../../src/model/ids.ts';
-import type { KvAnswer, KvRequest } from '../../../../src/model/kv.ts';
+import type { KvResponse, KvRequest } from '../../../../src/model/kv.ts';
 import { EMPTY_CONFIGURATION, type RecoveredLog } from '../../../../src/model/log.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
@@ -28,8 +28,8 @@ function partitionMachines(simulation: Simulation, one: readonly Machine[], othe
     }
 }
 
-function ask(simulation: Simulation, machine: Machine, request: KvRequest): KvAnswer {
-  let told: KvAnswer | undefined;
+function ask(simulation: Simulation, machine: Machine, request: KvRequest): KvResponse {
+  let told: KvResponse | undefined;
   machine.process?.askKv(request, (answer) => {
     told = answer;
   });
@@ -38,7 +38,7 @@ function ask(simulation: Simulation, machine: Machine, request: KvRequest): KvAn
   return told;
 }
 
-function put(simulation: Simulation, machine: Machine, key: string): KvAnswer {
+function put(simulation: Simulation, machine: Machine, key: string): KvResponse {
   const mutation = { kind: 'put', key: utf8(key), value: utf8('1'), prevKv: false } as const;
   return ask(simulation, machine, { kind: 'mutate', mutation, session: undefined });
 }
@@ -47,7 +47,7 @@ function read(simulation: Simulation, machine: Machine, key: string): number {
   const query = { key: utf8(key), rangeEnd: new Uint8Array(0), limit: 0, keysOnly: false, countOnly: false };
   const answer = ask(simulation, machine, { kind: 'read', query, consistency: 'linearizable' });
   assert.equal(answer.kind, 'reply');
-  const { reply } = answer as Extract<KvAnswer, { kind: 'reply' }>;
+  const { reply } = answer as Extract<KvResponse, { kind: 'reply' }>;
   return reply.kind === 'done' && reply.result.kind === 'range' ? reply.result.count : -1;
 }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';
 import type { KvConsistency, StoreOperation } from '../../../../src/model/kv.ts';
-import type { StoreAnswer, StoreRequest, StoreResult } from '../../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest, StoreResult } from '../../../../src/model/store-request.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';
@@ -56,31 +56,31 @@ export function askStore(
   machine: Machine,
   request: StoreRequest,
   withinMs = 10_000,
-): StoreAnswer {
-  let answer: StoreAnswer | undefined;
+): StoreResponse {
+  let answer: StoreResponse | undefined;
   machine.process?.askStore(request, (heard) => {
     answer = heard;
   });
   assert.equal(answer, undefined, 'no answer comes within the call');
   mustBecome(simulation, 'an answer', () => (answer === undefined ? 'nothing was heard' : undefined), withinMs);
-  return answer as unknown as StoreAnswer;
+  return answer as unknown as StoreResponse;
 }
 
 export function resultOf<Kind extends StoreResult['kind']>(
-  answer: StoreAnswer,
+  answer: StoreResponse,
   kind: Kind,
 ): Extract<StoreResult, { kind: Kind }> {
   assert(answer.kind === 'done' && answer.result.kind === kind, JSON.stringify(answer));
   return answer.result as Extract<StoreResult, { kind: Kind }>;
 }
 
-export function valueIn(answer: StoreAnswer): string | undefined {
+export function valueIn(answer: StoreResponse): string | undefined {
   const [kv] = resultOf(answer, 'range').kvs;
   return kv === undefined ? undefined : Buffer.from(kv.value).toString();
 }
 
 /** Returns the outcome of a request, such as `done`, or the reason or code if it was refused. */
-export function describeOutcome(answer: StoreAnswer): string {
+export function describeOutcome(answer: StoreResponse): string {
   if (answer.kind !== 'refused') return answer.kind;
   return answer.code === 'INVALID' ? answer.reason : answer.code;
 }

@@ -4,11 +4,11 @@ import { describe, it } from 'node:test';
 import { ByteReader, ByteWriter, utf8 } from '../../../../src/base/bytes.ts';
 import { KvForwarding } from '../../../../src/core/cluster/kv/kv-forwarding.ts';
 import type { KvReads } from '../../../../src/core/cluster/kv/kv-reads.ts';
-import { KeptAnswers, PulledAnswers } from '../../../../src/core/cluster/kv/large-answers.ts';
+import { KeptResponses, PulledResponses } from '../../../../src/core/cluster/kv/large-responses.ts';
 import type { MonotonicReads } from '../../../../src/core/cluster/kv/monotonic-reads.ts';
 import { PendingRequests } from '../../../../src/core/cluster/kv/pending-requests.ts';
 import type { MemberId } from '../../../../src/model/ids.ts';
-import { type ForwardedResponse, readAnswer, writeAnswer } from '../../../../src/wire/kv/reply.ts';
+import { type ForwardedResponse, readResponse, writeResponse } from '../../../../src/wire/kv/reply.ts';
 import { PEER_FRAME_BYTES_MAX, type PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
 import { LinkBacklogs } from '../../../../src/core/cluster/peers/link-backlogs.ts';
 import { fakeContext, stub } from '../fake-context.ts';
@@ -40,11 +40,11 @@ describe('a forwarding node', () => {
   it('sends a request at once when the earlier ones were answered in one message, or timed out', () => {
     const { context, sent } = recordingContext();
     const reads = stub<KvReads>({ canServeLocally: () => false });
-    const monotonic = stub<MonotonicReads>({ answer: () => undefined });
+    const monotonic = stub<MonotonicReads>({ respond: () => undefined });
     const forwarding = new KvForwarding(context, new PendingRequests(context), reads, monotonic);
     const forward = (now: number): number[] => {
       const request = { kind: 'item', item: utf8('x') } as const;
-      forwarding.forward({ asker: { kind: 'nobody' }, request, hops: 0, deadline: now + 1_000 }, PEER, now, []);
+      forwarding.forward({ caller: { kind: 'nobody' }, request, hops: 0, deadline: now + 1_000 }, PEER, now, []);
       forwarding.flush(now, []);
       return sent
         .splice(0)
@@ -53,9 +53,9 @@ describe('a forwarding node', () => {
     for (let now = 0; now < 50_000; now += 10_000) {
       const ids = [...forward(now), ...forward(now)];
       assert.equal(ids.length, 2);
-      const answers = ids.map((id) => ({ id, answer: deleted(utf8('v')) }));
+      const answers = ids.map((id) => ({ id, response: deleted(utf8('v')) }));
       if (now === 20_000) forwarding.tick(now + 5_000, []);
-      else forwarding.onAnswers(PEER, answers, now);
+      else forwarding.onResponses(PEER, answers, now);
     }
   });
 
@@ -68,30 +68,30 @@ describe('a forwarding node', () => {
     ];
     for (const answer of answers) {
       const out = new ByteWriter(16);
-      writeAnswer(out, answer);
+      writeResponse(out, answer);
       const expected = JSON.stringify(answer).replace(reason, `${'é'.repeat(254)}...`);
-      assert.equal(JSON.stringify(readAnswer(new ByteReader(out.finish()))), expected);
+      assert.equal(JSON.stringify(readResponse(new ByteReader(out.finish()))), expected);
     }
   });
 });
 
 describe('a response that is pulled', () => {
-  function link(): { kept: KeptAnswers; pulled: PulledAnswers; deliver: () => void } {
+  function link(): { kept: KeptResponses; pulled: PulledResponses; deliver: () => void } {
     const { context, sent } = recordingContext();
-    const kept = new KeptAnswers(context);
-    const pulled = new PulledAnswers(context);
+    const kept = new KeptResponses(context);
+    const pulled = new PulledResponses(context);
     const deliver = (): void => {
       for (let message = sent.shift(); message !== undefined; message = sent.shift()) {
-        if (message.kind === 'kvAnswerPull') kept.onPull(PEER, message, 0, []);
-        if (message.kind !== 'kvAnswerPart') continue;
+        if (message.kind === 'kvResponsePull') kept.onPull(PEER, message, 0, []);
+        if (message.kind !== 'kvResponsePart') continue;
         assert(message.bytes.length < PEER_FRAME_BYTES_MAX);
         pulled.onPart(PEER, message, 0, []);
       }
     };
     return { kept, pulled, deliver };
   }
-  const offer = (kept: KeptAnswers, id: number, bytes: number, answer = deleted(utf8('v'))): boolean =>
-    kept.offer(PEER, { id, answer, bytes, release: () => undefined }, []);
+  const offer = (kept: KeptResponses, id: number, bytes: number, answer = deleted(utf8('v'))): boolean =>
+    kept.offer(PEER, { id, response: answer, bytes, release: () => undefined }, []);
 
   it('arrives whole even if one value is larger than a frame', () => {
     const { kept, pulled, deliver } = link();

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import type { KvAnswer, KvConsistency, KvRequest, SessionMark } from '../../../../src/model/kv.ts';
+import type { KvResponse, KvConsistency, KvRequest, SessionMark } from '../../../../src/model/kv.ts';
 import { encodeKvItem } from '../../../../src/wire/kv/batch.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../../../src/wire/kv/limits.ts';
 import { decodePeerFrame, encodePeerFrame, type PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
@@ -36,16 +36,16 @@ function get(key: string, consistency: KvConsistency = 'linearizable'): KvReques
   return { kind: 'read', query, consistency };
 }
 
-function ask(simulation: Simulation, machine: Machine, request: KvRequest, withinMs = 10_000): KvAnswer {
-  let answer: KvAnswer | undefined;
+function ask(simulation: Simulation, machine: Machine, request: KvRequest, withinMs = 10_000): KvResponse {
+  let answer: KvResponse | undefined;
   machine.process?.askKv(request, (heard) => {
     answer = heard;
   });
   mustBecome(simulation, 'an answer', () => (answer === undefined ? 'nothing was heard' : undefined), withinMs);
-  return answer as unknown as KvAnswer;
+  return answer as unknown as KvResponse;
 }
 
-function valueIn(answer: KvAnswer): string | undefined {
+function valueIn(answer: KvResponse): string | undefined {
   assert(
     answer.kind === 'reply' && answer.reply.kind === 'done' && answer.reply.result.kind === 'range',
     JSON.stringify(answer),
@@ -54,7 +54,7 @@ function valueIn(answer: KvAnswer): string | undefined {
   return kv === undefined ? undefined : Buffer.from(kv.value).toString();
 }
 
-function verdict(answer: KvAnswer): string {
+function verdict(answer: KvResponse): string {
   if (answer.kind === 'reply') return answer.reply.kind === 'done' ? 'done' : answer.reply.code;
   return answer.kind === 'refused' ? answer.code : 'unknown';
 }
@@ -153,12 +153,12 @@ describe('key-value requests', () => {
       const askedAt = simulation.now;
       const heard: string[] = [];
       for (const waitMs of [300, 1_600, 3_000]) {
-        const onAnswer = (answer: KvAnswer): void => {
+        const onResponse = (answer: KvResponse): void => {
           heard.push(`${waitMs}: ${verdict(answer)}`);
           const tookMs = simulation.now - askedAt;
           assert(tookMs <= waitMs + 100, `${waitMs} ms took ${tookMs} ms, ${sinceMs} ms after the majority was lost`);
         };
-        left.process?.askKv(get('a'), onAnswer, waitMs);
+        left.process?.askKv(get('a'), onResponse, waitMs);
       }
       simulation.run(4_000);
       assert.deepEqual(heard, ['300: NO_LEADER', '1600: NO_LEADER', '3000: NO_LEADER']);

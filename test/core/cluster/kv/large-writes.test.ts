@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import type { StoreOperation } from '../../../../src/model/kv.ts';
-import type { StoreAnswer, StoreRequest } from '../../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../../../../src/model/store-request.ts';
 import { missing } from '../../../sim/health.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
@@ -32,17 +32,17 @@ function filledCluster(seed: number, { nonVoters = 0, isLeased = false } = {}): 
 }
 
 /** Sends a request, and returns a function that returns its response once there is one. */
-function send(machine: Machine, request: StoreRequest): () => StoreAnswer | undefined {
-  let answer: StoreAnswer | undefined;
+function send(machine: Machine, request: StoreRequest): () => StoreResponse | undefined {
+  let answer: StoreResponse | undefined;
   machine.process?.askStore(request, (given) => {
     answer = given;
   });
   return () => answer;
 }
 
-function answerOf(simulation: Simulation, sent: () => StoreAnswer | undefined): StoreAnswer {
+function answerOf(simulation: Simulation, sent: () => StoreResponse | undefined): StoreResponse {
   mustBecome(simulation, 'a response', () => (sent() === undefined ? 'there is none' : undefined), 30_000);
-  return sent() as StoreAnswer;
+  return sent() as StoreResponse;
 }
 
 function followerOf(simulation: Simulation): Machine {

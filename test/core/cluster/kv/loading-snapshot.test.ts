@@ -44,9 +44,13 @@ describe('while a snapshot is being loaded', () => {
     const state = { kv: new Kv(), isLoading: true, appliedIndex: 5 as LogIndex };
     const context = fakeContext({ config: {}, ownMember: { replica: { state, backlog: { isBusy: false } } } });
     let answers = 0;
-    const pending = stub<PendingRequests>({ answer: () => void answers++ });
+    const pending = stub<PendingRequests>({ respond: () => void answers++ });
     const reads = new KvReads(context, pending, stub<LeaseClock>({}));
-    reads.serveAt({ asker: { kind: 'nobody' }, request: { kind: 'readAuth' }, hops: 0, deadline: 9 }, 5 as LogIndex, 0);
+    reads.serveAt(
+      { caller: { kind: 'nobody' }, request: { kind: 'readAuth' }, hops: 0, deadline: 9 },
+      5 as LogIndex,
+      0,
+    );
     assert.equal(answers, 0);
     Object.assign(state, { isLoading: false, appliedIndex: 8 });
     reads.onApplied(8 as LogIndex, 1);

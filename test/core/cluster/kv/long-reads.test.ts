@@ -5,7 +5,7 @@ import { before, describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { ListExpiredError, pairsOf, type Reader } from '../../../../src/model/item-list.ts';
 import type { StoreOperation } from '../../../../src/model/kv.ts';
-import type { StoreAnswer, StoreRequest } from '../../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../../../../src/model/store-request.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import {
@@ -38,18 +38,18 @@ describe('long reads', () => {
   let nonMember: Machine;
   /** The names of the requests that have been answered, in order. */
   const order: string[] = [];
-  const answers = new Map<string, StoreAnswer>();
+  const answers = new Map<string, StoreResponse>();
 
   const start = (name: string, machine: Machine, request: StoreRequest, reader?: Reader): void => {
-    const onAnswer = (answer: StoreAnswer): void => {
+    const onResponse = (answer: StoreResponse): void => {
       order.push(name);
       answers.set(name, answer);
     };
-    machine.process?.askStore(request, onAnswer, reader);
+    machine.process?.askStore(request, onResponse, reader);
   };
-  const finish = (name: string): StoreAnswer => {
+  const finish = (name: string): StoreResponse => {
     mustBecome(simulation, name, () => (answers.has(name) ? undefined : 'no response yet'), 10_000);
-    return answers.get(name) as StoreAnswer;
+    return answers.get(name) as StoreResponse;
   };
 
   before(() => {

@@ -1,7 +1,7 @@
 /** Tests that a node never returns an older revision than it has returned before. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { StoreAnswer, StoreRequest } from '../../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../../../../src/model/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import {
@@ -21,8 +21,8 @@ function askRightAfter(
   machine: Machine,
   first: StoreRequest,
   second: (revision: number) => StoreRequest,
-): StoreAnswer {
-  const answers: StoreAnswer[] = [];
+): StoreResponse {
+  const answers: StoreResponse[] = [];
   machine.process?.askStore(first, (answer) => {
     assert(answer.kind === 'done');
     machine.process?.askStore(second(answer.revision), (heard) => answers.push(heard));
@@ -61,7 +61,7 @@ describe('a node that has acknowledged the write of an etcd client', () => {
     const follower = simulation.machines.find((machine) => machine !== leader) ?? assert.fail();
     askStore(simulation, leader, store(putOperation('a', 'old')));
     simulation.run(100);
-    const answers: StoreAnswer[] = [];
+    const answers: StoreResponse[] = [];
     const cutOff = (): void => {
       for (const other of simulation.machines) if (other !== follower) simulation.crash(other, 'killed');
       follower.process?.askStore(store(getOperation('a'), 'stale'), (heard) => answers.push(heard));
@@ -111,7 +111,7 @@ describe('a restarted node', () => {
     const { simulation, follower } = written();
     simulation.crash(follower, 'killed');
     for (const machine of [follower, simulation.addMachine('non-voter'), simulation.addMachine('non-member')]) {
-      const answers: StoreAnswer[] = [];
+      const answers: StoreResponse[] = [];
       simulation.start(machine);
       for (let ms = 0; ms < 2_500; ms += 5) {
         simulation.run(5);

@@ -27,7 +27,7 @@ function refusals(kv: Kv, items: readonly KvItem[], quotaBytes = QUOTA, more?: P
 function toRequests(items: readonly KvItem[]): OpenRequest[] {
   return items.map(
     (item): OpenRequest => ({
-      asker: { kind: 'nobody' },
+      caller: { kind: 'nobody' },
       request: { kind: 'item', item: encodeKvItem(item) },
       hops: 0,
       deadline: 0,

@@ -9,7 +9,7 @@ import { type KvAsk, KvClient } from '../../../../src/api/kv/kv-client.ts';
 import { doneOrError } from '../../../../src/api/kv/kv-errors.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { featureNumber } from '../../../../src/model/features.ts';
-import type { KvAnswer, KvRequest, WriteId } from '../../../../src/model/kv.ts';
+import type { KvResponse, KvRequest, WriteId } from '../../../../src/model/kv.ts';
 import type { Timer, Timers } from '../../../../src/model/ports/timers.ts';
 import { budget, TEST_SEED } from '../../../budget.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
@@ -42,7 +42,7 @@ class Link implements Timers {
       assert.ok(uploadMs < timeoutMs, 'the attempt times out behind earlier uploads');
       await this.sleep(uploadMs + roundTripMs / 2 + (typeof fate === 'number' ? fate : 0));
       if (fate === 'request lost') throw new OutcomeUnknownError(fate);
-      const response = new Promise<KvAnswer>((resolve) => machine.process?.askKv(request, resolve, leaderWaitMs));
+      const response = new Promise<KvResponse>((resolve) => machine.process?.askKv(request, resolve, leaderWaitMs));
       const timedOut = (): Error => new OutcomeUnknownError('no response');
       const done = doneOrError(await withTimeLimit(response, timeoutMs, timedOut, signal, this));
       await this.sleep(roundTripMs / 2);

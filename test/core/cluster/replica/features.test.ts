@@ -211,7 +211,7 @@ describe('a node whose version supports some features but not the newest', () =>
       [features.mayFollow(B, 3, []), features.mayFollow(B, 2, []), features.mayFollow(B, 0, [])],
       [true, false, false],
     );
-    assert.deepEqual(sent, [{ kind: 'response', id: 0, answer: { kind: 'tooOld', since: '0.9.0' } }]);
+    assert.deepEqual(sent, [{ kind: 'response', id: 0, response: { kind: 'tooOld', since: '0.9.0' } }]);
     features.onTooOld('0.9.0', 100);
     assert.deepEqual([features.requiredUpgrade(101), features.requiredUpgrade(60_000)], ['0.9.0', undefined]);
   });

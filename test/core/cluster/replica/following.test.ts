@@ -34,7 +34,7 @@ describe('a learner that previously followed a voter', () => {
     const replica = createReplica('AAAAAAAAAAAAAAAAAAAAAA' as ClusterId);
     const log = entries();
     const effects: ClusterEffect[] = [];
-    replica.follow({ known: [LEADER], possible: [LEADER], answeredAt: 0 }, 0, effects);
+    replica.follow({ known: [LEADER], possible: [LEADER], respondedAt: 0 }, 0, effects);
     const leader = 'b' as NodeId;
     const commitIndex = COUNT as LogIndex;
     replica.onPeerMessage(LEADER, { kind: 'followEntries', leader, term: TERM, commitIndex, entries: log }, 1, effects);
@@ -146,7 +146,7 @@ describe('a voter with followers', () => {
 describe('a follower with a long lease', () => {
   it('O-16: switches voters as soon as the connection breaks, but does not try dead voters in a loop', () => {
     const voters = [LEADER, 'c@0123456789abcdef' as MemberId];
-    const choice = { known: voters, possible: voters, answeredAt: 1 };
+    const choice = { known: voters, possible: voters, respondedAt: 1 };
     const replica = createReplica('c1' as ClusterId);
     replica.pace = followPace({ ...TIMING_PROFILES.fast, leaseMs: 4_000, clockDrift: 0.02 });
     const breakConnection = (peer: MemberId, now: number): MemberId | undefined => {

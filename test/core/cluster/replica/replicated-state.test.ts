@@ -339,20 +339,20 @@ describe('following', () => {
     const client = new FollowClient(new SeededRandom(5));
     const possible = [A, B];
     const asked = new Set<MemberId | undefined>();
-    for (let now = 0; now < 120; now += 30) asked.add(client.poll({ known: [], possible, answeredAt: -1 }, now));
+    for (let now = 0; now < 120; now += 30) asked.add(client.poll({ known: [], possible, respondedAt: -1 }, now));
     assert.deepEqual([...asked].sort(), [A, B]);
     assert.equal(client.onHeard(B, 121), true);
     assert.equal(client.onHeard(A, 122), false);
     for (let now = 200; now < 1_000; now += 100) {
-      assert.equal(client.poll({ known: [], possible, answeredAt: now }, now), B);
+      assert.equal(client.poll({ known: [], possible, respondedAt: now }, now), B);
       client.onHeard(B, now + 1);
     }
   });
 
   it('O-16: switches to another voter when the current one is silent', () => {
     const client = new FollowClient(new SeededRandom(5));
-    const choice = (now: number): { known: MemberId[]; possible: MemberId[]; answeredAt: number } => {
-      return { known: [A, B], possible: [A, B], answeredAt: now };
+    const choice = (now: number): { known: MemberId[]; possible: MemberId[]; respondedAt: number } => {
+      return { known: [A, B], possible: [A, B], respondedAt: now };
     };
     client.poll(choice(0), 0);
     client.onHeard(A, 1);

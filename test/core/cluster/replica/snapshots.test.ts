@@ -160,7 +160,7 @@ describe('an image with many keys', () => {
     const router = { send: (_to: MemberId, message: PeerMessage) => sent.push(message) };
     const follower = createReplica(CLUSTER, {}, { router });
     const effects: ClusterEffect[] = [];
-    follower.follow({ known: [FIRST], possible: [FIRST], answeredAt: 0 }, 0, effects);
+    follower.follow({ known: [FIRST], possible: [FIRST], respondedAt: 0 }, 0, effects);
     sent.length = 0;
     const term = 1 as Term;
     const chunk = { kind: 'snapshotChunk', forRaft: false, term, meta, offset: 0, size: bytes.length, bytes } as const;

@@ -123,8 +123,8 @@ describe('a lease renewal', () => {
     appliedIndex: 40 as LogIndex,
     releasedVersion: 0 as LogIndex,
     wantsShards: true,
-    answeredTerm: 0 as Term,
-    answeredSeq: 0,
+    respondedTerm: 0 as Term,
+    respondedSeq: 0,
   });
 
   function received(from: string, relayFor: string | undefined): number {

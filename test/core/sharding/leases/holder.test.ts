@@ -348,8 +348,8 @@ describe('sharding: the holder', () => {
     const { rig, renewal } = follower();
     rig.grantFor(renewal);
     const echo = onlyRenewal(rig);
-    assert.equal(echo.answeredSeq, renewal.seq);
-    assert.equal(echo.answeredTerm, rig.term);
+    assert.equal(echo.respondedSeq, renewal.seq);
+    assert.equal(echo.respondedTerm, rig.term);
     rig.grantFor(echo);
     assert.equal(rig.renewals().length, 0);
   });

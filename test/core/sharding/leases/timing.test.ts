@@ -25,12 +25,12 @@ function incidents(rig: Rig): number {
 describe('changing the lease', () => {
   it('O-24: states the duration in grants only after a change, so that released versions can read the others', () => {
     const rig = leaderOfTwo();
-    const [plain] = rig.hear('b').answers();
+    const [plain] = rig.hear('b').isResponsive();
     assert.ok(plain?.kind === 'grant' && !('leaseMs' in plain));
     const [timed] = rig
       .step(timing(recordOf(3_000)))
       .hear('b')
-      .answers();
+      .isResponsive();
     assert.ok(timed?.kind === 'grant' && timed.leaseMs === 3_000);
     assert.deepEqual(
       [plain, timed].map((grant) => encodeLeaseMessage(grant)[0]),
@@ -165,7 +165,7 @@ describe('incidents', () => {
     const rig = leaderOfTwo().hear('b');
     assert.equal(incidents(rig.pass(3_000).hear('b', { boot: boot(2) })), 0);
     assert.equal(incidents(rig.pass(850).hear('b', { boot: boot(2) })), 0);
-    assert.equal(incidents(rig.pass(950).hear('b', { boot: boot(2), answeredTerm: rig.term })), 1);
+    assert.equal(incidents(rig.pass(950).hear('b', { boot: boot(2), respondedTerm: rig.term })), 1);
   });
 
   it('are attributed to a node for as long as no other node suffers in the same series', () => {
@@ -173,9 +173,9 @@ describe('incidents', () => {
     const sufferer = (): unknown => rig.machine.takeObservations(rig.now).onlySufferer;
     rig.pass(3_000).hear('b').pass(3_000).hear('b');
     assert.equal(sufferer(), 'b');
-    rig.hear('c', { answeredTerm: rig.term });
+    rig.hear('c', { respondedTerm: rig.term });
     assert.equal(sufferer(), undefined);
-    rig.pass(61_000).hear('c', { answeredTerm: rig.term });
+    rig.pass(61_000).hear('c', { respondedTerm: rig.term });
     assert.equal(sufferer(), 'c');
   });
 
@@ -217,6 +217,6 @@ describe('incidents', () => {
     const restarted = new Rig({ node: 'b' }).step(VOTERS).lead();
     assert.equal(incidents(restarted.hear('a', { incidents: 2 }).hear('c')), 0);
     const survivor = new Rig({ node: 'b' }).step(VOTERS).lead();
-    assert.equal(incidents(survivor.hear('a', { incidents: 2 }).hear('c', { answeredTerm: 1 as Term })), 2);
+    assert.equal(incidents(survivor.hear('a', { incidents: 2 }).hear('c', { respondedTerm: 1 as Term })), 2);
   });
 });

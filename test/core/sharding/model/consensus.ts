@@ -39,7 +39,7 @@ interface Leading {
   readonly priorLeaseHolder: PriorLeaseHolder | undefined;
   readonly predecessor: NodeId | undefined;
   /** For each voter, the send time of the newest round that it answered. `matched` holds how much of the log it has. */
-  readonly answeredAt: Map<string, number>;
+  readonly respondedAt: Map<string, number>;
   readonly matched: Map<string, number>;
   isReady: boolean;
   isRoundDue: boolean;
@@ -149,7 +149,7 @@ export class Consensus {
     this.applyTo(Math.min(append.commit, disk.log.length));
     if (!this.#member.isVoter) return;
     const { length, sentAt, term } = append;
-    this.#send(append.leader, (peer) => peer.consensus.onAnswer(this.#member.name, term, sentAt, length));
+    this.#send(append.leader, (peer) => peer.consensus.onResponse(this.#member.name, term, sentAt, length));
   }
 
   /** Returns the message that a voter relays to the non-voters that follow it. */
@@ -164,13 +164,13 @@ export class Consensus {
     };
   }
 
-  onAnswer(voter: string, term: Term, sentAt: number, length: number): void {
+  onResponse(voter: string, term: Term, sentAt: number, length: number): void {
     const { leading } = this;
     if (leading === undefined || leading.term !== term) return;
     if (sentAt >= leading.countsFrom)
-      leading.answeredAt.set(voter, Math.max(sentAt, leading.answeredAt.get(voter) ?? sentAt));
+      leading.respondedAt.set(voter, Math.max(sentAt, leading.respondedAt.get(voter) ?? sentAt));
     leading.matched.set(voter, Math.max(length, leading.matched.get(voter) ?? 0));
-    const lease = this.#quorumOf(leading.answeredAt, Number.POSITIVE_INFINITY) + LEADER_LEASE_MS;
+    const lease = this.#quorumOf(leading.respondedAt, Number.POSITIVE_INFINITY) + LEADER_LEASE_MS;
     if (lease > this.leaseUntil && !leading.isTransferring) this.#setLease(lease);
     this.#commitMatched(leading);
   }
@@ -183,7 +183,7 @@ export class Consensus {
   onJump(byMs: number): void {
     if (this.leading === undefined) return;
     this.leading.countsFrom = this.#member.host.mono();
-    for (const [voter, at] of this.leading.answeredAt) this.leading.answeredAt.set(voter, at - byMs);
+    for (const [voter, at] of this.leading.respondedAt) this.leading.respondedAt.set(voter, at - byMs);
     this.#setLease(this.leaseUntil - byMs);
   }
 
@@ -204,7 +204,7 @@ export class Consensus {
       this.#member.run(() => {
         if (this.leading !== leading) return;
         leading.isTransferring = false;
-        leading.answeredAt.clear();
+        leading.respondedAt.clear();
         leading.countsFrom = this.#member.host.mono();
       }),
     );
@@ -242,7 +242,7 @@ export class Consensus {
       noopIndex: disk.log.length,
       priorLeaseHolder: hasHeard ? { node: ledLast as NodeId, ledAt: this.#termHeardAt } : undefined,
       predecessor: predecessor as NodeId | undefined,
-      answeredAt: new Map(),
+      respondedAt: new Map(),
       matched: new Map(),
       isReady: false,
       isRoundDue: false,
@@ -337,7 +337,7 @@ export class Consensus {
     this.#member.run(() => {
       if (this.leading !== leading) return;
       const now = this.#member.host.mono();
-      if (now - Math.max(leading.electedAt, this.#quorumOf(leading.answeredAt, now)) > ELECTION_MS) {
+      if (now - Math.max(leading.electedAt, this.#quorumOf(leading.respondedAt, now)) > ELECTION_MS) {
         this.#stepDown(leading.term); // This implements CheckQuorum.
         return;
       }

@@ -288,7 +288,7 @@ export class Member {
       if (!this.host.isAlive) return;
       this.host.run(() => {
         const now = this.host.mono();
-        if (now - Math.max(this.machine.answeredAt, this.#viaSince) > RELAY_TIMEOUT_MS) {
+        if (now - Math.max(this.machine.respondedAt, this.#viaSince) > RELAY_TIMEOUT_MS) {
           const { voters } = this.#world;
           this.#via = voters[(voters.indexOf(this.#via) + 1) % voters.length] as string;
           this.#viaSince = now;

@@ -37,7 +37,7 @@ log.close();
 process.stdout.write(`${JSON.stringify({ steps: Number(steps), openings })}\n`);
 
 function open(): DrivenLog<SystemDisk> {
-  return new DrivenLog(new SystemDisk(), { folder });
+  return new DrivenLog(new SystemDisk(), { directory: folder });
 }
 
 function nextOperation({ next, hardState: held, commitHint, keepFrom, snapshot, entries: list }: LogState): Operation {

@@ -35,7 +35,7 @@ describe('console actions', () => {
     node = await serve(new FakeNodeHandle(view, { configureShards: () => DEFAULT_SHARD_SETTINGS }));
     // The handlers are loaded on the first request. On a busy machine, this takes longer than funkctl's connection
     // timeout.
-    await node.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, asker });
+    await node.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, caller: asker });
   });
   after(() => node.server.close());
 
@@ -74,7 +74,7 @@ describe('console actions', () => {
         assert.equal(code, 0, `${command}: ${err}`);
       });
       const byPage = await changesOf(async () => {
-        const answer = await node.server.ask({ method, request, asker });
+        const answer = await node.server.ask({ method, request, caller: asker });
         assert.equal(answer.kind, 'done', `${name}: ${JSON.stringify(answer)}`);
       });
       assert.ok(byPage.length > 0, name);
@@ -84,7 +84,7 @@ describe('console actions', () => {
 
   it('release a lock only if the same process still holds it', async () => {
     const put = { key: Buffer.from('a/.lock/x/5-1'), value: Buffer.from('w1') };
-    const change = (method: string, request: object) => node.server.ask({ method, request, asker });
+    const change = (method: string, request: object) => node.server.ask({ method, request, caller: asker });
     await change('funk.v1.Kv/Put', put);
     const told = { key: 'a/.lock/x/5-1', standing: 'has', by: 'w1', leftSeconds: 5, ttlSeconds: 10 } as const;
     const late = releaseAction('lock x', { ...told, token: 9 });

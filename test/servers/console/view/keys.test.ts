@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { prefixRange } from '../../../../src/model/prefix-range.ts';
-import { type KeyPair, groupByFolder } from '../../../../src/servers/console/view/keys.ts';
+import { type KeyPair, groupByDirectory } from '../../../../src/servers/console/view/keys.ts';
 
 function pairs(...keys: readonly string[]): KeyPair[] {
   return keys.map((key, at) => ({ key, createRevision: at + 2, modRevision: at + 2, version: 1, lease: '0' }));
@@ -11,7 +11,7 @@ function pairs(...keys: readonly string[]): KeyPair[] {
 describe('keys in the store', () => {
   it('are shown as folders, one level at a time', () => {
     const all = pairs('/registry/a', '/registry/b', 'plain', 'shop/carts/1', 'shop/carts/2');
-    const { folders, keys } = groupByFolder(all, '');
+    const { folders, keys } = groupByDirectory(all, '');
     assert.deepEqual(folders, [
       { prefix: '/registry/', count: 2 },
       { prefix: 'shop/', count: 2 },
@@ -20,7 +20,7 @@ describe('keys in the store', () => {
       keys.map(({ key }) => key),
       ['plain'],
     );
-    assert.deepEqual(groupByFolder(all.slice(3), 'shop/carts/').keys.length, 2);
+    assert.deepEqual(groupByDirectory(all.slice(3), 'shop/carts/').keys.length, 2);
   });
 
   it('are read as the range from their prefix to the next prefix', () => {

@@ -17,7 +17,7 @@ import { largeResponse } from '../../../../src/servers/management/large-response
 import { decodeMessage, encodeMessage, type MessageName } from '../../../../src/wire/etcd/message-codec.ts';
 import { chunksOf, sizeOfParts } from '../../../../src/wire/etcd/message-parts.ts';
 import { MessageWriter } from '../../../../src/wire/etcd/message-writer.ts';
-import { AnswerAssembler, answerChunks } from '../../../../src/wire/kv/answer-chunks.ts';
+import { ResponseAssembler, responseChunks } from '../../../../src/wire/kv/response-chunks.ts';
 
 const HEADER = new ReplyHeader({ id: 'n1' as NodeId, clusterId: undefined, term: 3 as Term });
 /** Lease IDs with every encoded length. */
@@ -107,8 +107,8 @@ it('large results reach another node or thread unchanged', () => {
     { kind: 'store', revision: 9, result: { kind: 'leases', ids: LEASES } } as const,
   ];
   for (const answer of answers) {
-    const assembler = new AnswerAssembler();
-    const chunks = answerChunks(answer);
+    const assembler = new ResponseAssembler();
+    const chunks = responseChunks(answer);
     for (let isLast = false; !isLast; ) {
       const next = chunks.next();
       assembler.add(next.value);

@@ -48,7 +48,7 @@ export type RpcBody =
     };
 
 /** Encodes a header, followed by the body if there is one. `error` is empty on success. */
-export function encodeRpcAnswer(seq: number, error: string, body?: RpcBody): Uint8Array {
+export function encodeRpcResponse(seq: number, error: string, body?: RpcBody): Uint8Array {
   const out = new MsgpackWriter(256, 'parted');
   out.mapHeader(2).text('Error').text(error).text('Seq').int(seq);
   if (body !== undefined) writeBody(out, body);

@@ -12,7 +12,7 @@ import type { KeyValue, KvResult, LeaseId } from '../../model/kv.ts';
 import type { StoreResult } from '../../model/store-request.ts';
 import { readList } from './auth-view.ts';
 import { readLease, writeLease } from './lease.ts';
-import { type ForwardedResponse, leasesFlag, readAnswer, readKvs, writeAnswer, writeKvs } from './reply.ts';
+import { type ForwardedResponse, leasesFlag, readResponse, readKvs, writeResponse, writeKvs } from './reply.ts';
 
 /** A chunk ends with the item that reaches either limit. */
 const CHUNK_BYTES = 256 * 1024;
@@ -57,9 +57,9 @@ interface Slot<Item = unknown> {
 }
 
 /** Yields all chunks except the last, which it returns. Throws `ListExpiredError`. */
-export function* answerChunks(answer: ForwardedResponse): Generator<Uint8Array, Uint8Array, undefined> {
+export function* responseChunks(response: ForwardedResponse): Generator<Uint8Array, Uint8Array, undefined> {
   const outline = new ByteWriter();
-  writeAnswer(outline, withoutLists(answer));
+  writeResponse(outline, withoutLists(response));
   const bytes = outline.take();
   let out = new ByteWriter();
   let count = 0;
@@ -73,7 +73,7 @@ export function* answerChunks(answer: ForwardedResponse): Generator<Uint8Array, 
     yield* endFullChunk();
     out.varint(0).blob(bytes.subarray(from, from + CHUNK_BYTES));
   }
-  for (const [at, { list, codec }] of slotsOf(answer).entries()) {
+  for (const [at, { list, codec }] of slotsOf(response).entries()) {
     for (let from = 0; from < list.length; ) {
       yield* endFullChunk();
       const items = list.read(from, CHUNK_ITEMS - count, CHUNK_BYTES - out.size);
@@ -86,9 +86,9 @@ export function* answerChunks(answer: ForwardedResponse): Generator<Uint8Array, 
 }
 
 /** Rebuilds a response from its chunks. Its methods throw {@link DecodeError} if the data is malformed. */
-export class AnswerAssembler {
+export class ResponseAssembler {
   readonly #outline: Uint8Array[] = [];
-  #decoded: { readonly answer: ForwardedResponse; readonly slots: readonly Slot[] } | undefined;
+  #decoded: { readonly response: ForwardedResponse; readonly slots: readonly Slot[] } | undefined;
   readonly #lists: Map<Slot, SegmentList<unknown>> = new Map();
 
   /** Adds the next chunk. The response's keys and values are views into it. */
@@ -110,13 +110,13 @@ export class AnswerAssembler {
   /** Returns the response. It must be called once, after the last chunk. */
   finish(): ForwardedResponse {
     for (const [slot, list] of this.#lists) slot.fill(list);
-    return this.#decodeOutline().answer;
+    return this.#decodeOutline().response;
   }
 
-  #decodeOutline(): { readonly answer: ForwardedResponse; readonly slots: readonly Slot[] } {
+  #decodeOutline(): { readonly response: ForwardedResponse; readonly slots: readonly Slot[] } {
     if (this.#decoded === undefined) {
-      const answer = readAnswer(new ByteReader(concatBytes(this.#outline)));
-      this.#decoded = { answer, slots: slotsOf(answer) };
+      const response = readResponse(new ByteReader(concatBytes(this.#outline)));
+      this.#decoded = { response, slots: slotsOf(response) };
     }
     return this.#decoded;
   }
@@ -166,15 +166,15 @@ class SegmentList<Item> implements SizedList<Item> {
   }
 }
 
-function withoutLists(answer: ForwardedResponse): ForwardedResponse {
-  if (answer.kind === 'reply' && answer.reply.kind === 'done')
-    return { kind: 'reply', reply: { ...answer.reply, result: withoutPairs(answer.reply.result) } };
-  if (answer.kind !== 'store') return answer;
-  const { result } = answer;
-  if (result.kind === 'leases') return { ...answer, result: { kind: 'leases', ids: [] } };
-  if (result.kind !== 'lease') return answer;
+function withoutLists(response: ForwardedResponse): ForwardedResponse {
+  if (response.kind === 'reply' && response.reply.kind === 'done')
+    return { kind: 'reply', reply: { ...response.reply, result: withoutPairs(response.reply.result) } };
+  if (response.kind !== 'store') return response;
+  const { result } = response;
+  if (result.kind === 'leases') return { ...response, result: { kind: 'leases', ids: [] } };
+  if (result.kind !== 'lease') return response;
   const { id, ttlSeconds, remainingSeconds } = result;
-  return { ...answer, result: { kind: 'lease', id, ttlSeconds, remainingSeconds, keys: [] } };
+  return { ...response, result: { kind: 'lease', id, ttlSeconds, remainingSeconds, keys: [] } };
 }
 
 /** Does not spread the result, which would build a lazy array. */
@@ -198,12 +198,12 @@ function flatten(result: KvResult): KvResult[] {
   return result.kind === 'txn' ? result.results.flatMap(flatten) : [result];
 }
 
-function slotsOf(answer: ForwardedResponse): Slot[] {
-  if (answer.kind === 'reply' && answer.reply.kind === 'done') {
-    const { result, lists } = answer.reply;
+function slotsOf(response: ForwardedResponse): Slot[] {
+  if (response.kind === 'reply' && response.reply.kind === 'done') {
+    const { result, lists } = response.reply;
     return flatten(result).map((part) => slotIn(part, pairsOf(part, lists), PAIRS));
   }
-  const result = answer.kind === 'store' ? answer.result : undefined;
+  const result = response.kind === 'store' ? response.result : undefined;
   if (result?.kind === 'lease') return [slotIn(result, keysOf(result), KEYS)];
   return result?.kind === 'leases' ? [slotIn(result, idsOf(result), LEASES)] : [];
 }

@@ -32,7 +32,7 @@ class Harness {
         this.images += 1;
       },
     });
-    this.replica.follow({ known: [OTHER], possible: [OTHER], answeredAt: 0 }, 0, this.#effects);
+    this.replica.follow({ known: [OTHER], possible: [OTHER], respondedAt: 0 }, 0, this.#effects);
   }
 
   lead(): void {
@@ -48,7 +48,7 @@ class Harness {
   }
 
   /** Delivers an entry from the other voter that is not in this node's log. */
-  answer(from: number): void {
+  respond(from: number): void {
     const index = from as LogIndex;
     const entry: Entry = { index, term: 9 as Term, kind: 'noop', data: new Uint8Array() };
     const leader = 'b' as NodeId;
@@ -79,7 +79,7 @@ describe('a response to a follow request', () => {
     const bench = new Harness();
     bench.lead();
     const before = bench.replica.state.appliedIndex;
-    bench.answer(before + 1);
+    bench.respond(before + 1);
     bench.image(before + 7);
     assert.equal(bench.replica.state.appliedIndex, before);
     assert.equal(bench.images, 0);
@@ -87,7 +87,7 @@ describe('a response to a follow request', () => {
 
   it('is applied by a node without a leader', () => {
     const bench = new Harness();
-    bench.answer(1);
+    bench.respond(1);
     assert.equal(bench.applied, 1);
     bench.image(7);
     assert.equal(bench.replica.state.appliedIndex, 7);

@@ -6,7 +6,7 @@ import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { Reader } from '../../model/item-list.ts';
 import type { Revision } from '../../model/kv.ts';
-import type { StoreAnswer, StoreRefusal, StoreRequest, StoreResult } from '../../model/store-request.ts';
+import type { StoreResponse, StoreRefusal, StoreRequest, StoreResult } from '../../model/store-request.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 import { isResultLimitText, STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import type { STATUS } from '../../io/grpc/status.ts';
@@ -80,19 +80,19 @@ const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefine
  * Converts a failed store response to an error. Where etcd has a message for the failure, that message is used
  * unchanged, and our reason is sent in a trailer.
  */
-export function answerToEtcdError(answer: Exclude<StoreAnswer, { kind: 'done' }>): EtcdError {
-  const { reason } = answer;
+export function responseToEtcdError(response: Exclude<StoreResponse, { kind: 'done' }>): EtcdError {
+  const { reason } = response;
   // Use `dataLoss`, because clients neither retry on this code nor interpret it as a rejected write.
-  if (answer.kind === 'unknown' && answer.isCommitted === true)
+  if (response.kind === 'unknown' && response.isCommitted === true)
     return new EtcdError(
       'dataLoss',
       `etcdserver: the write was committed, but its response cannot be returned: ${reason}`,
     );
-  if (answer.kind === 'unknown') return new EtcdError('unavailable', 'etcdserver: request timed out', reason);
+  if (response.kind === 'unknown') return new EtcdError('unavailable', 'etcdserver: request timed out', reason);
   if (isResultLimitText(reason)) return new EtcdError('invalidArgument', `etcdserver: ${reason}`);
-  const [code, text] = REFUSALS[answer.code] ?? [codeOf(reason), reason];
+  const [code, text] = REFUSALS[response.code] ?? [codeOf(reason), reason];
   // The operator has to act on this reason, which names the nodes to upgrade, and `etcdctl` does not print trailers.
-  if (answer.code === 'OLD_MEMBER') return new EtcdError(code, `${text}: ${reason}`);
+  if (response.code === 'OLD_MEMBER') return new EtcdError(code, `${text}: ${reason}`);
   return new EtcdError(code, text, text === reason ? undefined : reason);
 }
 
@@ -111,9 +111,9 @@ export async function askStore<Kind extends StoreResult['kind']>(
   kind: Kind,
   caller?: Pick<Reader, 'isOver'>,
 ): Promise<Done<Kind>> {
-  const answer = await new Promise<StoreAnswer>((resolve) => store.ask(request, resolve, caller));
-  if (answer.kind !== 'done') throw answerToEtcdError(answer);
-  const { revision, result } = answer;
+  const response = await new Promise<StoreResponse>((resolve) => store.ask(request, resolve, caller));
+  if (response.kind !== 'done') throw responseToEtcdError(response);
+  const { revision, result } = response;
   assert(result.kind === kind, 'the result type must match the request type');
   return { revision, result: result as Extract<StoreResult, { kind: Kind }> };
 }

@@ -16,17 +16,17 @@ const NAME_BYTES = 8;
  * Creates the log directory and the link to it. An existing log is not moved. The caller must hold the data directory's
  * lock.
  */
-export function placeLog(folder: string, walDir: string): void {
-  const link = `${folder}/wal`;
+export function placeLog(directory: string, walDir: string): void {
+  const link = `${directory}/wal`;
   // If a cluster member has no log, the log is lost or its disk is not mounted. Creating a new log would hide that.
-  if (fs.lstatSync(link, { throwIfNoEntry: false }) !== undefined || fs.existsSync(`${folder}/CLUSTER`)) return;
+  if (fs.lstatSync(link, { throwIfNoEntry: false }) !== undefined || fs.existsSync(`${directory}/CLUSTER`)) return;
   // The name is random because several nodes may share the same settings, and a node that starts over leaves its old
   // log behind.
   const target = resolve(walDir, `wal-${randomBytes(NAME_BYTES).toString('hex')}`);
   try {
     makeDirectoryDurablySync(target);
     linkDirectory(target, link);
-    syncDirectorySync(folder);
+    syncDirectorySync(directory);
   } catch (cause) {
     throw new DirectoryUnusableError(walDir, errorMessage(cause), { cause });
   }

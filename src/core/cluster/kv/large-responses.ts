@@ -9,7 +9,7 @@ import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import { ListExpiredError } from '../../../model/item-list.ts';
-import { AnswerAssembler, answerChunks } from '../../../wire/kv/answer-chunks.ts';
+import { ResponseAssembler, responseChunks } from '../../../wire/kv/response-chunks.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
@@ -26,7 +26,7 @@ export const FIRST_REPLICA_ID: number = 2 ** 52 + 2 ** 51;
 /** The maximum number of bytes that a node keeps for other nodes to pull, unless a single response is larger. */
 const KEPT_BYTES_MAX: number = KV_BYTES_MAX;
 /** The maximum size of a response, which cannot be larger than the store including its history. */
-const ANSWER_BYTES_MAX: number = 2 * KV_LARGE_BYTES_MAX;
+const RESPONSE_BYTES_MAX: number = 2 * KV_LARGE_BYTES_MAX;
 /** Responses up to this size can also use a reserve, so that one huge response does not cause ordinary ones to fail. */
 const ORDINARY_BYTES_MAX: number = 4 * 1024 * 1024;
 const RESERVE_BYTES: number = 64 * 1024 * 1024;
@@ -42,19 +42,19 @@ const STALLED_MS = 3_000;
 /** The maximum time that the sender keeps an unused response, even if the receiver is still pulling other responses. */
 const KEPT_MS_MAX = 120_000;
 
-type Part = Extract<PeerMessage, { kind: 'kvAnswerPart' }>;
-type Pull = Extract<PeerMessage, { kind: 'kvAnswerPull' }>;
+type Part = Extract<PeerMessage, { kind: 'kvResponsePart' }>;
+type Pull = Extract<PeerMessage, { kind: 'kvResponsePull' }>;
 
 /** A response that is too large to push. */
-export interface LargeAnswer {
+export interface LargeResponse {
   readonly id: number;
-  readonly answer: ForwardedResponse;
+  readonly response: ForwardedResponse;
   /** The memory that the response takes, not counting pinned lists. */
   readonly bytes: number;
   release(): void;
 }
 
-interface KeptAnswer extends LargeAnswer {
+interface KeptResponse extends LargeResponse {
   readonly chunks: Iterator<Uint8Array, Uint8Array, undefined>;
   /** The unsent remainder of the current chunk. */
   rest: IteratorResult<Uint8Array, Uint8Array> | undefined;
@@ -65,11 +65,11 @@ interface KeptAnswer extends LargeAnswer {
 }
 
 interface KeptForPeer {
-  readonly answers: Map<number, KeptAnswer>;
+  readonly responses: Map<number, KeptResponse>;
   activeAt: MonotonicMs;
 }
 
-export interface LargeAnswersContext extends Pick<BaseContext, 'router'> {
+export interface LargeResponsesContext extends Pick<BaseContext, 'router'> {
   readonly ownMember: {
     readonly replica: Pick<Replica, 'links'>;
   };
@@ -77,17 +77,17 @@ export interface LargeAnswersContext extends Pick<BaseContext, 'router'> {
 
 /** Notifies the node that forwarded a request that it is still running, so that the node does not time out. */
 export function announcePreparing(
-  { router }: LargeAnswersContext,
+  { router }: LargeResponsesContext,
   { from, id }: { readonly from: MemberId; readonly id: number },
   effects: ClusterEffect[],
 ): void {
   if (id >= FIRST_PULLING_ID)
-    router.send(from, { kind: 'kvAnswerPart', id, index: 0, state: 'preparing', bytes: EMPTY_BYTES }, effects);
+    router.send(from, { kind: 'kvResponsePart', id, index: 0, state: 'preparing', bytes: EMPTY_BYTES }, effects);
 }
 
 /** The sending side, which stores large responses until they are pulled. */
-export class KeptAnswers {
-  readonly #context: LargeAnswersContext;
+export class KeptResponses {
+  readonly #context: LargeResponsesContext;
   readonly #peers: Map<MemberId, KeptForPeer> = new Map();
   #bytes = 0;
   #ordinaryBytes = 0;
@@ -95,7 +95,7 @@ export class KeptAnswers {
   #now: MonotonicMs = 0;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: LargeAnswersContext) {
+  constructor(context: LargeResponsesContext) {
     this.#context = context;
   }
 
@@ -104,47 +104,57 @@ export class KeptAnswers {
   }
 
   hasAnyFor(peer: MemberId): boolean {
-    return (this.#peers.get(peer)?.answers.size ?? 0) > 0;
+    return (this.#peers.get(peer)?.responses.size ?? 0) > 0;
   }
 
   /** Keeps a response and announces it. Returns false if there is no space for it. */
-  offer(to: MemberId, large: LargeAnswer, effects: ClusterEffect[]): boolean {
+  offer(to: MemberId, large: LargeResponse, effects: ClusterEffect[]): boolean {
     const now = this.#now;
-    const { id, answer, bytes } = large;
+    const { id, response, bytes } = large;
     const isOrdinary = bytes <= ORDINARY_BYTES_MAX;
     const fitsReserve = isOrdinary && this.#ordinaryBytes + bytes <= RESERVE_BYTES;
     if (this.#bytes > 0 && this.#bytes + bytes > KEPT_BYTES_MAX && !fitsReserve) return false;
-    const kept = this.#peers.get(to) ?? { answers: new Map(), activeAt: now };
+    const kept = this.#peers.get(to) ?? { responses: new Map(), activeAt: now };
     this.#peers.set(to, kept);
     this.#drop(kept, id);
-    kept.answers.set(id, { ...large, chunks: answerChunks(answer), rest: undefined, part: undefined, usedAt: now });
+    kept.responses.set(id, {
+      ...large,
+      chunks: responseChunks(response),
+      rest: undefined,
+      part: undefined,
+      usedAt: now,
+    });
     kept.activeAt = now;
     this.#bytes += bytes;
     if (isOrdinary) this.#ordinaryBytes += bytes;
     this.#sweepAt = Math.min(this.#sweepAt, now + STALLED_MS);
-    this.#context.router.send(to, { kind: 'kvAnswerPart', id, index: 0, state: 'ready', bytes: EMPTY_BYTES }, effects);
+    this.#context.router.send(
+      to,
+      { kind: 'kvResponsePart', id, index: 0, state: 'ready', bytes: EMPTY_BYTES },
+      effects,
+    );
     return true;
   }
 
   onPull(from: MemberId, { id, index }: Pull, now: MonotonicMs, effects: ClusterEffect[]): void {
     const kept = this.#peers.get(from);
-    const answer = kept?.answers.get(id);
-    if (kept === undefined || answer === undefined) return;
+    const response = kept?.responses.get(id);
+    if (kept === undefined || response === undefined) return;
     if (index === CANCEL_INDEX) return this.#drop(kept, id);
     kept.activeAt = now;
-    answer.usedAt = now;
-    if (index === (answer.part?.index ?? -1) + 1) {
-      answer.part = answer.part?.state === 'last' ? undefined : nextPart(answer, index);
-      if (answer.part === undefined) return this.#drop(kept, id);
+    response.usedAt = now;
+    if (index === (response.part?.index ?? -1) + 1) {
+      response.part = response.part?.state === 'last' ? undefined : nextPart(response, index);
+      if (response.part === undefined) return this.#drop(kept, id);
     } else if (now - this.#context.ownMember.replica.links.lastAt(from, now) < PULL_AGAIN_MS) return;
-    if (answer.part?.index === index) this.#context.router.send(from, answer.part, effects);
+    if (response.part?.index === index) this.#context.router.send(from, response.part, effects);
   }
 
   /** Notifies the receivers of the parts that may be waiting in a link's backlog. */
   announceInTransit(effects: ClusterEffect[]): void {
-    for (const [from, { answers }] of this.#peers) {
+    for (const [from, { responses }] of this.#peers) {
       if (!this.#context.ownMember.replica.links.has(from)) continue;
-      for (const { id, part } of answers.values())
+      for (const { id, part } of responses.values())
         if (part !== undefined) announcePreparing(this.#context, { from, id }, effects);
     }
   }
@@ -155,29 +165,30 @@ export class KeptAnswers {
     if (now < this.#sweepAt) return;
     for (const [peer, kept] of this.#peers) {
       const isAbandoned = now - kept.activeAt >= 2 * STALLED_MS;
-      for (const [id, { usedAt }] of kept.answers) if (isAbandoned || now - usedAt >= KEPT_MS_MAX) this.#drop(kept, id);
-      if (kept.answers.size === 0) this.#peers.delete(peer);
+      for (const [id, { usedAt }] of kept.responses)
+        if (isAbandoned || now - usedAt >= KEPT_MS_MAX) this.#drop(kept, id);
+      if (kept.responses.size === 0) this.#peers.delete(peer);
     }
     this.#sweepAt = this.#peers.size === 0 ? Number.POSITIVE_INFINITY : now + STALLED_MS;
   }
 
-  #drop({ answers }: KeptForPeer, id: number): void {
-    const bytes = answers.get(id)?.bytes ?? 0;
+  #drop({ responses }: KeptForPeer, id: number): void {
+    const bytes = responses.get(id)?.bytes ?? 0;
     this.#bytes -= bytes;
     if (bytes <= ORDINARY_BYTES_MAX) this.#ordinaryBytes -= bytes;
-    answers.get(id)?.release();
-    answers.delete(id);
+    responses.get(id)?.release();
+    responses.delete(id);
   }
 }
 
 /** Encodes the next part. Returns undefined if the store has released the response's lists. */
-function nextPart(kept: KeptAnswer, index: number): Part | undefined {
+function nextPart(kept: KeptResponse, index: number): Part | undefined {
   try {
     const chunk = kept.rest ?? kept.chunks.next();
     const isPartial = chunk.value.length > PART_BYTES_MAX;
     kept.rest = isPartial ? { ...chunk, value: chunk.value.subarray(PART_BYTES_MAX) } : undefined;
     const state = isPartial ? 'partial' : chunk.done === true ? 'last' : 'more';
-    return { kind: 'kvAnswerPart', id: kept.id, index, state, bytes: chunk.value.subarray(0, PART_BYTES_MAX) };
+    return { kind: 'kvResponsePart', id: kept.id, index, state, bytes: chunk.value.subarray(0, PART_BYTES_MAX) };
   } catch (error) {
     if (error instanceof ListExpiredError) return undefined;
     throw error;
@@ -187,11 +198,11 @@ function nextPart(kept: KeptAnswer, index: number): Part | undefined {
 interface Transfer {
   readonly id: number;
   /** Called once, with undefined if the transfer failed. */
-  readonly done: (answer: ForwardedResponse | undefined, now: MonotonicMs) => void;
+  readonly done: (response: ForwardedResponse | undefined, now: MonotonicMs) => void;
 }
 
 interface ActiveTransfer extends Transfer {
-  readonly assembler: AnswerAssembler;
+  readonly assembler: ResponseAssembler;
   /** The parts of an incomplete chunk. */
   readonly pieces: Uint8Array[];
   /** The number of parts and bytes that have arrived. */
@@ -208,11 +219,11 @@ interface TransfersFromPeer {
 }
 
 /** The receiving side, which pulls large responses from other nodes. */
-export class PulledAnswers {
-  readonly #context: LargeAnswersContext;
+export class PulledResponses {
+  readonly #context: LargeResponsesContext;
   readonly #peers: Map<MemberId, TransfersFromPeer> = new Map();
 
-  constructor(context: LargeAnswersContext) {
+  constructor(context: LargeResponsesContext) {
     this.#context = context;
   }
 
@@ -244,7 +255,7 @@ export class PulledAnswers {
     transfers.progressAt = now;
     // Request the next part. After the last part, this request tells the sender to release the response.
     this.#pull(from, transfer, now, effects);
-    const outcome = transfer.bytes > ANSWER_BYTES_MAX ? undefined : assemble(transfer, bytes, state);
+    const outcome = transfer.bytes > RESPONSE_BYTES_MAX ? undefined : assemble(transfer, bytes, state);
     if (outcome === 'incomplete') return;
     if (outcome === undefined) this.#cancel(from, id, effects);
     transfers.active.delete(id);
@@ -281,7 +292,7 @@ export class PulledAnswers {
     for (const next of waiting.splice(0, PULLS_MAX - active.size)) {
       const transfer = {
         ...next,
-        assembler: new AnswerAssembler(),
+        assembler: new ResponseAssembler(),
         pieces: [],
         parts: 0,
         bytes: 0,
@@ -295,12 +306,12 @@ export class PulledAnswers {
   }
 
   #cancel(from: MemberId, id: number, effects: ClusterEffect[]): void {
-    this.#context.router.send(from, { kind: 'kvAnswerPull', id, index: CANCEL_INDEX }, effects);
+    this.#context.router.send(from, { kind: 'kvResponsePull', id, index: CANCEL_INDEX }, effects);
   }
 
   #pull(from: MemberId, transfer: ActiveTransfer, now: MonotonicMs, effects: ClusterEffect[]): void {
     transfer.pulledAt = now;
-    this.#context.router.send(from, { kind: 'kvAnswerPull', id: transfer.id, index: transfer.parts }, effects);
+    this.#context.router.send(from, { kind: 'kvResponsePull', id: transfer.id, index: transfer.parts }, effects);
   }
 }
 

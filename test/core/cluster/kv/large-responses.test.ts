@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import type { StoreOperation } from '../../../../src/model/kv.ts';
-import type { StoreAnswer } from '../../../../src/model/store-request.ts';
+import type { StoreResponse } from '../../../../src/model/store-request.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import {
@@ -45,8 +45,8 @@ function putAndLists(lists: number): StoreOperation {
 }
 
 /** Sends the requests in one turn, and returns the responses in order of arrival. */
-function askAll(simulation: Simulation, machine: Machine, operations: readonly StoreOperation[]): StoreAnswer[] {
-  const answers: StoreAnswer[] = [];
+function askAll(simulation: Simulation, machine: Machine, operations: readonly StoreOperation[]): StoreResponse[] {
+  const answers: StoreResponse[] = [];
   for (const operation of operations) machine.process?.askStore(store(operation), (answer) => answers.push(answer));
   mustBecome(
     simulation,
@@ -104,7 +104,7 @@ describe('large results', () => {
     const leader = leaderOf(simulation);
     const follower = simulation.machines.find((machine) => machine !== leader) as Machine;
     fill(simulation, 5);
-    let answer: StoreAnswer | undefined;
+    let answer: StoreResponse | undefined;
     follower.process?.askStore(store(TAKE), (heard) => {
       answer = heard;
     });

@@ -27,7 +27,7 @@ import type { Authority } from './authority.ts';
 import type { TlsMaterial } from './tls-identity.ts';
 import { isAccessibleToOthers, renameSync } from '../platform/files.ts';
 
-const FOLDER = 'tls';
+const DIRECTORY = 'tls';
 const NODE = 'node.pem';
 const AUTHORITIES = 'authorities.pem';
 const AUTHORITY = 'authority.pem';
@@ -53,11 +53,11 @@ export class IdentityFolderError extends FunkError {
   readonly exitCode = 78;
 }
 
-export class IdentityFolder {
+export class IdentityDirectory {
   readonly path: string;
 
   constructor(dataDir: string) {
-    this.path = join(dataDir, FOLDER);
+    this.path = join(dataDir, DIRECTORY);
   }
 
   /** The path to use for the `keyring-file` option. */
