@@ -200,8 +200,10 @@ export class OutgoingCall {
     const { kind, payload, isSaved, hasEffects } = reply;
     const { run } = this.#spec;
     this.#hasEffects ||= hasEffects === true;
-    if (kind === 'started') this.#hasStarted = this.#hasNestedCalls = true;
-    else if (kind === 'postponed') this.#hasStarted = this.#hasEffects;
+    if (kind === 'started') {
+      this.#hasStarted = true;
+      this.#hasNestedCalls = true;
+    } else if (kind === 'postponed') this.#hasStarted = this.#hasEffects;
     if (isSaved === true || this.#hasEffects || (kind === 'started' && this.#isSettled)) this.#markParent();
     if (kind === 'lost') this.#onNoResponse();
     else if (kind === 'result' || kind === 'error' || kind === 'postponed') this.#mayHaveStarted = false;
@@ -315,9 +317,13 @@ export class OutgoingCall {
   }
 
   #dropAttempt(reason: CancelReason): void {
-    if (this.#attempt !== undefined) this.#isUncertain = this.#hasLostAttempt = true;
+    if (this.#attempt !== undefined) {
+      this.#isUncertain = true;
+      this.#hasLostAttempt = true;
+    }
     this.#attempt?.cancel(reason);
-    this.sentUnder = this.#attempt = undefined;
+    this.sentUnder = undefined;
+    this.#attempt = undefined;
   }
 
   /** Replaces the deadline's timer with one that does not keep the process alive. */

@@ -69,7 +69,8 @@ export class Activation {
   enqueue(job: Job): void {
     const onEmpty = (): void => {
       if (this.#gate?.failure !== undefined) this.unload();
-      this.mailbox = this.#gate = undefined;
+      this.mailbox = undefined;
+      this.#gate = undefined;
       this.#runtime.host.onIdle(this);
     };
     this.mailbox ??= new Mailbox(this.entity, this.#runtime.timers, (next) => this.#handle(next), onEmpty);
@@ -78,7 +79,8 @@ export class Activation {
 
   /** The next call loads the entity again. No save may be in flight. */
   unload(): void {
-    this.#stored = this.#gate = undefined;
+    this.#stored = undefined;
+    this.#gate = undefined;
     this.#discardInstance();
   }
 

@@ -156,7 +156,8 @@ export class Host {
         if (activation.idleSince > cutoff) break;
         this.#evict(activation);
       }
-      this.#oldest = this.#evictionTimer = undefined;
+      this.#oldest = undefined;
+      this.#evictionTimer = undefined;
       this.#scheduleEviction();
     });
     this.#evictionTimer.keepAlive(false);

@@ -85,7 +85,11 @@ export class Job {
     this.nestedUntil = Math.min(this.until + OVERRUN_MS, this.awaitedUntil + NESTED_OVERRUN_MS);
     this.round = request.round ?? 0;
     this.hasEffects = request.hasEffects === true;
-    this.hasRun = this.#hasNestedCalls = this.#hasStarted = this.#mustFinish = request.hasStarted === true;
+    const hasStarted = request.hasStarted === true;
+    this.hasRun = hasStarted;
+    this.#hasNestedCalls = hasStarted;
+    this.#hasStarted = hasStarted;
+    this.#mustFinish = hasStarted;
     this.#runtime = runtime;
     this.#broken = broken;
     this.#send = send;
@@ -150,7 +154,8 @@ export class Job {
   /** Called before each nested call. */
   onNestedCall(): void {
     if (this.#hasStarted) return;
-    this.#hasNestedCalls = this.#hasStarted = true;
+    this.#hasNestedCalls = true;
+    this.#hasStarted = true;
     if (this.#isFollowed && this.#isConnected) this.#send?.(STARTED);
   }
 
@@ -180,7 +185,9 @@ export class Job {
     const isNews = this.request.lastFailure === 'owner' || (this.#hasStarted && this.#isFollowed);
     this.round += 1;
     this.durations = undefined;
-    this.hasRun = this.#hasStarted = this.#mustFinish = hasEffects;
+    this.hasRun = hasEffects;
+    this.#hasStarted = hasEffects;
+    this.#mustFinish = hasEffects;
     if (isNews && this.#isConnected) this.#send?.({ ...POSTPONED, hasEffects });
   }
 

@@ -62,7 +62,10 @@ export class OutputGate {
   }
 
   commit(state: string, alarm: Alarm | undefined): void {
-    if (alarm !== this.alarm) this.attempts = this.stored.nextAlarmAt = undefined;
+    if (alarm !== this.alarm) {
+      this.attempts = undefined;
+      this.stored.nextAlarmAt = undefined;
+    }
     this.state = state;
     this.alarm = alarm;
     this.stored.alarmNumber = alarm?.[1] ?? this.stored.alarmNumber;

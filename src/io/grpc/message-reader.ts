@@ -72,8 +72,10 @@ export class MessageReader {
    */
   keep(): void {
     if (this.unread === 0) this.#bytes = NOTHING;
-    if (this.unread === 0) this.#at = this.#end = 0;
-    else this.#own(0);
+    if (this.unread === 0) {
+      this.#at = 0;
+      this.#end = 0;
+    } else this.#own(0);
   }
 
   #length(): number {

@@ -39,7 +39,10 @@ export class ThreadClock implements ReadableClock {
     this.#own = own;
     this.#readNodeClock = readNodeClock;
     this.#narrow(first);
-    if (runtime === 'Node.js' && this.#offsetMin <= 0 && this.#offsetMax >= 0) this.#offsetMin = this.#offsetMax = 0;
+    if (runtime === 'Node.js' && this.#offsetMin <= 0 && this.#offsetMax >= 0) {
+      this.#offsetMin = 0;
+      this.#offsetMax = 0;
+    }
   }
 
   monotonic(): number {

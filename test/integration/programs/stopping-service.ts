@@ -87,12 +87,14 @@ app.server.on(
 );
 if (stop === 'hook') app.addHook('preClose', () => routing.shutDown(app.server, { drainMs, graceMs }));
 
-process.once('SIGTERM', async () => {
+async function shutDown(): Promise<void> {
   if (stop === 'node') await node.stop();
   if (stop === 'shutDown') await routing.shutDown(app.server, { drainMs, graceMs });
   await app.close();
   console.log('closed');
-});
+}
+
+process.once('SIGTERM', () => void shutDown());
 await app.listen({ host: '127.0.0.1', port });
 await node.ready();
 console.log('ready');
