@@ -28,7 +28,7 @@ const RETRY_MS = 250;
 const WRITE_ATTEMPTS_MAX = 3;
 const NO_LEASE_TEXT = /requested lease not found/;
 
-export interface SessionDependencies {
+export interface SessionParts {
   readonly store: Store;
   readonly clocks: Clocks;
   /** The timers to use. Default: the process's timers. */
@@ -47,7 +47,7 @@ interface Guard {
 
 export class Session {
   readonly lease: LeaseId;
-  readonly #deps: SessionDependencies;
+  readonly #deps: SessionParts;
   readonly #clock: LeaseClock;
   readonly #lost: AbortController = manyListeners(new AbortController());
   readonly #guards: Set<Guard> = new Set();
@@ -65,7 +65,7 @@ export class Session {
   #expiryTimer: Timer | undefined;
 
   /** Opens a session by granting a lease. Rejects if the store is unreachable or rejects the request. */
-  static async open(parts: SessionDependencies, ttlSeconds: number): Promise<Session> {
+  static async open(parts: SessionParts, ttlSeconds: number): Promise<Session> {
     const clock = new LeaseClock(parts.clocks);
     const sentAt = clock.now();
     const granted = await parts.store.grant(parts.lease, ttlSeconds);
@@ -73,7 +73,7 @@ export class Session {
     return new Session(parts, clock, granted);
   }
 
-  private constructor(parts: SessionDependencies, clock: LeaseClock, ttlSeconds: number) {
+  private constructor(parts: SessionParts, clock: LeaseClock, ttlSeconds: number) {
     this.#deps = parts;
     this.lease = parts.lease;
     this.#clock = clock;

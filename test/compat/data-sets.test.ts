@@ -5,10 +5,10 @@ import { skipWithoutPostgres } from '../peers/postgres.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { openBuild } from './build.ts';
 import { openDataSets, openPostgresData } from './open-data-sets.ts';
-import { LATEST_RELEASE } from './released-build.ts';
+import { LATEST_RELEASE, RELEASES } from './released-build.ts';
 
 /** The soak opens the data of all releases. */
-const VERSIONS = IS_SOAK ? undefined : ['0.1.0', LATEST_RELEASE];
+const VERSIONS = IS_SOAK ? undefined : ['0.1.0', RELEASES[LATEST_RELEASE]];
 
 it('opens the data directories, snapshots, backups and keyrings of released versions, and reads everything back', async () => {
   const { lines, checked } = await openDataSets(openBuild(ROOT), VERSIONS);
