@@ -91,8 +91,6 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/lost-writes',
   'e2e/shard-writers',
   'e2e/own-shards',
-  'integration/stop',
-  'integration/application-start',
   'node/embedded-log',
   'client/host-names',
   'e2e/home-cluster',

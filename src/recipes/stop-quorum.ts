@@ -63,10 +63,14 @@ export class StopQuorum {
     const skewUntil = context.timers.now() + SIGNAL_SKEW_MS;
     const hasAnnounced = await this.#ask(this.#announceIdle(view.id));
     if (hasAnnounced !== true || !isVoter) return;
+    const idle = new Map<string, string>();
     for (;;) {
       const isEarly = context.timers.now() < skewUntil;
       const states = await this.#ask(this.#readStates());
-      if (states === undefined || this.#mayLeave(states, isEarly) || context.timers.now() >= deadline) return;
+      if (states === undefined || context.timers.now() >= deadline) return;
+      // The key of a node that is slow to leave expires, which must not make it count as staying.
+      for (const [node, state] of states) if (state === IDLE) idle.set(node, state);
+      if (this.#mayLeave(new Map([...idle, ...states]), isEarly)) return;
       await pause(context, POLL_MS);
     }
   }

@@ -229,6 +229,28 @@ describe('node.stop() with recipes', () => {
     assert.deepEqual(await on(nodeAt(0)).queue('emails').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
   });
 
+  it('keeps the quorum for a job although the first idle node is slow to leave', async (t) => {
+    let isReleased = (): boolean => true;
+    const onRelease = async (): Promise<void> => void (await until(() => isReleased()));
+    const { cluster, on, nodeAt } = await start(t, { stopTimeoutMs: 60_000, onRelease });
+    const busy = nodeAt(1);
+    await on(busy).queue('emails').put('hello');
+    const item = await on(busy).queue('emails').take();
+    const stoppedAt = busy.now();
+    isReleased = () => busy.now() >= stoppedAt + 5_000;
+    const stops = [busy.stop(), nodeAt(0).stop()];
+    await cluster.advance(200);
+    stops.push(nodeAt(2).stop());
+    await cluster.advance(5_000);
+    await Promise.race(stops);
+    await cluster.advance(3_000);
+    assert.equal(busy.members.filter(({ status }) => status === 'alive').length, 2);
+    await item.done();
+    await Promise.all(stops);
+    await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
+    assert.deepEqual(await on(nodeAt(0)).queue('emails').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
+  });
+
   it("waits for a job although another coordination's job awaits the stop", async (t) => {
     const { on, nodeAt } = await start(t, { stopTimeoutMs: 60_000 });
     const node = nodeAt(1);
