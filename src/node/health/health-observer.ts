@@ -111,7 +111,7 @@ export class HealthObserver {
     const isLastVoter = this.#hasLostRedundancy(view) && isLeader;
     const { bytes, chargedBytes = bytes } = stats.kv;
     return {
-      ...this.activity.observe(view, stats, now),
+      ...this.activity.observe(view, stats, now, unreachable),
       lastVoter: isLastVoter ? [view.id] : [],
       jobs: isLeader ? (sample.jobs ?? {}) : {},
       isMostlyHistory: chargedBytes > 2 * bytes,

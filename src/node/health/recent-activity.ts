@@ -1,6 +1,6 @@
 /** Detects the problems that show only over time: slow syncs and commits, failing requests, and repeated crashes. */
 import { IS_FAILURE } from '../../api/routing/route-failures.ts';
-import type { HealthReport } from '../../model/health/health-report.ts';
+import type { HealthReport, NodePort } from '../../model/health/health-report.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { NodeView } from '../../model/node-view.ts';
 
@@ -32,7 +32,13 @@ export class RecentActivity {
     if (this.#failures.length > FAILURES_MAX) this.#failures.shift();
   }
 
-  observe({ id, role, leader }: NodeView, { storage, kv, routing }: NodeStats, now: number): ActivityReport {
+  /** `unreachable` has the ports of other nodes that this node cannot reach. */
+  observe(
+    { id, role, leader }: NodeView,
+    { storage, kv, routing }: NodeStats,
+    now: number,
+    unreachable: readonly NodePort[] = [],
+  ): ActivityReport {
     const isLeader = role === 'Leader';
     const isDiskSlow = this.#syncs.observe(storage?.syncMsSum ?? 0, storage?.syncCount ?? 0, now);
     const { sum = 0, count = 0 } = kv.commitSeconds ?? {};
@@ -42,14 +48,15 @@ export class RecentActivity {
     // Stale reads are left out, because monitoring makes many of them.
     const handled = kv.proposed + kv.forwarded + kv.quorumReads + kv.leaseReads;
     const isStoreFailing = this.#stored.observe((kv.unavailable ?? 0) + kv.unknown, handled, now);
-    // A node without a leader is not ready for requests, and is reported for that.
-    const hasLeader = leader !== undefined;
+    // A node that cannot reach a leader is not ready for requests, and is reported for that.
+    const isCutOff = unreachable.some(({ node, service }) => node === leader && service === 'raft');
+    const reachesLeader = leader !== undefined && !isCutOff;
     return {
       flapping: isLeader ? this.#flapping(now) : [],
       slowDisk: isDiskSlow ? [id] : [],
       slowWrites: areWritesSlow && isLeader ? [id] : [],
-      routingErrors: isRoutingFailing && hasLeader ? [id] : [],
-      storeErrors: isStoreFailing && hasLeader ? [id] : [],
+      routingErrors: isRoutingFailing && reachesLeader ? [id] : [],
+      storeErrors: isStoreFailing && reachesLeader ? [id] : [],
     };
   }
 

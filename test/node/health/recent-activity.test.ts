@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { Service } from '../../../src/model/health/health-report.ts';
 import type { NodeStats } from '../../../src/model/node-stats.ts';
 import { RecentActivity } from '../../../src/node/health/recent-activity.ts';
 import { fakeView } from '../../fake-node-handle.ts';
@@ -45,6 +46,22 @@ describe('recent activity', () => {
       assert.deepEqual([...new Set(seen.flat())], reported ? [reported] : []);
       assert.deepEqual(observe(30, 400_000), []);
     });
+
+  it('leaves failing requests to the report of a blocked port, only if that is the Raft port of the leader', () => {
+    const follower = fakeView({ id: 'n3', leader: 'n1' });
+    const reportWithBlocked = (node: string, service: Service): readonly string[] | undefined => {
+      const activity = new RecentActivity();
+      const failing = (at: number): NodeStats => ({ ...ZERO, kv: { ...ZERO.kv, forwarded: at, unavailable: at } });
+      const blocked = [{ node, service, port: 7947 }];
+      const reports = Array.from({ length: 30 }, (_, at) =>
+        activity.observe(follower, failing(at), at * 3_000, blocked),
+      );
+      return reports.at(-1)?.storeErrors;
+    };
+    assert.deepEqual(reportWithBlocked('n1', 'raft'), []);
+    assert.deepEqual(reportWithBlocked('n2', 'raft'), ['n3']);
+    assert.deepEqual(reportWithBlocked('n1', 'http'), ['n3']);
+  });
 
   it('reports a node for its fourth failure in ten minutes', () => {
     const activity = new RecentActivity();
