@@ -6,7 +6,7 @@
  * each runs its own times, and the key returns to the newest one that is still alive.
  */
 import { CronExpression, type CronTimes } from './cron.ts';
-import { isInteger, parseDetails, type RunRecord, spanAround } from './run-record.ts';
+import { isInteger, parseDetails, type RunRecord } from './run-record.ts';
 import { Timetable } from './timetable.ts';
 
 export const MISSED_MAX = 1_000;
@@ -116,13 +116,12 @@ export class Deployment {
     return plannedTimes(this.#own, () => stored).next(stored.at) === (stored.next ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Without the key, the last two runs are the only evidence of the previous timetable. */
+  /**
+   * Without the key, the last run is the only evidence of the previous timetable. A gap before it proves no change,
+   * because runs can fail or be skipped.
+   */
   #hasPlanned(record: RunRecord | undefined): boolean {
-    if (record === undefined) return false;
-    const { at, state, missedAfter, history } = record;
-    const isInSameSpan = spanAround(history, missedAfter) === spanAround(history, at);
-    const before = state === 'done' && isInSameSpan ? missedAfter : at - 1;
-    return this.#own.next(before) === at;
+    return record !== undefined && this.#own.next(record.at - 1) === record.at;
   }
 }
 

@@ -125,7 +125,6 @@ describe('a changed timetable', () => {
 
   for (const [after, runs] of [
     [daily(1, 3, 5), [[1], [3], [5]]],
-    [daily(1, 2, 3, 4), [[1], [3]]],
     [daily(4), [[1], [3]]],
   ] as const)
     it(`is inferred from the records of version 0.6.0: ${after}`, async () => {
@@ -138,6 +137,18 @@ describe('a changed timetable', () => {
       await trial.start(after);
       assert.deepEqual(trial.runs, runs);
     });
+
+  it('is not inferred from a failed run in the records of version 0.6.0', async () => {
+    await using trial = new Trial();
+    const times = daily(1, 2, 3, 5);
+    const old = await trial.start(times, { catchUp: true, maxAttempts: 1 }, ({ at }) => assert.notEqual(hourOf(at), 2));
+    await trial.reach(3);
+    await old.stop();
+    await trial.forgetTimes();
+    await trial.reach(6);
+    await trial.start(times);
+    assert.deepEqual(trial.runs, [[1], [2], [3, 2], [5]]);
+  });
 
   it('runs exactly the times of the live processes, through any deployments and rollbacks', async () => {
     const tables = [[1, 5, 9], [2, 5, 10], [3, 4, 7, 11], [6]];
