@@ -85,6 +85,8 @@ export type NodeEvent =
       readonly kind: 'leaseGained' | 'leaseLost';
       /** Set if the node has given up the lease to take a new one, because an application has attached or left. */
       readonly isReplaced?: true;
+      /** Set if a stopping node has released the lease before it expired. */
+      readonly isReleased?: true;
     }
   /** A restart permit was acquired. If `permit` is undefined, the permit was released or has expired. */
   | { readonly kind: 'restartPermitChanged'; readonly permit: RestartPermit | undefined }

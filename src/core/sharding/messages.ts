@@ -191,7 +191,7 @@ export type ShardingEvent =
   | { readonly kind: 'mapProposed'; readonly version: LogIndex }
   | { readonly kind: 'mapChanged'; readonly map: ShardMap }
   | { readonly kind: 'proposalVoided'; readonly version: LogIndex }
-  | { readonly kind: 'leaseGained' | 'leaseLost'; readonly isReplaced?: true }
+  | { readonly kind: 'leaseGained' | 'leaseLost'; readonly isReplaced?: true; readonly isReleased?: true }
   | { readonly kind: 'refused'; readonly reason: LeaseRefusalReason }
   | { readonly kind: 'holderGone'; readonly node: NodeId; readonly boot: Boot }
   /** A node has failed repeatedly and is temporarily not assigned shards (leader only). */

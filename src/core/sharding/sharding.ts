@@ -676,13 +676,14 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
 
   #noteLease(now: number, effects: ShardingEffect[]): void {
     const { until } = this.#lease;
+    const isReleased = this.#isStopped && now < this.#leaseUntil;
     if (until > this.#leaseUntil) this.#stats.leaseRenewedAt = now;
     this.#leaseUntil = until;
     const hasLease = now < this.#leaseUntil;
     if (hasLease === this.#hasLease) return;
     this.#hasLease = hasLease;
     if (!hasLease) this.#stats.leaseLosses += 1;
-    notify(effects, { kind: hasLease ? 'leaseGained' : 'leaseLost' });
+    notify(effects, { kind: hasLease ? 'leaseGained' : 'leaseLost', ...(isReleased && { isReleased }) });
   }
 
   #reportDrained(effects: ShardingEffect[]): void {
