@@ -165,7 +165,14 @@ export class PeerRouter {
     const sender = peer?.member === frame.from ? peer : undefined;
     if (frame.clusterId !== undefined && isForRaft(frame.message) && clusterJoin.bind(frame.clusterId, sender, effects))
       return;
-    drop('peer', 'of another cluster', effects);
+    this.#dropForeign(frame, effects);
+  }
+
+  /** A node that is starting or joining has no cluster ID or no Raft state yet, which is not a sign of a conflict. */
+  #dropForeign({ clusterId }: PeerFrame, effects: ClusterEffect[]): void {
+    const ours = this.#context.ownMember.replica.clusterId;
+    const isOtherCluster = clusterId !== undefined && ours !== undefined && clusterId !== ours;
+    drop('peer', isOtherCluster ? 'of another cluster' : 'before joining', effects);
   }
 
   #routeResponse(from: MemberId, response: PeerResponse, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -204,7 +211,7 @@ export class PeerRouter {
       const abandoned = frame.clusterId && clusterIdentity.abandonedCluster(frame.clusterId);
       if (abandoned !== undefined) respond({ kind: 'abandoned', ...abandoned }, effects);
     } else if (frame.clusterId !== replica.clusterId) {
-      drop('peer', 'of another cluster', effects);
+      this.#dropForeign(frame, effects);
     } else if (request.ask === 'shardHold') {
       const hold = this.#context.shardHolds.respondTo(frame.from, now);
       if (hold !== undefined) respond(hold, effects);
