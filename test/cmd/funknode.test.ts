@@ -161,7 +161,7 @@ describe("the node's log", () => {
     narrator.start();
     narrator.startLogging();
     for (let i = 0; i < 50; i++) node.emit({ kind: 'dropped', where: 'gossip', reason: 'checksum' });
-    assert.deepEqual(log.lines, ['warn dropped dropped from gossip: checksum']);
+    assert.deepEqual(log.lines, ['warn dropped dropped a gossip message (reason: checksum)']);
   });
 
   it('explains what a failure means and what to do', () => {
@@ -195,6 +195,11 @@ describe("the node's log", () => {
     const member = { name: 'n3', address: { host: '10.0.0.3', port: 7946 } } as Member;
     assert.match(lineFor({ kind: 'memberFailed', member }), /^warn memberFailed member n3 has failed: .* shards/);
     assert.match(lineFor({ kind: 'dropped', where: 'gossip', reason: 'noKeyFits' }), /funkctl keys list$/);
+    assert.match(
+      lineFor({ kind: 'dropped', where: 'peer', reason: 'of another cluster' }),
+      /^warn .* belongs to another/,
+    );
+    assert.match(lineFor({ kind: 'dropped', where: 'peer', reason: 'before joining' }), /^debug /);
   });
 
   it('does not report waiting for nodes that are present, and names etcd if it is unavailable', () => {

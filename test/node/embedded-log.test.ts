@@ -5,7 +5,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { describe, it, type TestContext } from 'node:test';
 import { pino } from 'pino';
 import { type AnyLogger, FunkNode, type FunkNodeHooks, type Logger, type NodeOptions } from '../../src/index.ts';
-import { startCluster } from '../../src/testing.ts';
+import { startCluster, type TestCluster } from '../../src/testing.ts';
 import { openBuild } from '../compat/build.ts';
 import { PeerProcess } from '../peers/peer.ts';
 import { tempDir } from '../support/temp-dir.ts';
@@ -38,6 +38,13 @@ function recordingLogger(lines: string[]): Logger {
     child: () => logger,
   };
   return logger;
+}
+
+/** Starts a test cluster whose nodes log to one list. */
+async function startLogged(test: TestContext, lines: string[]): Promise<TestCluster> {
+  const cluster = await startCluster({ setup: () => ({ logger: recordingLogger(lines) }) });
+  test.after(() => cluster.stop());
+  return cluster;
 }
 
 function captureWarnings(test: TestContext): () => string[] {
@@ -93,6 +100,28 @@ describe("an embedded node's log", () => {
     assert.equal(count(`warn memberFailed member ${leader.id} has failed`), 1);
     assert.equal(count(`info leaderChanged leader ${survivor.leader} in term`), 1);
     assert.equal(count('info shardsMoved'), 1);
+  });
+
+  it('does not warn about the leases of nodes that stop normally, one by one or together', async (test) => {
+    const lines: string[] = [];
+    const cluster = await startLogged(test, lines);
+    for (const node of [...cluster.nodes]) {
+      await node.stop();
+      await cluster.restart(node);
+    }
+    await Promise.all(cluster.nodes.map((node) => node.stop()));
+    assert.deepEqual(
+      lines.filter((line) => line.startsWith('warn leaseLost')),
+      [],
+    );
+  });
+
+  it('warns if the lease expires before a stopping node has handed over its shards', async (test) => {
+    const lines: string[] = [];
+    const cluster = await startLogged(test, lines);
+    const follower = cluster.nodes.find(({ role }) => role === 'Follower') ?? assert.fail();
+    await Promise.all([cluster.partition(follower), follower.stop()]);
+    assert.match(lines.join('\n'), /^warn leaseLost lease lost during the stop: .* FUNK_OUTCOME_UNKNOWN/m);
   });
 
   for (const thread of ['own', 'caller'] as const)

@@ -69,10 +69,12 @@ export class Narrator implements Disposable {
   #pollTimer: Timer | undefined;
   #pollsLeft = 0;
   #hasStarted = false;
-  /** Set once a stop has been requested. From then on, losing the lease is expected and is not logged as a warning. */
+  /** Set once a stop has been requested. From then on, losing the lease is a warning only if it interrupts shards. */
   isStopping = false;
   hasStopped = false;
   #hasLoggedLeaseLoss = false;
+  /** Follows the events, because the view may already show a later shard map. */
+  #ownsShards = false;
   /** The events that are buffered until `startLogging`, or undefined from then on. */
   #buffered: (() => void)[] | undefined = [];
 
@@ -139,6 +141,10 @@ export class Narrator implements Disposable {
   #processEvent(event: NodeEvent): void {
     this.hasStopped ||= event.kind === 'stopped';
     if (event.kind === 'stopped') this.#logMoves(Number.POSITIVE_INFINITY);
+    if (event.kind === 'shardMapChanged') {
+      const { id } = this.#node.view();
+      this.#ownsShards = event.map.owners.some(({ node }) => node === id);
+    }
     this.#logEvent(event);
     const now = this.#node.now();
     this.#moves.onEvent(event, now);
@@ -160,13 +166,17 @@ export class Narrator implements Disposable {
     }
     if (event.kind === 'warning' && this.#isRepeated(event.text)) return;
     const isLease = event.kind === 'leaseLost' || event.kind === 'leaseGained';
-    const isExpected = isLease && this.isStopping;
-    // A stopping node has already handed over its shards, so log the loss of its lease only once, even if it regains
-    // the lease.
-    if (isExpected && (event.kind === 'leaseGained' || this.#hasLoggedLeaseLoss)) return;
-    this.#hasLoggedLeaseLoss ||= isExpected;
-    if (isExpected) this.#log.say('info', event.kind, 'lease lost: this node serves no shards', toLogFields(event));
+    if (isLease && this.isStopping) this.#logLeaseDuringStop(event);
     else this.#log.say(line.level, event.kind, line.text, toLogFields(event));
+  }
+
+  /** Logs only the first loss, even if the node regains the lease. */
+  #logLeaseDuringStop(event: Extract<NodeEvent, { kind: 'leaseGained' | 'leaseLost' }>): void {
+    if (event.kind === 'leaseGained' || this.#hasLoggedLeaseLoss) return;
+    this.#hasLoggedLeaseLoss = true;
+    const isInterrupted = this.#ownsShards && event.isReleased !== true;
+    if (isInterrupted) this.#log.say('warn', event.kind, LEASE_EXPIRED_DURING_STOP, toLogFields(event));
+    else this.#log.say('info', event.kind, 'lease lost: this node serves no shards', toLogFields(event));
   }
 
   /**
@@ -227,7 +237,7 @@ export class Narrator implements Disposable {
     // Reasons come from fixed sets, so the limit is only a safeguard.
     if (this.#dropped.size < 256 || this.#dropped.has(key)) this.#dropped.set(key, held);
     if (now - held.toldAt < DROP_LOG_INTERVAL_MS) return;
-    const words = DROP_MESSAGES[reason] ?? `dropped from ${where}: ${reason}`;
+    const words = DROP_MESSAGES[reason] ?? `dropped a ${where} message (reason: ${reason})`;
     const times = held.count === 1 ? '' : ` (${held.count} times)`;
     this.#log.say(HARMLESS.includes(reason) ? 'debug' : 'warn', 'dropped', `${words}${times}`, {
       where,
@@ -253,11 +263,13 @@ const DROP_MESSAGES: Readonly<Record<string, string>> = {
   labelled: 'dropped gossip with a different --label',
   unlabelled: "dropped gossip without this node's --label",
   'addressed to another member': 'dropped a message for the node that previously had this address',
+  'of another cluster': 'dropped a message from a node that belongs to another cluster',
+  'before joining': 'dropped a message that arrived before this node or its sender had joined the cluster',
   'malformed frame': 'dropped a malformed message on the Raft port',
 };
 
 /** Drop reasons that are normal while members are still discovering each other. */
-const HARMLESS: readonly string[] = ['indirectPingForStranger'];
+const HARMLESS: readonly string[] = ['indirectPingForStranger', 'before joining'];
 
 /** Explains why the node cannot serve shards. Returns undefined if the view does not show a cause. */
 function describeOutage({
@@ -278,6 +290,8 @@ function describeOutage({
 
 const WAS_REMOVED = 'this node was removed from the cluster';
 const HAS_STOPPED = 'this cluster has stopped, and another cluster with the same name is still running';
+const LEASE_EXPIRED_DURING_STOP =
+  'lease lost during the stop: it expired before this node had handed over its shards, so entity calls in progress may fail with FUNK_OUTCOME_UNKNOWN; if this repeats, check CPU load and the network';
 
 function leaseLostText(view: NodeView | undefined): string {
   const outage = view && describeOutage(view);
