@@ -48,6 +48,7 @@ const NODE_CAUSES = {
 } as const;
 
 type NodeCause = keyof typeof NODE_CAUSES;
+type Nodes = ReadonlySet<string | undefined>;
 
 /** Maps the reason why a process lost its shards to the cause that is reported when it gets shards back. */
 const RETURN_CAUSES: Readonly<Partial<Record<NodeCause, NodeCause>>> = {
@@ -171,7 +172,7 @@ export class ShardMoves {
   #onMap(before: ShardMap, after: ShardMap, now: number): void {
     const view = this.#view();
     const { version: settingsVersion = 0, moveCap = 0 } = view.shardSettings ?? {};
-    const { moved, losers } = compareMaps(before, after);
+    const { moved, losers, gainers } = compareMaps(before, after);
     const move: WaitingMove = {
       at: now,
       version: after.version,
@@ -200,7 +201,7 @@ export class ShardMoves {
         const cause = causeOfLoss(node);
         if (cause !== undefined && VOLUNTARY.includes(cause)) move.causes.set(node, cause);
         // A node that is stopping stays in the map if moves are capped, or while it holds some shards (O-33).
-        else if (moveCap > 0 || losers.size === 1) move.shrinking.add(node);
+        else if (moveCap > 0 || (losers.size === 1 && isLeftShort(after, node, gainers))) move.shrinking.add(node);
       } else if (moveCap === 0 && moved > 0) {
         // The node has stopped losing shards, so its earlier loss must not delay the report of this move.
         for (const { shrinking } of this.#waiting) shrinking.delete(node);
@@ -300,10 +301,18 @@ function resizeText(before: ShardMap, { shardCount, nextShardCount }: ShardMap):
   return `the number of shards ${shardCount === before.shardCount ? 'remains' : 'is now'} ${shardCount}`;
 }
 
-/** Counts the shards that moved to another node, and collects their previous owners. */
-function compareMaps(before: ShardMap, after: ShardMap): { moved: number; losers: ReadonlySet<string | undefined> } {
+/** Returns true if `node` has clearly fewer shards than a node that gained some, so the move did not even them out. */
+function isLeftShort({ owners, ownerOf }: ShardMap, node: string, gainers: Nodes): boolean {
+  const counts = new Map<string | undefined, number>();
+  for (const owner of ownerOf) counts.set(owners[owner]?.node, (counts.get(owners[owner]?.node) ?? 0) + 1);
+  return [...gainers].some((gainer) => (counts.get(gainer) ?? 0) > (counts.get(node) ?? 0) + 1);
+}
+
+/** Counts the shards that moved to another node, and collects their previous and new owners. */
+function compareMaps(before: ShardMap, after: ShardMap): { moved: number; losers: Nodes; gainers: Nodes } {
   let moved = 0;
   const losers = new Set<string | undefined>();
+  const gainers = new Set<string | undefined>();
   for (const shared of sharedShards(before, after))
     for (let at = 0; at < shared.count; at++) {
       const was = before.owners[before.ownerOf[shared.before + at] ?? -1];
@@ -311,6 +320,7 @@ function compareMaps(before: ShardMap, after: ShardMap): { moved: number; losers
       if (was?.node === is?.node) continue;
       moved += 1;
       losers.add(was?.node);
+      gainers.add(is?.node);
     }
-  return { moved, losers };
+  return { moved, losers, gainers };
 }

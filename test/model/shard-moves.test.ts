@@ -105,6 +105,24 @@ describe('the cause of a shard move', () => {
     assert.equal(node.moves.nextDeadline(), Number.POSITIVE_INFINITY);
   });
 
+  for (const [kept, cause] of [
+    [33, 'rebalanced -'],
+    [2, 'stopped n3'],
+  ] as const)
+    it(`is "${cause}" if a node stops soon after a move that has left it ${kept} of 100 shards`, () => {
+      const node = new Follower();
+      const leaveN3With = (count: number, version: number): void => {
+        const map = fakeShardMap(THREE, 100, version);
+        map.ownerOf.fill(0).fill(1, 0, 33).fill(2, -count);
+        node.moves.onEvent({ kind: 'shardMapChanged', map }, 0);
+      };
+      leaveN3With(50, 50);
+      node.causes(CAUSE_WAIT_MS);
+      leaveN3With(kept, 60);
+      node.hearOfN3({ status: 'leaving' });
+      assert.deepEqual(node.causes(), [cause]);
+    });
+
   it('is found for each step of a stop under a move cap', () => {
     const node = new Follower();
     node.configure({ moveCap: 10, version: 1 as LogIndex });
