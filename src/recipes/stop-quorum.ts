@@ -6,19 +6,21 @@
  * of any two voters, at least one sees the other. It leaves at once if the voters that are not idle form a majority.
  */
 import { nodeIdOf } from '../model/ids.ts';
+import type { LeaseId } from '../model/kv.ts';
 import type { NodeView } from '../model/node-view.ts';
 import type { Context } from './context.ts';
-import { pause } from './store/outage-retry.ts';
+import { pause, retryDuringOutage } from './store/outage-retry.ts';
 import { decodeText, encodeText, putting, reading } from './store/store.ts';
 
 const BUSY = 'busy';
 const IDLE = 'idle';
 /** An idle node's key outlives its session, until gossip has reported that the node has left. */
 const IDLE_TTL_MS = 3_000;
+const IDLE_RENEW_MS = 1_000;
 /** How long a voter that the quorum depends on waits for the other nodes to begin their stops. */
 const SIGNAL_SKEW_MS = 500;
 const POLL_MS = 50;
-/** A store that takes longer than this has probably lost its quorum already. */
+/** The interval at which a node that waits for the store checks whether it can still respond. */
 const STORE_WAIT_MS = 1_000;
 
 export class StopQuorum {
@@ -60,15 +62,16 @@ export class StopQuorum {
     if (view === undefined || aliveNodes(view).length <= 1 || !this.isPresent) return;
     const isVoter = view.configuration.voters.some((voter) => nodeIdOf(voter) === view.id);
     if (!isVoter && this.#announcing === undefined) return;
-    const skewUntil = context.timers.now() + SIGNAL_SKEW_MS;
-    const hasAnnounced = await this.#ask(this.#announceIdle(view.id));
+    const hasAnnounced = await this.#ask(() => this.#announceIdle(view.id), isVoter ? deadline : 0);
     if (hasAnnounced !== true || !isVoter) return;
+    // A slow store has delayed the other nodes' keys too.
+    const skewUntil = context.timers.now() + SIGNAL_SKEW_MS;
     const idle = new Map<string, string>();
     for (;;) {
       const isEarly = context.timers.now() < skewUntil;
-      const states = await this.#ask(this.#readStates());
+      const states = await this.#ask(() => this.#readStates(), deadline);
       if (states === undefined || context.timers.now() >= deadline) return;
-      // The key of a node that is slow to leave expires, which must not make it count as staying.
+      // The key of a node whose event loop is blocked expires, which must not make it count as staying.
       for (const [node, state] of states) if (state === IDLE) idle.set(node, state);
       if (this.#mayLeave(new Map([...idle, ...states]), isEarly)) return;
       await pause(context, POLL_MS);
@@ -86,7 +89,19 @@ export class StopQuorum {
   async #announceIdle(node: string): Promise<true> {
     const [lease] = await Promise.all([this.#context.grantTimer(IDLE_TTL_MS), this.#announcing]);
     await this.#put(node, IDLE, lease);
+    this.#renewUntilClosed(lease);
     return true;
+  }
+
+  /** A node that finishes its work later must still find the key of one that is slow to leave. */
+  #renewUntilClosed(lease: LeaseId): void {
+    const { timers, store, closed } = this.#context;
+    const timer = timers.after(IDLE_RENEW_MS, () => {
+      if (closed.aborted) return;
+      store.renew(lease, IDLE_RENEW_MS).catch(() => undefined);
+      this.#renewUntilClosed(lease);
+    });
+    timer.keepAlive(false);
   }
 
   async #put(node: string, state: string, lease: string): Promise<void> {
@@ -99,13 +114,24 @@ export class StopQuorum {
     return new Map(kvs.map(({ key, value }) => [decodeText(key).slice(this.#prefix.length), decodeText(value)]));
   }
 
-  /** Resolves with undefined if the request fails or takes too long. */
-  async #ask<Result>(request: Promise<Result>): Promise<Result | undefined> {
+  /**
+   * Resolves with undefined if the store refuses the request or does not respond. An election or a stalled voter only
+   * delays the response, so the wait continues until `deadline` while a majority of the voters is alive.
+   */
+  async #ask<Result>(request: () => Promise<Result>, deadline: number): Promise<Result | undefined> {
+    const context = this.#context;
+    const ended = new AbortController();
     let result: Result | undefined;
-    const storing = request.then((value) => {
-      result = value;
-    });
-    await this.#context.awaitAll([storing], STORE_WAIT_MS);
+    const storing = retryDuringOutage(context, request, ended.signal)
+      .then((value) => {
+        result = value;
+      })
+      .finally(() => ended.abort());
+    while (!ended.signal.aborted) {
+      await context.awaitAll([storing], STORE_WAIT_MS);
+      const view = this.#view() as NodeView;
+      if (context.timers.now() >= deadline || !isMajority(view, aliveNodes(view))) ended.abort();
+    }
     return result;
   }
 }

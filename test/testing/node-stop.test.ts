@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { timersOf } from '../../src/api/timers-of.ts';
 import { FunkNode } from '../../src/index.ts';
 import { type Coordination, coordination, type CoordinationOptions } from '../../src/recipes.ts';
 import { startCluster, type TestCluster, type TestNodeOptions } from '../../src/testing.ts';
@@ -73,13 +74,17 @@ describe('node.stop() with recipes', () => {
       const log: string[] = [];
       const schedule = on(nodeAt(1)).schedule('report', EVERY_SECOND, async ({ signal }) => {
         log.push('start');
-        await sleep(100, undefined, { signal });
+        await until(() => log.includes('stop'));
+        await sleep(500, undefined, { signal });
         log.push('end');
       });
       while (log.length === 0) await cluster.advance(50);
+      log.push('stop');
       await (how === 'node.stop' ? nodeAt(1).stop() : schedule.close());
+      const { kvs } = await nodeAt(0).kv.range({ prefix: 'shop/.schedule/report' });
+      assert.match(kvs.map(({ text }) => text).join('\n'), /Z done /);
       await cluster.advance(2_000);
-      assert.deepEqual(log, ['start', 'end']);
+      assert.deepEqual(log, ['start', 'stop', 'end']);
       const observer = on(nodeAt(0)).schedule('report', '0 0 1 1 *', () => undefined);
       assert.deepEqual(await observer.failed(), []);
     });
@@ -186,7 +191,8 @@ describe('node.stop() with recipes', () => {
         await cluster.advance(200);
         stops.push(busy.stop());
         const finishAt = busy.now() + 1_000;
-        await until(() => busy.now() >= finishAt);
+        await until(() => busy.now() >= finishAt || busy.state === 'Stopping');
+        assert.notEqual(busy.state, 'Stopping');
         await item.done();
         assert.equal(busy.view().configuration.voters.length, voters);
         await Promise.all(stops);
@@ -229,22 +235,43 @@ describe('node.stop() with recipes', () => {
     assert.deepEqual(await on(nodeAt(0)).queue('emails').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
   });
 
-  it('keeps the quorum for a job although the first idle node is slow to leave', async (t) => {
+  it('keeps the quorum for a job although another job ends long after the first idle node began to leave', async (t) => {
     let isReleased = (): boolean => true;
     const onRelease = async (): Promise<void> => void (await until(() => isReleased()));
     const { cluster, on, nodeAt } = await start(t, { stopTimeoutMs: 60_000, onRelease });
     const busy = nodeAt(1);
-    await on(busy).queue('emails').put('hello');
-    const item = await on(busy).queue('emails').take();
+    for (const text of ['long', 'short']) await on(busy).queue('emails').put(text);
+    const long = await on(busy).queue('emails').take();
+    const short = await on(nodeAt(2)).queue('emails').take();
     const stoppedAt = busy.now();
-    isReleased = () => busy.now() >= stoppedAt + 5_000;
-    const stops = [busy.stop(), nodeAt(0).stop()];
-    await cluster.advance(200);
-    stops.push(nodeAt(2).stop());
-    await cluster.advance(5_000);
+    isReleased = () => busy.now() >= stoppedAt + 6_000;
+    const stops = cluster.nodes.map((node) => node.stop());
+    await cluster.advance(4_500);
+    await short.done();
+    await cluster.advance(2_000);
     await Promise.race(stops);
     await cluster.advance(3_000);
     assert.equal(busy.members.filter(({ status }) => status === 'alive').length, 2);
+    await long.done();
+    await Promise.all(stops);
+    await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
+    assert.deepEqual(await on(nodeAt(0)).queue('emails').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
+  });
+
+  it('keeps the quorum for a job although the store stalls for 2 s', async (t) => {
+    const { cluster, on, nodeAt } = await start(t, { stopTimeoutMs: 60_000 });
+    const busy = nodeAt(1);
+    await on(busy).queue('emails').put('hello');
+    const item = await on(busy).queue('emails').take();
+    const stops = [busy.stop()];
+    await nodeAt(0).stop();
+    const resumed = new Promise((resolve) =>
+      timersOf(nodeAt(2).handle).after(2_000, () => resolve(cluster.resume(busy))),
+    );
+    stops.push(nodeAt(2).stop());
+    await Promise.all([cluster.pause(busy), resumed]);
+    await cluster.advance(1_000);
+    assert.equal(nodeAt(2).state, 'Operational');
     await item.done();
     await Promise.all(stops);
     await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
