@@ -42,17 +42,18 @@ function owners(node: FunkNode): (string | undefined)[] {
 }
 
 describe('a routed application', { timeout: 120_000 }, () => {
-  it("can be built in a test cluster's setup, also for a restarted node", async (t) => {
-    const ports = new Map<FunkNode, Promise<number>>();
-    await using cluster = await startCluster({
-      nodeOptions: { ...NODE_OPTIONS, waitForApp: true },
-      setup: (node) => void ports.set(node, serve(t, node)),
+  for (const options of [{}, { waitForApp: true }])
+    it(`can be built in a test cluster's setup, also for a restarted node: ${JSON.stringify(options)}`, async (t) => {
+      const ports = new Map<FunkNode, Promise<number>>();
+      await using cluster = await startCluster({
+        nodeOptions: { ...NODE_OPTIONS, ...options },
+        setup: (node) => void ports.set(node, serve(t, node)),
+      });
+      assert.deepEqual(await requestAll(await ports.get(cluster.leader)), owners(cluster.leader));
+      const restarted = await cluster.restart(cluster.leader);
+      assert.deepEqual(await requestAll(await ports.get(restarted)), owners(restarted));
+      assert.equal(new Set(owners(restarted)).size, 3);
     });
-    assert.deepEqual(await requestAll(await ports.get(cluster.leader)), owners(cluster.leader));
-    const restarted = await cluster.restart(cluster.leader);
-    assert.deepEqual(await requestAll(await ports.get(restarted)), owners(restarted));
-    assert.equal(new Set(owners(restarted)).size, 3);
-  });
 
   it('has the endpoints that were set before its node started, except those that were withdrawn', async () => {
     await using cluster = await startCluster({
