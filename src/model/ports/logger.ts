@@ -11,7 +11,7 @@ export interface Logger {
 }
 
 /**
- * A pino logger, such as Fastify's `app.log`, or `console`. A pino logger receives each line's fields and applies its
+ * A pino logger, which Fastify can share, or `console`. A pino logger receives each line's fields and applies its
  * own level. Any other object with these methods receives one string per line, from the node's `logLevel` up.
  */
 export interface LevelLogger {
