@@ -111,7 +111,7 @@ export function memberFacts({ members, nodes, nodeId = '' }: Omit<ClusterReading
     const isVoter = raftState === 'Voter';
     // A leader before version 0.4.0 does not report a voter that has lost contact with it.
     const isStalled = isVoter && leader !== '' && status?.leaderId === '';
-    const known = status && { room: status.room, ailment: status.ailment, ...(isStalled && { isStalled }) };
+    const known = status && { diskSpace: status.room, unfitReason: status.ailment, ...(isStalled && { isStalled }) };
     return {
       name,
       status: serfState as MemberStatus | '',
@@ -126,9 +126,9 @@ export function memberFacts({ members, nodes, nodeId = '' }: Omit<ClusterReading
 /** Returns the leader, or an empty string. If funkctl cannot reach it, a lease that it granted proves that it works. */
 function leaderOf(nodes: readonly NodeReading[]): string {
   const all = nodes.map(({ status }) => status);
-  const isUnasked = (name: string): boolean => name !== '' && all.every(({ nodeId }) => nodeId !== name);
+  const isUnsurveyed = (name: string): boolean => name !== '' && all.every(({ nodeId }) => nodeId !== name);
   const leader = all.find(({ role }) => role === 'Leader')?.nodeId;
-  return leader ?? all.find(({ holdsLease, leaderId }) => holdsLease && isUnasked(leaderId))?.leaderId ?? '';
+  return leader ?? all.find(({ holdsLease, leaderId }) => holdsLease && isUnsurveyed(leaderId))?.leaderId ?? '';
 }
 
 function toCheck(name: string, found: readonly Finding[], healthy: string): CheckResult {

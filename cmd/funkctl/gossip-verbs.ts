@@ -58,8 +58,8 @@ export function addGossipVerbs(funkctl: Command): void {
       ).argParser(parseTimeout),
     )
     .action(async (name: string, payload: string, flags: QueryFlags, command) => {
-      const { queryMembers: askMembers } = await import('./commands/gossip.ts');
-      await askMembers({ name, payload, ...flags }, globals(command));
+      const { queryMembers } = await import('./commands/gossip.ts');
+      await queryMembers({ name, payload, ...flags }, globals(command));
     });
   addKeyVerbs(funkctl);
   verb(funkctl, 'rtt', 'estimate the round-trip time between two members from their network coordinates')

@@ -94,8 +94,8 @@ class PinoLog implements Log {
     return (pino.levels.values[level] ?? 0) >= (pino.levels.values[this.#shared.level] ?? 0);
   }
 
-  child(room: string): Logger {
-    return new PinoLog(this.#pino.child({ room }), this.isText, this.#shared);
+  child(subsystem: string): Logger {
+    return new PinoLog(this.#pino.child({ room: subsystem }), this.isText, this.#shared);
   }
 }
 

@@ -22,7 +22,7 @@ const QUERY_ID_LIMIT = 2 ** 47;
  * times out. Breaking out of the loop closes the query. Throws RefusedError if the query was not sent, StoppedError if
  * the node has stopped, or the abort reason if the signal is aborted.
  */
-export async function* askQuery(
+export async function* runQuery(
   handle: NodeHandle,
   parameters: QueryParameters,
   options: CallOptions = {},

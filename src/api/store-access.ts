@@ -24,7 +24,7 @@ export interface StoreAccess {
    * Submits a request. `onResponse` is called exactly once, and never synchronously. The node forwards requests that
    * only the leader can serve. `reader` lets a large read stop early, and return lists instead of copies.
    */
-  ask(request: StoreRequest, onResponse: (response: StoreResponse) => void, reader?: Reader): void;
+  submit(request: StoreRequest, onResponse: (response: StoreResponse) => void, reader?: Reader): void;
   /** Starts a watch. `listener` receives the outcomes in order, and is never called synchronously. */
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): StoreWatch;
   /**

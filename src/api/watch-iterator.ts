@@ -71,10 +71,10 @@ export function clusterStates(
 ): AsyncGenerator<ClusterState, void, undefined> {
   let lastYielded: ClusterState | undefined;
   const take = (): ClusterState | undefined => {
-    const picture = source.picture();
-    if (picture === lastYielded) return undefined;
-    lastYielded = picture;
-    return picture;
+    const clusterState = source.picture();
+    if (clusterState === lastYielded) return undefined;
+    lastYielded = clusterState;
+    return clusterState;
   };
   const subscribe = (onChange: () => void): (() => void) => source.subscribe(onChange);
   return pullValues({ take, hasEnded: () => source.hasEnded, subscribe }, signal);
@@ -83,12 +83,12 @@ export function clusterStates(
 /** Yields the result of `read` for each cluster state, skipping consecutive duplicates. */
 export async function* distinctValues<T>(
   source: EndingSource,
-  read: (picture: ClusterState) => T,
+  read: (clusterState: ClusterState) => T,
   options: FollowOptions = {},
 ): AsyncGenerator<T, void, undefined> {
   let last: { readonly value: T } | undefined;
-  for await (const picture of clusterStates(source, options)) {
-    const value = read(picture);
+  for await (const clusterState of clusterStates(source, options)) {
+    const value = read(clusterState);
     if (last !== undefined && Object.is(last.value, value)) continue;
     last = { value };
     yield value;
@@ -104,8 +104,8 @@ export async function* endpointChanges(
   { name, signal }: EndpointFollowOptions = {},
 ): AsyncGenerator<EndpointChange, void, undefined> {
   const table = new EndpointTable([]);
-  for await (const picture of clusterStates(source, signal === undefined ? {} : { signal })) {
-    yield* table.replace(endpointsIn(picture, name));
+  for await (const clusterState of clusterStates(source, signal === undefined ? {} : { signal })) {
+    yield* table.replace(endpointsIn(clusterState, name));
   }
 }
 
@@ -123,9 +123,9 @@ export function observeEndpoints(
   let soon: Timer | undefined;
   const check = (): void => {
     soon = undefined;
-    const picture = source.picture();
-    if (picture === undefined) return;
-    for (const change of table.replace(endpointsIn(picture, name))) {
+    const clusterState = source.picture();
+    if (clusterState === undefined) return;
+    for (const change of table.replace(endpointsIn(clusterState, name))) {
       if (hasEnded) return;
       listener(change);
     }
@@ -142,8 +142,8 @@ export function observeEndpoints(
   };
 }
 
-function endpointsIn(picture: ClusterState, name: string | undefined): EndpointChange[] {
-  if (name === undefined) return currentEndpoints(picture.members);
-  const endpoints = [...publishedEndpoints(picture.members, name)];
+function endpointsIn(clusterState: ClusterState, name: string | undefined): EndpointChange[] {
+  if (name === undefined) return currentEndpoints(clusterState.members);
+  const endpoints = [...publishedEndpoints(clusterState.members, name)];
   return endpoints.map(([node, endpoint]) => ({ change: 'added', node, name: endpointTag(name), endpoint }));
 }

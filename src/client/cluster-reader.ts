@@ -118,9 +118,9 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   #closing: Promise<void> | undefined;
 
   /** To create a reader, use {@link openClusterReader} or `FunkNode.openReader`. */
-  constructor(parts: ReaderDependencies) {
-    this.#deps = parts;
-    this.#unsubscribe = parts.source.subscribe(() => this.#listeners.call());
+  constructor(deps: ReaderDependencies) {
+    this.#deps = deps;
+    this.#unsubscribe = deps.source.subscribe(() => this.#listeners.call());
   }
 
   /**
@@ -236,15 +236,15 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   leaders(options?: FollowOptions): AsyncGenerator<NodeId | undefined, void, undefined> {
-    return distinctValues(this, (picture) => picture.leader, options);
+    return distinctValues(this, (clusterState) => clusterState.leader, options);
   }
 
   memberLists(options?: FollowOptions): AsyncGenerator<readonly SeenMember[], void, undefined> {
-    return distinctValues(this, (picture) => picture.members, options);
+    return distinctValues(this, (clusterState) => clusterState.members, options);
   }
 
   shardMaps(options?: FollowOptions): AsyncGenerator<ShardMap | undefined, void, undefined> {
-    return distinctValues(this, (picture) => picture.shardMap, options);
+    return distinctValues(this, (clusterState) => clusterState.shardMap, options);
   }
 
   /**
@@ -278,7 +278,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
    */
   async ready(options: FollowOptions = {}): Promise<ClusterState> {
     using waiting = this.#untilRefused(options);
-    for await (const picture of this.clusterStates(waiting)) return picture;
+    for await (const clusterState of this.clusterStates(waiting)) return clusterState;
     throw new ReaderClosedError('the reader was closed before any node responded');
   }
 

@@ -11,7 +11,7 @@ import {
   status as Status,
 } from '@grpc/grpc-js';
 import { checkCall, optional } from '../base/arguments.ts';
-import type { KvAsk as AskMessage } from '../gen/funk/v1/KvAsk.ts';
+import type { KvAsk as KvRequestMessage } from '../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest } from '../gen/funk/v1/KvExchangeRequest.ts';
 import type { KvExchangeResponse__Output } from '../gen/funk/v1/KvExchangeResponse.ts';
 import type { KvTold__Output } from '../gen/funk/v1/KvTold.ts';
@@ -65,7 +65,7 @@ interface Connection {
   readonly client: Client;
   readonly stream: Stream;
   readonly waiting: Map<number, PendingRequest>;
-  asks: AskMessage[];
+  requests: KvRequestMessage[];
   /** Whether the connection has failed and is about to be abandoned. */
   hasFailed: boolean;
   /** Whether the node has reported that it supports pipelined writes. */
@@ -107,7 +107,7 @@ class KvStream implements Disposable {
     return this.#connection?.keepsOrder === true;
   }
 
-  ask(request: KvRequest, options: KvTryOptions): Promise<KvDone> {
+  send(request: KvRequest, options: KvTryOptions): Promise<KvDone> {
     if (request.kind === 'openSession') return this.#openSession(options);
     if (request.kind === 'closeSession')
       return this.#inSession(request.session, (session) => ({ ...request, session }), options);
@@ -163,8 +163,8 @@ class KvStream implements Disposable {
         this.#abandon(connection, 'a request timed out');
       }, timeoutMs);
       connection.waiting.set(id, { resolve, reject, timer });
-      connection.asks.push({ ...toKvRequestMessage(id, request), leaderWaitMs: Math.max(1, leaderWaitMs) });
-      if (connection.asks.length === 1) setImmediate(() => flush(connection));
+      connection.requests.push({ ...toKvRequestMessage(id, request), leaderWaitMs: Math.max(1, leaderWaitMs) });
+      if (connection.requests.length === 1) setImmediate(() => flush(connection));
       return () => {
         clearTimeout(timer);
         connection.waiting.delete(id);
@@ -197,7 +197,7 @@ class KvStream implements Disposable {
       client,
       stream,
       waiting: new Map(),
-      asks: [],
+      requests: [],
       hasFailed: false,
       keepsOrder: false,
     };
@@ -237,7 +237,7 @@ class KvStream implements Disposable {
       this.#at += 1;
     }
     const { address, client, stream, waiting } = connection;
-    connection.asks = [];
+    connection.requests = [];
     for (const [id, { reject, timer }] of waiting) {
       waiting.delete(id);
       clearTimeout(timer);
@@ -266,24 +266,24 @@ function markIfUnsent({ client }: Connection, error: Error): Error {
 }
 
 function flush(connection: Connection): void {
-  const { asks, hasFailed } = connection;
-  if (asks.length === 0 || hasFailed) return;
-  connection.asks = [];
-  writeBatch(connection.stream, asks);
+  const { requests, hasFailed } = connection;
+  if (requests.length === 0 || hasFailed) return;
+  connection.requests = [];
+  writeBatch(connection.stream, requests);
 }
 
 /**
  * Writes a batch, splitting it in half until each message is well below the server's size limit. Otherwise, several
  * large values written in one tick would exceed the limit.
  */
-function writeBatch(stream: Stream, asks: AskMessage[]): void {
-  const half = asks.length >> 1;
-  if (half === 0 || asks.reduce((sum, ask) => sum + estimateBytes(ask), 0) <= REQUEST_BYTES_MAX / 2) {
-    stream.write({ asks });
+function writeBatch(stream: Stream, requests: KvRequestMessage[]): void {
+  const half = requests.length >> 1;
+  if (half === 0 || requests.reduce((sum, message) => sum + estimateBytes(message), 0) <= REQUEST_BYTES_MAX / 2) {
+    stream.write({ asks: requests });
     return;
   }
-  writeBatch(stream, asks.slice(0, half));
-  writeBatch(stream, asks.slice(half));
+  writeBatch(stream, requests.slice(0, half));
+  writeBatch(stream, requests.slice(half));
 }
 
 /** Returns an upper bound on the encoded size of a message or field. */
@@ -332,7 +332,7 @@ export function connectKv(
   if (parsed.length === 0) throw new InvalidEndpointError('no endpoint was specified');
   const stream = new KvStream(parsed, options.credentials);
   return new KvClient(
-    (request, options) => stream.ask(request, options),
+    (request, options) => stream.send(request, options),
     () => stream[Symbol.dispose](),
     undefined,
     () => stream.keepsOrder,

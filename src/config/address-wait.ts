@@ -30,10 +30,10 @@ export interface AddressWait {
   /** Aborts the wait with the signal's reason. */
   readonly signal: AbortSignal;
   /** Writes a line to the log. */
-  readonly tell: (text: string) => void;
+  readonly report: (text: string) => void;
   readonly host?: () => Host;
   readonly lookEveryMs?: number;
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 /**
@@ -62,24 +62,24 @@ export function firstInterface(
  * not appear in time.
  */
 export async function withAddress(config: NodeConfig, wait: AddressWait): Promise<NodeConfig> {
-  const { signal, tell, host = thisHost, lookEveryMs = POLL_INTERVAL_MS, patienceMs = ADDRESS_TIMEOUT_MS } = wait;
+  const { signal, report, host = thisHost, lookEveryMs = POLL_INTERVAL_MS, timeoutMs = ADDRESS_TIMEOUT_MS } = wait;
   const startedAt = performance.now();
   let loggedAt = Number.NEGATIVE_INFINITY;
   for (;;) {
     signal.throwIfAborted();
     const waitedMs = performance.now() - startedAt;
-    const search = searchForAddress(config, host(), waitedMs >= patienceMs);
+    const search = searchForAddress(config, host(), waitedMs >= timeoutMs);
     if (search.chosen !== undefined) {
       const { name, address, chosenBy } = search.chosen;
       if (chosenBy === 'loopback') {
         const outcome = `this node will use ${address} until an address is available, and no other machine can reach it`;
-        tell(`${search.lacks}: ${outcome}${search.advice ?? ''}`);
-      } else if (loggedAt > 0) tell(`${name} now has the address ${address}: starting this node on that address`);
+        report(`${search.lacks}: ${outcome}${search.advice ?? ''}`);
+      } else if (loggedAt > 0) report(`${name} now has the address ${address}: starting this node on that address`);
       return withInterface(config, search.chosen);
     }
     if (performance.now() - loggedAt >= LOG_EVERY_MS) {
-      const leftS = Math.max(1, Math.round((patienceMs - waitedMs) / 1_000));
-      tell(`${search.lacks}: ${search.plan?.(leftS) ?? 'this node will start as soon as an address is available'}`);
+      const leftS = Math.max(1, Math.round((timeoutMs - waitedMs) / 1_000));
+      report(`${search.lacks}: ${search.plan?.(leftS) ?? 'this node will start as soon as an address is available'}`);
       loggedAt = performance.now();
     }
     await sleep(lookEveryMs, undefined, { signal }).catch(() => undefined);

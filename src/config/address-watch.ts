@@ -51,7 +51,7 @@ export interface AddressWatchHost {
   /** Reports why other nodes cannot reach this one. It is called with undefined once the node is reachable again. */
   readonly cutOff: (why: string | undefined) => void;
   /** Writes a line to the log. */
-  readonly tell: (text: string) => void;
+  readonly report: (text: string) => void;
   readonly now: () => number;
   /** Returns the addresses of the members that this node knows. */
   readonly peers?: () => readonly string[];
@@ -116,7 +116,7 @@ export class AddressWatch implements AsyncDisposable {
     const ended = moving.then(
       () => true,
       (error: Error) => {
-        this.#host.tell(
+        this.#host.report(
           `the cluster was discovered on ${found.name}, but the node cannot move there: ${error.message}`,
         );
         return false;
@@ -159,7 +159,7 @@ export class AddressWatch implements AsyncDisposable {
     } catch (error) {
       const text = errorMessage(error);
       if (text !== this.#failure)
-        this.#host.tell(`this node cannot listen on its new address yet and will retry every second: ${text}`);
+        this.#host.report(`this node cannot listen on its new address yet and will retry every second: ${text}`);
       this.#failure = text;
     }
   }
@@ -185,7 +185,7 @@ export class AddressWatch implements AsyncDisposable {
       // The address may disappear briefly while a DHCP lease is being renewed.
       this.#isLossReported = true;
       const text = `${name ?? 'this machine'} has lost the address ${address}: this node is unreachable until it has an address`;
-      this.#host.tell(text);
+      this.#host.report(text);
       this.#host.cutOff(text);
     }
   }
@@ -195,7 +195,7 @@ export class AddressWatch implements AsyncDisposable {
     this.#lostAt = undefined;
     if (this.#isLossReported) {
       this.#host.cutOff(undefined);
-      this.#host.tell(`${name} has the address ${address} again`);
+      this.#host.report(`${name} has the address ${address} again`);
     }
     this.#isLossReported = false;
   }
@@ -211,7 +211,7 @@ export class AddressWatch implements AsyncDisposable {
     this.#current = next;
     this.#lostAt = undefined;
     this.#isLossReported = false;
-    this.#host.tell(`${why}: this node has switched to that address`);
+    this.#host.report(`${why}: this node has switched to that address`);
   }
 
   /** IPv6 does not replace a home on IPv4, even a link-local one, because DHCP may still provide an address. */

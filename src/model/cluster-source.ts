@@ -122,11 +122,11 @@ function endpointOf({ tags, address }: SeenMember, tag: string): Endpoint | unde
 }
 
 /**
- * Returns the owner of `shard` according to the map in `picture`. Returns undefined if there is no map, no such shard,
+ * Returns the owner of `shard` according to the map in `clusterState`. Returns undefined if there is no map, no such shard,
  * or no owner.
  */
-export function ownerOf(picture: ClusterState | undefined, shard: number): NodeId | undefined {
-  const map = picture?.shardMap;
+export function ownerOf(clusterState: ClusterState | undefined, shard: number): NodeId | undefined {
+  const map = clusterState?.shardMap;
   const index = map?.ownerOf[shard];
   return index === undefined ? undefined : map?.owners[index]?.node;
 }

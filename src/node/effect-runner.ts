@@ -89,8 +89,8 @@ export class EffectRunner implements Performer {
   #savedKeyring: Promise<void> = Promise.resolve();
   #remembered: Promise<void> = Promise.resolve();
 
-  constructor(parts: IoDependencies) {
-    this.#deps = parts;
+  constructor(deps: IoDependencies) {
+    this.#deps = deps;
   }
 
   perform(effect: IoEffect): void {
@@ -111,9 +111,9 @@ export class EffectRunner implements Performer {
       case 'holdStream':
         gossip.tcp.hold(effect.stream);
         return;
-      case 'askPort':
+      case 'tryPort':
         void isPortRefused(effect, gossip.udp.local.host).then((isRefused) =>
-          this.#deps.post({ kind: 'portAsked', ask: effect.ask, isRefused }),
+          this.#deps.post({ kind: 'portTried', sequence: effect.sequence, isRefused }),
         );
         return;
       case 'sendPeer':

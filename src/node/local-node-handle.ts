@@ -209,7 +209,7 @@ export class LocalNodeHandle extends NodeHandle {
 
   #dispatch(message: RequestMessage, options: CallOptions | undefined): Promise<unknown> {
     const membership = this.#membership;
-    if (message.kind === 'kv') return this.#askKv(message, options);
+    if (message.kind === 'kv') return this.#callKv(message, options);
     if (membership !== undefined && (message.kind === 'addNode' || message.kind === 'removeNode'))
       return abortable(options?.signal, (resolve, reject) => {
         const change =
@@ -244,7 +244,7 @@ export class LocalNodeHandle extends NodeHandle {
     this.#loop.post({ kind: 'discovered', ...found });
   }
 
-  #askKv({ request, leaderWaitMs, delivery }: RequestInput<'kv'>, options: CallOptions | undefined): Promise<KvDone> {
+  #callKv({ request, leaderWaitMs, delivery }: RequestInput<'kv'>, options: CallOptions | undefined): Promise<KvDone> {
     return abortable(options?.signal, (resolve, reject) => {
       const responded = (response: KvResponse): void => {
         const outcome = doneOrError(response);
@@ -252,7 +252,7 @@ export class LocalNodeHandle extends NodeHandle {
         else resolve(outcome);
       };
       const reader = { isOver: false, delivery };
-      const requestId = this.#loop.askKv(request, responded, leaderWaitMs, reader);
+      const requestId = this.#loop.callKv(request, responded, leaderWaitMs, reader);
       return () => {
         reader.isOver = true;
         this.#loop.abandon(requestId);

@@ -502,7 +502,7 @@ export class LocalNode implements NodeRunner {
       failures: this.#failures,
       connections: this.#connections,
       readJobs: async () => await this.#jobs?.read(),
-      ask: management && ((call) => management.ask(call)),
+      callManagement: management && ((call) => management.callLocally(call)),
       servers: {
         management: () => management?.stats(),
         discovery: () => this.#discovery?.stats(),
@@ -589,7 +589,7 @@ export class LocalNode implements NodeRunner {
     if (isLoopback(address) && chosenBy === 'option') return;
     const watch = new AddressWatch(this.#config, {
       move: (to) => this.#moveTo(to, handle, loop),
-      tell: (text) => this.#logger('network').log('info', 'network', { text }),
+      report: (text) => this.#logger('network').log('info', 'network', { text }),
       cutOff: (text) => void loop.request({ kind: 'addressLost', text }, () => undefined),
       now: () => performance.now(),
       peers: () => handle.view().members.flatMap(({ status, address }) => (status === 'left' ? [] : [address.host])),

@@ -127,12 +127,12 @@ export class LocalStoreAccess implements StoreAccess {
     return this.#loop.onAuthChange(listener);
   }
 
-  ask(request: StoreRequest, responded: (response: StoreResponse) => void, reader?: Reader): void {
+  submit(request: StoreRequest, responded: (response: StoreResponse) => void, reader?: Reader): void {
     if (request.kind === 'changeAuth' && !this.mayChangeUsers) {
       const reason =
         'in a secured cluster, users, roles and tokens can only be changed on a voter, and this node is not a voter';
       queueMicrotask(() => responded({ kind: 'refused', code: 'INVALID', reason }));
-    } else this.#loop.askStore(request, responded, reader);
+    } else this.#loop.callStore(request, responded, reader);
   }
 
   watch(request: WatchRequest, listener: (outcome: WatchOutcome) => void): StoreWatch {

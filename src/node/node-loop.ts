@@ -59,7 +59,7 @@ const SENDS: Readonly<Partial<Record<IoEffect['kind'], EntryPoint>>> = {
   sendStream: 'gossip',
   closeStream: 'gossip',
   holdStream: 'gossip',
-  askPort: 'gossip',
+  tryPort: 'gossip',
   sendPeer: 'peer',
 };
 
@@ -166,7 +166,7 @@ export class NodeLoop {
   }
 
   /** Submits a key-value request. `answer` is called exactly once. */
-  askKv(
+  callKv(
     request: KvRequest,
     respond: (response: KvResponse) => void,
     leaderWaitMs?: number,
@@ -192,7 +192,7 @@ export class NodeLoop {
   }
 
   /** Submits an etcd client's request. `answer` is called exactly once, and never synchronously. */
-  askStore(request: StoreRequest, respond: (response: StoreResponse) => void, reader?: Reader): void {
+  callStore(request: StoreRequest, respond: (response: StoreResponse) => void, reader?: Reader): void {
     if (this.#isStopped) {
       queueMicrotask(() => respond({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));
       return;

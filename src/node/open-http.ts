@@ -33,7 +33,7 @@ export interface HttpDependencies {
   readonly failures: ContainedFailures;
   readonly connections: ConnectionBudget;
   /** Calls the management server. It is undefined if there is no management port. */
-  readonly ask: CallManagement | undefined;
+  readonly callManagement: CallManagement | undefined;
   readonly readJobs: () => Promise<JobSummaries | undefined>;
   /** The statistics of the other servers. */
   readonly servers: ServerStats;
@@ -45,12 +45,12 @@ export interface OpenHttp {
   readonly metrics: NodeMetrics | undefined;
 }
 
-export async function openHttp(parts: HttpDependencies): Promise<OpenHttp> {
-  const { handle, config, dataDir, access, store, history, identity, logger, ask, readJobs } = parts;
+export async function openHttp(deps: HttpDependencies): Promise<OpenHttp> {
+  const { handle, config, dataDir, access, store, history, identity, logger, callManagement, readJobs } = deps;
   const clock = new SystemClock();
   const wall = (): number => clock.wall();
   const version = packageVersion();
-  const servers = { ...parts.servers, http: () => http.stats(), listeners: () => parts.connections.usage() };
+  const servers = { ...deps.servers, http: () => http.stats(), listeners: () => deps.connections.usage() };
   const metrics =
     config.metrics === 'none' ? undefined : new NodeMetrics({ handle, readJobs, servers, version, wall, identity });
   const scrapeStore = dataDir === undefined ? undefined : { path: join(dataDir, 'SCRAPED'), wall };
@@ -64,11 +64,11 @@ export async function openHttp(parts: HttpDependencies): Promise<OpenHttp> {
         wall,
         access,
         identity,
-        ask,
+        callManagement,
         history,
         dataDir,
         ownNames: config.consoleName,
-        reportFailure: parts.failures.reporter('console'),
+        reportFailure: deps.failures.reporter('console'),
         storeFor: (caller) => new GuardedStore(store, access ?? OPEN_ACCESS, caller),
       })
     : undefined;
@@ -82,8 +82,8 @@ export async function openHttp(parts: HttpDependencies): Promise<OpenHttp> {
       logger,
       identity,
       console,
-      reportFailure: parts.failures.reporter('http'),
-      admit: parts.connections.gate('http'),
+      reportFailure: deps.failures.reporter('http'),
+      admit: deps.connections.gate('http'),
       leaselessMs: config.healthzLease,
     }),
   );

@@ -34,7 +34,7 @@ interface ReloadResults {
  * `next` holds the new settings. The result includes the settings to pass as `given` in the next reload.
  */
 export async function reloadNode(
-  parts: ReloadDependencies,
+  deps: ReloadDependencies,
   given: NodeConfig,
   next: NodeConfig,
 ): Promise<{ readonly report: ReloadReport; readonly given: NodeConfig }> {
@@ -45,7 +45,7 @@ export async function reloadNode(
   const tags = changedTags(given, next);
   if (tags.size > 0)
     try {
-      await parts.handle.setTags(tags);
+      await deps.handle.setTags(tags);
       for (const [name, value] of tags)
         if (!OPTION_TAGS.includes(name)) changed.push(`tag ${name}${value === undefined ? ' removed' : `=${value}`}`);
       for (const key of live)
@@ -56,10 +56,10 @@ export async function reloadNode(
       const restored = { tag: kept, tags: kept, shardWeight, leaderPriority };
       applied = { ...applied, ...restored };
     }
-  if (live.includes('eventHandler')) parts.onHandlers(applied);
+  if (live.includes('eventHandler')) deps.onHandlers(applied);
   for (const key of live) if (key === 'logLevel' || key === 'eventHandler') changed.push(optionText(key, next));
-  await readKeys(parts, { changed, refused });
-  await readCertificates(parts.secured, { changed, refused });
+  await readKeys(deps, { changed, refused });
+  await readCertificates(deps.secured, { changed, refused });
   return { report: { changed, refused, needsRestart: fixed }, given: applied };
 }
 

@@ -71,9 +71,9 @@ export class Context {
   #session: Session | undefined;
   #opening: Promise<Session> | undefined;
 
-  constructor(parts: ContextDependencies) {
-    this.#deps = parts;
-    this.store = parts.store;
+  constructor(deps: ContextDependencies) {
+    this.#deps = deps;
+    this.store = deps.store;
     this.#work = new RunningWork();
     this.store.onReplaced = () => this.#session?.onStoreReplaced();
   }
@@ -125,8 +125,8 @@ export class Context {
    * Returns the context and definition for a new schedule. A test cluster overrides this, so that a test can trigger
    * the schedule.
    */
-  prepareSchedule(parts: ScheduleDefinition, _timezone: string | undefined): [Context, ScheduleDefinition] {
-    return [this, parts];
+  prepareSchedule(definition: ScheduleDefinition, _timezone: string | undefined): [Context, ScheduleDefinition] {
+    return [this, definition];
   }
 
   /** Returns the full store key for one of the application's keys. */
@@ -330,8 +330,8 @@ export class Context {
   async #open(): Promise<Session> {
     const { store, clocks, timers, ttlSeconds } = this.#deps;
     const onRefused = stallReporter(this, 'releasing a key');
-    const parts = { store, clocks, timers, lease: newLeaseId(), lanes: this.#lanes, onRefused };
-    this.#session = await Session.open(parts, ttlSeconds);
+    const deps = { store, clocks, timers, lease: newLeaseId(), lanes: this.#lanes, onRefused };
+    this.#session = await Session.open(deps, ttlSeconds);
     if (this.#isDisconnected) await this.#session.close();
     return this.#session;
   }

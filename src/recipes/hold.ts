@@ -34,18 +34,18 @@ export class Hold implements Term, AsyncDisposable {
   readonly key: string;
   /** The fencing token, which is higher than any previous holder's token. */
   readonly token: Revision;
-  readonly #parts: HoldDependencies;
+  readonly #deps: HoldDependencies;
   readonly #lost: StopSignal = new StopSignal();
   readonly #unguard: () => void;
   #isReleased = false;
 
-  constructor(parts: HoldDependencies) {
-    this.name = parts.name;
-    this.key = parts.key;
-    this.token = parts.token;
-    this.#parts = parts;
-    this.#unguard = parts.session.guard(parts.key, (error) => this.#lose(error));
-    if (parts.session.signal.aborted) this.#lose(parts.session.signal.reason as LostError);
+  constructor(deps: HoldDependencies) {
+    this.name = deps.name;
+    this.key = deps.key;
+    this.token = deps.token;
+    this.#deps = deps;
+    this.#unguard = deps.session.guard(deps.key, (error) => this.#lose(error));
+    if (deps.session.signal.aborted) this.#lose(deps.session.signal.reason as LostError);
   }
 
   /**
@@ -61,7 +61,7 @@ export class Hold implements Term, AsyncDisposable {
    * true again.
    */
   held(): boolean {
-    return !this.#isReleased && this.#parts.session.held() && this.#lost.reason === undefined;
+    return !this.#isReleased && this.#deps.session.held() && this.#lost.reason === undefined;
   }
 
   /**
@@ -72,8 +72,8 @@ export class Hold implements Term, AsyncDisposable {
     if (this.#isReleased) return;
     this.#isReleased = true;
     this.#unguard();
-    await this.#parts.session.remove(this.key, this.token);
-    this.#parts.onRemoved?.();
+    await this.#deps.session.remove(this.key, this.token);
+    this.#deps.onRemoved?.();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -65,20 +65,20 @@ export class Session {
   #expiryTimer: Timer | undefined;
 
   /** Opens a session by granting a lease. Rejects if the store is unreachable or rejects the request. */
-  static async open(parts: SessionParts, ttlSeconds: number): Promise<Session> {
-    const clock = new LeaseClock(parts.clocks);
+  static async open(deps: SessionParts, ttlSeconds: number): Promise<Session> {
+    const clock = new LeaseClock(deps.clocks);
     const sentAt = clock.now();
-    const granted = await parts.store.grant(parts.lease, ttlSeconds);
+    const granted = await deps.store.grant(deps.lease, ttlSeconds);
     clock.renewed(sentAt, granted);
-    return new Session(parts, clock, granted);
+    return new Session(deps, clock, granted);
   }
 
-  private constructor(parts: SessionParts, clock: LeaseClock, ttlSeconds: number) {
-    this.#deps = parts;
-    this.lease = parts.lease;
+  private constructor(deps: SessionParts, clock: LeaseClock, ttlSeconds: number) {
+    this.#deps = deps;
+    this.lease = deps.lease;
     this.#clock = clock;
-    this.#batches = new WriteBatches((write) => this.#send(write), timersOf(parts));
-    this.#groups = new WriteGroups((transaction) => this.#txn(transaction, true), timersOf(parts));
+    this.#batches = new WriteBatches((write) => this.#send(write), timersOf(deps));
+    this.#groups = new WriteGroups((transaction) => this.#txn(transaction, true), timersOf(deps));
     this.#renewLater(this.#untilRenewal(ttlSeconds));
     this.#watchExpiry();
   }

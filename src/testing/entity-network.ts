@@ -17,13 +17,13 @@ export type EntityListeners = Map<string, { readonly network: SimulatedEntityNet
 export class SimulatedEntityNetwork implements EntityNetwork {
   readonly #environment: ProcessEnvironment;
   readonly #connections: Set<() => void> = new Set();
-  readonly #picture: MapSource['picture'];
+  readonly #readState: MapSource['picture'];
   #address = '';
   #isClosed = false;
 
-  constructor(environment: ProcessEnvironment, picture: MapSource['picture']) {
+  constructor(environment: ProcessEnvironment, clusterState: MapSource['picture']) {
     this.#environment = environment;
-    this.#picture = picture;
+    this.#readState = clusterState;
   }
 
   /** Replaces a non-member's watch on the management API, by polling the reachable hosts for the newest map. */
@@ -33,9 +33,9 @@ export class SimulatedEntityNetwork implements EntityNetwork {
     const poll = (listener: () => void): void => {
       if (this.#isClosed) return;
       for (const { network: other } of network.entityListeners.values()) {
-        const picture = this.#reaches(other) ? other.#picture() : undefined;
-        if ((picture?.shardMap?.version ?? 0) <= (newest?.shardMap?.version ?? 0)) continue;
-        newest = picture;
+        const clusterState = this.#reaches(other) ? other.#readState() : undefined;
+        if ((clusterState?.shardMap?.version ?? 0) <= (newest?.shardMap?.version ?? 0)) continue;
+        newest = clusterState;
         listener();
       }
       clock.after(MAP_POLL_MS, () => poll(listener)).keepAlive(false);

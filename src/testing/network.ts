@@ -19,7 +19,7 @@ const PROBE_TIMEOUT_MS = 500;
 
 export type NetworkEffect = Extract<
   ClusterEffect,
-  { kind: 'sendDatagram' | 'openStream' | 'sendStream' | 'closeStream' | 'askPort' | 'sendPeer' }
+  { kind: 'sendDatagram' | 'openStream' | 'sendStream' | 'closeStream' | 'tryPort' | 'sendPeer' }
 >;
 
 /** A running process's connection to the network. */
@@ -92,8 +92,12 @@ export class Network {
         if (this.#isRefused(from, effect.endpoint)) this.#deliver(from, { kind: 'peerUnreachable', peer: effect.to });
         else this.#deliver(this.#reach(from, effect.endpoint), { kind: 'peerFrame', bytes: copy(effect.bytes) });
         return;
-      case 'askPort': {
-        const response = { kind: 'portAsked', ask: effect.ask, isRefused: this.#isRefused(from, effect.to) } as const;
+      case 'tryPort': {
+        const response = {
+          kind: 'portTried',
+          sequence: effect.sequence,
+          isRefused: this.#isRefused(from, effect.to),
+        } as const;
         this.#sendDatagram(from, { ...effect, channel: 'gossip' });
         return response.isRefused ? this.#deliver(from, response) : this.#timeOut(from, response, PROBE_TIMEOUT_MS);
       }

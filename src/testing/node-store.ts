@@ -41,19 +41,19 @@ export class NodeStore implements Store {
 
   async read(query: StoreQuery, limitMs?: number): Promise<ReadAnswer> {
     const request = { kind: 'store', operation: { kind: 'range', ...query }, consistency: 'linearizable' } as const;
-    const { revision, result } = await this.#ask(request, 'range', limitMs);
+    const { revision, result } = await this.#call(request, 'range', limitMs);
     return { revision, kvs: result.kvs, count: result.count };
   }
 
   async txn(operation: StoreTransaction, limitMs?: number): Promise<TxnAnswer> {
     const request = { kind: 'store', operation, consistency: 'linearizable' } as const;
-    const { revision, result, isRepeated } = await this.#ask(request, 'txn', limitMs);
+    const { revision, result, isRepeated } = await this.#call(request, 'txn', limitMs);
     return { revision, succeeded: result.succeeded, results: result.results, isRepeated };
   }
 
   async grant(id: LeaseId, ttlSeconds: number): Promise<number> {
     try {
-      return (await this.#ask({ kind: 'grantLease', id, ttlSeconds }, 'lease')).result.ttlSeconds;
+      return (await this.#call({ kind: 'grantLease', id, ttlSeconds }, 'lease')).result.ttlSeconds;
     } catch (error) {
       if (!isRefusal(error, STORE_ERRORS.leaseExists)) throw error;
       return await this.renew(id, LIMIT_MS);
@@ -61,24 +61,24 @@ export class NodeStore implements Store {
   }
 
   async renew(id: LeaseId, limitMs: number): Promise<number> {
-    const { result } = await this.#ask({ kind: 'renewLease', id }, 'lease', limitMs);
+    const { result } = await this.#call({ kind: 'renewLease', id }, 'lease', limitMs);
     return result.remainingSeconds < 0 ? 0 : result.ttlSeconds;
   }
 
   async revoke(id: LeaseId): Promise<void> {
     try {
-      await this.#ask({ kind: 'revokeLease', id }, 'done', REVOKE_LIMIT_MS);
+      await this.#call({ kind: 'revokeLease', id }, 'done', REVOKE_LIMIT_MS);
     } catch (error) {
       if (!isRefusal(error, STORE_ERRORS.leaseNotFound)) throw error;
     }
   }
 
   async keysOf(id: LeaseId): Promise<readonly Uint8Array[]> {
-    return (await this.#ask({ kind: 'readLease', id, withKeys: true }, 'lease')).result.keys;
+    return (await this.#call({ kind: 'readLease', id, withKeys: true }, 'lease')).result.keys;
   }
 
   async leases(): Promise<readonly LeaseId[]> {
-    return (await this.#ask({ kind: 'listLeases' }, 'leases')).result.ids;
+    return (await this.#call({ kind: 'listLeases' }, 'leases')).result.ids;
   }
 
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void {
@@ -104,7 +104,7 @@ export class NodeStore implements Store {
     for (const end of this.#watches) end();
   }
 
-  async #ask<Kind extends StoreResult['kind']>(
+  async #call<Kind extends StoreResult['kind']>(
     request: StoreRequest,
     kind: Kind,
     limitMs: number = LIMIT_MS,
@@ -137,7 +137,7 @@ export class NodeStore implements Store {
     if (loop.keysRefusal !== undefined) return { kind: 'refused', code: 'NOT_A_MEMBER', reason: loop.keysRefusal };
     return await new Promise((resolve) => {
       const timer = this.#timers.after(limitMs, () => resolve({ kind: 'unknown', reason: 'the request timed out' }));
-      loop.askStore(request, (response) => {
+      loop.callStore(request, (response) => {
         timer.cancel();
         resolve(response);
       });

@@ -27,15 +27,15 @@ export class TestContext extends Context {
   /** The leases from `grantTimer`, and when each is due to end. */
   readonly timerLeases: Map<LeaseId, number> = new Map();
   readonly #clocks: Clocks;
-  readonly #parts: ContextDependencies;
+  readonly #deps: ContextDependencies;
   readonly #node: FunkNode;
   readonly #schedules: Schedules;
   readonly #clusterClock: ClusterClock;
 
-  /** The recipes use `clocks`, which can jump. The session uses `parts.clocks`, so that a jump does not end it. */
-  constructor(parts: ContextDependencies, { node, schedules, clocks, clusterClock }: TestEnvironment) {
-    super(parts);
-    this.#parts = parts;
+  /** The recipes use `clocks`, which can jump. The session uses `deps.clocks`, so that a jump does not end it. */
+  constructor(deps: ContextDependencies, { node, schedules, clocks, clusterClock }: TestEnvironment) {
+    super(deps);
+    this.#deps = deps;
     this.#node = node;
     this.#schedules = schedules;
     this.#clocks = clocks;
@@ -63,18 +63,21 @@ export class TestContext extends Context {
     return session;
   }
 
-  override prepareSchedule(parts: ScheduleDefinition, timezone: string | undefined): [Context, ScheduleDefinition] {
-    const { name, times, job } = parts;
+  override prepareSchedule(
+    definition: ScheduleDefinition,
+    timezone: string | undefined,
+  ): [Context, ScheduleDefinition] {
+    const { name, times, job } = definition;
     const timetable = new Timetable(typeof times === 'string' ? new CronExpression(times, timezone) : times);
-    const control = this.#schedules.register({ name, namespace: this.#parts.namespace }, timetable);
+    const control = this.#schedules.register({ name, namespace: this.#deps.namespace }, timetable);
     const { clocks, timers } = this;
     const shifted: ContextDependencies = {
-      ...this.#parts,
+      ...this.#deps,
       // Both clocks move together, so the schedule does not report a clock step.
       clocks: { monotonic: () => clocks.monotonic() + control.shiftMs, wall: () => clocks.wall() + control.shiftMs },
       timers: wakeableTimers(timers, control),
     };
-    return [new ScheduleContext(shifted, this), { ...parts, job: control.observe(job, this.#node) }];
+    return [new ScheduleContext(shifted, this), { ...definition, job: control.observe(job, this.#node) }];
   }
 }
 
@@ -85,8 +88,8 @@ export class TestContext extends Context {
 class ScheduleContext extends Context {
   readonly #parent: Context;
 
-  constructor(parts: ContextDependencies, parent: Context) {
-    super(parts);
+  constructor(deps: ContextDependencies, parent: Context) {
+    super(deps);
     this.#parent = parent;
   }
 

@@ -85,7 +85,7 @@ describe('a request to several etcd members', () => {
     using members = openMembers();
     const attempts: ((failure: EtcdFailure) => void)[] = [];
     const answers: EtcdFailure[] = [];
-    members.ask<EtcdFailure>(
+    members.call<EtcdFailure>(
       { hedgeMs: 1, limitMs: 5 },
       (_member, _deadline, onEnd) => void attempts.push(onEnd),
       (answer) => answers.push(answer),
@@ -101,7 +101,7 @@ describe('a request to several etcd members', () => {
     using members = openMembers();
     const answers: EtcdFailure[] = [];
     const throwError = (): never => assert.fail('closed');
-    members.ask<EtcdFailure>({ hedgeMs: 0, limitMs: 60_000 }, throwError, (answer) => answers.push(answer));
+    members.call<EtcdFailure>({ hedgeMs: 0, limitMs: 60_000 }, throwError, (answer) => answers.push(answer));
     await sleep(5);
     assert.deepEqual(answers, [{ ...FAILURE, reason: `${etcd.url}: closed; ${etcd.url}: closed` }]);
   });

@@ -12,7 +12,7 @@ import { toClusterFacts } from '../../src/servers/console/view/cluster-state.ts'
 import { memberMessages, shardMapMessage, statusMessage } from '../../src/servers/management/node-messages.ts';
 import { ScrapeList } from '../../src/servers/metrics/scrape-list.ts';
 import { type FakeMember, FakeNodeHandle, fakeShardMap, fakeView } from '../fake-node-handle.ts';
-import { pictureOf } from '../servers/console/view/pictures.ts';
+import { pictureOf } from '../servers/console/view/cluster-states.ts';
 import { sampleMetrics } from '../servers/metrics/sample-node.ts';
 import { NODE_PROBLEMS } from '../../src/model/health/reported-problems.ts';
 import { PROBLEMS } from '../../src/model/health/problems.ts';

@@ -28,7 +28,7 @@ async function live(
     now: () => second * 1_000,
     peers: () => peers,
     cutOff: (why) => cuts.push(why === undefined ? 'over' : 'cut off'),
-    tell: (text) => told.push(text),
+    report: (text) => told.push(text),
     move: async ({ address }) => {
       if (refusals-- > 0) throw new Error('the port is already in use');
       moves.push(`${second}: ${address}`);

@@ -135,17 +135,17 @@ describe('a node on a machine without an address', () => {
   async function start(
     options: NodeOptions,
     machines: readonly Machine[],
-    patienceMs = 60_000,
+    timeoutMs = 60_000,
     told: string[] = [],
   ): Promise<{ config: NodeConfig; told: string[] }> {
     const hosts = machines.map(fakeHost);
     let looks = 0;
     const config = await withAddress(resolveNodeConfig(options, { host: hosts[0] as Host }), {
       signal: AbortSignal.timeout(30_000),
-      tell: (text) => told.push(text),
+      report: (text) => told.push(text),
       host: () => hosts[Math.min(looks++, hosts.length - 1)] as Host,
       lookEveryMs: 5,
-      patienceMs,
+      timeoutMs,
     });
     return { config, told };
   }
@@ -200,6 +200,9 @@ describe('a node on a machine without an address', () => {
   it('stops waiting when it is aborted', async () => {
     const config = resolveNodeConfig({}, { host: fakeHost(bare) });
     const signal = AbortSignal.abort(new Error('enough'));
-    await assert.rejects(withAddress(config, { signal, tell: () => undefined, host: () => fakeHost(bare) }), /enough/);
+    await assert.rejects(
+      withAddress(config, { signal, report: () => undefined, host: () => fakeHost(bare) }),
+      /enough/,
+    );
   });
 });

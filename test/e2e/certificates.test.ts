@@ -16,8 +16,8 @@ const skip = skipWithout('openssl');
 const { FUNKCTL_ENDPOINT: _, ...INHERITED } = process.env;
 const funkctl = new HostedProgram(FUNKCTL, INHERITED);
 
-function optionsFor({ directory: folder }: Scratch, ca: Issued, { certFile, keyFile }: Issued): string[] {
-  const keyring = join(folder, `keyring-${freshClusterName()}.json`);
+function optionsFor({ directory }: Scratch, ca: Issued, { certFile, keyFile }: Issued): string[] {
+  const keyring = join(directory, `keyring-${freshClusterName()}.json`);
   writeFileSync(keyring, JSON.stringify([Buffer.alloc(32, 1).toString('base64')]));
   return ['--ca-file', ca.certFile, '--cert-file', certFile, '--key-file', keyFile, '--keyring-file', keyring];
 }
@@ -63,9 +63,9 @@ describe('an intermediate CA without its root', { skip }, () => {
     skip: skipWithout('etcdctl'),
   }, async () => {
     await using scratch = new Scratch();
-    const { directory: folder } = scratch;
-    const root = issue(folder, 'root-ca', { extensions: CA });
-    const [by, sibling] = ['ours', 'sibling'].map((name) => issue(folder, name, { by: root, extensions: CA })) as [
+    const { directory } = scratch;
+    const root = issue(directory, 'root-ca', { extensions: CA });
+    const [by, sibling] = ['ours', 'sibling'].map((name) => issue(directory, name, { by: root, extensions: CA })) as [
       Issued,
       Issued,
     ];
@@ -73,16 +73,21 @@ describe('an intermediate CA without its root', { skip }, () => {
     const first = scratch.start({
       id: 'n1',
       cluster,
-      args: ['--bootstrap', ...optionsFor(scratch, by, issue(folder, 'n1', { by }))],
+      args: ['--bootstrap', ...optionsFor(scratch, by, issue(directory, 'n1', { by }))],
     });
-    const args = ['--join', await first.endpoint('ep.serf'), ...optionsFor(scratch, by, issue(folder, 'n2', { by }))];
+    const args = [
+      '--join',
+      await first.endpoint('ep.serf'),
+      ...optionsFor(scratch, by, issue(directory, 'n2', { by })),
+    ];
     const second = scratch.start({ id: 'n2', cluster, args });
     await second.waitForState('Operational');
     await logs(first, /the cluster is secured/);
     assert.doesNotMatch(first.output + second.output, /will reject|fails verification/);
 
     const management = await first.endpoint('ep.clusterfunk.management');
-    const userBy = (issuer: Issued): Issued => issue(folder, 'root', { by: issuer, extensions: leafFor('clientAuth') });
+    const userBy = (issuer: Issued): Issued =>
+      issue(directory, 'root', { by: issuer, extensions: leafFor('clientAuth') });
     const status = ({ certFile, keyFile }: Issued): ReturnType<HostedProgram['run']> =>
       funkctl.run([
         '--endpoint',
@@ -120,19 +125,19 @@ describe('an intermediate CA without its root', { skip }, () => {
 describe('an unusable certificate', { skip }, () => {
   it('is reported in the log with a suggested fix', async () => {
     await using scratch = new Scratch();
-    const { directory: folder } = scratch;
-    const by = issue(folder, 'ours', { extensions: CA });
-    const other = issue(folder, 'theirs', { extensions: CA });
+    const { directory } = scratch;
+    const by = issue(directory, 'ours', { extensions: CA });
+    const other = issue(directory, 'theirs', { extensions: CA });
     const cluster = freshClusterName();
     const first = scratch.start({
       id: 'n1',
       cluster,
-      args: ['--bootstrap', ...optionsFor(scratch, by, issue(folder, 'n1', { by }))],
+      args: ['--bootstrap', ...optionsFor(scratch, by, issue(directory, 'n1', { by }))],
     });
     const joining = ['--join', await first.endpoint('ep.serf')];
-    const serverOnly = issue(folder, 'n2', { by, extensions: leafFor('serverAuth') });
+    const serverOnly = issue(directory, 'n2', { by, extensions: leafFor('serverAuth') });
     const second = scratch.start({ id: 'n2', cluster, args: [...joining, ...optionsFor(scratch, by, serverOnly)] });
-    const foreign = issue(folder, 'n3', { by: other });
+    const foreign = issue(directory, 'n3', { by: other });
     const third = scratch.start({ id: 'n3', cluster, args: [...joining, ...optionsFor(scratch, other, foreign)] });
     await logs(
       second,

@@ -143,7 +143,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
           isEnforced: true,
           principalOf: (caller) => ({ ...OPEN_ACCESS.principalOf(caller), rights: ['read', 'operate', 'admin'] }),
         },
-        ask: ({ method }) => {
+        callManagement: ({ method }) => {
           if (method.endsWith('/RevokeTokens')) tokens = tokens.slice(1);
           return Promise.resolve({ kind: 'done', response: { tokens, users: [], roles: [], entries: [] } });
         },

@@ -45,18 +45,14 @@ async function logIn(endpoint: string, tls: ClusterTls, name: string): Promise<S
 }
 
 /** Restores a snapshot with the key `a`, which the role `shop` may read and write, and returns the data directory. */
-async function restore(
-  { directory: folder }: Scratch,
-  clusterName: string,
-  users: StoreContents['users'],
-): Promise<string> {
+async function restore({ directory }: Scratch, clusterName: string, users: StoreContents['users']): Promise<string> {
   const kv = { key: utf8('a'), value: utf8('v'), createRevision: 2, modRevision: 2, version: 1 };
   const roles = [{ name: 'shop', permissions: [{ allows: 'readWrite', key: kv.key, rangeEnd: utf8('b') }] }] as const;
   const changes = [{ kind: 'put', ...kv } as const];
   const buckets = encodeBuckets({ revision: 2, compacted: 1, changes, leases: [], users, roles, isAuthEnabled: false });
   const database = concatBytes(encodeBolt(buckets));
-  const file = join(folder, 'etcd.db');
-  const dataDir = join(folder, 'n1');
+  const file = join(directory, 'etcd.db');
+  const dataDir = join(directory, 'n1');
   writeFileSync(file, concatBytes([database, createHash('sha256').update(database).digest()]));
   await restoreBackup(dataDir, readEtcdSnapshot(file, { clusterName }), { nodeId: 'n1' as NodeId });
   return dataDir;

@@ -79,9 +79,9 @@ class Site implements AsyncDisposable {
   /** Backs the first cluster up, restores the backup into a new directory, and stops the cluster. */
   async stopHome(): Promise<void> {
     const home = this.nodes.get('home') as NodeProcess;
-    const { directory: folder } = this.#scratch;
-    const backup = await storeBackup(join(folder, 'backup'), (await home.client()).backup());
-    await restoreBackup(join(folder, 'restored'), backup, { nodeId: 'restored' as NodeId });
+    const { directory } = this.#scratch;
+    const backup = await storeBackup(join(directory, 'backup'), (await home.client()).backup());
+    await restoreBackup(join(directory, 'restored'), backup, { nodeId: 'restored' as NodeId });
     await kill(home);
   }
 

@@ -86,11 +86,11 @@ it("a user's certificate that is also valid for servers has only the user's perm
 
 it("kubeadm's command line starts a cluster, here with a separate peer CA", { skip }, async () => {
   await using scratch = new Scratch();
-  const { directory: folder } = scratch;
-  const by = issue(folder, 'ca', { extensions: CA });
-  const peerCa = issue(folder, 'peer-ca', { extensions: CA });
-  const server = issue(folder, 'server', { by });
-  const client = issue(folder, 'kube-apiserver-etcd-client', { by, extensions: leafFor('clientAuth') });
+  const { directory } = scratch;
+  const by = issue(directory, 'ca', { extensions: CA });
+  const peerCa = issue(directory, 'peer-ca', { extensions: CA });
+  const server = issue(directory, 'server', { by });
+  const client = issue(directory, 'kube-apiserver-etcd-client', { by, extensions: leafFor('clientAuth') });
   const address = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
   const members = [];
   for (const id of ['a', 'b', 'c'])
@@ -119,7 +119,7 @@ it("kubeadm's command line starts a cluster, here with a separate peer CA", { sk
       '--snapshot-count=10000',
       `--trusted-ca-file=${by.certFile}`,
       ...filesOf(server),
-      ...filesOf(issue(folder, id, { by: peerCa }), 'peer-'),
+      ...filesOf(issue(directory, id, { by: peerCa }), 'peer-'),
     ];
     return scratch.start({ id, cluster, args: [...args, ...COMMON] });
   });
@@ -145,11 +145,11 @@ it("kubeadm's command line starts a cluster, here with a separate peer CA", { sk
   };
   await getWithTls12(client);
   await assert.rejects(getWithTls12());
-  await assert.rejects(getWithTls12(issue(folder, 'self-signed')));
-  const unlisted = issue(folder, 'root', { by: peerCa });
+  await assert.rejects(getWithTls12(issue(directory, 'self-signed')));
+  const unlisted = issue(directory, 'root', { by: peerCa });
   assert.equal(await isPeerOf(node, unlisted), false);
   await assert.rejects(etcdctl(at, by, unlisted, 'get key'), /etcdserver:/);
-  assert.equal(await isPeerOf(node, issue(folder, 'namesake', { by, subject: '/CN=b' })), false);
+  assert.equal(await isPeerOf(node, issue(directory, 'namesake', { by, subject: '/CN=b' })), false);
 });
 
 it("etcd's file starts a cluster whose members list two peer URLs in different orders", async () => {

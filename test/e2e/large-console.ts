@@ -40,7 +40,7 @@ export async function largeConsole(
     version: '1.2.3',
     wall: () => Date.now(),
     reach: () => Promise.resolve(true),
-    ask: () => Promise.resolve({ kind: 'done', response: { status: STATUS } }),
+    callManagement: () => Promise.resolve({ kind: 'done', response: { status: STATUS } }),
     storeFor: () => new FakeAuthStore(),
     ...options,
   });

@@ -14,21 +14,16 @@ import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.
 
 const NODE_ARGS = ['--shards', '9', '--shard-hash', 'murmur3', '--wait-for-app', '--flap-hold', '0s'];
 
-function startPython(
-  t: TestContext,
-  { directory: folder }: Scratch,
-  file: string,
-  args: readonly string[],
-): SpawnedProcess {
+function startPython(t: TestContext, { directory }: Scratch, file: string, args: readonly string[]): SpawnedProcess {
   execFileSync('protoc', [
     '-I',
     join(ROOT, 'proto'),
-    `--python_out=${folder}`,
+    `--python_out=${directory}`,
     'funk/v1/ownership.proto',
     'funk/v1/node.proto',
   ]);
   const python = new SpawnedProcess('/usr/bin/python3', ['-B', join(ROOT, 'examples', file), ...args], {
-    env: { PYTHONPATH: folder },
+    env: { PYTHONPATH: directory },
   });
   t.after(() => python.kill());
   return python;

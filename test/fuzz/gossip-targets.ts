@@ -196,7 +196,7 @@ export const GOSSIP_TARGETS: readonly FuzzTarget[] = [
     seeds: [
       encodeTagSetMessage({ kind: 'tagSetRequest', node: 'n1', digest: SET_DIGEST.text }),
       ...[...tagSetSeeds, undefined].map((set) =>
-        encodeTagSetMessage({ kind: 'tagSetAnswer', digest: SET_DIGEST.text, set }),
+        encodeTagSetMessage({ kind: 'tagSetResponse', digest: SET_DIGEST.text, set }),
       ),
     ],
     decode: (bytes) => undecodable(decodeTagSetMessage(bytes)),

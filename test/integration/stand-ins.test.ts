@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import { connectManagement } from '../../src/client.ts';
 import { type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { mayRunStandIns } from '../../src/config/stand-in-config.ts';
-import { askHandle, KvClient } from '../../src/api/kv/kv-client.ts';
+import { sendThroughHandle, KvClient } from '../../src/api/kv/kv-client.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
@@ -74,7 +74,7 @@ function directoryOf(node: LocalNode): string {
 }
 
 function kvOf(node: LocalNode): KvClient {
-  return new KvClient(askHandle(() => node.handle ?? assert.fail('the node runs')));
+  return new KvClient(sendThroughHandle(() => node.handle ?? assert.fail('the node runs')));
 }
 
 function hasVoters(node: LocalNode, count: number): Promise<void> {

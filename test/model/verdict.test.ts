@@ -6,7 +6,7 @@ import { TAG_EP_RAFT } from '../../src/model/tags.ts';
 import { type ClusterFacts, diagnoseCluster } from '../../src/model/health/verdict.ts';
 
 function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
-  return { name, status: 'alive', isVoter: true, room: '', ailment: '', ...given };
+  return { name, status: 'alive', isVoter: true, diskSpace: '', unfitReason: '', ...given };
 }
 
 function facts(given: Partial<ClusterFacts> = {}): ClusterFacts {
@@ -44,7 +44,7 @@ describe('the cluster health verdict', () => {
   });
 
   it('lists outages first, followed by risks', () => {
-    const members = [member('n1'), member('n2', { status: 'failed' }), member('n3', { room: 'low' })];
+    const members = [member('n1'), member('n2', { status: 'failed' }), member('n3', { diskSpace: 'low' })];
     const waiting = { reason: 'quorum', nodes: ['n2', 'n4'], forMs: 3_000, advice: 'start one of them' };
     const found = diagnoseCluster(facts({ members, waiting, leader: '' }));
     assert.deepEqual(
@@ -88,9 +88,9 @@ describe('the cluster health verdict', () => {
   });
 
   it('reports full disks, event loop delays and certificates that have not been renewed', () => {
-    assert.match(worst({ members: [member('n1', { room: 'full' })] }), /^fault: The disk on n1 is full/);
+    assert.match(worst({ members: [member('n1', { diskSpace: 'full' })] }), /^fault: The disk on n1 is full/);
     assert.match(
-      worst({ members: [member('n1', { ailment: 'loop' })] }),
+      worst({ members: [member('n1', { unfitReason: 'loop' })] }),
       /^warning: An overloaded machine is slowing down n1/,
     );
     assert.match(worst({ certificate: { leftMs: 3 * 86_400_000, isOverdue: true } }), /^warning: .*expires in 3d/);

@@ -74,7 +74,7 @@ describe('an embedded node', { timeout: 120_000 }, () => {
     process.env['XDG_CONFIG_HOME'] = tempDir('failing-callbacks');
     await using node = new FunkNode({ ...OPTIONS, dataDir: tempDir('failing-callbacks'), secure: true });
     await node.start();
-    const timedOut = t.mock.method(SyncCalls.prototype, 'ask', () => undefined);
+    const timedOut = t.mock.method(SyncCalls.prototype, 'call', () => undefined);
     const certificate = node.tls?.cert;
     timedOut.mock.restore();
     assert.match(certificate ?? '', /BEGIN CERTIFICATE/);

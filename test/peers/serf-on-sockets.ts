@@ -146,9 +146,9 @@ export class SerfOnSockets {
       }
       case 'holdStream':
         break;
-      case 'askPort':
+      case 'tryPort':
         void isPortRefused(effect, effect.to.host).then((isRefused) =>
-          this.give({ kind: 'portAsked', ask: effect.ask, isRefused }),
+          this.give({ kind: 'portTried', sequence: effect.sequence, isRefused }),
         );
         break;
       case 'saveKeyring':

@@ -7,7 +7,7 @@ import { resolveSource, type StoreSource } from '../../src/recipes/store/source.
 export function countStoreRequests(): () => number {
   let count = 0;
   for (const [prototype, name] of [
-    [EtcdCalls.prototype, 'ask'],
+    [EtcdCalls.prototype, 'call'],
     [EtcdStore.prototype, 'watch'],
   ] as const) {
     const method = Reflect.get(prototype, name) as (...values: unknown[]) => unknown;

@@ -3,7 +3,7 @@
  * tolerate as many failures as its size allows, without help from an operator.
  */
 import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
-import { askStore, getOperation, putOperation, resultOf, store } from '../core/cluster/kv/kv-calls.ts';
+import { callStore, getOperation, putOperation, resultOf, store } from '../core/cluster/kv/kv-calls.ts';
 import { missing, missingVoters } from './health.ts';
 import { NeighborCluster } from './neighbor-cluster.ts';
 import type { SimulationOptions } from './options.ts';
@@ -24,11 +24,11 @@ function runClients(simulation: Simulation): readonly string[] {
     const key = `k${count}`;
     simulation.chance
       .pick(simulation.machines.filter(({ process, isNeighbor }) => process && !isNeighbor))
-      ?.process?.askStore(store(putOperation(key, key)), ({ kind }) => {
+      ?.process?.callStore(store(putOperation(key, key)), ({ kind }) => {
         if (kind === 'done') acknowledged.push(key);
       });
     // checkers/returned-revisions.ts checks the responses.
-    for (const process of simulation.processes()) process.askStore(staleRead, () => undefined);
+    for (const process of simulation.processes()) process.callStore(staleRead, () => undefined);
     simulation.at(simulation.now + REQUEST_INTERVAL_MS, () => send(count + 1));
   };
   send(0);
@@ -38,7 +38,7 @@ function runClients(simulation: Simulation): readonly string[] {
 
 function checkWrites(simulation: Simulation, acknowledged: readonly string[]): void {
   const range = { key: utf8('k'), rangeEnd: utf8('l'), limit: 0, keysOnly: true, countOnly: false };
-  const { kvs } = resultOf(askStore(simulation, leaderOf(simulation), store({ kind: 'range', ...range })), 'range');
+  const { kvs } = resultOf(callStore(simulation, leaderOf(simulation), store({ kind: 'range', ...range })), 'range');
   const stored = new Set(kvs.map(({ key }) => fromUtf8(key)));
   const lost = acknowledged.filter((key) => !stored.has(key));
   if (acknowledged.length === 0 || lost.length > 0)

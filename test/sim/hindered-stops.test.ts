@@ -46,7 +46,7 @@ function addSpare(simulation: Simulation, cutFrom: readonly Machine[] = []): Mac
 
 function write(machine: Machine, onDone?: () => void): void {
   const mutation = { kind: 'put', key: utf8('key'), value: utf8('value'), prevKv: false } as const;
-  machine.process?.askKv({ kind: 'mutate', mutation, session: undefined }, (answer) => {
+  machine.process?.callKv({ kind: 'mutate', mutation, session: undefined }, (answer) => {
     if (answer.kind === 'reply' && answer.reply.kind === 'done') onDone?.();
   });
 }

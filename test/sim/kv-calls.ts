@@ -24,7 +24,7 @@ export function askAnyNode(
   askAny(
     simulation,
     place,
-    (process, answered: (answer: KvResponse) => void) => process.askKv(request, answered),
+    (process, answered: (answer: KvResponse) => void) => process.callKv(request, answered),
     heard,
   );
 }
@@ -37,7 +37,7 @@ export function askAnyStore(
   heard: (answer: StoreResponse | undefined) => void,
 ): void {
   const ask = (process: SimulatedProcess, answered: (answer: StoreResponse) => void): void =>
-    process.askStore(request, answered);
+    process.callStore(request, answered);
   askAny(simulation, place, ask, heard);
 }
 

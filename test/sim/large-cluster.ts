@@ -246,7 +246,7 @@ export class LargeNode {
       case 'sendPeer':
         if (!this.isCutFrom(effect.endpoint.host)) this.#world.network.send(this.#socket, effect);
         return;
-      case 'askPort':
+      case 'tryPort':
       case 'openStream':
       case 'sendStream':
       case 'closeStream':

@@ -136,11 +136,11 @@ export class Network {
    * Probes a port. A machine refuses if no process is listening, and stays silent if it is powered off or partitioned.
    * Any packet of the refusals can be lost.
    */
-  askPort(from: SimulatedProcess, { ask, to, bytes }: Extract<ClusterEffect, { kind: 'askPort' }>): void {
+  tryPort(from: SimulatedProcess, { sequence, to, bytes }: Extract<ClusterEffect, { kind: 'tryPort' }>): void {
     this.send(from, 'gossip', to, bytes);
     const isRefused = this.listenerAt('gossip', to) === undefined && !this.isLost() && !this.isLost();
     const afterMs = isRefused ? 2 * (this.delay() + this.delay()) : ASK_MS;
-    this.#host.at(this.#host.now + afterMs, () => from.receive({ kind: 'portAsked', ask, isRefused }));
+    this.#host.at(this.#host.now + afterMs, () => from.receive({ kind: 'portTried', sequence, isRefused }));
   }
 
   #carry(from: SimulatedProcess, channel: Channel, to: Endpoint, bytes: Uint8Array): void {

@@ -83,8 +83,8 @@ export class SimulatedProcess {
   readonly #drafts: MemoryDrafts = new MemoryDrafts();
   readonly #inbox: ClusterInput[] = [];
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
-  readonly #kvWaiting: Map<RequestId, (answer: KvResponse) => void> = new Map();
-  readonly #storeWaiting: Map<RequestId, (answer: StoreResponse) => void> = new Map();
+  readonly #kvWaiting: Map<RequestId, (response: KvResponse) => void> = new Map();
+  readonly #storeWaiting: Map<RequestId, (response: StoreResponse) => void> = new Map();
   #held: Held[] = [];
   #heldDatagrams = 0;
   #heldTimers: (() => void)[] = [];
@@ -168,33 +168,33 @@ export class SimulatedProcess {
     return this.#lastAccepted as StreamId;
   }
 
-  request(request: ClusterRequest, answer: (outcome: ClusterOutcome) => void): void {
+  request(request: ClusterRequest, response: (outcome: ClusterOutcome) => void): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
-    this.#waiting.set(requestId, answer);
+    this.#waiting.set(requestId, response);
     this.post({ kind: 'request', requestId, request });
   }
 
   /** Sends a key-value request. There is no response once the process has exited. */
-  askKv(request: KvRequest, answer: (answer: KvResponse) => void, leaderWaitMs?: number): void {
+  callKv(request: KvRequest, respond: (response: KvResponse) => void, leaderWaitMs?: number): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     const check = this.#host.revisions.onRequest(this, request);
     this.#kvWaiting.set(requestId, (response) => {
       if (response.kind === 'reply' && response.reply.kind === 'done') check(response.reply.revision);
-      answer(response);
+      respond(response);
     });
     this.post({ kind: 'kvRequests', requests: [{ requestId, request, leaderWaitMs }] });
   }
 
   /** Sends an etcd client's request. There is no response once the process has exited. */
-  askStore(request: StoreRequest, answer: (answer: StoreResponse) => void, reader?: Reader): void {
+  callStore(request: StoreRequest, respond: (response: StoreResponse) => void, reader?: Reader): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     const check = this.#host.revisions.onRequest(this, request);
     this.#storeWaiting.set(requestId, (response) => {
       if (response.kind === 'done') check(response.revision);
-      answer(response);
+      respond(response);
     });
     this.post({ kind: 'storeRequests', requests: [{ requestId, request, reader }] });
   }
@@ -397,8 +397,8 @@ export class SimulatedProcess {
       case 'holdStream':
         this.#host.streams.hold(this, effect.stream);
         return;
-      case 'askPort':
-        this.#host.network.askPort(this, effect);
+      case 'tryPort':
+        this.#host.network.tryPort(this, effect);
         return;
       case 'sendPeer':
         this.#links.send(effect.to, effect.endpoint, effect.bytes, effect.when === 'routine', effect.isUrgent);
@@ -433,13 +433,13 @@ export class SimulatedProcess {
         this.#answer(effect.requestId, effect.outcome);
         return;
       case 'kvResponses':
-        for (const { requestId, response: answer } of effect.responses) this.#respondToKv(requestId, answer);
+        for (const { requestId, response } of effect.responses) this.#respondToKv(requestId, response);
         return;
       case 'kvWatched':
         this.watches.deliver(effect.outputs);
         return;
       case 'storeResponses':
-        for (const { requestId, response: answer } of effect.responses) this.#respondToStore(requestId, answer);
+        for (const { requestId, response } of effect.responses) this.#respondToStore(requestId, response);
         return;
       case 'notify':
         this.#host.onEvent(this, effect.event);
@@ -456,26 +456,26 @@ export class SimulatedProcess {
     this.directory.submit(effect, (input) => this.receive(input));
   }
 
-  #respondToKv(requestId: RequestId, answer: KvResponse): void {
+  #respondToKv(requestId: RequestId, response: KvResponse): void {
     const settle = this.#kvWaiting.get(requestId);
     if (settle === undefined) throw new Error(`${this.name} replied to key-value request ${requestId} twice`);
     this.#kvWaiting.delete(requestId);
-    settle(answer);
+    settle(response);
   }
 
-  #respondToStore(requestId: RequestId, answer: StoreResponse): void {
+  #respondToStore(requestId: RequestId, response: StoreResponse): void {
     const settle = this.#storeWaiting.get(requestId);
     if (settle === undefined) throw new Error(`${this.name} replied to etcd request ${requestId} twice`);
     this.#storeWaiting.delete(requestId);
-    settle(answer);
+    settle(response);
   }
 
   #answer(requestId: RequestId, outcome: ClusterOutcome): void {
     if (requestId < 0) throw new Error(`${this.name} replied to one of its own requests: ${requestId}`);
-    const answer = this.#waiting.get(requestId);
-    if (answer === undefined) throw new Error(`${this.name} replied to request ${requestId} twice`);
+    const response = this.#waiting.get(requestId);
+    if (response === undefined) throw new Error(`${this.name} replied to request ${requestId} twice`);
     this.#waiting.delete(requestId);
-    answer(outcome);
+    response(outcome);
   }
 }
 

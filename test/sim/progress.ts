@@ -97,7 +97,7 @@ export class ProgressCheck {
     const process = this.#chance.pick(this.#healthy)?.process;
     const isInCluster = (process?.cluster.clusterId ?? this.#clusterId) === this.#clusterId;
     if (isInCluster)
-      process?.askKv({ kind: 'mutate', mutation, session: undefined }, (answer) => {
+      process?.callKv({ kind: 'mutate', mutation, session: undefined }, (answer) => {
         if (answer.kind === 'reply' && answer.reply.kind === 'done')
           this.#writtenAt = Math.max(this.#writtenAt, sentAt);
       });

@@ -107,7 +107,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
       const mutation = { kind: 'put', key: utf8('k'), value: new Uint8Array(3_000), prevKv: false } as const;
       const answers: string[] = [];
       const put = (): void =>
-        leaderOf(simulation).process?.askKv({ kind: 'mutate', mutation, session: undefined }, ({ kind }) =>
+        leaderOf(simulation).process?.callKv({ kind: 'mutate', mutation, session: undefined }, ({ kind }) =>
           answers.push(kind),
         );
       simulation.network.narrowed.add(old.number);

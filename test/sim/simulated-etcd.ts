@@ -131,8 +131,8 @@ export class SimulatedEtcd {
 
   #onRequest(client: EtcdClient, id: number, request: EtcdRequest): void {
     let hasResponded = false;
-    const answerOnce = (answer: EtcdResponse): void => {
-      if (!hasResponded) notifyClient(client, { kind: 'etcdResponse', id, response: answer });
+    const answerOnce = (response: EtcdResponse): void => {
+      if (!hasResponded) notifyClient(client, { kind: 'etcdResponse', id, response });
       hasResponded = true;
     };
     this.#host.at(this.#host.now + ANSWER_MS, () => answerOnce(FAILED));
@@ -141,7 +141,7 @@ export class SimulatedEtcd {
       this.#later(() => this.#try(client, request, answerOnce), HEDGE_AFTER_MS);
   }
 
-  #try(client: EtcdClient, request: EtcdRequest, onResponse: (answer: EtcdResponse) => void): void {
+  #try(client: EtcdClient, request: EtcdRequest, onResponse: (response: EtcdResponse) => void): void {
     if (this.#isLost(client)) {
       // A request that timed out may still take effect.
       if (this.#harm !== NO_ETCD_FAULTS && this.#chance.isHit(0.3))
@@ -150,9 +150,9 @@ export class SimulatedEtcd {
     }
     this.#later(() => {
       if (this.#isLost(client)) return;
-      const answer = this.#do(request);
+      const response = this.#do(request);
       if (this.#isLost(client)) return;
-      this.#later(() => onResponse(answer), this.#lateness.get(client.machine) ?? 0);
+      this.#later(() => onResponse(response), this.#lateness.get(client.machine) ?? 0);
     });
   }
 

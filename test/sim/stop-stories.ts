@@ -311,7 +311,7 @@ export const STOP_STORIES: readonly Scenario[] = [
       const leader = leaderOf(simulation);
       const mutation = { kind: 'put', key: utf8('key'), value: utf8('value'), prevKv: false } as const;
       const keepWriting = (): void => {
-        leader.process?.askKv({ kind: 'mutate', mutation, session: undefined }, () => undefined);
+        leader.process?.callKv({ kind: 'mutate', mutation, session: undefined }, () => undefined);
         simulation.at(simulation.now + 200, keepWriting);
       };
       keepWriting();

@@ -16,7 +16,7 @@ import { mustBecome } from './swarm.ts';
 function put(simulation: Simulation, machine: Machine): StoreResponse {
   let answer: StoreResponse | undefined;
   const operation = { kind: 'put', key: utf8('k'), value: utf8('v'), prevKv: false } as const;
-  machine.process?.askStore({ kind: 'store', operation, consistency: 'linearizable' }, (told) => {
+  machine.process?.callStore({ kind: 'store', operation, consistency: 'linearizable' }, (told) => {
     answer = told;
   });
   mustBecome(simulation, 'an answer', () => (answer === undefined ? 'none' : undefined), 10_000);
@@ -113,7 +113,7 @@ describe('a mixed-version cluster', () => {
       const alone = leaderOf(simulation);
       split(simulation, [alone]);
       const operation = { kind: 'put', key: utf8('k'), value: utf8('v'), prevKv: false } as const;
-      alone.process?.askStore({ kind: 'store', operation, consistency: 'linearizable' }, () => undefined);
+      alone.process?.callStore({ kind: 'store', operation, consistency: 'linearizable' }, () => undefined);
       const late = simulation.addMachine('non-voter');
       late.reads = 0;
       split(simulation, [alone]);

@@ -41,7 +41,7 @@ function putOf(key: string, bytes: number): KvRequest {
 /** Sends the requests concurrently, and returns the time until all have succeeded. */
 function mustServe(simulation: Simulation, via: Machine, requests: readonly KvRequest[]): number {
   const answers: KvResponse[] = [];
-  for (const request of requests) via.process?.askKv(request, (answer) => answers.push(answer));
+  for (const request of requests) via.process?.callKv(request, (answer) => answers.push(answer));
   const lacking = (): string | undefined => (answers.length < requests.length ? 'some are missing' : undefined);
   const tookMs = mustBecome(simulation, 'the responses', lacking, 60_000);
   assert.deepEqual(
@@ -74,7 +74,7 @@ function watchLosses(simulation: Simulation): string[] {
 }
 
 function startJoining(simulation: Simulation, kind: NodeKind): Machine {
-  repeat(simulation, 100, () => simulation.leader()?.process?.askKv(putOf('light', 100), () => undefined));
+  repeat(simulation, 100, () => simulation.leader()?.process?.callKv(putOf('light', 100), () => undefined));
   const machine = simulation.addMachine(kind);
   simulation.start(machine);
   return machine;
@@ -143,11 +143,11 @@ function largePuts(path: Path, voters: number): Scenario {
       const follower = followerOf(simulation);
       const id = '7';
       const startedAt = simulation.now;
-      follower.process?.askStore({ kind: 'grantLease', id, ttlSeconds: 2 }, () => undefined);
+      follower.process?.callStore({ kind: 'grantLease', id, ttlSeconds: 2 }, () => undefined);
       simulation.run(1_000);
       repeat(simulation, 500, () => {
         const sentAt = simulation.now;
-        follower.process?.askStore({ kind: 'renewLease', id }, ({ kind }) => {
+        follower.process?.callStore({ kind: 'renewLease', id }, ({ kind }) => {
           if (kind !== 'done' || simulation.now - sentAt > 1_500) losses.push(`a late renewal at ${simulation.now}`);
         });
       });
@@ -214,7 +214,7 @@ export const WAN_STORIES: readonly Scenario[] = [
       form(simulation);
       shape(simulation, { mbit: 1_000, rttMs: 40 });
       const leader = leaderOf(simulation);
-      repeat(simulation, 20, () => leader.process?.askKv(putOf('light', 100), () => undefined));
+      repeat(simulation, 20, () => leader.process?.callKv(putOf('light', 100), () => undefined));
       simulation.crash(followerOf(simulation), 'killed');
       const lacking = (): string | undefined =>
         simulation.view(leader)?.shardMap?.owners.length === 2 ? undefined : 'its shards have not moved';
@@ -229,7 +229,7 @@ export const WAN_STORIES: readonly Scenario[] = [
       shape(simulation, SLOW);
       const leader = leaderOf(simulation);
       simulation.network.narrowed.add(leader.number);
-      leader.process?.askKv(putOf('large', MB), () => undefined);
+      leader.process?.callKv(putOf('large', MB), () => undefined);
       const lacking = (): string | undefined =>
         (simulation.leader() ?? leader) === leader ? 'there is none' : undefined;
       return mustBecome(simulation, 'another leader', lacking, 6_000);

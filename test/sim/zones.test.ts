@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import type { ClusterRequest } from '../../src/core/cluster/messages.ts';
 import { type NodeId, nodeIdOf } from '../../src/model/ids.ts';
 import { budget } from '../budget.ts';
-import { askStore, getOperation, putOperation, store } from '../core/cluster/kv/kv-calls.ts';
+import { callStore, getOperation, putOperation, store } from '../core/cluster/kv/kv-calls.ts';
 import { quietOptions, type SimulationOptions } from './options.ts';
 import { followerOf, leaderOf, leaveTogether, whole } from './scenarios.ts';
 import { type Machine, Simulation } from './simulation.ts';
@@ -139,7 +139,7 @@ for (const leaseMs of [900, 6_000])
         for (const end = simulation.now + 2_000; simulation.now < end; )
           for (const machine of simulation.machines)
             for (const operation of [putOperation('k', 'v'), getOperation('k')])
-              assert.equal(askStore(simulation, machine, store(operation), 1_000).kind, 'done');
+              assert.equal(callStore(simulation, machine, store(operation), 1_000).kind, 'done');
         assert.notEqual(
           simulation.runUntil(() => votersOf(simulation).includes(spare.nodeId), 45_000),
           undefined,

@@ -100,7 +100,7 @@ const message: fc.Arbitrary<PeerMessage> = fc.oneof(
   record({
     kind: fc.constant('request' as const),
     id: fc.nat(),
-    ask: fc.constantFrom(
+    subject: fc.constantFrom(
       'retire' as const,
       'stopping' as const,
       'endDrain' as const,

@@ -157,9 +157,9 @@ describe('a tag set', () => {
     const request = { kind: 'tagSetRequest', node: 'n1', digest: digest.text } as const;
     assert.deepEqual(decodeTagSetMessage(encodeTagSetMessage(request)), request);
     for (const held of [set, undefined]) {
-      const answer = { kind: 'tagSetAnswer', digest: digest.text, set: held } as const;
+      const answer = { kind: 'tagSetResponse', digest: digest.text, set: held } as const;
       const read = decodeTagSetMessage(encodeTagSetMessage(answer));
-      assert.deepEqual(read?.kind === 'tagSetAnswer' ? { ...read, set: read.set?.slice() } : read, answer);
+      assert.deepEqual(read?.kind === 'tagSetResponse' ? { ...read, set: read.set?.slice() } : read, answer);
     }
     for (let type = 0; type <= 10; type++) assert.equal(decodeTagSetMessage(Uint8Array.of(type, 0x80)), undefined);
     assert.equal(decodeTagSetMessage(Uint8Array.of(0xf2, 0x81))?.kind, 'undecodable');

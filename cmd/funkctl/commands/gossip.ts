@@ -128,13 +128,16 @@ export async function manageKeys(
   options: GlobalOptions,
 ): Promise<void> {
   const query = key === undefined ? {} : { key };
-  const { answer: response, silent } = await withNode(options, async (client) => {
+  const { response, silent } = await withNode(options, async (client) => {
     // List the members first, because one that does not respond may be marked as failed soon afterward.
     const { members } = await client.members({ status: 'alive' });
     const result = await client.keys(operation, query);
     const isComplete = result.responses >= result.members;
     // The keys have already changed, so print the result even if the unresponsive members cannot be identified.
-    return { answer: result, silent: isComplete ? [] : await findUnresponsiveMembers(client, members).catch(() => []) };
+    return {
+      response: result,
+      silent: isComplete ? [] : await findUnresponsiveMembers(client, members).catch(() => []),
+    };
   });
   if (options.json) printJson(response);
   else if (operation === 'list') printKeys(response);

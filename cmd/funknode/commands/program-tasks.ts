@@ -21,12 +21,12 @@ export async function runWithProgramTasks(
   run: (startTasks: StartProgramTasks) => Promise<number>,
 ): Promise<number> {
   if (programOption(settings, 'signalUpgrade')) {
-    const { requestUpgrade: askForUpgrade } = await import('./upgrade.ts');
-    return await askForUpgrade(config);
+    const { requestUpgrade } = await import('./upgrade.ts');
+    return await requestUpgrade(config);
   }
   // The listener is never removed, because without one, a signal during startup or a second signal would kill the
   // process.
-  const upgradeAsked = new Promise<void>((resolve) => process.on('SIGUSR2', () => resolve()));
+  const upgradeRequested = new Promise<void>((resolve) => process.on('SIGUSR2', () => resolve()));
   if (programOption(settings, 'forceNewCluster')) {
     const { forceOnce } = await import('./forced-start.ts');
     await forceOnce(config, programOption(settings, 'tokenFloor'));
@@ -38,7 +38,7 @@ export async function runWithProgramTasks(
   const profiles = hasProfile ? await (await import('../profiles.ts')).startProfiling(files) : undefined;
   const objects = await prepareObjects(settings);
   try {
-    return await run((node, log) => startBackgroundTasks(node, log, { upgradeAsked, objects }));
+    return await run((node, log) => startBackgroundTasks(node, log, { upgradeRequested, objects }));
   } finally {
     await profiles?.write();
   }
@@ -67,13 +67,13 @@ async function prepareObjects(settings: Settings): Promise<Task | undefined> {
 function startBackgroundTasks(
   node: FunkNode,
   log: Log,
-  { upgradeAsked, objects }: { readonly upgradeAsked: Promise<void>; readonly objects: Task | undefined },
+  { upgradeRequested, objects }: { readonly upgradeRequested: Promise<void>; readonly objects: Task | undefined },
 ): () => void {
   const ended = new AbortController();
   const failed = (error: unknown): void => {
     if (!ended.signal.aborted) log.say('error', 'program', errorMessage(error));
   };
-  upgradeAsked
+  upgradeRequested
     .then(async () => {
       const { stopWhenPermitted } = await import('./upgrade.ts');
       if (!ended.signal.aborted) await stopWhenPermitted(node, log, ended.signal);

@@ -12,19 +12,19 @@ import type { StoreAccess } from '../store-access.ts';
  * `wire/kv/auth-errors.ts` if the change is invalid.
  */
 export async function changeAuth(store: StoreAccess, change: AuthChange): Promise<void> {
-  await ask(store, { kind: 'changeAuth', change });
+  await callStore(store, { kind: 'changeAuth', change });
 }
 
 /** Reads the users, roles and tokens. Rejects with the same errors as {@link changeAuth}. */
 export async function readAuth(store: StoreAccess): Promise<AuthView> {
-  const result = await ask(store, { kind: 'readAuth' });
+  const result = await callStore(store, { kind: 'readAuth' });
   if (result.kind === 'auth') return result.auth;
   throw new Error(`the store returned an unexpected result for readAuth: ${result.kind}`);
 }
 
-function ask(store: StoreAccess, request: StoreRequest): Promise<StoreResult> {
+function callStore(store: StoreAccess, request: StoreRequest): Promise<StoreResult> {
   return new Promise((resolve, reject) => {
-    store.ask(request, (response) => {
+    store.submit(request, (response) => {
       if (response.kind === 'done') resolve(response.result);
       else reject(storeError(response));
     });

@@ -66,7 +66,7 @@ export interface KvTryOptions {
 export type KvAsk = (request: KvRequest, options: KvTryOptions) => Promise<KvDone>;
 
 /** Returns a function that sends requests to a node in this process. */
-export function askHandle(handle: () => NodeHandle): KvAsk {
+export function sendThroughHandle(handle: () => NodeHandle): KvAsk {
   return async (request, { timeoutMs, leaderWaitMs, signal }) => {
     const node = handle();
     const response = node.ask('kv', { request, leaderWaitMs }, signal && { signal });
@@ -152,7 +152,7 @@ export class KvClient implements AsyncDisposable {
     checkArguments(KvClient, { rejecting: KV_ARGUMENTS, throwing: {} });
   }
 
-  readonly #ask: KvAsk;
+  readonly #sendRequest: KvAsk;
   readonly #end: () => void;
   readonly #timers: () => Timers;
   readonly #sessions: Lanes = new Lanes();
@@ -171,7 +171,7 @@ export class KvClient implements AsyncDisposable {
     canPipeline: () => boolean = () => false,
   ) {
     checkCall({ ask: callback, end: optional(callback) }, ask, end);
-    this.#ask = ask;
+    this.#sendRequest = ask;
     this.#end = end;
     this.#timers = timers;
     this.#canPipeline = canPipeline;
@@ -269,7 +269,8 @@ export class KvClient implements AsyncDisposable {
     if (this.#queuedWrites > 0) await this.#drain();
     const closing = this.#sessions.all.map(async (lane) => {
       const session = await lane.opened();
-      if (session !== undefined) await this.#ask({ kind: 'closeSession', session }, attemptTimeouts(CLOSE_TIMEOUT_MS));
+      if (session !== undefined)
+        await this.#sendRequest({ kind: 'closeSession', session }, attemptTimeouts(CLOSE_TIMEOUT_MS));
     });
     await Promise.allSettled(closing);
     this.#end();
@@ -437,7 +438,7 @@ export class KvClient implements AsyncDisposable {
 
   #try(request: KvRequest, deadline: Deadline): Promise<KvDone> {
     deadline.signal?.throwIfAborted();
-    return this.#ask(request, {
+    return this.#sendRequest(request, {
       ...attemptTimeouts(isRangeRead(request) ? deadline.rangeTryMs : deadline.tryMs),
       ...(deadline.signal && { signal: deadline.signal }),
     });
@@ -460,7 +461,7 @@ export class KvClient implements AsyncDisposable {
    */
   async #openSession(lane: Lane, deadline: Deadline): Promise<number> {
     const opening = lane.session(async () => {
-      const { result } = await this.#ask({ kind: 'openSession' }, attemptTimeouts(deadline.tryMs));
+      const { result } = await this.#sendRequest({ kind: 'openSession' }, attemptTimeouts(deadline.tryMs));
       assert(result.kind === 'session', 'opening a session must return a session result');
       return result.session;
     });

@@ -28,19 +28,22 @@ const RELATIONS: readonly string[] = ['equal', 'notEqual', 'less', 'greater'] sa
  *
  * @throws {InvalidRequestError} if the message is empty or invalid.
  */
-export function fromKvRequestMessage(ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>): KvRequest {
-  if (ask.put)
-    return mutating({ kind: 'put', key: ask.put.key, value: ask.put.value, prevKv: ask.put.prevKv }, ask.put);
-  if (ask.range) {
-    const consistency = ask.range.stale ? 'stale' : 'linearizable';
-    return { kind: 'read', query: parseQuery(ask.range), consistency };
+export function fromKvRequestMessage(message: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>): KvRequest {
+  if (message.put)
+    return mutating(
+      { kind: 'put', key: message.put.key, value: message.put.value, prevKv: message.put.prevKv },
+      message.put,
+    );
+  if (message.range) {
+    const consistency = message.range.stale ? 'stale' : 'linearizable';
+    return { kind: 'read', query: parseQuery(message.range), consistency };
   }
-  if (ask.delete) {
-    const { key, rangeEnd, prevKv } = ask.delete;
-    return mutating({ kind: 'delete', key, rangeEnd, prevKv }, ask.delete);
+  if (message.delete) {
+    const { key, rangeEnd, prevKv } = message.delete;
+    return mutating({ kind: 'delete', key, rangeEnd, prevKv }, message.delete);
   }
-  if (ask.txn) {
-    const { compares, success, failure } = ask.txn;
+  if (message.txn) {
+    const { compares, success, failure } = message.txn;
     if (Math.max(compares.length, success.length, failure.length) > TXN_PARTS_MAX)
       throw new InvalidRequestError(`a transaction can have at most ${TXN_PARTS_MAX} comparisons and operations`);
     const mutation: KvMutation = {
@@ -49,10 +52,10 @@ export function fromKvRequestMessage(ask: Omit<KvAsk__Output, 'id' | 'leaderWait
       success: success.map(parseOperation),
       failure: failure.map(parseOperation),
     };
-    return mutating(mutation, ask.txn);
+    return mutating(mutation, message.txn);
   }
-  if (ask.openSession) return { kind: 'openSession' };
-  if (ask.closeSession) return { kind: 'closeSession', session: ask.closeSession.session };
+  if (message.openSession) return { kind: 'openSession' };
+  if (message.closeSession) return { kind: 'closeSession', session: message.closeSession.session };
   throw new InvalidRequestError('the request is empty');
 }
 

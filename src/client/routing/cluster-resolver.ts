@@ -219,9 +219,9 @@ class ClusterResolver implements experimental.Resolver {
   }
 
   #resolveNow(): void {
-    const picture = this.#slot.source?.picture();
-    if (picture === undefined) return;
-    const members = preferHealthy(picture.members, this.#tag);
+    const clusterState = this.#slot.source?.picture();
+    if (clusterState === undefined) return;
+    const members = preferHealthy(clusterState.members, this.#tag);
     const near = members.filter(({ tags }) => tags.get(TAG_ZONE) === this.#slot.zone);
     const inZone = this.#slot.zone === undefined ? [] : distinctEndpoints(near, this.#tag);
     const endpoints = inZone.length > 0 ? inZone : distinctEndpoints(members, this.#tag);

@@ -45,7 +45,7 @@ interface Hint {
   /** The version of the shard map that the redirect is based on, or undefined if the redirect did not include it. */
   readonly map: LogIndex | undefined;
   /** The version of the shard map that was used to send the redirected request. */
-  readonly askedBy: LogIndex;
+  readonly routedBy: LogIndex;
 }
 
 /**
@@ -86,10 +86,10 @@ export class OwnerCache {
 
   /** Returns the service's live endpoints, keyed by node. */
   endpoints(): ReadonlyMap<string, Endpoint> {
-    const picture = this.#source.picture();
-    if (picture !== this.#clusterState) {
-      this.#clusterState = picture;
-      const members = picture?.members ?? [];
+    const clusterState = this.#source.picture();
+    if (clusterState !== this.#clusterState) {
+      this.#clusterState = clusterState;
+      const members = clusterState?.members ?? [];
       this.#endpoints = liveEndpoints(members, this.#tag);
       this.#nodes = preferHealthy(members, this.#tag).map(({ name, tags }) => ({
         node: name,
@@ -127,15 +127,15 @@ export class OwnerCache {
    * Records the owner reported in a response. Returns true if it is a different node, in which case the request can be
    * resent to it immediately.
    */
-  learn(asked: Target, response: RouteResponse): boolean {
-    const { shard, map: askedBy } = asked;
-    if (shard === undefined || askedBy === undefined || response.owner === undefined || response.owner === asked.node)
+  learn(target: Target, response: RouteResponse): boolean {
+    const { shard, map: routedBy } = target;
+    if (shard === undefined || routedBy === undefined || response.owner === undefined || response.owner === target.node)
       return false;
     const held = this.#clusterState?.shardMap?.version ?? 0;
     if (response.map !== undefined && response.map < held) return false;
     if (this.#hints.size >= HINTS_MAX) this.#hints.clear();
     const endpoint = response.endpoint === undefined ? undefined : parseEndpoint(response.endpoint);
-    this.#hints.set(shard, { owner: response.owner, endpoint, map: response.map, askedBy });
+    this.#hints.set(shard, { owner: response.owner, endpoint, map: response.map, routedBy });
     return true;
   }
 
@@ -175,7 +175,7 @@ export class OwnerCache {
   #hintFor(shard: ShardId, map: ShardMap): Hint | undefined {
     const hint = this.#hints.get(shard);
     if (hint === undefined) return undefined;
-    const isNewer = hint.map === undefined ? hint.askedBy >= map.version : hint.map > map.version;
+    const isNewer = hint.map === undefined ? hint.routedBy >= map.version : hint.map > map.version;
     if (!isNewer) this.#hints.delete(shard);
     return isNewer ? hint : undefined;
   }

@@ -53,7 +53,7 @@ export interface ShardCallHost {
   readonly redirect: boolean;
   /** The full names of the idempotent methods. */
   readonly idempotent: ReadonlySet<string>;
-  readonly patienceMs: number;
+  readonly waitTimeoutMs: number;
   readonly random: Random;
   readonly counts: { calls: number; refused: number; readonly retries: Map<string, number> };
 }
@@ -279,7 +279,7 @@ export class ShardCall implements Call {
     this.#why = why;
     this.#trace?.waits(cause);
     const now = performance.now();
-    this.#waitsUntil ??= now + this.#host.patienceMs;
+    this.#waitsUntil ??= now + this.#host.waitTimeoutMs;
     const leftMs = Math.min(this.#waitsUntil - now, this.#leftMs());
     if (leftMs <= 0) {
       this.#failWithTimeout();

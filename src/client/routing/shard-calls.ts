@@ -108,7 +108,7 @@ export class ShardCalls implements Disposable {
       queue: queueFor(options),
       redirect: options.redirect ?? false,
       idempotent: new Set(options.idempotent),
-      patienceMs: options.waitTimeoutMs ?? options.patienceMs ?? OWNER_WAIT_TIMEOUT_MS,
+      waitTimeoutMs: options.waitTimeoutMs ?? options.patienceMs ?? OWNER_WAIT_TIMEOUT_MS,
       random: options.random,
       counts: { calls: 0, refused: 0, retries: new Map() },
     };

@@ -342,10 +342,10 @@ class ListeningCheck {
     const address = formatEndpoint(endpoint);
     if (performance.now() - (this.#respondedAt.get(address) ?? Number.NEGATIVE_INFINITY) < SKIP_CHECK_MS)
       return Promise.resolve(true);
-    const asked =
+    const check =
       this.#pendingChecks.get(address) ?? this.#check(endpoint).finally(() => this.#pendingChecks.delete(address));
-    this.#pendingChecks.set(address, asked);
-    return asked;
+    this.#pendingChecks.set(address, check);
+    return check;
   }
 
   onResponse(address: string): void {

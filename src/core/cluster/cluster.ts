@@ -395,7 +395,7 @@ export class Cluster {
       case 'streamAccepted':
       case 'streamOpened':
       case 'streamClosed':
-      case 'portAsked':
+      case 'portTried':
       case 'keyringSaved':
         gossip.step(input, now, effects);
         return;

@@ -17,7 +17,7 @@ type ReadOrigin =
 interface Barrier {
   readonly round: number;
   readonly index: LogIndex;
-  readonly askers: readonly ReadOrigin[];
+  readonly origins: readonly ReadOrigin[];
 }
 
 /** The leader's side of ReadIndex. Reads that arrive in the same turn share a heartbeat round. */
@@ -37,7 +37,7 @@ export class ReadBarriers {
   }
 
   get localCount(): number {
-    return [...this.#waiting, ...this.#started.flatMap((barrier) => barrier.askers)].filter(
+    return [...this.#waiting, ...this.#started.flatMap((barrier) => barrier.origins)].filter(
       (origin) => origin.kind === 'local',
     ).length;
   }
@@ -56,7 +56,7 @@ export class ReadBarriers {
 
   /** Assigns all waiting reads to the round that is starting now. */
   begin(round: number): void {
-    this.#started.push({ round, index: this.#state.commitIndex, askers: this.#waiting });
+    this.#started.push({ round, index: this.#state.commitIndex, origins: this.#waiting });
     this.#waiting = [];
   }
 
@@ -67,12 +67,12 @@ export class ReadBarriers {
   confirm(round: number): void {
     for (let barrier = this.#started[0]; barrier !== undefined && barrier.round <= round; barrier = this.#started[0]) {
       this.#started.shift();
-      for (const origin of barrier.askers) this.#respond(origin, barrier.index);
+      for (const origin of barrier.origins) this.#respond(origin, barrier.index);
     }
   }
 
   abandon(): void {
-    const callers = [...this.#started.flatMap((barrier) => barrier.askers), ...this.#waiting];
+    const callers = [...this.#started.flatMap((barrier) => barrier.origins), ...this.#waiting];
     this.#started = [];
     this.#waiting = [];
     for (const origin of callers) this.#respond(origin, undefined);

@@ -68,12 +68,12 @@ export function localState({ memberRecords, queries, userEvents }: ExchangeDepen
 
 /** Merges a peer's state. None of it is broadcast, because it spreads through further push/pulls. */
 export function mergeState(
-  parts: ExchangeDependencies,
+  deps: ExchangeDependencies,
   state: PushPullState,
   options: MergeOptions,
   now: MonotonicMs,
 ): void {
-  const { memberRecords, queries, userEvents } = parts;
+  const { memberRecords, queries, userEvents } = deps;
   // A clock is one tick ahead of the latest time that it has witnessed.
   if (state.memberTime > 0) memberRecords.clock.witness(state.memberTime - 1);
   if (state.eventTime > 0) userEvents.clock.witness(state.eventTime - 1);

@@ -23,8 +23,8 @@ export class FormerMembers {
   readonly #dependencies: FormerMembersDependencies;
   readonly #deadlines: DeadlineHeap<'reap' | 'reconnect'> = new DeadlineHeap();
 
-  constructor(parts: FormerMembersDependencies) {
-    this.#dependencies = parts;
+  constructor(deps: FormerMembersDependencies) {
+    this.#dependencies = deps;
   }
 
   start(now: MonotonicMs): void {

@@ -36,8 +36,8 @@ export type SerfInput =
    * stream.
    */
   | { readonly kind: 'streamClosed'; readonly stream: StreamId; readonly error: string | undefined }
-  /** The result of `askPort`. `isRefused` is true if the host refused both the datagram and the connection. */
-  | { readonly kind: 'portAsked'; readonly ask: number; readonly isRefused: boolean }
+  /** The result of `tryPort`. `isRefused` is true if the host refused both the datagram and the connection. */
+  | { readonly kind: 'portTried'; readonly sequence: number; readonly isRefused: boolean }
   /**
    * Performs a push/pull with each address, and replies with the number that succeeded. The runtime has already
    * resolved any host names.
@@ -82,9 +82,9 @@ export type SerfEffect =
   /** Keeps the stream open even while it is idle, so that inactivity is not treated as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
   /**
-   * Sends the datagram, and opens a TCP connection if the datagram is refused. The result is reported with `portAsked`.
+   * Sends the datagram, and opens a TCP connection if the datagram is refused. The result is reported with `portTried`.
    */
-  | { readonly kind: 'askPort'; readonly ask: number; readonly to: Endpoint; readonly bytes: Uint8Array }
+  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: SerfOutcome }
   | { readonly kind: 'notify'; readonly event: SerfEvent }
   /**

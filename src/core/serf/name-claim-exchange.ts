@@ -73,10 +73,10 @@ interface Claimant extends GossipedClaim {
    */
   run: string | undefined;
   /**
-   * The state of the exchange. `asking` means that a request is pending, `mute` that the claimant has closed the stream
+   * The state of the exchange. `requesting` means that a request is pending, `mute` that the claimant has closed the stream
    * without responding, and `beaten` that the conflict has been decided.
    */
-  state: 'new' | 'asking' | 'mute' | 'beaten' | 'gone';
+  state: 'new' | 'requesting' | 'mute' | 'beaten' | 'gone';
   incarnation: number;
   hasOurData: boolean;
   /** Whether the claimant responds to pings addressed to this node's name. */
@@ -118,7 +118,7 @@ export class NameClaimExchange {
 
   /** Whether this process must stop, or has yet to determine whether another live process has its name. */
   get isInDoubt(): boolean {
-    for (const { state } of this.#claimants.values()) if (state === 'asking' || state === 'mute') return true;
+    for (const { state } of this.#claimants.values()) if (state === 'requesting' || state === 'mute') return true;
     return this.#loss !== undefined;
   }
 
@@ -133,7 +133,7 @@ export class NameClaimExchange {
     // refutes it immediately. A node that is still starting checks with the claimant first.
     if (hasOurData && (this.#host.ownClaim().stage > 0 || claimant.state === 'gone'))
       this.#host.refuteAbove(incarnation);
-    if (!this.#deadlines.has(claimant.key)) this.#ask(claimant, now);
+    if (!this.#deadlines.has(claimant.key)) this.#requestClaim(claimant, now);
   }
 
   /**
@@ -248,13 +248,13 @@ export class NameClaimExchange {
     return isAnother;
   }
 
-  #ask(claimant: Claimant, now: MonotonicMs): void {
-    claimant.state = 'asking';
+  #requestClaim(claimant: Claimant, now: MonotonicMs): void {
+    claimant.state = 'requesting';
     this.#deadlines.set(claimant.key, now + REQUEST_INTERVAL_MS);
     this.#host.request(claimant.theirs, {
       bytes: encodeNameClaim({ kind: 'nameClaim', claim: this.#claimSentTo(claimant), to: claimant.run ?? '' }),
       deadline: now + CONNECT_TIMEOUT_MS,
-      isPatient: true,
+      renewsDeadline: true,
       responseBytesMax: NAME_CLAIM_BYTES_MAX,
       client: {
         onResponse: (bytes, at) => this.#onResponse(claimant, bytes, at),
@@ -264,19 +264,19 @@ export class NameClaimExchange {
   }
 
   #onResponse(claimant: Claimant, bytes: Uint8Array, now: MonotonicMs): void {
-    if (claimant.state !== 'asking') return;
+    if (claimant.state !== 'requesting') return;
     const message = decodeNameClaim(bytes);
     if (message?.kind !== 'nameClaimResponse') return this.#onFailed(claimant, CLOSED_WITHOUT_RESPONSE, now);
     const { claim } = message;
     // The address belongs to a different node, or to this process.
     if (!this.#isRival(claim)) return this.#onGone(claimant);
     claimant.hasOurData = claim.dataId === this.#host.ownClaim().dataId;
-    if (this.#recordRun(claimant, claim.run)) this.#ask(claimant, now);
+    if (this.#recordRun(claimant, claim.run)) this.#requestClaim(claimant, now);
     else this.#judge(claimant, claim, now);
   }
 
   #onFailed(claimant: Claimant, reason: string, now: MonotonicMs): void {
-    if (claimant.state !== 'asking') return;
+    if (claimant.state !== 'requesting') return;
     if (reason !== CLOSED_WITHOUT_RESPONSE) return this.#onGone(claimant);
     claimant.state = 'mute';
     this.#deadlines.set(claimant.key, now + MUTE_MS);

@@ -141,13 +141,13 @@ export class QueryHandler {
    * error message on failure, and undefined otherwise.
    */
   respond(token: number, payload: Uint8Array, now: MonotonicMs, send: SendDirect): string | undefined {
-    const asked = this.#pending.get(token);
-    if (asked === undefined) return 'the query is unknown, was already answered, or has expired';
-    if (now > asked.deadline) {
+    const pending = this.#pending.get(token);
+    if (pending === undefined) return 'the query is unknown, was already answered, or has expired';
+    if (now > pending.deadline) {
       this.#pending.delete(token);
-      return `the query's deadline passed ${formatExactDuration(Math.ceil(now - asked.deadline))} ago`;
+      return `the query's deadline passed ${formatExactDuration(Math.ceil(now - pending.deadline))} ago`;
     }
-    const problem = this.#respond(asked.query, { flags: 0, payload }, send);
+    const problem = this.#respond(pending.query, { flags: 0, payload }, send);
     if (problem === undefined) this.#pending.delete(token);
     return problem;
   }

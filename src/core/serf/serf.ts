@@ -330,7 +330,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       case 'streamOpened':
       case 'streamBytes':
       case 'streamClosed':
-      case 'portAsked':
+      case 'portTried':
       case 'hint':
         this.#stepSwim(input, now);
         break;

@@ -188,7 +188,7 @@ export class TagFetcher {
 
   #onResponse(want: WantedSet, digest: TagDigest, bytes: Uint8Array, now: MonotonicMs): void {
     const response = decodeTagSetMessage(bytes);
-    if (response?.kind !== 'tagSetAnswer' || response.digest !== digest.text) {
+    if (response?.kind !== 'tagSetResponse' || response.digest !== digest.text) {
       this.refused += 1;
       return this.#onFailed(want, 'the response does not match the request', now);
     }

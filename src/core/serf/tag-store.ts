@@ -149,7 +149,7 @@ export class TagStore {
     const tags = this.#mayRespond(now) ? this.#find(message) : undefined;
     if (tags !== undefined) this.#responded += 1;
     const set = tags === undefined ? undefined : encodeTags(tags);
-    return encodeTagSetMessage({ kind: 'tagSetAnswer', digest: message.digest, set });
+    return encodeTagSetMessage({ kind: 'tagSetResponse', digest: message.digest, set });
   }
 
   /** Starts the requests that are due. It must be called at the end of every turn. */

@@ -40,10 +40,10 @@ export type SwimInput =
    */
   | { readonly kind: 'leave'; readonly requestId: RequestId; readonly isDirect?: boolean }
   /**
-   * The result of `askPort`. `isRefused` is true if the host refused both the datagram and the connection, and false
+   * The result of `tryPort`. `isRefused` is true if the host refused both the datagram and the connection, and false
    * otherwise, including if it did not respond.
    */
-  | { readonly kind: 'portAsked'; readonly ask: number; readonly isRefused: boolean }
+  | { readonly kind: 'portTried'; readonly sequence: number; readonly isRefused: boolean }
   /** Declares a member dead without notifying other members, which may know another process by the same name. */
   | { readonly kind: 'evict'; readonly node: string }
   /** Another layer suspects a member, so a normal suspicion should start immediately. */
@@ -60,9 +60,9 @@ export type SwimEffect =
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
   /**
    * Checks whether a process is listening on the port. It sends the datagram, and opens a TCP connection if the
-   * datagram is refused. The result is reported with `portAsked`.
+   * datagram is refused. The result is reported with `portTried`.
    */
-  | { readonly kind: 'askPort'; readonly ask: number; readonly to: Endpoint; readonly bytes: Uint8Array }
+  | { readonly kind: 'tryPort'; readonly sequence: number; readonly to: Endpoint; readonly bytes: Uint8Array }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: SwimOutcome };
 
 export type SwimOutcome =
@@ -166,7 +166,7 @@ export interface SwimRequest {
   /** The time by which the complete response must have arrived. */
   readonly deadline: MonotonicMs;
   /** If true, the deadline applies only to connecting, after which the peer has the TCP timeout to respond. */
-  readonly isPatient?: boolean;
+  readonly renewsDeadline?: boolean;
   /** The maximum size of the response on the wire, after compression and encryption. */
   readonly responseBytesMax: number;
   /**

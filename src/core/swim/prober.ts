@@ -80,9 +80,9 @@ export class Prober {
   #probe: Probe | undefined;
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: SwimContext, parts: ProberDependencies) {
+  constructor(context: SwimContext, deps: ProberDependencies) {
     this.#context = context;
-    this.#dependencies = parts;
+    this.#dependencies = deps;
   }
 
   start(): void {

@@ -147,11 +147,11 @@ export class PushPulls {
       const address = join.waiting.shift();
       if (address === undefined) break;
       join.underWay += 1;
-      this.#exchange(address, true, (error, hasAnswered) => {
+      this.#exchange(address, true, (error, hasResponded) => {
         join.underWay -= 1;
         if (error === undefined) join.count += 1;
         else join.errors.push(`${formatEndpoint(address)}: ${error}`);
-        join.isRefused ||= error !== undefined && hasAnswered;
+        join.isRefused ||= error !== undefined && hasResponded;
         this.#advance(join);
       });
     }
@@ -164,12 +164,12 @@ export class PushPulls {
   /**
    * Runs the client side of an exchange. `onDone` receives the error, if any, and whether a gossip process responded.
    */
-  #exchange(peer: Endpoint, join: boolean, onDone: (error: string | undefined, hasAnswered: boolean) => void): void {
+  #exchange(peer: Endpoint, join: boolean, onDone: (error: string | undefined, hasResponded: boolean) => void): void {
     const { stats } = this.#context;
-    const fail = (reason: string, hasAnswered = false): void => {
+    const fail = (reason: string, hasResponded = false): void => {
       stats.pushPullsFailed += 1;
       this.#context.emit({ kind: 'pushPullFailed', peer, reason });
-      onDone(reason, hasAnswered);
+      onDone(reason, hasResponded);
     };
     const onMessage = (message: StreamMessage): void => {
       if (message.kind === 'err') {

@@ -54,7 +54,7 @@ interface RefusalCheck {
   refusedSince: MonotonicMs | undefined;
   tries: number;
   rounds: number;
-  askedAt: MonotonicMs;
+  requestedAt: MonotonicMs;
   /** The sequence number of the last ping. An ack for it ends the check. */
   sequence: number;
 }
@@ -77,9 +77,9 @@ export class Refusals {
   /** Called when a member that was being checked has responded. */
   onResponded: () => void = () => undefined;
 
-  constructor(context: SwimContext, parts: RefusalsDependencies) {
+  constructor(context: SwimContext, deps: RefusalsDependencies) {
     this.#context = context;
-    this.#dependencies = parts;
+    this.#dependencies = deps;
   }
 
   /** Starts a check because there are signs that the member's process has exited. */
@@ -113,7 +113,7 @@ export class Refusals {
   }
 
   /** Handles the result of a port probe. `isRefused` is true if both UDP and TCP were refused. */
-  onPortAsked(sequence: number, isRefused: boolean): void {
+  onPortTried(sequence: number, isRefused: boolean): void {
     const open = this.#bySequence.get(sequence);
     if (open === undefined) return;
     const { config } = this.#context;
@@ -123,9 +123,9 @@ export class Refusals {
       else this.#end(open);
     } else if (open.isConfirmation) this.#declareDead(open);
     else if (open.refusedSince === undefined) {
-      open.refusedSince = open.askedAt;
-      this.#deadlines.set(open.row.name, open.askedAt + config.refusalMs);
-    } else this.#askOthers(open);
+      open.refusedSince = open.requestedAt;
+      this.#deadlines.set(open.row.name, open.requestedAt + config.refusalMs);
+    } else this.#requestConfirmations(open);
   }
 
   tick(): void {
@@ -171,7 +171,7 @@ export class Refusals {
       refusedSince: undefined,
       tries: 0,
       rounds: 0,
-      askedAt: 0,
+      requestedAt: 0,
       sequence: 0,
     };
     this.#checks.set(name, fresh);
@@ -196,13 +196,13 @@ export class Refusals {
     open.sequence = this.#context.nextSequence();
     this.#bySequence.set(open.sequence, open);
     open.tries += 1;
-    open.askedAt = now;
+    open.requestedAt = now;
     const ping = encodePing({ kind: 'ping', node: row.name, sequence: open.sequence, ...sourceFields(config) });
     const bytes = this.#dependencies.outbox.packet(endpoint, ping);
-    effects.push({ kind: 'askPort', ask: open.sequence, to: endpoint, bytes });
+    effects.push({ kind: 'tryPort', sequence: open.sequence, to: endpoint, bytes });
   }
 
-  #askOthers(open: RefusalCheck): void {
+  #requestConfirmations(open: RefusalCheck): void {
     const { config, delegate, now, stats, table } = this.#context;
     const { row, sequence } = open;
     open.rounds += 1;

@@ -19,8 +19,8 @@ import { CLOSED_WITHOUT_RESPONSE } from './messages.ts';
 /** Receives the result of a stream that this node opened. Exactly one of the methods is called. */
 export interface StreamClient {
   onMessage(message: StreamMessage): void;
-  /** `hasAnswered` is true if a gossip process responded, but uses different settings. */
-  onFailed(reason: string, hasAnswered?: boolean): void;
+  /** `hasResponded` is true if a gossip process responded, but uses different settings. */
+  onFailed(reason: string, hasResponded?: boolean): void;
 }
 
 /** Handles requests on streams that peers opened. */
@@ -48,7 +48,7 @@ interface OpenOptions {
   /** The deadline for the exchange. By default, the TCP timeout applies to each step. */
   readonly deadline?: MonotonicMs;
   /** If true, the deadline applies only to connecting. */
-  readonly isPatient?: boolean;
+  readonly renewsDeadline?: boolean;
   /** The maximum size of the response on the wire. By default, only the combined limit for all streams applies. */
   readonly bytesMax?: number;
 }
@@ -100,7 +100,7 @@ export class Streams {
     const id = this.#nextId as StreamId;
     this.#nextId += 2;
     const bytes = this.#wrap(message, 'dialled');
-    const request = { bytes, client: options.client, renews: options.isPatient ?? options.deadline === undefined };
+    const request = { bytes, client: options.client, renews: options.renewsDeadline ?? options.deadline === undefined };
     const decoder = new GuardedStream(guard, 'dialled');
     const { bytesMax = Number.POSITIVE_INFINITY } = options;
     this.#streams.set(id, { id, peer: to, decoder, request, bytesMax, received: 0, isOpen: false, held: undefined });

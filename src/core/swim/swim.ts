@@ -182,7 +182,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
    */
   request(
     to: Endpoint,
-    { bytes, deadline, isPatient = false, responseBytesMax, client }: SwimRequest,
+    { bytes, deadline, renewsDeadline = false, responseBytesMax, client }: SwimRequest,
     effects: SwimEffect[],
   ): void {
     const { effects: outer } = this.#context;
@@ -195,7 +195,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
           message.kind === 'err' ? `the peer refused: ${message.error}` : 'the peer sent an unexpected response',
         );
     };
-    const options = { client: { onMessage, onFailed }, deadline, isPatient, bytesMax: responseBytesMax };
+    const options = { client: { onMessage, onFailed }, deadline, renewsDeadline, bytesMax: responseBytesMax };
     this.#streams.open(to, encodeStreamUser(bytes), options);
     this.#context.effects = outer;
   }
@@ -251,8 +251,8 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
         this.#leave(input.requestId);
         if (input.isDirect === true) this.#sendLeaveDirectly();
         break;
-      case 'portAsked':
-        this.#refusals.onPortAsked(input.ask, input.isRefused);
+      case 'portTried':
+        this.#refusals.onPortTried(input.sequence, input.isRefused);
         break;
       case 'evict':
         this.#memberUpdates.evict(input.node);

@@ -71,9 +71,9 @@ export class Tombstones {
   readonly #bySequence: Map<number, AddressCheck> = new Map();
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
 
-  constructor(context: SwimContext, parts: TombstonesDependencies) {
+  constructor(context: SwimContext, deps: TombstonesDependencies) {
     this.#context = context;
-    this.#dependencies = parts;
+    this.#dependencies = deps;
   }
 
   get size(): number {

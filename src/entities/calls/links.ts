@@ -83,10 +83,10 @@ export class Links {
   /** A connection that carries only long polls is silent too, so it gets a request that is answered at once. */
   #checkAlive(link: Link): void {
     const { timers } = this.#runtime;
-    const askedAt = timers.now();
-    link.heardAt = askedAt;
+    const requestedAt = timers.now();
+    link.heardAt = requestedAt;
     link.channel.send(encodeRequest(++this.#lastId, controlRequest('describe')));
-    timers.after(CHECK_MS, () => link.heardAt === askedAt && link.channel.close()).keepAlive(false);
+    timers.after(CHECK_MS, () => link.heardAt === requestedAt && link.channel.close()).keepAlive(false);
   }
 
   /** Closes the connections to processes that no longer own shards, because a dead machine does not close them. */

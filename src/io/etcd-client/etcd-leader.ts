@@ -70,8 +70,8 @@ export class EtcdLeader {
     const { current, all } = members;
     const check = async (member: EtcdMember): Promise<void> => {
       const connection = member === current ? 'brief' : 'direct';
-      const status = members.checkCluster(member, await askStatus(member, connection, token));
-      if (status.kind === 'answer') {
+      const status = members.checkCluster(member, await fetchStatus(member, connection, token));
+      if (status.kind === 'response') {
         const { leader, header, raftTerm } = status.response;
         if (leader === header?.memberId && raftTerm === this.#term) this.#member ??= member;
       } else if (isTemporary(status) && term === this.#term) this.#searchAt = performance.now() + RETRY_MS;
@@ -90,7 +90,7 @@ function isTemporary({ isRefused, isUnsupported, reason }: EtcdFailure): boolean
   return !(isRefused || isUnsupported) || OLD_TOKEN.test(reason);
 }
 
-function askStatus(
+function fetchStatus(
   member: EtcdMember,
   connection: 'brief' | 'direct',
   token: string | undefined,

@@ -94,7 +94,7 @@ export class EtcdLink {
     if (this.#isClosed) return;
     switch (effect.kind) {
       case 'requestEtcd':
-        this.#ask(effect.request, (response) => {
+        this.#submit(effect.request, (response) => {
           if (!this.#isClosed) this.#post({ kind: 'etcdResponse', id: effect.id, response });
         });
         return;
@@ -120,15 +120,15 @@ export class EtcdLink {
     this.#certificates?.[Symbol.dispose]();
   }
 
-  #ask(etcdRequest: EtcdRequest, onResponse: (response: EtcdResponse) => void): void {
+  #submit(etcdRequest: EtcdRequest, onResponse: (response: EtcdResponse) => void): void {
     const { url, roundTripMs } = this.#members.current;
     const timeouts = timeoutsFor(etcdRequest);
     const isLarge = isLargeWrite(etcdRequest);
     const limitMs = isLarge ? this.#largeWrites.msFor(url) : timeouts.limitMs;
     const startedAt = performance.now();
-    this.#members.ask<EtcdResponse>(
+    this.#members.call<EtcdResponse>(
       { ...timeouts, limitMs: limitMs + Math.ceil(ROUND_TRIPS * roundTripMs) },
-      (member, deadline, onEnd) => this.#askMember(member, etcdRequest, deadline, onEnd),
+      (member, deadline, onEnd) => this.#callMember(member, etcdRequest, deadline, onEnd),
       (response) => {
         const elapsedMs = performance.now() - startedAt;
         if (isLarge && response.kind !== 'failed') this.#largeWrites.onCompleted(url, elapsedMs);
@@ -138,7 +138,7 @@ export class EtcdLink {
           return onResponse({ kind: 'failed', reason: `${conflict}: check --etcd-endpoints`, isRefused: true });
         // An earlier attempt has already granted the lease, but its response was lost.
         if (etcdRequest.kind === 'grant' && response.kind === 'failed' && LEASE_EXISTS.test(response.reason))
-          this.#ask({ kind: 'keepAlive', lease: etcdRequest.lease }, onResponse);
+          this.#submit({ kind: 'keepAlive', lease: etcdRequest.lease }, onResponse);
         else
           onResponse(
             response.kind === 'failed'
@@ -149,7 +149,7 @@ export class EtcdLink {
     );
   }
 
-  #askMember(
+  #callMember(
     member: EtcdMember,
     etcdRequest: EtcdRequest,
     deadline: number,
@@ -211,7 +211,7 @@ export class EtcdLink {
       this.#calls.delete(call);
       if (this.#isClosed) return;
       const result = this.#members.checkCluster(member, received);
-      if (result.kind === 'answer') onEnd(read(result.response));
+      if (result.kind === 'response') onEnd(read(result.response));
       else onEnd({ kind: 'failed', reason: result.reason, isRefused: result.isRefused });
     });
     this.#calls.add(call);
@@ -244,7 +244,7 @@ export class EtcdLink {
    */
   #onWatchBroken(watch: number, one: Watch): void {
     const wasStable = performance.now() - one.openedAt >= STABLE_WATCH_MS;
-    this.#ask({ kind: 'range', range: one.range, limit: 1 }, (response) => {
+    this.#submit({ kind: 'range', range: one.range, limit: 1 }, (response) => {
       // The watch may have been restarted or canceled in the meantime.
       if (this.#watches.get(watch) !== one || this.#isClosed) return;
       if (response.kind === 'range' && wasStable) this.#watch(watch, one.range, one.nextRevision);

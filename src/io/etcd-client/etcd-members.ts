@@ -137,7 +137,7 @@ export interface HedgeTimeouts {
 }
 
 /** Sends the request to one member. The attempt must complete by the deadline. */
-export type AskMember<Result extends { readonly kind: string }> = (
+export type CallMember<Result extends { readonly kind: string }> = (
   member: EtcdMember,
   deadline: number,
   onEnd: (response: Result | EtcdFailure) => void,
@@ -219,16 +219,16 @@ export class EtcdMembers {
    * Tries the members in turn until one responds, moving on when a member fails or is slow. A request may therefore be
    * executed twice, and must be idempotent. `shortcut` is tried first, but does not become the current member.
    */
-  ask<Result extends { readonly kind: string }>(
+  call<Result extends { readonly kind: string }>(
     { hedgeMs, limitMs, mayHedge }: HedgeTimeouts,
-    askMember: AskMember<Result>,
+    callMember: CallMember<Result>,
     onResponse: (response: Result | EtcdFailure) => void,
     shortcut?: EtcdMember,
   ): void {
     const first = shortcut ?? this.#first();
     const deadline = Date.now() + limitMs;
     const failures = new Map<EtcdMember, string>();
-    const asked = new Set<EtcdMember>();
+    const called = new Set<EtcdMember>();
     let isOver = false;
     let hedge: NodeJS.Timeout | undefined;
     const finish = (response: Result | EtcdFailure): void => {
@@ -250,36 +250,36 @@ export class EtcdMembers {
       // If no member responds, none is marked as failed, because etcd may be electing a leader.
       if (isOver) return this.#onFailed(member, response.reason);
       failures.set(member, response.reason);
-      askNext();
+      callNext();
     };
     const next = (): EtcdMember | undefined =>
-      asked.size === 0 ? first : this.#order().find((member) => !asked.has(member));
+      called.size === 0 ? first : this.#order().find((member) => !called.has(member));
     const onSlow = (): void => {
       void this.#lookUpNames();
-      if (Date.now() >= deadline || next() === undefined || mayHedge?.() !== false) askNext();
+      if (Date.now() >= deadline || next() === undefined || mayHedge?.() !== false) callNext();
       else hedge = setTimeout(onSlow, hedgeMs).unref();
     };
-    const askNext = (): void => {
+    const callNext = (): void => {
       clearTimeout(hedge);
       const member = next();
       // The deadline may have passed while the process was paused. Attempts in flight are always awaited.
-      const isTooLate = this.#isClosed || (asked.size > 0 && Date.now() >= deadline);
+      const isTooLate = this.#isClosed || (called.size > 0 && Date.now() >= deadline);
       if (member === undefined || isTooLate) {
         // A lookup may yet find another member.
         if (!isTooLate && this.#hasNames) hedge = setTimeout(onSlow, LOOKUP_INTERVAL_MS / 2).unref();
-        if (failures.size < asked.size) return;
+        if (failures.size < called.size) return;
         const reasons = [...failures].map(([{ url }, why]) => `${url}: ${why}`).join('; ');
         return finish({ kind: 'failed', reason: this.#isClosed ? 'the client is closed' : reasons, isRefused: false });
       }
-      asked.add(member);
+      called.add(member);
       const now = performance.now();
       const silentMs = Math.max(0, now - member.awaitedSince);
       member.awaitedSince = Math.min(member.awaitedSince, now);
-      if (this.#hasNames || asked.size < this.all.length)
+      if (this.#hasNames || called.size < this.all.length)
         hedge = setTimeout(onSlow, Math.max(0, hedgeMs - silentMs)).unref();
       const { bytesRead } = member;
       try {
-        askMember(member, deadline, (response) => {
+        callMember(member, deadline, (response) => {
           const wasSilent = bytesRead > 0 && isFailure(response) && member.bytesRead === bytesRead;
           if (wasSilent && performance.now() - now >= RECONNECT_AFTER_MS + member.roundTripMs) this.#onSilent(member);
           onEnd(member, response);
@@ -289,7 +289,7 @@ export class EtcdMembers {
         queueMicrotask(() => onEnd(member, { kind: 'failed', reason: errorMessage(error), isRefused: false }));
       }
     };
-    askNext();
+    callNext();
   }
 
   /** Only `brief` is known to be silent. The other connections are kept if their requests can go to another member. */
@@ -303,7 +303,7 @@ export class EtcdMembers {
    * admitted connection if it leads to a proxy.
    */
   checkCluster<Path extends EtcdPath>(member: EtcdMember, result: CallResult<Path>): CallResult<Path> {
-    const id = result.kind === 'answer' ? result.response.header?.clusterId : undefined;
+    const id = result.kind === 'response' ? result.response.header?.clusterId : undefined;
     if (id === undefined || id === '0') return result;
     this.home.id ??= id;
     if (id === this.home.id) return result;

@@ -12,7 +12,7 @@ export type EtcdPath = keyof Methods;
 export type RequestFor<Path extends EtcdPath> = MessageInit<Messages[Methods[Path]['request']]>;
 export type ResponseFor<Path extends EtcdPath> = Messages[Methods[Path]['response']];
 export type CallResult<Path extends EtcdPath> =
-  | { readonly kind: 'answer'; readonly response: ResponseFor<Path> }
+  | { readonly kind: 'response'; readonly response: ResponseFor<Path> }
   | EtcdFailure;
 
 export const RPC = {
@@ -53,7 +53,7 @@ export function callEtcd<Path extends EtcdPath>(
   const metadata = createMetadata(token, requiresLeader);
   if (METHODS[path].streams === '')
     return client.makeUnaryRequest(path, encode, decode, request, metadata, { deadline }, (error, response) =>
-      onEnd(error !== null || response === undefined ? classifyError(error) : { kind: 'answer', response }),
+      onEnd(error !== null || response === undefined ? classifyError(error) : { kind: 'response', response }),
     );
   // Each lease renewal gets its own stream, so that it never waits behind an earlier one.
   const stream = client.makeBidiStreamRequest(path, encode, decode, metadata, { deadline });
@@ -64,7 +64,7 @@ export function callEtcd<Path extends EtcdPath>(
     onEnd(result);
     stream.cancel();
   };
-  stream.on('data', (response: ResponseFor<Path>) => end({ kind: 'answer', response }));
+  stream.on('data', (response: ResponseFor<Path>) => end({ kind: 'response', response }));
   onStreamEnd(stream, end);
   stream.write(request);
   return stream;

@@ -128,7 +128,7 @@ export class DiskLog implements LogStore {
   }
 
   async identify(clusterId: ClusterId): Promise<void> {
-    await this.#ask((id) => ({ kind: 'identify', id, clusterId }), []);
+    await this.#call((id) => ({ kind: 'identify', id, clusterId }), []);
     this.#clusterId = clusterId;
   }
 
@@ -136,7 +136,7 @@ export class DiskLog implements LogStore {
     assert(batch.batchSeq > this.#lastBatchSeq, 'batches must arrive in order');
     this.#lastBatchSeq = batch.batchSeq;
     const encoded = encodePersistBatch(batch, this.#payload);
-    return this.#ask<void>(
+    return this.#call<void>(
       (id) => ({ kind: 'persist', id, batch: encoded }),
       encoded.payload.buffer === this.#payload.buffer ? [] : [encoded.payload],
     );
@@ -148,7 +148,7 @@ export class DiskLog implements LogStore {
    */
   async saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array | DraftName, keepFrom: number): Promise<void> {
     const owned = ownedBytes(bytes);
-    await this.#ask(
+    await this.#call(
       (id) => ({ kind: 'saveSnapshot', id, meta, bytes: owned, keepFrom }),
       typeof owned === 'string' ? [] : [owned],
     );
@@ -158,7 +158,7 @@ export class DiskLog implements LogStore {
   /** Installs a received snapshot. Batches that are submitted after this call wait until the snapshot is installed. */
   async installSnapshot(meta: SnapshotMeta, bytes: Uint8Array | DraftName): Promise<void> {
     const owned = ownedBytes(bytes);
-    await this.#ask(
+    await this.#call(
       (id) => ({ kind: 'installSnapshot', id, meta, bytes: owned }),
       typeof owned === 'string' ? [] : [owned],
     );
@@ -166,9 +166,9 @@ export class DiskLog implements LogStore {
   }
 
   async snapshotPart(request: PartRequest): Promise<Uint8Array> {
-    if (request.kind !== 'write') return this.#ask((id) => ({ kind: 'part', id, request }), []);
+    if (request.kind !== 'write') return this.#call((id) => ({ kind: 'part', id, request }), []);
     const bytes = compactBytes(request.bytes);
-    return this.#ask((id) => ({ kind: 'part', id, request: { ...request, bytes } }), []);
+    return this.#call((id) => ({ kind: 'part', id, request: { ...request, bytes } }), []);
   }
 
   /** Completes all pending requests, seals the log, and stops the thread. */
@@ -184,7 +184,7 @@ export class DiskLog implements LogStore {
 
   async #close(): Promise<void> {
     try {
-      if (this.#failure === undefined) await this.#ask((id) => ({ kind: 'close', id }), []);
+      if (this.#failure === undefined) await this.#call((id) => ({ kind: 'close', id }), []);
     } finally {
       this.#failure ??= new StoreClosedError();
       await this.#link.end();
@@ -192,7 +192,7 @@ export class DiskLog implements LogStore {
   }
 
   /** Only a `part` request has a result. */
-  #ask<Result extends Uint8Array | void>(
+  #call<Result extends Uint8Array | void>(
     request: (id: number) => LogRequest,
     owned: readonly Uint8Array[],
   ): Promise<Result> {

@@ -23,10 +23,10 @@ const CAUSES: Readonly<Record<string, string>> = {
  * Resolves with the node's gossip address. Rejects with an error that describes what was found at the endpoint instead.
  */
 export async function gossipAddressAt(raft: Endpoint): Promise<Endpoint> {
-  const plain = await ask(raft, 'http');
+  const plain = await probe(raft, 'http');
   if (plain.address !== undefined) return plain.address;
   if (plain.cause === CAUSES['ECONNREFUSED']) throw new Error(plain.cause);
-  const secured = await ask(raft, 'https');
+  const secured = await probe(raft, 'https');
   if (secured.address !== undefined) return secured.address;
   const kind = await portKindAt(raft);
   if (kind === 'gossip') return raft;
@@ -42,7 +42,7 @@ interface Result {
   readonly cause: string;
 }
 
-async function ask(at: Endpoint, scheme: 'http' | 'https'): Promise<Result> {
+async function probe(at: Endpoint, scheme: 'http' | 'https'): Promise<Result> {
   const http2 = await import('node:http2');
   // Only a signal ends a connection attempt, because a session waits for its socket to connect before it closes.
   const options = { rejectUnauthorized: false, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) };

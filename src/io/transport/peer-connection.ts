@@ -62,7 +62,7 @@ export class PeerConnection {
     });
     const options = { path: EXCHANGE_PATH, authority: formatEndpoint(endpoint) };
     this.stream = new PeerStream(socket, options, {
-      answered: (value) => {
+      responded: (value) => {
         this.#isEchoAwaited = false;
         if (value === ECHO_VALUE) this.#confirmedUntil = dialer.now() + CONFIRM_MS;
       },

@@ -32,7 +32,7 @@ const PING_PAYLOAD: Uint8Array = new Uint8Array(8);
 
 export interface PeerStreamEvents {
   /** Called when the peer has sent a response. `lastByte` is undefined if the frame does not hold a whole message. */
-  answered(lastByte: number | undefined): void;
+  responded(lastByte: number | undefined): void;
   /** Called when the peer has received the data before the next `count` marks. */
   marksReturned?(count: number): void;
   /**
@@ -172,7 +172,7 @@ export class PeerStream implements FrameSink, Outgoing {
       this.#receivedBytes = 0;
     }
     const [from, to] = unpadded(flags, bytes, start, end);
-    this.#events.answered(to - from > MESSAGE_PREFIX_BYTES ? bytes[to - 1] : undefined);
+    this.#events.responded(to - from > MESSAGE_PREFIX_BYTES ? bytes[to - 1] : undefined);
   }
 
   #onWindowUpdate(id: number, more: number): void {

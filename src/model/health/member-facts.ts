@@ -36,9 +36,9 @@ export interface MemberFacts {
   readonly host?: string;
   readonly zone?: string;
   /** The value of the `fn.storage` tag: `low`, `full` or empty. */
-  readonly room: string;
+  readonly diskSpace: string;
   /** The value of the `fn.ailment` tag: `disk`, `loop` or empty. */
-  readonly ailment: string;
+  readonly unfitReason: string;
   /**
    * Whether the member has just lost all its shards. Either it has been drained, or it has died and gossip has not
    * confirmed that yet.
@@ -86,7 +86,7 @@ export function buildMemberFacts(members: readonly ListedMember[], observer: Obs
     return { name, status, isVoter, ...factsFromTags(tag, clusterId), ...known };
   });
   for (const name of unseenVoters)
-    facts.push({ name, status: name === node ? 'alive' : '', isVoter: true, room: '', ailment: '' });
+    facts.push({ name, status: name === node ? 'alive' : '', isVoter: true, diskSpace: '', unfitReason: '' });
   return applyReports(facts, node, leader);
 }
 
@@ -105,8 +105,8 @@ export function factsFromTags(
     ...(votersMin > 0 && { votersMin }),
     ...(host !== undefined && { host }),
     ...(zone !== undefined && { zone }),
-    room: tag(TAG_STORAGE) ?? '',
-    ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
+    diskSpace: tag(TAG_STORAGE) ?? '',
+    unfitReason: tag(TAG_HEALTH_PROBLEM) ?? '',
     ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),
     ...(applicationState(tag) === 'down' && { isApplicationDown: true }),
     ...(applicationState(tag) === 'starting' && { isApplicationStarting: true }),
@@ -196,7 +196,7 @@ export function isRunning({ status }: Pick<MemberFacts, 'status'>): boolean {
 
 /** Returns true if the member could acknowledge a write. */
 export function isReplicating(member: MemberFacts): boolean {
-  return isRunning(member) && member.isStalled !== true && member.room !== 'full' && member.ailment !== 'disk';
+  return isRunning(member) && member.isStalled !== true && member.diskSpace !== 'full' && member.unfitReason !== 'disk';
 }
 
 export function lacksApplication(member: MemberFacts): boolean {

@@ -283,19 +283,19 @@ export function diskFindings(members: readonly MemberFacts[]): Finding[] {
     ...about(
       members,
       'DiskFull',
-      ({ room }) => room === 'full',
+      ({ diskSpace }) => diskSpace === 'full',
       (nodes) => `The disk on ${nodes} is full: the node accepts no writes and cannot be the leader.`,
     ),
     ...about(
       members,
       'DiskLow',
-      ({ room }) => room === 'low',
+      ({ diskSpace }) => diskSpace === 'low',
       (nodes) => `The disk on ${nodes} is nearly full: there is no space for the next log segment.`,
     ),
     ...about(
       members,
       'DiskStalled',
-      ({ ailment: problem }) => problem === 'disk',
+      ({ unfitReason }) => unfitReason === 'disk',
       (nodes) => `Disk writes are stalling for several seconds on ${nodes}.`,
     ),
   ];
@@ -308,7 +308,7 @@ export function overloadFindings(members: readonly MemberFacts[]): Finding[] {
   return about(
     members,
     'Late',
-    ({ ailment: problem }) => problem === 'loop',
+    ({ unfitReason }) => unfitReason === 'loop',
     (nodes) => `An overloaded machine is slowing down ${nodes}.`,
   );
 }

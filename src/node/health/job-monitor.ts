@@ -57,7 +57,7 @@ export class JobMonitor {
   /** The result of the leader's last poll. */
   problems: JobProblems = {};
   readonly #handle: Pick<NodeHandle, 'view' | 'now'>;
-  readonly #store: Pick<StoreAccess, 'ask' | 'revision' | 'isReplaying'>;
+  readonly #store: Pick<StoreAccess, 'submit' | 'revision' | 'isReplaying'>;
   readonly #wall: () => number;
   readonly #times: RevisionTimes = new RevisionTimes();
   #namespaces: Set<string> = new Set();
@@ -73,7 +73,7 @@ export class JobMonitor {
 
   constructor(
     handle: Pick<NodeHandle, 'view' | 'now'>,
-    store: Pick<StoreAccess, 'ask' | 'revision' | 'isReplaying'>,
+    store: Pick<StoreAccess, 'submit' | 'revision' | 'isReplaying'>,
     wall: () => number,
   ) {
     this.#handle = handle;
@@ -86,8 +86,8 @@ export class JobMonitor {
    * in time, because the other metrics matter most then.
    */
   async read(): Promise<JobSummaries | undefined> {
-    const { kind, leader, room } = this.#handle.view();
-    if (kind !== 'voter' || leader === undefined || room === 'full' || this.#store.revision <= 1) return undefined;
+    const { kind, leader, room: diskSpace } = this.#handle.view();
+    if (kind !== 'voter' || leader === undefined || diskSpace === 'full' || this.#store.revision <= 1) return undefined;
     return await withTimeLimit(this.#summarize(), SCRAPE_LIMIT_MS, () => new StoreUnavailableError()).catch(
       () => undefined,
     );
@@ -121,7 +121,7 @@ export class JobMonitor {
   readonly #range: ReadRange = (query) =>
     new Promise((resolve, reject) => {
       const operation = { kind: 'range', ...query } as const;
-      this.#store.ask({ kind: 'store', operation, consistency: 'stale', mayRegress: true }, (response) => {
+      this.#store.submit({ kind: 'store', operation, consistency: 'stale', mayRegress: true }, (response) => {
         if (response.kind === 'done' && response.result.kind === 'range') resolve(response.result);
         else reject(new StoreUnavailableError());
       });

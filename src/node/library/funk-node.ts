@@ -39,7 +39,7 @@ import { applicationErrorReporter, callHook } from '../../api/application-errors
 import { guardListener } from '../../api/guarded-calls.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
-import { askHandle, KvClient } from '../../api/kv/kv-client.ts';
+import { sendThroughHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { provideStart } from '../../api/node-start.ts';
 import { timersOf } from '../../api/timers-of.ts';
@@ -415,7 +415,7 @@ export class FunkNode implements AsyncDisposable {
    * methods throw {@link NotRunningError} before `start`.
    */
   readonly kv: KvClient = new KvClient(
-    askHandle(() => this.handle),
+    sendThroughHandle(() => this.handle),
     undefined,
     () => timersOf(this.#runner?.handle),
     () => true,
@@ -471,7 +471,7 @@ export class FunkNode implements AsyncDisposable {
     for (let isStarted = false; !isStarted; ) {
       const wait = {
         signal: this.#stopRequested.signal,
-        tell: (text: string) => this.#report('info', 'network', text),
+        report: (text: string) => this.#report('info', 'network', text),
       };
       // A node in a test cluster does not use any of this machine's network interfaces.
       if (!(CREATE_RUNNER in this.#hooks)) this.#config = await withAddress(this.#config, wait);

@@ -12,7 +12,7 @@ import { type IncomingQuery, incomingQuery } from '../../servers/events/incoming
 import { queryParameters } from '../../api/node-requests.ts';
 import { signalOptions } from '../../api/shared-checks.ts';
 import type { CallOptions, NodeHandle } from '../../api/node-handle.ts';
-import { askQuery, type QueryAnswer, type QueryCounts } from '../../api/query-call.ts';
+import { runQuery, type QueryAnswer, type QueryCounts } from '../../api/query-call.ts';
 
 export type { IncomingQuery, QueryAnswer, QueryCounts };
 
@@ -89,7 +89,7 @@ export class NodeGossip {
     { signal, ...parameters }: QueryOptions = {},
   ): AsyncGenerator<QueryAnswer, QueryCounts, undefined> {
     const options = signal === undefined ? {} : { signal };
-    return askQuery(this.#handle(), { ...parameters, name, payload: toOwnBytes(payload) }, options);
+    return runQuery(this.#handle(), { ...parameters, name, payload: toOwnBytes(payload) }, options);
   }
 
   /** Calls `listener` for every future user event. Returns a function that unsubscribes. */

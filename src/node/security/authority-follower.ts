@@ -66,9 +66,9 @@ export class AuthorityFollower implements Disposable {
   /** The hash of the gossip key in the most recent rotation. */
   #gossipKey: string | undefined;
 
-  constructor(parts: FollowerDependencies) {
-    this.#deps = parts;
-    const { store } = parts;
+  constructor(deps: FollowerDependencies) {
+    this.#deps = deps;
+    const { store } = deps;
     this.#seen = store.auth;
     this.#unsubscribe = store.onAuthChange(() => {
       const { exchange, shutOut } = store.auth;
@@ -79,7 +79,7 @@ export class AuthorityFollower implements Disposable {
     // A node that is removed while it is unreachable never receives the removal entry. It only notices that it has no
     // leader.
     this.#leaderCheck = setInterval(() => {
-      if (parts.handle.view().leader === undefined && !this.#isWorking) this.#check();
+      if (deps.handle.view().leader === undefined && !this.#isWorking) this.#check();
     }, POLL_INTERVAL_MS).unref();
     this.#check();
   }

@@ -49,8 +49,8 @@ export class CertificateRenewal implements Disposable {
   #signer: string | undefined;
   #pendingRenewal: Promise<boolean> = Promise.resolve(true);
 
-  constructor(parts: RenewalDependencies) {
-    this.#deps = parts;
+  constructor(deps: RenewalDependencies) {
+    this.#deps = deps;
     this.checkAddresses();
   }
 

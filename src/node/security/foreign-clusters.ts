@@ -25,7 +25,7 @@ export interface ForeignClustersOptions {
   /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
   /** The time to wait before investigating a node. Default: 10 s. */
-  readonly patienceMs?: number;
+  readonly graceMs?: number;
 }
 
 export class ForeignClusters implements Disposable {
@@ -47,7 +47,7 @@ export class ForeignClusters implements Disposable {
       const text = formatEndpoint(endpoint);
       if (this.#seen.has(text) || this.#seen.size >= INVESTIGATED_MAX) continue;
       this.#seen.add(text);
-      setTimeout(() => void this.#investigate(endpoint), this.#options.patienceMs ?? JOIN_GRACE_MS).unref();
+      setTimeout(() => void this.#investigate(endpoint), this.#options.graceMs ?? JOIN_GRACE_MS).unref();
     }
   }
 

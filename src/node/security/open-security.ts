@@ -228,7 +228,7 @@ async function fetchSecuringRound(start: SecurityStart, material: TlsMaterial): 
       import('../../client/certificate-request.ts'),
     ]);
   const configured = (await addressesOf(config, false, start.signal)).endpoints;
-  const asked = [...configured, ...start.peers].slice(0, QUERIED_NODES_MAX).map(async (at) => {
+  const requests = [...configured, ...start.peers].slice(0, QUERIED_NODES_MAX).map(async (at) => {
     const client = await connectManagement(at, {
       credentials: material,
       timeoutMs: QUERY_TIMEOUT_MS,
@@ -236,7 +236,9 @@ async function fetchSecuringRound(start: SecurityStart, material: TlsMaterial): 
     });
     return plainConnectionsOf(await client.whoAmI().finally(() => client.close()));
   });
-  const responses = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+  const responses = (await Promise.allSettled(requests)).flatMap((one) =>
+    one.status === 'fulfilled' ? [one.value] : [],
+  );
   const plain = responses.reduce(laterRound, savedRound);
   saveRound(dataDir, plain);
   return plain;

@@ -18,13 +18,13 @@ interface Dependencies {
 }
 
 /** Retries until a leader has accepted the password. Returns a function that stops the retries. */
-export function applyPendingRootPassword(dataDir: string, parts: Dependencies): () => void {
+export function applyPendingRootPassword(dataDir: string, deps: Dependencies): () => void {
   let isStopped = false;
   let timer: NodeJS.Timeout | undefined;
   const attempt = (): void => {
-    applyPasswordFile(join(dataDir, ROOT_PASSWORD_FILE), parts).catch((error: unknown) => {
+    applyPasswordFile(join(dataDir, ROOT_PASSWORD_FILE), deps).catch((error: unknown) => {
       if (isStopped) return;
-      parts.logger.log('warn', 'security', {
+      deps.logger.log('warn', 'security', {
         text: `the new root password has not been applied yet: ${String(error)}`,
       });
       timer = setTimeout(attempt, RETRY_MS).unref();

@@ -32,7 +32,7 @@ export class SyncCalls {
    * Sends a request and blocks until the response arrives. Returns undefined if the node does not respond in time,
    * because it has exited or its thread is blocked.
    */
-  ask(syncRequest: SyncRequest): SyncResponse | undefined {
+  call(syncRequest: SyncRequest): SyncResponse | undefined {
     this.#receive();
     const timeoutMs = this.#lastResponded === this.#lastNumber ? TIMEOUT_MS : 0;
     this.#lastNumber += 1;

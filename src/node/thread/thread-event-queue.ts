@@ -120,18 +120,18 @@ export class ThreadEventQueue {
  */
 export class ThreadEventReader {
   readonly #words: Int32Array;
-  readonly #askForMore: () => void;
+  readonly #requestMore: () => void;
 
-  constructor(words: SharedArrayBuffer, askForMore: () => void) {
+  constructor(words: SharedArrayBuffer, requestMore: () => void) {
     this.#words = new Int32Array(words);
-    this.#askForMore = askForMore;
+    this.#requestMore = requestMore;
   }
 
   taken(notice: FromThread): void {
     Atomics.add(this.#words, WORD_TAKEN, weightOf(notice));
     if (Atomics.load(this.#words, WORD_WAITS) === 0) return;
     Atomics.store(this.#words, WORD_WAITS, 0);
-    this.#askForMore();
+    this.#requestMore();
   }
 }
 

@@ -117,7 +117,7 @@ export class ThreadHost {
 
   /** Requests that the application reread its settings and apply them to this node. */
   async reload(): Promise<ReloadReport> {
-    const { report } = await this.#callHook((id) => ({ kind: 'reloadAsked', id }), new AbortController());
+    const { report } = await this.#callHook((id) => ({ kind: 'reloadRequested', id }), new AbortController());
     return present(report, 'a reload must return a report');
   }
 
@@ -236,11 +236,11 @@ export class ThreadHost {
     const { signal } = controller;
     const response =
       name === 'kv'
-        ? this.#askKv(handle, id, input as RequestInput<'kv'>, signal)
+        ? this.#callKv(handle, id, input as RequestInput<'kv'>, signal)
         : handle.ask(name, input as RequestInput<typeof name>, { signal });
     void response
       .then(
-        (value): FromThread => ({ kind: 'answer', id, value }),
+        (value): FromThread => ({ kind: 'response', id, value }),
         (error: unknown): FromThread => ({ kind: 'failed', id, failure: toThreadFailure(error) }),
       )
       .then((notice) => {
@@ -251,7 +251,7 @@ export class ThreadHost {
   }
 
   /** Resolves with undefined if the result has been sent in chunks. */
-  async #askKv(handle: NodeHandle, id: number, input: RequestInput<'kv'>, signal: AbortSignal): Promise<unknown> {
+  async #callKv(handle: NodeHandle, id: number, input: RequestInput<'kv'>, signal: AbortSignal): Promise<unknown> {
     const done = await handle.ask('kv', { ...input, delivery: 'transferred' }, { signal });
     if (!isLargeResult(done.result, done.lists)) return done;
     return await sendInChunks(done, signal, (chunk) => this.#queue.send({ kind: 'responseChunk', id, chunk }));
@@ -260,7 +260,7 @@ export class ThreadHost {
   #reload({ id, config, problems }: Extract<ToThread, { kind: 'reload' }>): void {
     const node = present(this.#node, 'a reload request must not arrive before the node is running');
     node.reload(config, problems).then(
-      (value) => this.#queue.send({ kind: 'answer', id, value }),
+      (value) => this.#queue.send({ kind: 'response', id, value }),
       (error: unknown) => this.#queue.send({ kind: 'failed', id, failure: toThreadFailure(error) }),
     );
   }

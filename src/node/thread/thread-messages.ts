@@ -41,7 +41,7 @@ export function threadWords(): SharedArrayBuffer {
 }
 
 export type ToThread =
-  /** A call to `NodeHandle.ask`. The response is `answer` or `failed`. */
+  /** A call to `NodeHandle.ask`. Its outcome is reported with `response` or `failed`. */
   | { readonly kind: 'request'; readonly id: number; readonly name: RequestName; readonly input: unknown }
   /** A call to `NodeRunner.reload`. The response is the same as for `request`. */
   | { readonly kind: 'reload'; readonly id: number; readonly config: NodeConfig; readonly problems: readonly string[] }
@@ -93,7 +93,7 @@ export type FromThread =
   | { readonly kind: 'release'; readonly id: number; readonly call: ReleaseColumns }
   | { readonly kind: 'acquire'; readonly id: number; readonly call: AcquireColumns }
   /** An operator has requested a reload. The response is `hookEnded`. */
-  | { readonly kind: 'reloadAsked'; readonly id: number }
+  | { readonly kind: 'reloadRequested'; readonly id: number }
   /** An operator has sent a request about entities. The response is `hookEnded`. */
   | { readonly kind: 'entityRequest'; readonly id: number; readonly name: string; readonly request: EntityRequest }
   | { readonly kind: 'hookOver'; readonly id: number; readonly reason: HookEnd }
@@ -105,8 +105,8 @@ export type FromThread =
       readonly event: string;
       readonly fields: Readonly<Record<string, unknown>>;
     }
-  | { readonly kind: 'answer'; readonly id: number; readonly value: unknown }
-  /** Part of a large key-value result (`response-chunks.ts`). The `answer` that follows the last part has no value. */
+  | { readonly kind: 'response'; readonly id: number; readonly value: unknown }
+  /** Part of a large key-value result (`response-chunks.ts`). The `response` that follows the last part has no value. */
   | { readonly kind: 'responseChunk'; readonly id: number; readonly chunk: Uint8Array }
   | { readonly kind: 'failed'; readonly id: number; readonly failure: ThreadFailure }
   /**

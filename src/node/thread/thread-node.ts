@@ -209,7 +209,7 @@ export class ThreadNode implements NodeRunner {
           return [];
         });
         return;
-      case 'reloadAsked':
+      case 'reloadRequested':
         void this.#onReloadRequested(notice.id);
         return;
       case 'hookOver':
@@ -221,7 +221,7 @@ export class ThreadNode implements NodeRunner {
       case 'responseChunk':
         this.#handle?.addChunk(notice.id, notice.chunk);
         return;
-      case 'answer':
+      case 'response':
         this.#handle?.settle(notice.id, { value: notice.value });
         return;
       case 'failed':
@@ -243,14 +243,14 @@ export class ThreadNode implements NodeRunner {
   #run(notice: Extract<FromThread, { kind: 'running' }>): void {
     const sample = { beforeMs: this.#openedAtMs, nodeMs: notice.nowMs, afterMs: this.#clock.monotonic() };
     const readNodeClock = (): number | undefined => {
-      const response = this.#hasEnded ? undefined : this.#syncCalls?.ask({ kind: 'clock' });
+      const response = this.#hasEnded ? undefined : this.#syncCalls?.call({ kind: 'clock' });
       return response?.kind === 'clock' ? response.nowMs : undefined;
     };
     const link = {
       memory: this.#memory,
       clock: new ThreadClock(this.#clock, readNodeClock, sample, runtimeName()),
       post: (message: ToThread): void => this.#post(message),
-      read: (syncRequest: SyncRequest) => this.#syncCalls?.ask(syncRequest),
+      read: (syncRequest: SyncRequest) => this.#syncCalls?.call(syncRequest),
     };
     this.#handle = new ThreadNodeHandle(link, notice, this.#hooks.ownerships);
     this.#dataDir = notice.dataDir;

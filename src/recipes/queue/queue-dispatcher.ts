@@ -195,7 +195,7 @@ export class QueueDispatcher {
     if (free.length < wanted && !view.hasAllItems) return await view.listMore();
     this.#hasBacklog = free.length >= wanted;
     const own = view.wants.get(session.lease);
-    const { reserved, position, changesInMs } = this.#findPlace(view, free.length);
+    const { reserved, position, changesInMs } = this.#findPosition(view, free.length);
     const staggerMs = this.#expired.size > 0 ? 0 : position * PROMOTION_STAGGER_MS;
     const dueInMs = view.nextDue + staggerMs - this.#context.clocks.wall();
     if (free.length <= reserved) {
@@ -266,7 +266,7 @@ export class QueueDispatcher {
   }
 
   /** Returns the number of processes ahead of this one, and the number of items that are reserved for them. */
-  #findPlace(view: QueueView, free: number): { reserved: number; position: number; changesInMs: number } {
+  #findPosition(view: QueueView, free: number): { reserved: number; position: number; changesInMs: number } {
     const now = this.#context.clocks.monotonic();
     const place = { reserved: 0, position: 0, changesInMs: Number.POSITIVE_INFINITY };
     for (const [lease, want] of view.wants) {

@@ -65,7 +65,7 @@ export interface EtcdCallOptions {
   readonly isPipelined?: boolean;
 }
 
-export interface Answered<Response> {
+export interface CallResponse<Response> {
   readonly response: Response;
   /** Whether an earlier attempt went unanswered. */
   readonly isRepeated: boolean;
@@ -107,7 +107,7 @@ export class EtcdCalls {
   #portAdvice: Promise<string> | undefined;
   #isProbing = false;
   /** When a request was last sent to the current endpoint. */
-  #currentAskedAt = 0;
+  #currentCheckedAt = 0;
   /** While there are any, the leader is not preferred, because its responses would hide a frozen upload. */
   #largeCalls = 0;
   /** An expired token is sent until it has been replaced, because a request without one would be refused for good. */
@@ -127,11 +127,11 @@ export class EtcdCalls {
     this.#onMoved = onMoved;
   }
 
-  async ask<Path extends EtcdPath>(
+  async call<Path extends EtcdPath>(
     path: Path,
     request: RequestFor<Path>,
     { limitMs, bytes = 0, key, traffic, isWrite = false, isWatching = false, isPipelined = false }: EtcdCallOptions,
-  ): Promise<Answered<ResponseFor<Path>>> {
+  ): Promise<CallResponse<ResponseFor<Path>>> {
     const until = performance.now() + limitMs;
     const isLarge = bytes > LEADER_WRITE_BYTES_MAX;
     if (isLarge) this.#largeCalls += 1;
@@ -141,7 +141,7 @@ export class EtcdCalls {
       const onSilentUpload = (): void => {
         if (key !== undefined && call.doubtful === 1) void this.#probe(key);
       };
-      const isCheckDue = isWatching && performance.now() - this.#currentAskedAt >= CHECK_WATCHED_MS;
+      const isCheckDue = isWatching && performance.now() - this.#currentCheckedAt >= CHECK_WATCHED_MS;
       const prefersLeader = isWrite && this.#largeCalls === 0 && (!isCheckDue || isPipelined);
       if (prefersLeader && isCheckDue && key !== undefined) void this.#probe(key);
       const timed = { bytes, limitMs, until, stallMsMax: STALL_MS, onSilentUpload };
@@ -182,13 +182,16 @@ export class EtcdCalls {
     this.#opening?.then(close, () => undefined);
   }
 
-  async #retry<Path extends EtcdPath>(call: PendingCall<Path>, isWrite: boolean): Promise<Answered<ResponseFor<Path>>> {
+  async #retry<Path extends EtcdPath>(
+    call: PendingCall<Path>,
+    isWrite: boolean,
+  ): Promise<CallResponse<ResponseFor<Path>>> {
     for (let retries = 0; ; retries++) {
       const { address } = await this.#open();
       const loginFailure = await this.#logIn(address, call);
       const token = this.#token;
       const response = loginFailure ?? (await this.#attemptOnce(call));
-      if (response.kind === 'answer')
+      if (response.kind === 'response')
         return { response: response.response, isRepeated: call.doubtful > 1, wasDelayed: retries > 0 };
       if (response.isRefused && OLD_TOKEN.test(response.reason) && address.user !== undefined) this.expireToken(token);
       else if (response.isRefused && isWrite && call.doubtful > 0)
@@ -221,7 +224,7 @@ export class EtcdCalls {
     this.#isProbing = true;
     try {
       if ((await this.#open()).members.all.length === 1) return;
-      await this.ask(RPC.range, { key: encodeText(key), countOnly: true }, { limitMs: STALL_MS, traffic: 'urgent' });
+      await this.call(RPC.range, { key: encodeText(key), countOnly: true }, { limitMs: STALL_MS, traffic: 'urgent' });
     } catch {
       // The upload reports its own failure.
     } finally {
@@ -324,14 +327,14 @@ export class EtcdCalls {
     const { members } = await this.#open();
     const unsupported: EtcdFailure[] = [];
     const leader = call.prefersLeader ? this.#leader.among(members) : undefined;
-    if (leader === undefined || leader === members.current) this.#currentAskedAt = performance.now();
+    if (leader === undefined || leader === members.current) this.#currentCheckedAt = performance.now();
     let hasLeaderResponded = false;
     let latest: Attempt | undefined;
     const mayHedge = (): boolean =>
       call.traffic === 'urgent' ||
       ((latest === undefined || this.#progress.isStalled(latest, HEDGE_MS)) && this.#hedges.spend());
     const response = await new Promise<CallResult<Path>>((resolve) => {
-      members.ask<CallResult<Path>>(
+      members.call<CallResult<Path>>(
         {
           hedgeMs: HEDGE_MS,
           limitMs: Math.max(1, Math.min(call.stallMsMax, call.until - performance.now())),
@@ -342,8 +345,8 @@ export class EtcdCalls {
           const connection = isDirect ? member.direct : this.#connectionFor(call, member);
           latest = this.#send(call, member, connection, (received) => {
             const result = members.checkCluster(member, received);
-            this.#hasResponded ||= result.kind === 'answer';
-            hasLeaderResponded ||= member === leader && (result.kind === 'answer' || result.isRefused);
+            this.#hasResponded ||= result.kind === 'response';
+            hasLeaderResponded ||= member === leader && (result.kind === 'response' || result.isRefused);
             if (result.kind === 'failed' && !result.isDoubtful) call.doubtful -= 1;
             if (result.kind === 'failed' && result.isUnsupported) unsupported.push(result);
             onEnd(result);
@@ -358,7 +361,7 @@ export class EtcdCalls {
       this.#leader.forget(leader);
       if (leader !== members.current) this.#progress.onLeft(leader);
     }
-    if (response.kind === 'answer') {
+    if (response.kind === 'response') {
       this.#leader.onResponse(response.response.header?.raftTerm ?? 0);
       if (call.prefersLeader) this.#leader.onWritten(members, this.#token);
     }
@@ -378,7 +381,7 @@ export class EtcdCalls {
     const options = { deadline: Number.POSITIVE_INFINITY, token };
     const sent = callEtcd(connection, call.path, call.request, options, (received) => {
       const result = received.kind === 'failed' && attempt.hasTimedOut ? TIMED_OUT : received;
-      const hasResponded = result.kind === 'answer' || result.isRefused;
+      const hasResponded = result.kind === 'response' || result.isRefused;
       this.#progress.end(attempt, hasResponded ? undefined : `${member.url}: ${result.reason}`);
       if (hasResponded) {
         this.#hedges.onResponse();

@@ -77,7 +77,7 @@ export class EtcdStore implements Store {
       limitMs,
       caller,
       send: async (leftMs) => {
-        const { response } = await this.#calls.ask(RPC.range, rangeRequest(query), { limitMs: leftMs });
+        const { response } = await this.#calls.call(RPC.range, rangeRequest(query), { limitMs: leftMs });
         return { revision: response.header?.revision ?? 0, kvs: response.kvs.map(toKeyValue), count: response.count };
       },
       responseBytes: ({ kvs }) => entryBytes(kvs),
@@ -104,7 +104,7 @@ export class EtcdStore implements Store {
         isWatching,
         isPipelined,
       } as const;
-      const { response, isRepeated } = await this.#calls.ask(RPC.txn, txnRequest(transaction), callOptions);
+      const { response, isRepeated } = await this.#calls.call(RPC.txn, txnRequest(transaction), callOptions);
       const { succeeded, responses, header } = response;
       return { revision: header?.revision ?? 0, succeeded, results: responses.map(toKvResult), isRepeated };
     };
@@ -113,7 +113,7 @@ export class EtcdStore implements Store {
   }
 
   async grant(lease: LeaseId, ttlSeconds: number): Promise<number> {
-    const send = (limitMs: number) => this.#calls.ask(RPC.leaseGrant, { ID: lease, TTL: ttlSeconds }, { limitMs });
+    const send = (limitMs: number) => this.#calls.call(RPC.leaseGrant, { ID: lease, TTL: ttlSeconds }, { limitMs });
     try {
       // Each TTL is a flow, so that a new session waits only for the pacer, not for a whole burst of timers.
       const { response } = await this.#inTurn({ key: `/.lease/${ttlSeconds}/`, bytes: 0, ...DEFAULT_OPTIONS, send });
@@ -126,19 +126,19 @@ export class EtcdStore implements Store {
   }
 
   async renew(lease: LeaseId, limitMs: number): Promise<number> {
-    return (await this.#calls.ask(RPC.leaseKeepAlive, { ID: lease }, { limitMs, traffic: 'urgent' })).response.TTL;
+    return (await this.#calls.call(RPC.leaseKeepAlive, { ID: lease }, { limitMs, traffic: 'urgent' })).response.TTL;
   }
 
   async revoke(lease: LeaseId): Promise<void> {
     try {
-      await this.#calls.ask(RPC.leaseRevoke, { ID: lease }, REVOKE_OPTIONS);
+      await this.#calls.call(RPC.leaseRevoke, { ID: lease }, REVOKE_OPTIONS);
     } catch (error) {
       if (!(error instanceof StoreRefusedError && NO_LEASE.test(error.message))) throw error;
     }
   }
 
   async keysOf(lease: LeaseId): Promise<readonly Uint8Array[]> {
-    const { response } = await this.#calls.ask(RPC.leaseTimeToLive, { ID: lease, keys: true }, DEFAULT_OPTIONS);
+    const { response } = await this.#calls.call(RPC.leaseTimeToLive, { ID: lease, keys: true }, DEFAULT_OPTIONS);
     return response.keys;
   }
 
@@ -158,7 +158,7 @@ export class EtcdStore implements Store {
           bytes: request.key.length,
           limitMs: UNREACHABLE_AFTER_MS,
           caller,
-          send: (limitMs) => this.#calls.ask(RPC.range, probe, { limitMs }),
+          send: (limitMs) => this.#calls.call(RPC.range, probe, { limitMs }),
         });
         const isBehind = (response.header?.revision ?? 0) < request.startRevision - 1;
         return { member: await this.#calls.member(), mayBeRestored: wasDelayed || isBehind };

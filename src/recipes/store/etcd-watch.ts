@@ -36,9 +36,9 @@ export class EtcdWatch implements Caller {
   #wasInterrupted = false;
   #isOver = false;
 
-  constructor(request: WatchRequest, parts: WatchDependencies) {
+  constructor(request: WatchRequest, deps: WatchDependencies) {
     this.#request = request;
-    this.#deps = parts;
+    this.#deps = deps;
     void this.#open();
   }
 

@@ -41,7 +41,7 @@ function listPeerUrls(url: string, credentials: ChannelCredentials): Promise<rea
   return new Promise((resolve) => {
     callEtcd(client, '/etcdserverpb.Cluster/MemberList', {}, options, (result) => {
       client.close();
-      resolve(result.kind === 'answer' ? result.response.members.flatMap(({ peerURLs }) => peerURLs) : []);
+      resolve(result.kind === 'response' ? result.response.members.flatMap(({ peerURLs }) => peerURLs) : []);
     });
   });
 }

@@ -272,7 +272,7 @@ export class UserAccess implements AccessControl, Logins {
   #refresh(): Promise<void> {
     this.#refreshing ??= new Promise<void>((resolve) => {
       const { store, followsStore } = this.#options;
-      store.ask({ kind: 'readAuth' }, (response) => {
+      store.submit({ kind: 'readAuth' }, (response) => {
         this.#refreshing = undefined;
         this.#refreshedAt = this.#options.wall();
         const isOld = response.kind === 'refused' && response.code === 'OLD_MEMBER';

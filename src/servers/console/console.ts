@@ -35,7 +35,7 @@ export interface ConsoleOptions extends VitalsSources {
    * Sends a request to the management port. It is undefined if the node has no management port, in which case the page
    * shows only data from the stream.
    */
-  readonly ask?: CallManagement | undefined;
+  readonly callManagement?: CallManagement | undefined;
   /** The event history, or undefined if the node does not keep one. */
   readonly history?: History | undefined;
   /** Returns a store interface that enforces the caller's permissions. */
@@ -71,10 +71,10 @@ interface Result {
 
 const NOT_FOUND: Result = { status: 404, body: 'not found; see /\n' };
 const NOT_ALLOWED: Result = { status: 405, body: 'only GET and HEAD are allowed\n' };
-const ASK = '/console/ask';
+const CALL_PATH = '/console/ask';
 /** The paths that return data, which only the console page may read. */
 const DATA_PATHS: readonly string[] = [
-  ASK,
+  CALL_PATH,
   '/console/stream',
   '/console/caller',
   '/console/routing',
@@ -112,7 +112,7 @@ export class Console {
     const { handle, wall, version, identity, access = OPEN_ACCESS } = options;
     this.#options = options;
     this.#access = access;
-    this.#calls = new PageCalls(access, options.ask);
+    this.#calls = new PageCalls(access, options.callManagement);
     this.#own = new OwnVitals(options);
     this.#others = new OtherConsoles(identity);
     this.#vitals = new MemberVitals({
@@ -155,9 +155,9 @@ export class Console {
     const refused = await this.#refusal(request, path);
     if (refused !== undefined) return sendText(response, refused);
     if (path === '/console/stream') return this.#stream(request, response);
-    if (path === ASK || path === '/console/caller') {
+    if (path === CALL_PATH || path === '/console/caller') {
       const peer = peerOf(request.socket, this.#options.identity);
-      if (path === ASK) return sendJson(response, await this.#calls.respond(request, peer));
+      if (path === CALL_PATH) return sendJson(response, await this.#calls.respond(request, peer));
       return sendJson(response, { status: 200, body: await this.#calls.callerOf(request, peer) });
     }
     if (path === '/console/routing') return sendResult(response, await this.#routing(request));
@@ -254,7 +254,7 @@ export class Console {
 
   async #refusal(request: IncomingMessage, path: string): Promise<Result | undefined> {
     const { headers, method } = request;
-    const isAllowed = path === ASK ? method === 'POST' : method === 'GET' || method === 'HEAD';
+    const isAllowed = path === CALL_PATH ? method === 'POST' : method === 'GET' || method === 'HEAD';
     if (!isAllowed) return NOT_ALLOWED;
     if (DATA_PATHS.includes(path)) {
       // Over TLS, a node can only be reached under the names in its certificate.

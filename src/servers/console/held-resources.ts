@@ -12,7 +12,7 @@ import {
 } from './view/lock-resources.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import { type LeaseId, NO_LEASE } from '../../model/kv.ts';
-import { ask, readKeys } from './store-reads.ts';
+import { callStore, readKeys } from './store-reads.ts';
 
 const RESOURCES_MAX = 100;
 /** The maximum number of holders and waiters shown per resource. */
@@ -35,14 +35,14 @@ export async function readHeldResources(
     createRevision,
     lease: lease ?? NO_LEASE,
   }));
-  const rooms = findResources(keys).slice(0, RESOURCES_MAX);
-  const leaseIds = rooms.flatMap(({ places }) => places.slice(0, WAITERS_MAX).map(({ lease }) => lease));
+  const resources = findResources(keys).slice(0, RESOURCES_MAX);
+  const leaseIds = resources.flatMap(({ places }) => places.slice(0, WAITERS_MAX).map(({ lease }) => lease));
   const shown = new Set(canReadLeases ? leaseIds : []);
   // A process uses one lease for everything that it holds.
   const leases = new Map(
     await Promise.all([...shown].map(async (id) => [id, await readLeaseTime(store, id)] as const)),
   );
-  const described = await Promise.all(rooms.map((room) => describeResource(store, room, leases)));
+  const described = await Promise.all(resources.map((resource) => describeResource(store, resource, leases)));
   const jobs = await summarizeJobs(read, survey, now, true);
   return { rooms: described, ...jobs, firstKeys: survey.isComplete ? 0 : SURVEYED_KEYS };
 }
@@ -54,7 +54,7 @@ interface LeaseTime {
 
 async function describeResource(
   store: StoreAccess,
-  { prefix, places, ...room }: Resource,
+  { prefix, places, ...resource }: Resource,
   leases: ReadonlyMap<LeaseId, LeaseTime | undefined>,
 ): Promise<ReportedResource> {
   const query = { limit: WAITERS_MAX + 1, target: 'createRevision', order: 'ascend' } as const;
@@ -69,7 +69,7 @@ async function describeResource(
     ttlSeconds: leases.get(lease)?.ttlSeconds,
   });
   return {
-    ...room,
+    ...resource,
     places: places.slice(0, WAITERS_MAX).map(describeWaiter),
     more: Math.max(0, places.length - WAITERS_MAX),
     lastRun: values.get(`${prefix}last`) ?? '',
@@ -81,7 +81,7 @@ async function describeResource(
  * just expired.
  */
 async function readLeaseTime(store: StoreAccess, id: LeaseId): Promise<LeaseTime | undefined> {
-  const response = await ask(store, { kind: 'readLease', id, withKeys: false }).catch(() => undefined);
+  const response = await callStore(store, { kind: 'readLease', id, withKeys: false }).catch(() => undefined);
   const lease = response?.result;
   if (lease?.kind !== 'lease' || lease.remainingSeconds < 0) return undefined;
   return { leftSeconds: lease.remainingSeconds, ttlSeconds: lease.ttlSeconds };

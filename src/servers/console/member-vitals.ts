@@ -33,7 +33,7 @@ export interface VitalsDependencies {
  * Fetches a member's `funk.v1.Status`, as a fallback when its HTTP port is unreachable. Never rejects, and resolves
  * with undefined if there is no response.
  */
-export type AskStatus = (name: string) => Promise<Readonly<Record<string, unknown>> | undefined>;
+export type FetchStatus = (name: string) => Promise<Readonly<Record<string, unknown>> | undefined>;
 
 export class MemberVitals {
   readonly #dependencies: VitalsDependencies;
@@ -45,7 +45,7 @@ export class MemberVitals {
     this.#dependencies = dependencies;
   }
 
-  async collect(names: readonly string[], askStatus: AskStatus): Promise<VitalsMessage> {
+  async collect(names: readonly string[], fetchStatus: FetchStatus): Promise<VitalsMessage> {
     const { handle } = this.#dependencies;
     const now = handle.now();
     this.#refillAndExpire(now);
@@ -54,16 +54,16 @@ export class MemberVitals {
     const ageOf = ({ name }: Member): number => now - (this.#known.get(name)?.at ?? now - CACHE_TTL_MS);
     const queue = members.filter(canReportVitals).sort((a, b) => ageOf(b) - ageOf(a));
     const freshMs = Math.max(FRESH_MS, queue.length * TURN_MS);
-    const askInTurn = async (): Promise<void> => {
+    const fetchInTurn = async (): Promise<void> => {
       for (let member = queue.shift(); member !== undefined; member = queue.shift()) {
         if (this.#budget < 1 || handle.now() - now > ROUND_MS) return;
         if (ageOf(member) < freshMs) continue;
-        const vitals = this.#ask(member, askStatus);
+        const vitals = this.#fetch(member, fetchStatus);
         this.#known.set(member.name, { at: now, vitals });
         await vitals;
       }
     };
-    await Promise.all(Array.from({ length: CONCURRENCY_MAX }, askInTurn));
+    await Promise.all(Array.from({ length: CONCURRENCY_MAX }, fetchInTurn));
     const results: [string, Vitals | null][] = [];
     for (const member of members) {
       const vitals = canReportVitals(member) ? await this.#known.get(member.name)?.vitals : null;
@@ -78,12 +78,12 @@ export class MemberVitals {
     for (const [name, { at }] of this.#known) if (now - at >= CACHE_TTL_MS) this.#known.delete(name);
   }
 
-  async #ask(member: Member, askStatus: AskStatus): Promise<Vitals | null> {
+  async #fetch(member: Member, fetchStatus: FetchStatus): Promise<Vitals | null> {
     this.#budget -= 1;
     const vitals = parseVitals(await this.#dependencies.read(member));
     if (vitals !== null) return vitals;
     this.#budget -= STATUS_COST;
-    const { version, loopDelayMs, holdsLease, certificateEndsInMs } = (await askStatus(member.name)) ?? {};
+    const { version, loopDelayMs, holdsLease, certificateEndsInMs } = (await fetchStatus(member.name)) ?? {};
     return parseVitals({
       version,
       loopDelayMs,

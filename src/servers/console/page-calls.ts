@@ -11,7 +11,7 @@ import { findPolicy } from '../../api/management/methods.ts';
 import { accessTokenIn } from '../../api/access/authorization-header.ts';
 import { callerOf } from '../../api/access/forwarded-caller.ts';
 import { isLoopbackCaller } from './request-origin.ts';
-import type { AskStatus } from './member-vitals.ts';
+import type { FetchStatus } from './member-vitals.ts';
 import { isObject } from '../../base/arguments.ts';
 
 const REQUEST_BYTES_MAX = 64 * 1024;
@@ -41,12 +41,12 @@ export interface PageCaller {
 
 export class PageCalls {
   readonly #access: AccessControl;
-  readonly #ask: CallManagement | undefined;
+  readonly #callManagement: CallManagement | undefined;
 
-  /** `ask` is undefined if the node has no management port. */
-  constructor(access: AccessControl, ask: CallManagement | undefined) {
+  /** `callManagement` is undefined if the node has no management port. */
+  constructor(access: AccessControl, callManagement: CallManagement | undefined) {
     this.#access = access;
-    this.#ask = ask;
+    this.#callManagement = callManagement;
   }
 
   async callerOf(request: IncomingMessage, peer: Peer): Promise<PageCaller> {
@@ -61,28 +61,33 @@ export class PageCalls {
     // Other sites can submit a form without a CORS preflight request, but they cannot send JSON that way.
     if (request.headers['content-type'] !== 'application/json')
       return problem(415, 'the content type must be application/json');
-    const asked = await readCall(request);
-    if (typeof asked === 'string') return problem(400, asked);
-    const { method, node } = asked;
+    const call = await readCall(request);
+    if (typeof call === 'string') return problem(400, call);
+    const { method, node } = call;
     const policy = findPolicy(method);
     if (policy?.console === undefined) return problem(404, `${method} is not available through the console`);
     if (node !== undefined && policy.console !== 'any-node')
       return problem(400, `${method} can only be called on the node that serves this page`);
-    if (this.#ask === undefined) return problem(503, "this node's management port is disabled");
+    if (this.#callManagement === undefined) return problem(503, "this node's management port is disabled");
     if (policy.mutates && !isLoopbackCaller(request)) {
       const { rights } = await this.#resolvePrincipal(request, peer);
       if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_RIGHT : NO_ACTIONS);
     }
-    const response = await this.#ask({ method, request: asked.request, node, caller: this.#identify(request, peer) });
+    const response = await this.#callManagement({
+      method,
+      request: call.request,
+      node,
+      caller: this.#identify(request, peer),
+    });
     return response.kind === 'done'
       ? { status: 200, body: { response: toJsonValue(response.response) } }
       : problem(response.status === UNAUTHENTICATED ? 401 : 409, response.text);
   }
 
   /** Fetches a node's status with the permissions of the user who is viewing the page. */
-  async statusOf(node: string, request: IncomingMessage, peer: Peer): ReturnType<AskStatus> {
+  async statusOf(node: string, request: IncomingMessage, peer: Peer): ReturnType<FetchStatus> {
     const caller = this.#identify(request, peer);
-    const response = await this.#ask?.({ method: 'funk.v1.Node/GetStatus', request: {}, node, caller });
+    const response = await this.#callManagement?.({ method: 'funk.v1.Node/GetStatus', request: {}, node, caller });
     return response?.kind === 'done' ? (response.response as { status?: Record<string, unknown> }).status : undefined;
   }
 

@@ -45,13 +45,13 @@ export class SilentMembers {
       if (member?.status !== 'alive' || name === view.leader) this.#probes.delete(name);
       else if (now >= probe.nextAt) {
         probe.nextAt = now + PROBE_INTERVAL_MS;
-        void this.#ask(member, probe);
+        void this.#check(member, probe);
       }
     }
     return [...this.#probes].filter(([, { isSilent }]) => isSilent).map(([name]) => name);
   }
 
-  async #ask({ name, address, tags }: MemberView, probe: ProbeState): Promise<void> {
+  async #check({ name, address, tags }: MemberView, probe: ProbeState): Promise<void> {
     // A member that is reachable on its Raft port is running, even if a firewall blocks its gossip port.
     const addresses = [address, parseEndpoint(tags.get(TAG_EP_RAFT) ?? '')].filter((at) => at !== undefined);
     probe.isSilent = !(await this.#reach(addresses));

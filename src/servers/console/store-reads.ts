@@ -16,9 +16,9 @@ const NO_ROLE =
   'An admin can grant access with funkctl role grant and funkctl user grant.';
 
 /** Sends a request to the store. Rejects with {@link PageProblem} if it fails. */
-export function ask(store: StoreAccess, request: StoreRequest): Promise<Done> {
+export function callStore(store: StoreAccess, request: StoreRequest): Promise<Done> {
   return new Promise((resolve, reject) => {
-    store.ask(request, (response) => {
+    store.submit(request, (response) => {
       if (response.kind === 'done') resolve(response);
       else reject(new PageProblem(response.reason === DENIED ? NO_ROLE : response.reason));
     });
@@ -35,7 +35,12 @@ export interface ReadKeys {
 /** Reads keys from this node's local copy without waiting, so the result may be stale. */
 export async function readKeys(store: StoreAccess, query: StoreQuery): Promise<ReadKeys> {
   const operation = { kind: 'range', ...query } as const;
-  const { result, revision } = await ask(store, { kind: 'store', operation, consistency: 'stale', mayRegress: true });
+  const { result, revision } = await callStore(store, {
+    kind: 'store',
+    operation,
+    consistency: 'stale',
+    mayRegress: true,
+  });
   return result.kind === 'range' ? { ...result, revision } : { kvs: [], count: 0, revision };
 }
 

@@ -10,7 +10,7 @@ import { EtcdError } from './etcd-error.ts';
 import { leaderMethod } from './leader-relay.ts';
 import { asEtcdError } from './node-errors.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore } from './store-responses.ts';
+import { callStore } from './store-responses.ts';
 
 const SECURED =
   'etcdserver: authentication cannot be disabled in a secured cluster: ' +
@@ -36,12 +36,12 @@ export function authService(context: ServiceContext): Service {
       throw asEtcdError(error);
     });
   };
-  const change = async (asked: AuthChange): Promise<{ header: ReturnType<typeof header.at> }> => {
-    const { revision } = await askStore(store, { kind: 'changeAuth', change: asked }, 'done');
+  const change = async (requested: AuthChange): Promise<{ header: ReturnType<typeof header.at> }> => {
+    const { revision } = await callStore(store, { kind: 'changeAuth', change: requested }, 'done');
     return { header: header.at(revision) };
   };
   const read = async (): Promise<{ header: ReturnType<typeof header.at>; auth: AuthView }> => {
-    const { revision, result } = await askStore(store, { kind: 'readAuth' }, 'auth');
+    const { revision, result } = await callStore(store, { kind: 'readAuth' }, 'auth');
     return { header: header.at(revision), auth: result.auth };
   };
 

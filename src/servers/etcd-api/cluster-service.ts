@@ -10,7 +10,7 @@ import { leaderMethod } from './leader-relay.ts';
 import { type GroupMember, memberOf, membersOf, nodeAt } from './members.ts';
 import { etcdIdOf } from './reply-header.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore, FRESH_READ } from './store-responses.ts';
+import { callStore, FRESH_READ } from './store-responses.ts';
 
 /** Returns the `host:port` part of each URL. */
 function parsePeerUrls(peerURLs: readonly string[]): string[] {
@@ -46,7 +46,7 @@ export function clusterService(context: ServiceContext): Service {
 
   return {
     ...unary('/etcdserverpb.Cluster/MemberList', async ({ linearizable }) => {
-      if (linearizable) await askStore(store, FRESH_READ, 'range');
+      if (linearizable) await callStore(store, FRESH_READ, 'range');
       return reply();
     }),
 

@@ -60,13 +60,13 @@ export class GuardedStore implements StoreAccess {
     return this.#store.onTurn(listener);
   }
 
-  ask(request: StoreRequest, responded: (response: StoreResponse) => void, reader?: Reader): void {
-    if (!this.#access.isEnforced) return this.#store.ask(request, responded, reader);
+  submit(request: StoreRequest, responded: (response: StoreResponse) => void, reader?: Reader): void {
+    if (!this.#access.isEnforced) return this.#store.submit(request, responded, reader);
     const failed = (error: unknown): StoreResponse => {
       this.#store.reportFailure?.(error, `checking permissions for ${request.kind}`);
       return { kind: 'unknown', reason: 'internal error' };
     };
-    this.#ask(request, reader).catch(failed).then(responded).catch(failed);
+    this.#call(request, reader).catch(failed).then(responded).catch(failed);
   }
 
   /**
@@ -109,8 +109,8 @@ export class GuardedStore implements StoreAccess {
     };
   }
 
-  async #ask(request: StoreRequest, reader: Reader | undefined): Promise<StoreResponse> {
-    const response = await this.#askChecked(request, reader);
+  async #call(request: StoreRequest, reader: Reader | undefined): Promise<StoreResponse> {
+    const response = await this.#callChecked(request, reader);
     if ('kind' in response) return response;
     const { refusal } = response;
     if (refusal.kind === 'unready') return { kind: 'refused', code: 'NO_LEADER', reason: refusal.reason };
@@ -118,7 +118,7 @@ export class GuardedStore implements StoreAccess {
     return { kind: 'refused', code: 'INVALID', reason: toEtcdMessage(refusal, this.#caller) };
   }
 
-  async #askChecked(request: StoreRequest, reader: Reader | undefined): Promise<StoreResponse | Refused> {
+  async #callChecked(request: StoreRequest, reader: Reader | undefined): Promise<StoreResponse | Refused> {
     const needs = requirementsForRequest(request);
     const isStale = request.kind === 'store' && request.consistency === 'stale';
     const refusal = isStale ? firstRefusal(this.#access, this.#caller, needs) : await this.#decide(needs);
@@ -148,7 +148,7 @@ export class GuardedStore implements StoreAccess {
   }
 
   #forward(request: StoreRequest, reader?: Reader): Promise<StoreResponse> {
-    return new Promise((resolve) => this.#store.ask(request, resolve, reader));
+    return new Promise((resolve) => this.#store.submit(request, resolve, reader));
   }
 
   #decide(needs: readonly AccessRequirement[]): Promise<Refusal | undefined> {

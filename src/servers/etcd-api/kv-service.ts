@@ -11,7 +11,7 @@ import { writeKvReply } from './codec/kv-replies.ts';
 import { readDelete, readPut, readRange, readTransaction } from './codec/kv-requests.ts';
 import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore, responseToEtcdError } from './store-responses.ts';
+import { callStore, responseToEtcdError } from './store-responses.ts';
 
 export function kvService({ store, header, writer }: ServiceContext): Service {
   const respond = (call: GrpcCall, responded: StoreResponse): void => {
@@ -34,7 +34,7 @@ export function kvService({ store, header, writer }: ServiceContext): Service {
       } catch (error) {
         return endWithError(call, error);
       }
-      store.ask(request, (responded) => respond(call, responded), new CallReader(call));
+      store.submit(request, (responded) => respond(call, responded), new CallReader(call));
     },
   });
   return {
@@ -43,7 +43,7 @@ export function kvService({ store, header, writer }: ServiceContext): Service {
     '/etcdserverpb.KV/DeleteRange': method((bytes) => toWriteRequest(readDelete(bytes))),
     '/etcdserverpb.KV/Txn': method(readTransaction),
     ...unary('/etcdserverpb.KV/Compact', async ({ revision }) => {
-      const done = await askStore(store, { kind: 'compact', revision }, 'done');
+      const done = await callStore(store, { kind: 'compact', revision }, 'done');
       return { header: header.at(done.revision) };
     }),
   };

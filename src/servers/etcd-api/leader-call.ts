@@ -21,7 +21,7 @@ type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
 export type LeaderClients = Map<string, { readonly client: Client; calls: number }>;
 
 /** Sends a request to the leader. Rejects with {@link EtcdError}. */
-export async function askLeader<Path extends keyof Methods>(
+export async function callLeader<Path extends keyof Methods>(
   path: Path,
   context: RelayContext,
   request: Request<Path>,
@@ -45,7 +45,7 @@ export async function askLeader<Path extends keyof Methods>(
   shared.calls += 1;
   try {
     const sent = Buffer.from(encodeMessage(METHODS[path].request, request as never));
-    return decodeMessage(METHODS[path].response, await ask(client, path, sent, headers)) as Response<Path>;
+    return decodeMessage(METHODS[path].response, await sendRequest(client, path, sent, headers)) as Response<Path>;
   } finally {
     shared.calls -= 1;
     if (shared.calls === 0) {
@@ -55,7 +55,7 @@ export async function askLeader<Path extends keyof Methods>(
   }
 }
 
-function ask(
+function sendRequest(
   client: Client,
   path: string,
   request: Buffer,

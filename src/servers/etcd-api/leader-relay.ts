@@ -34,8 +34,8 @@ export function leaderMethod<Path extends keyof Methods>(
       const relays = Number(call.metadata.get(RELAYED_KEY) ?? 0);
       const caller = callerOf(call.peer, (name) => call.metadata.get(name));
       if (!(relays < RELAYS_MAX)) throw new EtcdError('unavailable', 'etcdserver: leader changed');
-      const { askLeader } = await import('./leader-call.ts');
-      return (await askLeader(path, context, request, {
+      const { callLeader } = await import('./leader-call.ts');
+      return (await callLeader(path, context, request, {
         ...forwardingMetadata(caller),
         [RELAYED_KEY]: String(relays + 1),
       })) as MessageInit<Response<Path>>;

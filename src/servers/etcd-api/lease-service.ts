@@ -5,7 +5,7 @@ import { isLargeResult } from '../../model/item-list.ts';
 import { largeLeaseReply } from './codec/large-replies.ts';
 import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore } from './store-responses.ts';
+import { callStore } from './store-responses.ts';
 
 /** The maximum number of in-flight renewals per stream. At this limit, the stream is paused. */
 const RENEWALS_MAX = 1_000;
@@ -14,18 +14,18 @@ export function leaseService(context: ServiceContext): Service {
   const { store, header } = context;
   return {
     ...unary('/etcdserverpb.Lease/LeaseGrant', async ({ ID, TTL }) => {
-      const { revision, result } = await askStore(store, { kind: 'grantLease', id: ID, ttlSeconds: TTL }, 'lease');
+      const { revision, result } = await callStore(store, { kind: 'grantLease', id: ID, ttlSeconds: TTL }, 'lease');
       return { header: header.at(revision), ID: result.id, TTL: result.ttlSeconds };
     }),
 
     ...unary('/etcdserverpb.Lease/LeaseRevoke', async ({ ID }) => {
-      const { revision } = await askStore(store, { kind: 'revokeLease', id: ID }, 'done');
+      const { revision } = await callStore(store, { kind: 'revokeLease', id: ID }, 'done');
       return { header: header.at(revision) };
     }),
 
     ...unary('/etcdserverpb.Lease/LeaseTimeToLive', async ({ ID, keys }, call) => {
       const request = { kind: 'readLease', id: ID, withKeys: keys } as const;
-      const { revision, result } = await askStore(store, request, 'lease', call);
+      const { revision, result } = await callStore(store, request, 'lease', call);
       const { remainingSeconds, ttlSeconds } = result;
       if (remainingSeconds < 0) return { header: header.at(revision), ID, TTL: -1 };
       const response = { header: header.at(revision), ID, TTL: remainingSeconds, grantedTTL: ttlSeconds };
@@ -34,7 +34,7 @@ export function leaseService(context: ServiceContext): Service {
     }),
 
     ...unary('/etcdserverpb.Lease/LeaseLeases', async () => {
-      const { revision, result } = await askStore(store, { kind: 'listLeases' }, 'leases');
+      const { revision, result } = await callStore(store, { kind: 'listLeases' }, 'leases');
       const response = { header: header.at(revision) };
       if (!isLargeResult(result, undefined)) return { ...response, leases: result.ids.map((ID) => ({ ID })) };
       return largeLeaseReply(encodeMessage('etcdserverpb.LeaseLeasesResponse', response), result);
@@ -83,7 +83,7 @@ function keepAlive(call: GrpcCall, context: ServiceContext): void {
 async function renewAndEncode(message: Uint8Array, { store, header }: ServiceContext): Promise<Uint8Array> {
   const { ID } = decodeMessage('etcdserverpb.LeaseKeepAliveRequest', message);
   const { revision } = store;
-  const { result } = await askStore(store, { kind: 'renewLease', id: ID }, 'lease');
+  const { result } = await callStore(store, { kind: 'renewLease', id: ID }, 'lease');
   const TTL = result.remainingSeconds < 0 ? 0 : result.ttlSeconds;
   return encodeMessage('etcdserverpb.LeaseKeepAliveResponse', { header: header.at(revision), ID, TTL });
 }

@@ -20,7 +20,7 @@ import { prefixRange } from '../../model/prefix-range.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { EtcdError } from './etcd-error.ts';
-import { askStore } from './store-responses.ts';
+import { callStore } from './store-responses.ts';
 
 /** The TTL of the lease that is created for callers who do not supply one. As in etcd, it is not renewed. */
 const LEASE_SECONDS = 60;
@@ -132,19 +132,19 @@ export class LockQueue {
   async read(query: StoreQuery): Promise<{ readonly revision: Revision; readonly kvs: readonly KeyValue[] }> {
     const operation: StoreOperation = { kind: 'range', ...query };
     const request = { kind: 'store', operation, consistency: 'linearizable' } as const;
-    const { revision, result } = await askStore(this.#store, request, 'range');
+    const { revision, result } = await callStore(this.#store, request, 'range');
     return { revision, kvs: result.kvs };
   }
 
   transact(
     operation: StoreTransaction,
   ): Promise<{ readonly revision: Revision; readonly result: Extract<KvResult, { kind: 'txn' }> }> {
-    return askStore(this.#store, { kind: 'store', operation, consistency: 'linearizable' }, 'txn');
+    return callStore(this.#store, { kind: 'store', operation, consistency: 'linearizable' }, 'txn');
   }
 
   async #newLease(): Promise<LeaseId> {
     const request = { kind: 'grantLease', id: NO_LEASE, ttlSeconds: LEASE_SECONDS } as const;
-    return (await askStore(this.#store, request, 'lease')).result.id;
+    return (await callStore(this.#store, request, 'lease')).result.id;
   }
 
   /**

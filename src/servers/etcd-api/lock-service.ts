@@ -4,7 +4,7 @@
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { LockQueue } from './lock-queue.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore } from './store-responses.ts';
+import { callStore } from './store-responses.ts';
 
 export function lockService({ store, header }: ServiceContext): Service {
   return {
@@ -17,7 +17,7 @@ export function lockService({ store, header }: ServiceContext): Service {
 
     ...unary('/v3lockpb.Lock/Unlock', async ({ key }) => {
       const operation = { kind: 'delete', key, rangeEnd: EMPTY_BYTES, prevKv: false } as const;
-      const { revision } = await askStore(store, { kind: 'store', operation, consistency: 'linearizable' }, 'delete');
+      const { revision } = await callStore(store, { kind: 'store', operation, consistency: 'linearizable' }, 'delete');
       return { header: header.at(revision) };
     }),
   };

@@ -10,7 +10,7 @@ import { isLearner, memberOf } from './members.ts';
 import { asEtcdError } from './node-errors.ts';
 import { etcdIdOf } from './reply-header.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore, FRESH_READ } from './store-responses.ts';
+import { callStore, FRESH_READ } from './store-responses.ts';
 import { StreamLimitError } from '../../api/management/errors.ts';
 import { pacedPieces } from '../../api/paced-backup.ts';
 import { encodePaddedBackup } from '../../wire/raft/backup-file.ts';
@@ -19,13 +19,13 @@ import { encodeMessage } from '../../wire/etcd/message-codec.ts';
 export function maintenanceService(context: ServiceContext): Service {
   const { handle, store, header } = context;
   const replayed = async (call: GrpcCall): Promise<void> => {
-    if (store.isReplaying) await askStore(store, { ...FRESH_READ, consistency: 'stale' }, 'range', call);
+    if (store.isReplaying) await callStore(store, { ...FRESH_READ, consistency: 'stale' }, 'range', call);
   };
   const hash = async (
     revision: number,
     call: GrpcCall,
   ): Promise<{ hash: number; compactRevision: number; at: number }> => {
-    const response = await askStore(store, { kind: 'hash', revision }, 'hash', call);
+    const response = await callStore(store, { kind: 'hash', revision }, 'hash', call);
     return { hash: response.result.hash, compactRevision: response.result.compacted, at: response.revision };
   };
 
@@ -108,12 +108,12 @@ async function performAlarmRequest(
   { handle, store }: ServiceContext,
   { action, alarm: type, memberID }: AlarmRequest,
 ): Promise<readonly Alarm[]> {
-  if (action !== 'ACTIVATE') await askStore(store, FRESH_READ, 'range');
+  if (action !== 'ACTIVATE') await callStore(store, FRESH_READ, 'range');
   if (action === 'GET') return activeAlarms(handle).filter((alarm) => type === 'NONE' || alarm.type === type);
   if (type === 'NONE') return [];
   const alarm: Alarm = { type, memberId: memberID };
   if (action === 'ACTIVATE' || includesAlarm(handle.stats().kv.alarms ?? [], alarm)) {
-    await askStore(store, { kind: 'changeAlarm', change: { alarm, isRaised: action === 'ACTIVATE' } }, 'done');
+    await callStore(store, { kind: 'changeAlarm', change: { alarm, isRaised: action === 'ACTIVATE' } }, 'done');
     return [alarm];
   }
   if (!activeAlarms(handle).some((one) => one.type === type && [one.memberId, '0'].includes(memberID))) return [];

@@ -105,13 +105,13 @@ interface Done<Kind extends StoreResult['kind']> {
  * Sends a request to the store and waits for its result, for use outside the hot path. `kind` is the expected kind of
  * result. A large read stops once `caller` is over. Rejects with an {@link EtcdError}.
  */
-export async function askStore<Kind extends StoreResult['kind']>(
+export async function callStore<Kind extends StoreResult['kind']>(
   store: StoreAccess,
   request: StoreRequest,
   kind: Kind,
   caller?: Pick<Reader, 'isOver'>,
 ): Promise<Done<Kind>> {
-  const response = await new Promise<StoreResponse>((resolve) => store.ask(request, resolve, caller));
+  const response = await new Promise<StoreResponse>((resolve) => store.submit(request, resolve, caller));
   if (response.kind !== 'done') throw responseToEtcdError(response);
   const { revision, result } = response;
   assert(result.kind === kind, 'the result type must match the request type');

@@ -183,9 +183,9 @@ export class WatchStream {
       waiting.isReady = true;
       if (!this.#call.isOver) this.#guard(() => this.#processQueue());
     };
-    store.ask(FRESH_READ, (fresh) => {
+    store.submit(FRESH_READ, (fresh) => {
       if (fresh.kind === 'done' && !store.isReplaying) return start(fresh);
-      store.ask({ ...FRESH_READ, consistency: 'stale' }, (local) => {
+      store.submit({ ...FRESH_READ, consistency: 'stale' }, (local) => {
         // A node that has not caught up would deliver old changes as new ones. Other refusals are reported by `#open`.
         const isBehind = local.kind === 'refused' && (local.code === 'NO_LEADER' || local.code === 'BUSY');
         if (!isBehind) start(local);

@@ -26,20 +26,20 @@ type KvOptions = Parameters<NodeHandle['kv']>[1] & {
 const openedAt: WeakMap<NodeHandle, number> = new WeakMap();
 
 /** Works like the handle's `kv` method, but can also reject with the errors in `access-errors.ts`. */
-export function askKv(context: Context, caller: Caller, request: KvRequest, options: KvOptions): Promise<KvDone> {
+export function callKv(context: Context, caller: Caller, request: KvRequest, options: KvOptions): Promise<KvDone> {
   const { handle, access } = context;
-  return access.isEnforced ? askChecked(context, caller, request, options) : ask(handle, request, options);
+  return access.isEnforced ? callChecked(context, caller, request, options) : callNode(handle, request, options);
 }
 
-function ask(handle: NodeHandle, request: KvRequest, { delivery, ...options }: KvOptions): Promise<KvDone> {
+function callNode(handle: NodeHandle, request: KvRequest, { delivery, ...options }: KvOptions): Promise<KvDone> {
   if (request.kind !== 'read') return handle.kv(request, options);
   return handle.ask('kv', { request, leaderWaitMs: options.leaderWaitMs, delivery }, options);
 }
 
-async function askChecked(
+async function callChecked(
   { handle, access, issuer }: Context,
   caller: Caller,
-  asked: KvRequest,
+  request: KvRequest,
   options: KvOptions,
 ): Promise<KvDone> {
   const owner = (): SessionOwner => {
@@ -47,35 +47,35 @@ async function askChecked(
     const logIndex = Math.max(handle.view().appliedIndex, openedAt.get(handle) ?? 0);
     return { name: user === undefined ? `node ${node}` : `user ${user}`, keys: issuer?.gossipKeys ?? [], logIndex };
   };
-  const hasSession = asked.kind === 'closeSession' || (asked.kind === 'mutate' && asked.session !== undefined);
-  const needs = permissionsForKvRequest(asked);
-  const isStale = asked.kind === 'read' && asked.consistency === 'stale';
+  const hasSession = request.kind === 'closeSession' || (request.kind === 'mutate' && request.session !== undefined);
+  const needs = permissionsForKvRequest(request);
+  const isStale = request.kind === 'read' && request.consistency === 'stale';
   const refusal = isStale ? firstRefusal(access, caller, needs) : await decide(access, caller, needs);
   // A node without a leader does not know yet whether the cluster has users. Allow stale reads, because any data that
   // the node already has was readable by everyone.
   if (refusal !== undefined && !(isStale && refusal.kind === 'unready')) {
-    access.record(caller, `${KV_SERVICE}/${methodOf(asked)}`, refusal);
+    access.record(caller, `${KV_SERVICE}/${methodOf(request)}`, refusal);
     throw toAccessError(refusal);
   }
   // At this point the caller has been authenticated, even if it used a password.
-  const done = await ask(handle, hasSession ? withOwnSession(asked, owner()) : asked, options);
+  const done = await callNode(handle, hasSession ? withOwnSession(request, owner()) : request, options);
   // Check again, because a permission may have been revoked before the read started, and this node may have learned
   // about it only now. Also, a request that reuses another request's session and sequence number receives that
   // request's stored reply. A large reply is never stored.
   const currentRefusal = firstRefusal(
     access,
     caller,
-    asked.kind === 'read' || isLargeResult(done.result, undefined) ? needs : permissionsForResult(done.result),
+    request.kind === 'read' || isLargeResult(done.result, undefined) ? needs : permissionsForResult(done.result),
   );
   if (currentRefusal !== undefined && currentRefusal.kind !== 'unready') {
     done.lists?.release();
-    const hasLostPermission = asked.kind === 'mutate' && firstRefusal(access, caller, needs) !== undefined;
+    const hasLostPermission = request.kind === 'mutate' && firstRefusal(access, caller, needs) !== undefined;
     if (!hasLostPermission) throw toAccessError(currentRefusal);
     throw new ReplyGoneError(
       `the request took effect at or before revision ${done.revision}, but its result is withheld: ${currentRefusal.reason}`,
     );
   }
-  if (asked.kind !== 'openSession' || done.result.kind !== 'session') return done;
+  if (request.kind !== 'openSession' || done.result.kind !== 'session') return done;
   openedAt.set(handle, indexOfSession(done.result.session));
   return { ...done, result: { kind: 'session', session: markedSession(done.result.session, owner()) } };
 }

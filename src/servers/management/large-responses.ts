@@ -33,7 +33,7 @@ const UNREAD_MS = 30_000;
 
 /** The field numbers of the results in `KvOperationResult` and in `KvTold`. */
 const OPERATION_FIELDS: Readonly<Record<string, number>> = { put: 1, delete: 2, range: 3 };
-const TOLD_FIELDS: Readonly<Record<string, number>> = { put: 2, range: 3, delete: 4, txn: 5 };
+const RESPONSE_FIELDS: Readonly<Record<string, number>> = { put: 2, range: 3, delete: 4, txn: 5 };
 
 const PAIRS: ItemCodec<KeyValue> = {
   sizeOf: ({ key, value, createRevision, modRevision, version }) =>
@@ -61,7 +61,7 @@ export function largeResponse({ revision, result, lists }: KvDone, id?: number):
   function* parts(): Steps<MessagePart[]> {
     const fields = yield* resultParts(revision, result, lists);
     if (id === undefined) return fields;
-    return [nestedPart(1, [numberPart(1, id), nestedPart(TOLD_FIELDS[result.kind] as number, fields)])];
+    return [nestedPart(1, [numberPart(1, id), nestedPart(RESPONSE_FIELDS[result.kind] as number, fields)])];
   }
   return { parts: parts(), heldBytes: 0, release: () => lists?.release() };
 }

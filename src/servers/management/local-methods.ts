@@ -39,7 +39,7 @@ export class LocalMethods {
     this.#definitions = new Map(methods.map((definition) => [definition.path.slice(1), definition]));
   }
 
-  async ask(call: LocalCall): Promise<LocalResponse> {
+  async callLocally(call: LocalCall): Promise<LocalResponse> {
     try {
       return await this.#call(call);
     } catch (error) {

@@ -87,7 +87,7 @@ export interface ManagementServer extends AsyncDisposable {
   take(socket: Socket): void;
   stats(): ManagementStats;
   /** Calls a method in-process, on behalf of another of the node's servers. */
-  readonly ask: CallManagement;
+  readonly callLocally: CallManagement;
   /** Ends all streams, and waits up to `stopGraceMs` for open calls. Repeated calls return the same promise. */
   close(): Promise<void>;
 }
@@ -149,8 +149,8 @@ class RunningServer implements ManagementServer {
     this.#dependencies.listener.take(socket);
   }
 
-  ask(call: LocalCall): Promise<LocalResponse> {
-    return this.#dependencies.calls.local.ask(call);
+  callLocally(call: LocalCall): Promise<LocalResponse> {
+    return this.#dependencies.calls.local.callLocally(call);
   }
 
   stats(): ManagementStats {

@@ -51,7 +51,7 @@ export function labelDispensable(targets: readonly ScrapeTarget[], view: NodeVie
   const remembered = targets.flatMap(({ labels: { node: name = '', node_kind: kind } }): MemberFacts[] =>
     known.has(name)
       ? []
-      : [{ name, status: 'failed', isVoter: false, mayVote: kind === 'voter', room: '', ailment: '' }],
+      : [{ name, status: 'failed', isVoter: false, mayVote: kind === 'voter', diskSpace: '', unfitReason: '' }],
   );
   // Until a restarted node has rejoined its cluster, it does not know which of these are running.
   const all = view.leader === undefined && view.kind !== 'non-member' ? members : [...members, ...remembered];

@@ -14,7 +14,7 @@ import type { HeaderValues } from './http-headers.ts';
 import { statusOfRefusal } from './http-refusal.ts';
 import { HttpShutdown, type ShutDownOptions } from './http-shutdown.ts';
 import { OwnerAgents } from './owner-agents.ts';
-import { askOwner, type OwnerAnswer, type OwnerRequest } from './owner-exchange.ts';
+import { sendToOwner, type OwnerAnswer, type OwnerRequest } from './owner-exchange.ts';
 import { type Away, requireSynchronous } from '../../api/routing/route-decision.ts';
 import { isForAnotherNode, RouteAbandonedError } from '../../api/routing/route-error.ts';
 import {
@@ -228,14 +228,14 @@ export class HttpRouting implements Disposable {
    * respond. Rejects with `RouteError` or `RouteAbandonedError`.
    */
   async bring(head: RequestHead): Promise<Brought> {
-    let ask: RouteAsk | undefined;
+    let routeRequest: RouteAsk | undefined;
     try {
-      ask = this.#ask(head);
-      return await this.#bring(head, ask);
+      routeRequest = this.#createRouteRequest(head);
+      return await this.#bring(head, routeRequest);
     } catch (error) {
       const refusal =
         error instanceof RouteAbandonedError ? undefined : this.#router.failures.inForwarding(error, head.method);
-      ask?.trace?.ends({ error: refusal?.reason ?? 'abandoned' });
+      routeRequest?.trace?.ends({ error: refusal?.reason ?? 'abandoned' });
       throw refusal ?? error;
     }
   }
@@ -243,38 +243,38 @@ export class HttpRouting implements Disposable {
   async #bring(head: RequestHead, first: RouteAsk): Promise<Brought> {
     const router = this.#router;
     const { trace } = first;
-    let ask = first;
+    let routeRequest = first;
     if (hasNoShard(head, router.shardCount)) return { kind: 'unrouted' };
     for (let repeats = 0; ; repeats++) {
-      const placed = await router.place(ask);
+      const placed = await router.place(routeRequest);
       if (placed.kind === 'here') return placed;
       trace?.recordAttempt(placed.endpoint, placed);
       try {
         const send = (): Promise<OwnerAnswer> =>
-          askOwner(router, this.#agents, placed, this.#forwarded(head, ask, placed));
+          sendToOwner(router, this.#agents, placed, this.#forwarded(head, routeRequest, placed));
         const response = await (trace === undefined ? send() : trace.send(send));
         const { reason, map } = routeResponseOf(response.message);
         // Check the status too, because an application may have copied the header from another response.
         const isRefused = isForAnotherNode(reason) && response.message.statusCode === statusOfRefusal(reason);
         if (!isRefused || head.body !== undefined) {
-          router.onAway(ask, placed);
+          router.onAway(routeRequest, placed);
           if (trace !== undefined) endWith(response, trace);
           return { kind: 'answered', away: placed, answer: response };
         }
         response.message.resume();
         router.counts.onRetried(placed.owner);
         trace?.recordRefusal(reason, placed);
-        ask = forRetry(ask, map);
-        await router.pause(ask, placed, retryBackoffMs(repeats), reason);
+        routeRequest = forRetry(routeRequest, map);
+        await router.pause(routeRequest, placed, retryBackoffMs(repeats), reason);
       } catch (error) {
         if (!(error instanceof OwnerUnreachableError)) throw error;
         trace?.recordRefusal('unreachable', placed);
-        await router.pause(ask, placed, Math.max(error.retryInMs, retryBackoffMs(repeats)));
+        await router.pause(routeRequest, placed, Math.max(error.retryInMs, retryBackoffMs(repeats)));
       }
     }
   }
 
-  #ask(head: RequestHead): RouteAsk {
+  #createRouteRequest(head: RequestHead): RouteAsk {
     const { hops, map, wantsRedirect } = readRouteRequest(head.header);
     const method = this.#label(head);
     return {
@@ -305,7 +305,7 @@ export class HttpRouting implements Disposable {
     }
   }
 
-  #forwarded(head: RequestHead, ask: RouteAsk, away: Away): OwnerRequest {
+  #forwarded(head: RequestHead, routeRequest: RouteAsk, away: Away): OwnerRequest {
     const hops = readRouteRequest(head.header).hops;
     const routing = {
       [HEADER_SHARD]: String(away.shard),
@@ -326,7 +326,7 @@ export class HttpRouting implements Disposable {
     // connection busy indefinitely.
     if (head.method === 'HEAD') headers['connection'] = 'close';
     if (head.upgrade !== undefined) Object.assign(headers, { connection: 'Upgrade', upgrade: head.upgrade });
-    ask.trace?.writeTo((name, value) => {
+    routeRequest.trace?.writeTo((name, value) => {
       headers[name] = value;
     });
     return {
@@ -336,7 +336,7 @@ export class HttpRouting implements Disposable {
       body: head.body,
       answerTimeoutMs: Math.min(this.#options.answerTimeoutMs ?? RESPONSE_TIMEOUT_MS, TIMER_MS_MAX),
       signal: head.signal,
-      keepsConnecting: () => this.#router.isStillAway(ask, away),
+      keepsConnecting: () => this.#router.isStillAway(routeRequest, away),
       agent: head.upgrade === undefined ? this.#agents.agentOf(away.endpoint) : false,
       onInformation: head.onInformation,
     };

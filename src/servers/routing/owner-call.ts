@@ -23,11 +23,11 @@ export interface OwnerCallEnd {
   /**
    * How the call ended.
    *
-   * - `answered`: the owner responded.
+   * - `responded`: the owner responded.
    * - `unsent`: HTTP/2 guarantees that the owner has not processed the call.
    * - `broken`: the outcome is unknown.
    */
-  readonly how: 'answered' | 'unsent' | 'broken';
+  readonly how: 'responded' | 'unsent' | 'broken';
   /** Whether the status arrived without any preceding metadata. */
   readonly isBare: boolean;
 }
@@ -129,7 +129,7 @@ export class OwnerCall {
       return;
     }
     if (httpStatus !== 200) {
-      this.#end({ status: statusOfHttp(httpStatus), how: 'answered', isBare: true });
+      this.#end({ status: statusOfHttp(httpStatus), how: 'responded', isBare: true });
       return;
     }
     this.#hasMetadata = true;
@@ -146,7 +146,7 @@ export class OwnerCall {
       const details = errorMessage(error);
       this.#end({
         status: createStatus(Status.RESOURCE_EXHAUSTED, details),
-        how: 'answered',
+        how: 'responded',
         isBare: !this.#hasMetadata,
       });
       return;
@@ -167,10 +167,10 @@ export class OwnerCall {
     if (trailers === undefined || !this.#hasBody || this.#isOver) return;
     if (this.#frames.hasPartialMessage) {
       const details = 'the response ended in the middle of a message';
-      this.#end({ status: createStatus(Status.INTERNAL, details), how: 'answered', isBare: !this.#hasMetadata });
+      this.#end({ status: createStatus(Status.INTERNAL, details), how: 'responded', isBare: !this.#hasMetadata });
       return;
     }
-    this.#end({ status: statusOfTrailers(trailers), how: 'answered', isBare: !this.#hasMetadata });
+    this.#end({ status: statusOfTrailers(trailers), how: 'responded', isBare: !this.#hasMetadata });
   }
 
   #onClose(session: ClientHttp2Session, { isRefused }: OwnerCallRequest): void {
@@ -180,7 +180,7 @@ export class OwnerCall {
     // The call was either never sent or refused before processing (RFC 9113 8.7).
     const { id, rstCode } = this.#stream;
     const isUnsent = id === undefined || rstCode === constants.NGHTTP2_REFUSED_STREAM || isRefused?.(id) === true;
-    const how = isUnsent ? 'unsent' : code === constants.NGHTTP2_CANCEL ? 'answered' : 'broken';
+    const how = isUnsent ? 'unsent' : code === constants.NGHTTP2_CANCEL ? 'responded' : 'broken';
     this.#end({ status: statusOfReset(code ?? constants.NGHTTP2_INTERNAL_ERROR), how, isBare: !this.#hasMetadata });
   }
 

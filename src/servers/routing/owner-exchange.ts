@@ -74,7 +74,7 @@ const REROUTE_CHECK_MS = 1_000;
  * Resolves when the response starts. Rejects with {@link OwnerUnreachableError} if nothing was sent, with `RouteError`
  * or `RouteAbandonedError`, or with the Node.js error for a request that cannot be sent.
  */
-export function askOwner(
+export function sendToOwner(
   router: ShardRouter,
   agents: OwnerAgents,
   away: Away,

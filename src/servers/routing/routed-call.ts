@@ -183,7 +183,7 @@ export class RoutedCall extends ServerInterceptingCall {
       () => ({ ...grpcRequest(this.#route.path), service: this.#host.router.service, hops: this.#request.hops }),
       read,
     );
-    if ('shardOfMetadata' in this.#route.route) void this.#dispatch(this.#ask(undefined));
+    if ('shardOfMetadata' in this.#route.route) void this.#dispatch(this.#createRouteRequest(undefined));
     else this.#next.startRead();
   }
 
@@ -247,7 +247,7 @@ export class RoutedCall extends ServerInterceptingCall {
 
   #decodeAndDispatch(message: RawMessage): void {
     const decoded = this.#decode(message);
-    if (decoded !== undefined) void this.#dispatch(this.#ask(decoded.request));
+    if (decoded !== undefined) void this.#dispatch(this.#createRouteRequest(decoded.request));
   }
 
   /** Decodes a message. If it is malformed, the call ends with the same status that grpc-js uses. */
@@ -264,24 +264,24 @@ export class RoutedCall extends ServerInterceptingCall {
    * Routes the call, and never rejects. If `after` is set, that owner has just rejected the call, so the retry is
    * delayed by a back-off.
    */
-  async #dispatch(ask: RouteAsk, after?: Away, cause?: RouteReason): Promise<void> {
+  async #dispatch(routeRequest: RouteAsk, after?: Away, cause?: RouteReason): Promise<void> {
     const { router, sessions } = this.#host;
     this.#phase = { kind: 'placing' };
     try {
-      if (after !== undefined) await router.pause(ask, after, retryBackoffMs(this.#retries++), cause);
-      const placed = await router.bring<CallSlot>(ask, (away) => sessions.reach(away));
+      if (after !== undefined) await router.pause(routeRequest, after, retryBackoffMs(this.#retries++), cause);
+      const placed = await router.bring<CallSlot>(routeRequest, (away) => sessions.reach(away));
       // The call may have ended in the meantime.
       if (this.#phase.kind !== 'placing') {
         if (placed.kind === 'here') placed.end();
         else placed.link.release('closed');
       } else if (placed.kind === 'here') this.#serve(placed);
-      else this.#send(ask, placed, placed.link);
+      else this.#send(routeRequest, placed, placed.link);
     } catch (error) {
       if (!(error instanceof RouteAbandonedError)) this.#refuse(error);
     }
   }
 
-  #ask(request: unknown): RouteAsk {
+  #createRouteRequest(request: unknown): RouteAsk {
     const { route, path } = this.#route;
     const { hops, map, wantsRedirect } = this.#request;
     return {
@@ -326,15 +326,15 @@ export class RoutedCall extends ServerInterceptingCall {
     if (decoded !== undefined) this.#notifyHandler(() => this.#listener?.onReceiveMessage(decoded.request));
   }
 
-  #send(ask: RouteAsk, away: Away, slot: CallSlot): void {
+  #send(routeRequest: RouteAsk, away: Away, slot: CallSlot): void {
     if (slot.session.closed || slot.session.destroyed) {
       slot.release('closed');
-      void this.#dispatch(ask, away);
+      void this.#dispatch(routeRequest, away);
       return;
     }
     let call: OwnerCall;
     try {
-      call = this.#callOwner(ask, away, slot);
+      call = this.#callOwner(routeRequest, away, slot);
     } catch (error) {
       slot.release('closed');
       throw error;
@@ -359,7 +359,7 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#held = [];
   }
 
-  #callOwner(ask: RouteAsk, away: Away, { session, isRefused, onStream, release }: CallSlot): OwnerCall {
+  #callOwner(routeRequest: RouteAsk, away: Away, { session, isRefused, onStream, release }: CallSlot): OwnerCall {
     const { router, messageBytesMax } = this.#host;
     this.#trace?.recordAttempt(away.endpoint, away);
     const request = {
@@ -381,7 +381,7 @@ export class RoutedCall extends ServerInterceptingCall {
         this.#guard(() => this.#next.sendMetadata(metadata));
       },
       message: (bytes, taken) => this.#guard(() => this.#next.sendMessage(new RawMessage(bytes), taken)),
-      ended: (end) => this.#guard(() => this.#onOwnerEnded(ask, away, end)),
+      ended: (end) => this.#guard(() => this.#onOwnerEnded(routeRequest, away, end)),
       closed: release,
     });
   }
@@ -417,7 +417,7 @@ export class RoutedCall extends ServerInterceptingCall {
     }
   }
 
-  #onOwnerEnded(ask: RouteAsk, away: Away, { status, how, isBare }: OwnerCallEnd): void {
+  #onOwnerEnded(routeRequest: RouteAsk, away: Away, { status, how, isBare }: OwnerCallEnd): void {
     if (this.#phase.kind !== 'away') return;
     const response = readRouteResponse((name) => status.metadata.get(name)[0]?.toString());
     // A status with a fencing token comes from a handler, which may have copied the reason from a nested call.
@@ -428,10 +428,14 @@ export class RoutedCall extends ServerInterceptingCall {
     if ((how === 'unsent' || isElsewhere) && this.#isRetryable) {
       this.#host.router.counts.onRetried(away.owner);
       this.#trace?.recordRefusal(response.reason ?? 'unreachable', away);
-      void this.#dispatch({ ...forRetry(ask, response.map), bytes: sizeOf(this.#held) }, away, response.reason);
+      void this.#dispatch(
+        { ...forRetry(routeRequest, response.map), bytes: sizeOf(this.#held) },
+        away,
+        response.reason,
+      );
       return;
     }
-    if (how === 'answered') this.#finish(status);
+    if (how === 'responded') this.#finish(status);
     else
       this.#refuse(
         new RouteError(how === 'unsent' ? 'unreachable' : 'broken', status.details, { destination: away.owner }),

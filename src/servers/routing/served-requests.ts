@@ -3,7 +3,7 @@ import type { ShardId } from '../../model/ids.ts';
 
 interface IdleWaiter {
   readonly shards: ReadonlySet<ShardId>;
-  readonly tell: () => void;
+  readonly notify: () => void;
 }
 
 export class ServedRequests {
@@ -47,7 +47,7 @@ export class ServedRequests {
       };
       const waiter: IdleWaiter = {
         shards: wanted,
-        tell: () => {
+        notify: () => {
           settled();
           resolve();
         },
@@ -63,7 +63,8 @@ export class ServedRequests {
     if (left > 0) this.#counts.set(shard, left);
     else this.#counts.delete(shard);
     if (left > 0) return;
-    for (const waiter of [...this.#waiters]) if (waiter.shards.has(shard) && this.#isIdle(waiter.shards)) waiter.tell();
+    for (const waiter of [...this.#waiters])
+      if (waiter.shards.has(shard) && this.#isIdle(waiter.shards)) waiter.notify();
   }
 
   /**

@@ -9,7 +9,7 @@ import { errorText, RPC_ERRORS } from './errors.ts';
 import { rpcLogLevel } from './log-lines.ts';
 import type { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
-import type { Answer } from './session.ts';
+import type { CommandResult } from './session.ts';
 import { compilePattern } from '../../base/pattern.ts';
 import type { Member } from '../../model/member.ts';
 
@@ -22,14 +22,14 @@ const OWN_TAGS: readonly string[] = [TAG_SERVICE_NAME, TAG_CLUSTER_ID, TAG_ROLE,
 type RequestOf<C extends RpcRequest['command']> = Extract<RpcRequest, { readonly command: C }>;
 
 /**
- * Executes a request from an authenticated client. A result of `unanswerable` means that the connection must be closed
+ * Executes a request from an authenticated client. A result of `malformed` means that the connection must be closed
  * without a response, as a Serf agent does.
  */
 export async function executeCommand(
   request: RpcRequest,
   host: RpcHost,
   streams: OpenStreams,
-): Promise<Answer | 'unanswerable'> {
+): Promise<CommandResult | 'malformed'> {
   const { handle, log } = host;
   switch (request.command) {
     case 'members':
@@ -37,7 +37,7 @@ export async function executeCommand(
     case 'members-filtered': {
       const { Name: name, Status: status, Tags: tags } = request.body;
       const members = filterMembers(handle.view().members, { name, status, tags });
-      return members === undefined ? 'unanswerable' : { error: '', body: { kind: 'members', members } };
+      return members === undefined ? 'malformed' : { error: '', body: { kind: 'members', members } };
     }
     case 'event': {
       const { Name: name, Payload: payload, Coalesce: coalesce } = request.body;
@@ -65,7 +65,7 @@ export async function executeCommand(
       streams.stop(request.body.Stop);
       return { error: '' };
     case 'query':
-      return await ask(request, streams);
+      return await startQuery(request, streams);
     case 'respond':
       return {
         error: await streams
@@ -96,7 +96,7 @@ export async function executeCommand(
   }
 }
 
-function opened(result: string | { readonly start: () => void }): Answer {
+function opened(result: string | { readonly start: () => void }): CommandResult {
   return typeof result === 'string' ? { error: result } : { error: '', after: result.start };
 }
 
@@ -110,7 +110,7 @@ async function sendGossipRequest(host: RpcHost, request: GossipRequest): Promise
   }
 }
 
-async function join({ body }: RequestOf<'join'>, host: RpcHost): Promise<Answer> {
+async function join({ body }: RequestOf<'join'>, host: RpcHost): Promise<CommandResult> {
   const { handle, log, resolve } = host;
   const { Existing: existing, Replay: replay } = body;
   log.note('INFO', 'agent', `joining: [${existing.join(' ')}] replay: ${replay}`);
@@ -146,16 +146,16 @@ async function setTags({ body }: RequestOf<'tags'>, host: RpcHost): Promise<stri
   }
 }
 
-async function ask({ seq, body }: RequestOf<'query'>, streams: OpenStreams): Promise<Answer> {
+async function startQuery({ seq, body }: RequestOf<'query'>, streams: OpenStreams): Promise<CommandResult> {
   const { Name: name, Payload: payload, FilterNodes: nodes, FilterTags: tags, RequestAck: wantsAck } = body;
   if (name.startsWith(INTERNAL_PREFIX) && (name !== PING || payload.length > 0))
     return { error: RPC_ERRORS.internalQuery };
   const timeout = body.Timeout === 0 ? {} : { timeoutMs: body.Timeout / NS_PER_MS };
   const relayFactor = body.RelayFactor;
-  return opened(await streams.ask(seq, { name, payload, nodes, tags, wantsAck, relayFactor, ...timeout }));
+  return opened(await streams.startQuery(seq, { name, payload, nodes, tags, wantsAck, relayFactor, ...timeout }));
 }
 
-async function keys(host: RpcHost, operation: KeyOperation, key: string | undefined): Promise<Answer> {
+async function keys(host: RpcHost, operation: KeyOperation, key: string | undefined): Promise<CommandResult> {
   const none: RpcBody = {
     kind: 'keys',
     result: { messages: new Map(), keys: undefined, members: 0, failures: 0, responses: 0 },
@@ -183,7 +183,7 @@ function keysError(result: {
   return responses === members ? '' : `${responses}/${members} nodes reported success`;
 }
 
-async function coordinate({ body }: RequestOf<'get-coordinate'>, host: RpcHost): Promise<Answer> {
+async function coordinate({ body }: RequestOf<'get-coordinate'>, host: RpcHost): Promise<CommandResult> {
   const unknown: RpcBody = { kind: 'coordinate', coordinate: undefined };
   try {
     const outcome = await host.handle.gossip({ kind: 'coordinate', node: body.Node });

@@ -108,7 +108,7 @@ export class OpenStreams {
    * Starts a query, or returns an error message if it is rejected. Records are sent from the time `start` is called
    * until the query ends.
    */
-  async ask(seq: number, parameters: QueryParameters): Promise<string | { readonly start: () => void }> {
+  async startQuery(seq: number, parameters: QueryParameters): Promise<string | { readonly start: () => void }> {
     const { handle, nextQuery } = this.#host;
     if (this.#events.size + this.#queries.size >= OPEN_MAX) return `a client can open at most ${OPEN_MAX} streams`;
     const query = nextQuery();

@@ -30,7 +30,7 @@ const DRAIN_TIMEOUT_MS = 30_000;
 const DRAIN_CHECK_MS = 50;
 const REQUESTS: JobQueues = new JobQueues();
 
-export interface Answer {
+export interface CommandResult {
   readonly error: string;
   /** The response body. If a command has one, it is sent even with an error, because Serf's client always reads it. */
   readonly body?: RpcBody;
@@ -163,7 +163,7 @@ export class Session {
     this.#host.counts.onRequest();
     const response = this.#admit(request) ?? (await executeCommand(request, this.#host, this.streams));
     if (this.#socket.destroyed) return;
-    if (response === 'unanswerable') return this.#disconnect('malformed');
+    if (response === 'malformed') return this.#disconnect('malformed');
     if (response.isHeld === true) {
       this.#leaveSeq = request.seq;
       return;
@@ -178,7 +178,7 @@ export class Session {
    * Handles the handshake and authentication, and rejects other requests until both are done. Returns undefined to let
    * the request through.
    */
-  #admit(request: RpcRequest): Answer | undefined {
+  #admit(request: RpcRequest): CommandResult | undefined {
     if (request.command === 'handshake') {
       if (request.body.Version !== 1) return { error: RPC_ERRORS.unsupportedVersion };
       if (this.#hasHandshake) return { error: RPC_ERRORS.duplicateHandshake };
@@ -192,7 +192,7 @@ export class Session {
     return undefined;
   }
 
-  #authenticate(key: string): Answer {
+  #authenticate(key: string): CommandResult {
     const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
     if (timingSafeEqual(digest(key), digest(this.#host.authKey ?? ''))) {
       this.#isAuthenticated = true;

@@ -107,7 +107,7 @@ export function writeForwardedRequest(out: ByteWriter, request: ForwardedKvReque
  * Reads a forwarded request. Throws {@link DecodeError} if it is invalid, because an item that the replicas cannot read
  * must not reach the log.
  */
-export function readCarried(reader: ByteReader): ForwardedKvRequest {
+export function readForwardedRequest(reader: ByteReader): ForwardedKvRequest {
   const form = reader.u8();
   switch (form) {
     case ITEM:
@@ -186,7 +186,7 @@ function isAllowedFromPeer(item: KvItem): boolean {
 export function checkForwardedRequest(request: ForwardedKvRequest): void {
   const out = new ByteWriter(64);
   writeForwardedRequest(out, request);
-  readCarried(new ByteReader(out.finish()));
+  readForwardedRequest(new ByteReader(out.finish()));
 }
 
 /** Converts a request to the form in which it is written to the log or forwarded to the leader. */

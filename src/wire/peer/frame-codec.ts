@@ -85,5 +85,8 @@ function estimateMessageSize(message: PeerMessage): number {
   if (message.kind === 'followEntries') return message.entries.reduce((sum, { data }) => sum + 24 + data.length, 128);
   if (message.kind === 'kvResponses') return 64 * message.responses.length;
   if (message.kind !== 'kvRequests') return 128;
-  return message.asks.reduce((sum, { request }) => sum + 64 + (request.kind === 'item' ? request.item.length : 0), 8);
+  return message.requests.reduce(
+    (sum, { request }) => sum + 64 + (request.kind === 'item' ? request.item.length : 0),
+    8,
+  );
 }

@@ -13,7 +13,7 @@ import { LOAD_MAX, LOAD_SPAN_MS, LOAD_SPAN_MS_MAX, type LoadReport } from '../..
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { readId, readOptionalId } from '../decoded.ts';
 import { type ForwardedResponse, readResponse, writeResponse } from '../kv/reply.ts';
-import { type ForwardedKvRequest, readCarried, writeForwardedRequest } from '../kv/request.ts';
+import { type ForwardedKvRequest, readForwardedRequest, writeForwardedRequest } from '../kv/request.ts';
 import { decodeConfiguration, encodeConfiguration, readEntry, writeEntry } from '../raft/entry.ts';
 import { readClaim, writeClaim } from './cluster-claim.ts';
 
@@ -95,7 +95,7 @@ export type PeerMessage =
    * Requests to the key-value store, forwarded to the leader by nodes that cannot serve them. `hops` is the number of
    * times that they have been forwarded.
    */
-  | { readonly kind: 'kvRequests'; readonly hops: number; readonly asks: readonly ForwardedRequest[] }
+  | { readonly kind: 'kvRequests'; readonly hops: number; readonly requests: readonly ForwardedRequest[] }
   | { readonly kind: 'kvResponses'; readonly responses: readonly NumberedResponse[] }
   /** One chunk of a large response (`response-chunks.ts`), or an announcement without any bytes. */
   | {
@@ -122,7 +122,7 @@ export type PeerMessage =
   | { readonly kind: 'handOverAck'; readonly version: LogIndex; readonly seq: number }
   /** A node's load, for the leader. `relayFor` is the originating node if a voter forwards the report. */
   | { readonly kind: 'load'; readonly report: LoadReport; readonly relayFor: MemberId | undefined }
-  | { readonly kind: 'request'; readonly id: number; readonly ask: PeerRequest }
+  | { readonly kind: 'request'; readonly id: number; readonly subject: PeerRequest }
   | { readonly kind: 'response'; readonly id: number; readonly response: PeerResponse };
 
 export type KvMessage = Extract<PeerMessage, { kind: `kv${string}` }>;
@@ -293,7 +293,7 @@ export function writeMessage(out: ByteWriter, message: PeerMessage): void {
       out.u8(6).varint(message.index).varint(message.offset);
       return;
     case 'request':
-      out.u8(7).varint(message.id).u8(REQUEST_CODES[message.ask]);
+      out.u8(7).varint(message.id).u8(REQUEST_CODES[message.subject]);
       return;
     case 'response':
       out.u8(8).varint(message.id);
@@ -310,8 +310,8 @@ export function writeMessage(out: ByteWriter, message: PeerMessage): void {
       out.u8(10).varint(message.index).u32(message.digest);
       return;
     case 'kvRequests':
-      out.u8(11).u8(message.hops).varint(message.asks.length);
-      for (const { id, request } of message.asks) writeForwardedRequest(out.varint(id), request);
+      out.u8(11).u8(message.hops).varint(message.requests.length);
+      for (const { id, request } of message.requests) writeForwardedRequest(out.varint(id), request);
       return;
     case 'kvResponses':
       out.u8(12).varint(message.responses.length);
@@ -375,7 +375,7 @@ function readMessage(reader: ByteReader): PeerMessage {
     case 6:
       return { kind: 'snapshotAck', index: reader.varint() as LogIndex, offset: reader.varint() };
     case 7:
-      return { kind: 'request', id: reader.varint(), ask: readRequest(reader) };
+      return { kind: 'request', id: reader.varint(), subject: readRequest(reader) };
     case 8:
       return { kind: 'response', id: reader.varint(), response: readPeerResponse(reader) };
     case 9: {
@@ -385,7 +385,7 @@ function readMessage(reader: ByteReader): PeerMessage {
     case 10:
       return { kind: 'digestDiffers', index: reader.varint() as LogIndex, digest: reader.u32() };
     case 11:
-      return { kind: 'kvRequests', hops: reader.u8(), asks: readList(reader, readForwardedRequest) };
+      return { kind: 'kvRequests', hops: reader.u8(), requests: readList(reader, readNumberedRequest) };
     case 12:
       return { kind: 'kvResponses', responses: readList(reader, readForwardedResponse) };
     case 13:
@@ -417,8 +417,8 @@ function readPartState(reader: ByteReader): (typeof PART_STATES)[number] {
   return state;
 }
 
-function readForwardedRequest(reader: ByteReader): ForwardedRequest {
-  return { id: reader.varint(), request: readCarried(reader) };
+function readNumberedRequest(reader: ByteReader): ForwardedRequest {
+  return { id: reader.varint(), request: readForwardedRequest(reader) };
 }
 
 function readForwardedResponse(reader: ByteReader): NumberedResponse {

@@ -45,7 +45,7 @@ export interface TagSetRequest {
 }
 
 export interface TagSetResponse {
-  readonly kind: 'tagSetAnswer';
+  readonly kind: 'tagSetResponse';
   readonly digest: string;
   /** The tags as encoded by {@link encodeTags}, or undefined if the responding node does not have them yet. */
   readonly set: Uint8Array | undefined;
@@ -206,5 +206,5 @@ function readResponse(reader: MsgpackReader): TagSetResponse {
     { Digest: (r) => r.text(FIELD_BYTES_MAX), Set: (r) => r.bytesOrNil(TAG_SET_BYTES_MAX) },
     zero,
   );
-  return { kind: 'tagSetAnswer', digest: raw.Digest, set: raw.Set };
+  return { kind: 'tagSetResponse', digest: raw.Digest, set: raw.Set };
 }

@@ -38,7 +38,7 @@ class World {
   readonly #queue: { at: number; act: () => void }[] = [];
   readonly #nodes: Node[] = [];
   #asks = 0;
-  readonly #answers: Map<number, (answer: EtcdResponse) => void> = new Map();
+  readonly #answers: Map<number, (response: EtcdResponse) => void> = new Map();
   readonly #outsider: EtcdClient = {
     machine: -1,
     isUp: true,
@@ -192,8 +192,8 @@ describe('a node that uses etcd for consensus', () => {
       );
     const before = words().length;
     while (words().length === before) world.run(0.05);
-    const answer = { kind: 'lease', ttlSeconds: 0 } as const;
-    leader.receive({ response: { kind: 'etcdResponse', id: words().at(-1) as number, response: answer } });
+    const response = { kind: 'lease', ttlSeconds: 0 } as const;
+    leader.receive({ response: { kind: 'etcdResponse', id: words().at(-1) as number, response } });
     assert.equal(leader.log.role, 'leader');
     world.run(5_000);
     assert.deepEqual([leader.log.role, leader.log.term], ['leader', term]);

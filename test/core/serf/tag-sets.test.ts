@@ -212,7 +212,7 @@ describe('tags that are too large for gossip', () => {
       const text = new TextDecoder('latin1').decode(bytes);
       if (from !== a || !text.includes('Digest')) return bytes;
       return encodeStreamUser(
-        encodeTagSetMessage({ kind: 'tagSetAnswer', digest: computeTagDigest(set).text, set: wrong }),
+        encodeTagSetMessage({ kind: 'tagSetResponse', digest: computeTagDigest(set).text, set: wrong }),
       );
     };
     net.give(a, { kind: 'setTags', tags: large('a') });

@@ -69,7 +69,7 @@ class Harness {
 
 function answerOf(bytes: Uint8Array | undefined): TagSetResponse {
   const answer = bytes === undefined ? undefined : decodeTagSetMessage(bytes);
-  assert.ok(answer?.kind === 'tagSetAnswer');
+  assert.ok(answer?.kind === 'tagSetResponse');
   return answer;
 }
 
@@ -81,7 +81,7 @@ describe('fetching tag sets', () => {
     assert.equal(bench.asked.length, 8, 'no more while none is answered');
     bench.asked.splice(0);
     const begun: number[] = [];
-    const set = encodeTagSetMessage({ kind: 'tagSetAnswer', digest: DIGEST, set: BYTES });
+    const set = encodeTagSetMessage({ kind: 'tagSetResponse', digest: DIGEST, set: BYTES });
     const many = new Harness();
     for (let i = 0; i < 300; i++) many.desk.read(`n${i}`, NAMED, undefined);
     for (let ms = 0; ms < 2_000; ms++) {
@@ -126,7 +126,7 @@ describe('fetching tag sets', () => {
     bench.desk.read('n2', new Map([[TAG_SET, computeTagDigest(encodeTags(new Map([['a', 'x']]))).text]]), new Map());
     const late = bench.asked.at(-1) as FetchRequest;
     late.request.client.onResponse(
-      encodeTagSetMessage({ kind: 'tagSetAnswer', digest: DIGEST, set: BYTES }),
+      encodeTagSetMessage({ kind: 'tagSetResponse', digest: DIGEST, set: BYTES }),
       bench.now,
     );
     assert.deepEqual(bench.changed, []);

@@ -103,7 +103,7 @@ export class SerfWorld extends GossipNetwork<SerfInput, SerfEffect, SerfNode> {
         case 'openStream':
         case 'closeStream':
         case 'holdStream':
-        case 'askPort':
+        case 'tryPort':
           this.transmit(node, effect);
           break;
         case 'saveKeyring':

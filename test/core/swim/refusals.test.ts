@@ -6,7 +6,7 @@ import type { SwimEffect } from '../../../src/core/swim/messages.ts';
 import { encodePing } from '../../../src/wire/memberlist/messages.ts';
 import { alive, SwimHarness, dead } from './harness.ts';
 
-type AskPort = Extract<SwimEffect, { kind: 'askPort' }>;
+type AskPort = Extract<SwimEffect, { kind: 'tryPort' }>;
 
 class RefusalBench extends SwimHarness {
   constructor(settings: Partial<SwimConfig> = {}) {
@@ -20,14 +20,14 @@ class RefusalBench extends SwimHarness {
   }
 
   asked(): AskPort[] {
-    return this.effects.filter((effect) => effect.kind === 'askPort');
+    return this.effects.filter((effect) => effect.kind === 'tryPort');
   }
 
   /** Completes the most recent port check. */
   respond(isRefused: boolean): void {
     const last = this.asked().at(-1);
     assert.ok(last !== undefined, 'a port was asked');
-    this.step({ kind: 'portAsked', ask: last.ask, isRefused });
+    this.step({ kind: 'portTried', sequence: last.sequence, isRefused });
   }
 
   /** Simulates n5 opening its neighbor stream to this node and then exiting. */
@@ -93,7 +93,7 @@ test('a process that restarts within the second is not reported', () => {
   bench.respond(true);
   bench.advance(1_010);
   const [, last] = bench.asked();
-  bench.hear({ kind: 'ack', sequence: last?.ask ?? 0, payload: undefined });
+  bench.hear({ kind: 'ack', sequence: last?.sequence ?? 0, payload: undefined });
   bench.respond(false);
   bench.advance(500);
   assert.deepEqual(bench.requests(), []);
@@ -155,7 +155,7 @@ test('a neighbor that is unreachable over TCP is not dialed repeatedly', () => {
     // The neighbor acks every ping.
     const pings = [
       ...bench.sentOf('ping').map(({ message }) => message.sequence),
-      ...bench.asked().map(({ ask }) => ask),
+      ...bench.asked().map(({ sequence }) => sequence),
     ];
     for (const sequence of pings) bench.hear({ kind: 'ack', sequence, payload: undefined });
     bench.effects = bench.effects.filter(({ kind }) => kind === 'openStream');
@@ -212,7 +212,7 @@ test('a neighbor that closes the stream immediately is treated as an older versi
   bench.step({ kind: 'streamClosed', stream: first.stream, error: undefined });
   const [question] = bench.asked();
   bench.forget();
-  bench.hear({ kind: 'ack', sequence: question?.ask ?? 0, payload: undefined });
+  bench.hear({ kind: 'ack', sequence: question?.sequence ?? 0, payload: undefined });
   bench.advance(900);
   assert.deepEqual(bench.dialled(), []);
 });

@@ -37,7 +37,7 @@ export class PeerLies {
       return encode({
         kind: 'kvRequests',
         hops: 0,
-        asks: [{ id: values.below(1_000), request: { kind: 'item', item } }],
+        requests: [{ id: values.below(1_000), request: { kind: 'item', item } }],
       });
     }
     if (sample.kind === 'raft') {

@@ -24,7 +24,7 @@ export class PeerFuzzer {
       ...raft.map((bytes) => ({ kind: 'raft', bytes }) as const),
       ...leases.map((bytes) => ({ kind: 'lease', bytes, relayFor: undefined }) as const),
       ...(['retire', 'describe', 'hasAbandoned', 'claim', 'shardHold'] as const).map(
-        (ask) => ({ kind: 'request', id: 1, ask }) as const,
+        (subject) => ({ kind: 'request', id: 1, subject }) as const,
       ),
     ];
     for (const message of messages) {

@@ -16,7 +16,7 @@ it('closing the members during a request tries no other member, and still delive
   const asked: ((answer: EtcdResponse) => void)[] = [];
   const answers: EtcdResponse[] = [];
   const ask = (): void =>
-    members.ask<EtcdResponse>(
+    members.call<EtcdResponse>(
       { hedgeMs: 0, limitMs: 60_000 },
       (_member, _deadline, onEnd) => void asked.push(onEnd),
       (answer) => answers.push(answer),
@@ -42,25 +42,25 @@ it('connects again when its only endpoint is silent, because a load balancer may
   });
   const read = (limitMs: number): Promise<CallResult<typeof RPC.range>> =>
     new Promise((resolve) => {
-      members.ask<CallResult<typeof RPC.range>>(
+      members.call<CallResult<typeof RPC.range>>(
         { hedgeMs: limitMs, limitMs },
         ({ brief }, deadline, onEnd) => void callEtcd(brief, RPC.range, {}, { deadline }, onEnd),
         resolve,
       );
     });
-  assert.equal((await read(60_000)).kind, 'answer');
+  assert.equal((await read(60_000)).kind, 'response');
   const connection = members.current.brief;
   // Two requests go unanswered, because the end of the last response may arrive during the first.
   for (let count = 0; count < 2; count++)
     await new Promise((resolve) => {
-      members.ask<EtcdResponse>(
+      members.call<EtcdResponse>(
         { hedgeMs: 60_000, limitMs: 60_000 },
         (_member, _deadline, onEnd) => void setTimeout(onEnd, 1_100, FAILURE),
         resolve,
       );
     });
   assert.ok(members.current.brief !== connection);
-  assert.equal((await read(60_000)).kind, 'answer');
+  assert.equal((await read(60_000)).kind, 'response');
 });
 
 it('keeps the connection for watches when one of several endpoints is silent', async (t) => {
@@ -72,7 +72,7 @@ it('keeps the connection for watches when one of several endpoints is silent', a
   const { brief, bulk } = current;
   t.mock.getter(brief, 'bytesRead', () => 100);
   await new Promise((resolve) => {
-    members.ask<EtcdResponse>(
+    members.call<EtcdResponse>(
       { hedgeMs: 60_000, limitMs: 60_000 },
       (member, _deadline, onEnd) => void setTimeout(onEnd, member === current ? 1_100 : 0, FAILURE),
       resolve,

@@ -112,7 +112,7 @@ class ModelServer {
         queueMicrotask(done);
       },
     });
-    const events = { answered: (byte: number | undefined) => this.answers.push(byte), ended: () => assert.fail() };
+    const events = { responded: (byte: number | undefined) => this.answers.push(byte), ended: () => assert.fail() };
     this.link = new PeerStream(this.socket, { path: '/t/Exchange', authority: 'peer' }, events);
   }
 

@@ -155,8 +155,8 @@ export class SimulatedDisk implements DiskPort {
     };
     for (const [path, content] of this.#names) next.#names.set(path, copyOf(content));
     for (const [path, content] of this.#durableNames) next.#durableNames.set(path, copyOf(content));
-    next.#nameChanges = this.#nameChanges.map(({ directory: folder, apply }) => ({
-      directory: folder,
+    next.#nameChanges = this.#nameChanges.map(({ directory, apply }) => ({
+      directory,
       apply: (names, contentOf) => apply(names, (content) => contentOf(copyOf(content))),
     }));
     return next;
@@ -174,8 +174,8 @@ export class SimulatedDisk implements DiskPort {
     return this.#next([...folders, ...[...files].map(([path, bytes]) => [path, bytes.slice()] as const)]);
   }
 
-  list(folder: string): readonly string[] {
-    const prefix = `${folder}/`;
+  list(directory: string): readonly string[] {
+    const prefix = `${directory}/`;
     return [...this.#names.keys()]
       .filter((path) => path.startsWith(prefix) && !path.slice(prefix.length).includes('/'))
       .map((path) => path.slice(prefix.length))
@@ -252,7 +252,7 @@ export class SimulatedDisk implements DiskPort {
   syncDirectory(path: string): void {
     this.#operate('syncDirectory', path);
     for (const change of this.#nameChanges) if (change.directory === path) change.apply(this.#durableNames, ITSELF);
-    this.#nameChanges = this.#nameChanges.filter(({ directory: folder }) => folder !== path);
+    this.#nameChanges = this.#nameChanges.filter(({ directory }) => directory !== path);
   }
 
   #open(path: string, content: Content): DiskFile {
@@ -302,9 +302,9 @@ export class SimulatedDisk implements DiskPort {
     return content;
   }
 
-  #rename(folder: string, apply: NameChange['apply']): void {
+  #rename(directory: string, apply: NameChange['apply']): void {
     apply(this.#names, ITSELF);
-    this.#nameChanges.push({ directory: folder, apply });
+    this.#nameChanges.push({ directory, apply });
   }
 
   #operate(operation: string, path: string, onFault?: () => void): void {

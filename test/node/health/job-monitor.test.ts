@@ -16,7 +16,7 @@ function monitorOf(read: ReadRange) {
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
   const store = {
     revision: 2,
-    ask: (request: StoreRequest, respond: (answer: StoreResponse) => void): void => {
+    submit: (request: StoreRequest, respond: (answer: StoreResponse) => void): void => {
       assert.ok(request.kind === 'store' && request.operation.kind === 'range');
       void read(request.operation).then((found) =>
         respond({ kind: 'done', result: { ...found, kind: 'range' } } as StoreResponse),

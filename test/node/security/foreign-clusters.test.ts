@@ -25,7 +25,7 @@ describe('a second cluster with the same name', () => {
     const log = new RecordingLogger();
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const identity = ours.node('n1');
-    using clusters = new ForeignClusters({ handle, identity, logger: log, now: Date.now, patienceMs: 0 });
+    using clusters = new ForeignClusters({ handle, identity, logger: log, now: Date.now, graceMs: 0 });
     // The watcher's timers do not keep the process alive.
     const patience = setTimeout(() => assert.fail('the clusters were not noticed'), 60_000);
     const endpoints = nodes.map(({ server }) => server.endpoint);
@@ -60,7 +60,7 @@ describe('a second cluster with the same name', () => {
     const { server } = await nodeWith(new TestAuthority().node('n9'));
     t.after(() => server.close());
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    const options = { handle, identity: ours.node('n1'), logger: processWarningLogger(), now: Date.now, patienceMs: 0 };
+    const options = { handle, identity: ours.node('n1'), logger: processWarningLogger(), now: Date.now, graceMs: 0 };
     using clusters = new ForeignClusters(options);
     clusters.heard([server.endpoint]);
     const signal = AbortSignal.timeout(60_000);

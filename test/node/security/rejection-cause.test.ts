@@ -50,7 +50,7 @@ async function rejectionsOfExpiredNode(meanwhile: (identity: CurrentIdentity) =>
   const store: StoreAccess = new FakeAuthStore();
   let reads = 0;
   // The node diagnoses the problem between its second and third failed reads.
-  store.ask = (_request, answered) => {
+  store.submit = (_request, answered) => {
     reads += 1;
     if (reads === 2) setImmediate(() => meanwhile(identity));
     if (reads <= 2) answered({ kind: 'refused', code: 'NO_LEADER', reason: 'no leader' });

@@ -164,11 +164,11 @@ export class RevocationWorld {
       log: (_level, _event, fields) => void this.logged.push(String(fields?.['text'])),
       child: () => logger,
     };
-    const store: Pick<StoreAccess, 'auth' | 'ask'> = {
+    const store: Pick<StoreAccess, 'auth' | 'submit'> = {
       get auth() {
         return auth.view;
       },
-      ask: (request, respond) => {
+      submit: (request, respond) => {
         if (request.kind === 'changeAuth') auth.apply(request.change);
         queueMicrotask(() =>
           respond({ kind: 'done', result: { kind: 'auth', auth: auth.view } } as Parameters<typeof respond>[0]),

@@ -61,10 +61,10 @@ describe('the event queue of a node in its own thread', () => {
   it('buffers events during a stall, and delivers them in order afterward', () => {
     const { queue, posted, takeAll } = rig();
     for (let i = 0; i < 8_000; i++) queue.sendEvent(warning(i));
-    queue.send({ kind: 'answer', id: 1, value: undefined });
+    queue.send({ kind: 'response', id: 1, value: undefined });
     assert.ok(posted.length <= 1_000, `${posted.length} are on the way`);
     const all = Array.from({ length: 8_000 }, (_, i) => String(i));
-    assert.deepEqual(texts(takeAll()), [...all, 'answer']);
+    assert.deepEqual(texts(takeAll()), [...all, 'response']);
     queue.sendEvent(warning(8_000));
     assert.deepEqual(texts(takeAll()), ['8000']);
   });
@@ -72,7 +72,7 @@ describe('the event queue of a node in its own thread', () => {
   it('drops the oldest events on overflow and reports how many, but never drops a response', () => {
     const { queue, takeAll } = rig();
     for (let i = 0; i < 1_000; i++) queue.sendEvent(warning(i));
-    queue.send({ kind: 'answer', id: 1, value: undefined });
+    queue.send({ kind: 'response', id: 1, value: undefined });
     for (let i = 1_000; i < 31_000; i++) queue.sendEvent(warning(i));
     queue.sendEvent({ kind: 'stopped', reason: 'left gracefully', exitCode: 0 });
     const told = takeAll();
@@ -88,7 +88,7 @@ describe('the event queue of a node in its own thread', () => {
       [...new Set(numbers)].sort((a, b) => a - b),
     );
     assert.equal(numbers.at(-1), 31_001);
-    assert.equal(told.filter(({ kind }) => kind === 'answer').length, 1);
+    assert.equal(told.filter(({ kind }) => kind === 'response').length, 1);
     assert.equal(texts(told).at(-1), 'stopped');
   });
 

@@ -11,7 +11,7 @@ const CALLS = 1_000;
 const EMPTY = { response: { header: { revision: 1 }, kvs: [], count: 0 } };
 
 it('starts few waiting reads in each turn, even if all responses arrive together', { timeout: 60_000 }, async (t) => {
-  const { mock } = t.mock.method(EtcdCalls.prototype, 'ask', () => nextTurn(EMPTY));
+  const { mock } = t.mock.method(EtcdCalls.prototype, 'call', () => nextTurn(EMPTY));
   await using shared = coordination(['127.0.0.1:1'], { namespace: 'shop' });
   const values = Promise.all(Array.from({ length: CALLS }, (_, at) => shared.counter(`item-${at}`).get()));
   // The calls that need not wait are sent at once.
@@ -27,7 +27,7 @@ it('starts few waiting reads in each turn, even if all responses arrive together
 });
 
 it('spends no turns on reads that were aborted while they waited', { timeout: 60_000 }, async (t) => {
-  t.mock.method(EtcdCalls.prototype, 'ask', () => nextTurn(EMPTY));
+  t.mock.method(EtcdCalls.prototype, 'call', () => nextTurn(EMPTY));
   const store = new EtcdStore(() => assert.fail('no connection is needed'));
   let isAborted = false;
   let unsettled = CALLS;

@@ -159,9 +159,9 @@ test('a node that is catching up does not return to a state without authenticati
   const leader = new Users();
   const follower = new Users();
   await leader.enforce();
-  const askLocally = follower.store.ask.bind(follower.store);
-  follower.store.ask = (request, answered) =>
-    request.kind === 'readAuth' ? leader.store.ask(request, answered) : askLocally(request, answered);
+  const askLocally = follower.store.submit.bind(follower.store);
+  follower.store.submit = (request, answered) =>
+    request.kind === 'readAuth' ? leader.store.submit(request, answered) : askLocally(request, answered);
   const access = follower.node();
   assert.equal(await outcome(access, bearer(undefined)), 'unknown');
   await follower.add('root');

@@ -35,7 +35,7 @@ export class Users {
   }
 
   change(change: AuthChange): Promise<StoreResponse> {
-    return new Promise((resolve) => this.store.ask({ kind: 'changeAuth', change }, resolve));
+    return new Promise((resolve) => this.store.submit({ kind: 'changeAuth', change }, resolve));
   }
 
   async setPassword(user: string, password: string): Promise<void> {

@@ -59,7 +59,7 @@ describe('the console on the HTTP port', () => {
       version: '1.2.3',
       wall: () => 5,
       access,
-      ask: management,
+      callManagement: management,
       storeFor: () => new FakeAuthStore(),
       reach: () => Promise.resolve(true),
       ownNames: ['ops.example.com'],

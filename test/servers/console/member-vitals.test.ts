@@ -1,7 +1,7 @@
 /** Tests how often vitals are requested from members. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type AskStatus, MemberVitals } from '../../../src/servers/console/member-vitals.ts';
+import { type FetchStatus, MemberVitals } from '../../../src/servers/console/member-vitals.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 
 const VITALS = { version: '1.2.3', loopDelayMs: 2 };
@@ -12,7 +12,7 @@ const view = fakeView({
   leader: 'n0',
   members: [...NAMES.map((name) => ({ name, tags })), { name: 'old' }, { name: 'dead', status: 'failed', tags }],
 });
-const noStatus: AskStatus = () => Promise.resolve(undefined);
+const noStatus: FetchStatus = () => Promise.resolve(undefined);
 
 function open(answer: unknown): { handle: FakeNodeHandle; vitals: MemberVitals; asked: string[] } {
   const handle = new FakeNodeHandle(view);

@@ -7,6 +7,6 @@ import { FakeAuthStore } from '../management/fake-auth-store.ts';
 
 it('explains how to get access when the user may not read keys', async () => {
   const store = new FakeAuthStore();
-  store.ask = (_, answered) => answered({ kind: 'refused', code: 'INVALID', reason: AUTH_ERRORS.permissionDenied });
+  store.submit = (_, answered) => answered({ kind: 'refused', code: 'INVALID', reason: AUTH_ERRORS.permissionDenied });
   await assert.rejects(listKeysForPage(store, '', 10), /None of your roles grants access to .* funkctl role grant/);
 });

@@ -62,7 +62,7 @@ async function serve(t: TestContext, users: Users, options: Partial<UserAccessOp
     version: '1.2.3',
     storeFor: () => new FakeAuthStore(),
     reach: () => Promise.resolve(true),
-    ask: (call) => {
+    callManagement: (call) => {
       calls.push(call);
       return Promise.resolve({ kind: 'done', response: {} });
     },

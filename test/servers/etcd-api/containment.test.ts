@@ -27,7 +27,7 @@ const bug = (): never => {
  */
 function brokenMethods(onCancel: () => void): Map<string, GrpcMethod> {
   const context = createFakeContext();
-  context.store.ask = (_request, answered) => {
+  context.store.submit = (_request, answered) => {
     setImmediate(() => answered({ kind: 'done', revision: 1, result: undefined as never }));
   };
   return new Map<string, GrpcMethod>([
@@ -104,7 +104,7 @@ describe('internal errors on the etcd port', () => {
     const store = Object.assign(createFakeContext().store, { reportFailure: report });
     const access = { ...OPEN_ACCESS, isEnforced: true, refusal: bug };
     const guarded = new GuardedStore(store, access, { address: '', identity: undefined, token: undefined });
-    const answer = await new Promise((resolve) => guarded.ask({ kind: 'listLeases' }, resolve));
+    const answer = await new Promise((resolve) => guarded.submit({ kind: 'listLeases' }, resolve));
     assert.deepEqual(answer, { kind: 'unknown', reason: 'internal error' });
     assert.equal(reported.length, 1);
   });

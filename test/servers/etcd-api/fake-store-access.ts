@@ -31,7 +31,7 @@ export class FakeStoreAccess implements StoreAccess {
     return () => this.#authListeners.delete(listener);
   }
 
-  ask(request: StoreRequest, answered: (answer: StoreResponse) => void): void {
+  submit(request: StoreRequest, answered: (answer: StoreResponse) => void): void {
     const answer = this.#answer(request);
     queueMicrotask(() => answered(answer));
   }

@@ -36,8 +36,8 @@ test('an alarm fails /health unless it is excluded, and only CORRUPT fails /read
 test('a node without a leader is live, but neither healthy nor ready', async () => {
   const context = createFakeContext();
   const { store, handle } = context;
-  const ask = store.ask.bind(store);
-  store.ask = (request, answered) => {
+  const ask = store.submit.bind(store);
+  store.submit = (request, answered) => {
     if (request.kind === 'store' && request.consistency === 'stale') ask(request, answered);
     else answered({ kind: 'refused', code: 'NO_LEADER', reason: 'no leader was found in time' });
   };

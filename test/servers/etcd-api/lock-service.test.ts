@@ -32,7 +32,7 @@ class Clients {
   })();
 
   async grantAll(): Promise<void> {
-    for (const id of LEASES) this.store.ask({ kind: 'grantLease', id, ttlSeconds: 60 }, () => undefined);
+    for (const id of LEASES) this.store.submit({ kind: 'grantLease', id, ttlSeconds: 60 }, () => undefined);
     await this.store.settle();
   }
 
@@ -83,7 +83,7 @@ describe('the Lock service', () => {
     await clients.ask('/v3lockpb.Lock/Unlock', { key: first.key });
     assert.equal(fromUtf8((await clients.replyTo(path, second)).key), 'jobs/b');
     assert.equal(third.isOver, false);
-    clients.store.ask({ kind: 'revokeLease', id: LEASES[1] }, () => undefined);
+    clients.store.submit({ kind: 'revokeLease', id: LEASES[1] }, () => undefined);
     assert.equal(fromUtf8((await clients.replyTo(path, third)).key), 'jobs/694d805f6f2c1801');
     assert.equal(clients.store.watchCount, 0);
   });
@@ -98,7 +98,7 @@ describe('the Lock service', () => {
     assert(gone !== undefined && expired !== undefined);
     gone.isOver = true;
     gone.onCancel?.();
-    clients.store.ask({ kind: 'revokeLease', id: LEASES[2] }, () => undefined);
+    clients.store.submit({ kind: 'revokeLease', id: LEASES[2] }, () => undefined);
     await assert.rejects(clients.replyTo(path, expired), /2 mutex: session is expired/);
     await clients.store.settle();
     assert.deepEqual(clients.keys(), ['jobs/a=']);

@@ -27,7 +27,7 @@ function serviceOf(context: FakeContext): Service {
 /** Runs a store operation and returns the result code. */
 async function ask({ store, handle }: FakeContext, operation: StoreOperation): Promise<string> {
   const answer = await new Promise<{ kind: string; code?: string }>((resolve) => {
-    store.ask({ kind: 'store', operation, consistency: 'linearizable' }, resolve);
+    store.submit({ kind: 'store', operation, consistency: 'linearizable' }, resolve);
   });
   handle.setStats({ kv: { ...handle.stats().kv, ...store.kv.stats } });
   return answer.code ?? answer.kind;

@@ -61,7 +61,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
     return () => this.#authListeners.delete(listener);
   }
 
-  ask(request: StoreRequest, answered: (answer: StoreResponse) => void): void {
+  submit(request: StoreRequest, answered: (answer: StoreResponse) => void): void {
     this.#asked.push(() => answered(this.#answer(request)));
     this.#schedule();
   }

@@ -14,7 +14,7 @@ import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts'
 import { SlowWork } from '../../io/pacing/slow-work.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
-const folder = tempDir('history');
+const directory = tempDir('history');
 
 /**
  * Builds a shard map. An owner is written as `n1:1` (node and boot), and each shard is assigned by an index into
@@ -127,7 +127,7 @@ describe('the node history', () => {
 });
 
 describe('history files', () => {
-  const options = { directory: folder, onFailure: (text: string) => assert.fail(text), fileBytesMax: 4_000 };
+  const options = { directory, onFailure: (text: string) => assert.fail(text), fileBytesMax: 4_000 };
 
   it('keep the newest records within the size limit, across a restart and a truncated line', async () => {
     let at = 0;
@@ -136,7 +136,7 @@ describe('history files', () => {
       first.note({ kind: 'warning', text: `warning ${at / 60_000}` });
       await first.written();
     }
-    appendFileSync(join(folder, 'EVENTS'), '{"at":1,"kind":"warn');
+    appendFileSync(join(directory, 'EVENTS'), '{"at":1,"kind":"warn');
     const second = new HistoryFile({ ...options, wall: () => at });
     second.note({ kind: 'leader', text: 'n1 leads' });
     const records = await second.read();
@@ -148,7 +148,7 @@ describe('history files', () => {
       [...times].sort((a, b) => a - b),
     );
     assert.ok(records.length > 40 && records.length < 200, `${records.length} records`);
-    for (const name of ['EVENTS', 'EVENTS.old']) assert.ok(statSync(join(folder, name)).size <= 4_100, name);
+    for (const name of ['EVENTS', 'EVENTS.old']) assert.ok(statSync(join(directory, name)).size <= 4_100, name);
   });
 
   it('are read once for concurrent readers, who still see every record that was noted before their call', async () => {
@@ -194,7 +194,7 @@ describe('history files', () => {
   it('fall back to memory when disk writes fail, and report the failure once', async () => {
     const failures: string[] = [];
     const history = new HistoryFile({
-      directory: join(folder, 'none'),
+      directory: join(directory, 'none'),
       wall: () => 1,
       onFailure: (text) => failures.push(text),
     });

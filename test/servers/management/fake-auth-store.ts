@@ -23,7 +23,7 @@ export class FakeAuthStore implements StoreAccess {
     if (refusal !== undefined) throw new Error(refusal);
   }
 
-  ask(request: StoreRequest, answered: (answer: StoreResponse) => void): void {
+  submit(request: StoreRequest, answered: (answer: StoreResponse) => void): void {
     setImmediate(() => answered(this.#answer(request)));
   }
 

@@ -9,7 +9,7 @@ import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { clusterOfTwo } from './cluster-of-two.ts';
 import { failTest } from '../../fake-failures.ts';
 
-const asker = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
+const caller = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
 
 describe("management methods called by the node's other servers", () => {
   it('return the same responses and errors as over gRPC, and require the same permissions', async () => {
@@ -31,7 +31,7 @@ describe("management methods called by the node's other servers", () => {
       endpoint: { host: '127.0.0.1', port: 0 },
     });
     const ask = (method: string, request: unknown): Promise<LocalResponse> =>
-      server.ask({ method, request, caller: asker });
+      server.callLocally({ method, request, caller });
     assert.equal((await ask('funk.v1.Node/Drain', {})).kind, 'done');
     assert.equal(handle.view().state, 'Draining');
     const told = await ask('funk.v1.Node/GetStatus', {});
@@ -54,7 +54,11 @@ describe("management methods called by the node's other servers", () => {
         read.add(name);
         return token;
       };
-      return cluster.leader.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, caller: { ...asker, sent } });
+      return cluster.leader.server.callLocally({
+        method: 'funk.v1.Node/GetStatus',
+        request: {},
+        caller: { ...caller, sent },
+      });
     };
     assert.equal((await call('plain')).kind, 'done');
     assert.deepEqual([...read].sort(), ['authorization', 'token']);
@@ -65,7 +69,7 @@ describe("management methods called by the node's other servers", () => {
   it('are forwarded to another node if the call names one', async () => {
     await using cluster = await clusterOfTwo();
     const ask = (node: string): Promise<LocalResponse> =>
-      cluster.follower.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, node, caller: asker });
+      cluster.follower.server.callLocally({ method: 'funk.v1.Node/GetStatus', request: {}, node, caller });
     for (const name of ['n1', 'n2']) {
       const answer = await ask(name);
       assert.ok(answer.kind === 'done' && JSON.stringify(answer.response).includes(`"nodeId":"${name}"`), name);

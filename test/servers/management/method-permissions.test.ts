@@ -10,7 +10,7 @@ import { ForbiddenError } from '../../../src/api/access/access-errors.ts';
 import { SessionExpiredError } from '../../../src/api/kv/kv-errors.ts';
 import type { CertificateIssuer } from '../../../src/io/tls/certificate-issuer.ts';
 import type { KvRequest } from '../../../src/model/kv.ts';
-import { askKv } from '../../../src/servers/management/guarded-kv.ts';
+import { callKv } from '../../../src/servers/management/guarded-kv.ts';
 import { permissionForMethod } from '../../../src/servers/management/method-permissions.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
@@ -112,7 +112,7 @@ describe('the management API with authentication enabled', () => {
     const fresh = new Uint8Array(32).fill(2);
     const ask = async (user: string, request: KvRequest, gossipKeys = [old]): Promise<number> => {
       const issuer = { gossipKeys } as unknown as CertificateIssuer;
-      const { result } = await askKv({ handle: node.handle, access, issuer }, certified(user), request, {});
+      const { result } = await callKv({ handle: node.handle, access, issuer }, certified(user), request, {});
       return result.kind === 'session' ? result.session : 0;
     };
     const session = await ask('ann', { kind: 'openSession' });
@@ -138,8 +138,8 @@ describe('the management API with authentication enabled', () => {
       return { kind: 'mutate', mutation, session };
     };
     await handle.kv({ ...put('secret'), session: undefined } as KvRequest);
-    await askKv({ handle, access }, certified('root'), put('secret'), {});
-    await assert.rejects(askKv({ handle, access }, certified('ann'), put('shop/1'), {}), ForbiddenError);
+    await callKv({ handle, access }, certified('root'), put('secret'), {});
+    await assert.rejects(callKv({ handle, access }, certified('ann'), put('shop/1'), {}), ForbiddenError);
   });
 
   it('reports a write as committed if its user is deleted before the response', async (t) => {

@@ -58,7 +58,7 @@ describe('OwnerCall', () => {
         call.send(MESSAGE, () => undefined);
         call.halfClose();
       });
-      assert.deepEqual([end.how, end.status.code], ['answered', 0], `call ${count}`);
+      assert.deepEqual([end.how, end.status.code], ['responded', 0], `call ${count}`);
     }
   });
 });

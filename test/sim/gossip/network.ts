@@ -248,7 +248,7 @@ export abstract class GossipNetwork<
 
   #carryOut(node: Node, effect: NetworkEffect): void {
     if (effect.kind === 'sendDatagram') this.#send(node, effect.to, effect.bytes);
-    else if (effect.kind === 'askPort') this.#askPort(node, effect);
+    else if (effect.kind === 'tryPort') this.#tryPort(node, effect);
     else if (effect.kind !== 'holdStream') this.#streams.perform(node, effect);
   }
 
@@ -275,13 +275,13 @@ export abstract class GossipNetwork<
    * Probes a port, which the host's kernel refuses if no process is listening. Any of the four packets of the two
    * refusals can be lost.
    */
-  #askPort(from: Node, { ask, to, bytes }: Extract<NetworkEffect, { readonly kind: 'askPort' }>): void {
+  #tryPort(from: Node, { sequence, to, bytes }: Extract<NetworkEffect, { readonly kind: 'tryPort' }>): void {
     this.#send(from, to, bytes);
     const isHeard = Array.from({ length: 4 }, () => !this.#isLost()).every(Boolean);
     const target = this.#byEndpoint.get(formatEndpoint(to));
     const isRefused = isHeard && (target === undefined || this.#isRejected(from, target));
     const afterMs = isRefused ? 4 * this.#delay() : ASK_MS;
-    this.after(afterMs, () => this.give(from, { kind: 'portAsked', ask, isRefused }));
+    this.after(afterMs, () => this.give(from, { kind: 'portTried', sequence, isRefused }));
   }
 
   #delay(): number {

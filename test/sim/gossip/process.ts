@@ -5,7 +5,7 @@ import type { StreamId } from '../../../src/model/ids.ts';
 import type { SwimEffect, SwimInput } from '../../../src/core/swim/messages.ts';
 
 /** The inputs that the network produces. Swim and Serf both accept them. */
-export type NetworkInput = Extract<SwimInput, { readonly kind: 'datagram' | `stream${string}` | 'portAsked' }>;
+export type NetworkInput = Extract<SwimInput, { readonly kind: 'datagram' | `stream${string}` | 'portTried' }>;
 export type NetworkEffect = Exclude<SwimEffect, { readonly kind: 'reply' }>;
 
 export class GossipProcess<Input = unknown, Effect = unknown> {

@@ -51,11 +51,11 @@ export type ClusterIdentityStep =
   | { readonly kind: 'follow'; readonly clusterId: ClusterId }
   /** Stop following a cluster. */
   | { readonly kind: 'forget' }
-  | ({ readonly kind: 'ask' } & ClaimRequest)
+  | ({ readonly kind: 'requestClaim' } & ClaimRequest)
   /** Quarantine this node's data and join the other cluster. */
   | { readonly kind: 'abandon'; readonly into: ClusterId }
   /** Ask a former voter, which has become a member of another cluster, whether it has abandoned this one. */
-  | { readonly kind: 'askFormer'; readonly member: MemberId }
+  | { readonly kind: 'queryFormer'; readonly member: MemberId }
   | { readonly kind: 'conflict'; readonly conflict: Conflict }
   /** Stop this cluster, but keep its data. */
   | { readonly kind: 'yield'; readonly yielded: Yielded }
@@ -109,9 +109,9 @@ export class ClusterIdentity {
   readonly #abandoned: AbandonedCluster[];
   /** This cluster's sole voter, once it has reported that it abandoned the cluster. */
   #abandonedBy: MemberId | undefined;
-  #askFormerAt: MonotonicMs = 0;
+  #queryFormerAt: MonotonicMs = 0;
   #queryUnreachableAt: MonotonicMs = 0;
-  #askedFormer: MemberId | undefined;
+  #queriedFormer: MemberId | undefined;
   #nextAt: MonotonicMs = 0;
 
   constructor(context: ClusterIdentityContext) {
@@ -216,7 +216,7 @@ export class ClusterIdentity {
    * it comes from the node that was queried, and refers to that same node.
    */
   onAbandoned(from: MemberId, { clusterId, member }: AbandonedCluster, now: MonotonicMs): void {
-    if (from !== this.#askedFormer || clusterId !== this.#clusterId || nodeIdOf(member) !== nodeIdOf(from)) return;
+    if (from !== this.#queriedFormer || clusterId !== this.#clusterId || nodeIdOf(member) !== nodeIdOf(from)) return;
     this.#abandonedBy = member;
     this.evaluateSoon(now);
   }
@@ -287,7 +287,7 @@ export class ClusterIdentity {
     if (now < this.#queryUnreachableAt) return undefined;
     this.#queryUnreachableAt = now + UNREACHABLE_QUERY_INTERVAL_MS;
     const { member } = silent[Math.floor(now / UNREACHABLE_QUERY_INTERVAL_MS) % silent.length] as Peer;
-    return { kind: 'ask', member, lacksClaims: false };
+    return { kind: 'requestClaim', member, lacksClaims: false };
   }
 
   #checkYielded(ours: ClusterId, others: readonly Peer[]): ClusterIdentityStep | undefined {
@@ -347,7 +347,7 @@ export class ClusterIdentity {
     const winner =
       this.#claim && this.#others.winnerOver(this.#claim, this.#context.boundary.status, foreignPeers, now);
     const isReplaced = winner !== undefined && this.#claim !== undefined && replaces(winner, this.#claim);
-    if (seenMs < CONFLICT_DELAY_MS && !isReplaced) return this.#ask(foreignPeers, now);
+    if (seenMs < CONFLICT_DELAY_MS && !isReplaced) return this.#requestClaim(foreignPeers, now);
     const foreignPeer =
       foreignPeers.find(({ clusterId }) => clusterId === winner?.clusterId) ?? (foreignPeers[0] as Peer);
     const theirs = foreignPeer.clusterId as ClusterId;
@@ -365,7 +365,7 @@ export class ClusterIdentity {
     const mayDecide = isReplaced || isAlone || replica.isLeader || seenMs >= FOLLOWER_DELAY_MS;
     const step = winner !== undefined && mayDecide ? this.#giveWay(winner, { isAlone, seenMs, voters }) : undefined;
     if (step !== undefined) return step;
-    const request = this.#ask(foreignPeers, now) ?? (isAlone ? undefined : this.#askFormer(named, now));
+    const request = this.#requestClaim(foreignPeers, now) ?? (isAlone ? undefined : this.#queryFormer(named, now));
     return request ?? this.#reportConflict(theirs, foreignPeer.node, now);
   }
 
@@ -395,26 +395,26 @@ export class ClusterIdentity {
     return { kind: 'yield', yielded };
   }
 
-  #ask(foreignPeers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
+  #requestClaim(foreignPeers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
     // Once this cluster has yielded, it needs prompt responses only if it may still be abandoned.
     const isWaiting = this.#others.yielded !== undefined && this.#claim?.hasKeys === false;
     const request = this.#others.nextClaimRequest(foreignPeers, isWaiting, now);
-    return request && { kind: 'ask', ...request };
+    return request && { kind: 'requestClaim', ...request };
   }
 
   /** Queries this cluster's voters that have become members of another cluster, one at a time. */
-  #askFormer(voters: readonly MemberId[], now: MonotonicMs): ClusterIdentityStep | undefined {
-    if (now < this.#askFormerAt) return undefined;
+  #queryFormer(voters: readonly MemberId[], now: MonotonicMs): ClusterIdentityStep | undefined {
+    if (now < this.#queryFormerAt) return undefined;
     const moved = voters.flatMap((voter) => {
       const peer = this.#context.peers.peer(nodeIdOf(voter));
       return peer?.isAlive === true && hasMoved(peer, voter, this.#clusterId) ? [peer.member] : [];
     });
-    const last = this.#askedFormer === undefined ? -1 : moved.indexOf(this.#askedFormer);
+    const last = this.#queriedFormer === undefined ? -1 : moved.indexOf(this.#queriedFormer);
     const member = moved[(last + 1) % moved.length];
     if (member === undefined) return undefined;
-    this.#askFormerAt = now + FORMER_VOTER_QUERY_INTERVAL_MS;
-    this.#askedFormer = member;
-    return { kind: 'askFormer', member };
+    this.#queryFormerAt = now + FORMER_VOTER_QUERY_INTERVAL_MS;
+    this.#queriedFormer = member;
+    return { kind: 'queryFormer', member };
   }
 
   /** Reports the conflict, and repeats the report every minute. */

@@ -85,8 +85,8 @@ export class ClusterJoin {
         clusterIdentity.forget();
         this.#replaceOwnMember(ownMember.self, now, effects);
         return;
-      case 'ask':
-        this.#ask(step, now, effects);
+      case 'requestClaim':
+        this.#requestClaim(step, now, effects);
         return;
       case 'yield':
       case 'resume':
@@ -95,8 +95,8 @@ export class ClusterJoin {
       case 'abandon':
         this.#abandon(step.into, now, effects);
         return;
-      case 'askFormer':
-        router.send(step.member, { kind: 'request', id: 0, ask: 'hasAbandoned' }, effects);
+      case 'queryFormer':
+        router.send(step.member, { kind: 'request', id: 0, subject: 'hasAbandoned' }, effects);
         return;
       case 'conflict': {
         const ours = present(ownMember.replica.clusterId, 'a node in a cluster conflict must belong to a cluster');
@@ -123,14 +123,14 @@ export class ClusterJoin {
    * Sends this cluster's claim and requests the other cluster's. Responses arrive in request order. Older versions
    * understand only the last request.
    */
-  #ask({ member, lacksClaims }: ClaimRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #requestClaim({ member, lacksClaims }: ClaimRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { router, ownMember } = this.#context;
     const claim = lacksClaims ? undefined : ownMember.claim(now);
     if (claim !== undefined) {
       router.send(member, { kind: 'response', id: 0, response: { kind: 'claim', claim } }, effects);
-      router.send(member, { kind: 'request', id: 0, ask: 'claim' }, effects);
+      router.send(member, { kind: 'request', id: 0, subject: 'claim' }, effects);
     }
-    router.send(member, { kind: 'request', id: 0, ask: 'describe' }, effects);
+    router.send(member, { kind: 'request', id: 0, subject: 'describe' }, effects);
   }
 
   /**

@@ -28,7 +28,7 @@ const CLUSTERS_MAX = 16;
 interface OtherClusterState {
   claim: ClusterClaim | undefined;
   heardAt: MonotonicMs;
-  askedAt: MonotonicMs;
+  requestedAt: MonotonicMs;
   /** The number of requests sent so far, which is used to query the cluster's nodes in round-robin order. */
   turn: number;
   /** Whether the cluster runs a version that does not support claims, and responds with a description instead. */
@@ -111,7 +111,7 @@ export class OtherClusters {
   ): void {
     if (clusterId === undefined || ours === undefined) return;
     const other = this.#get(clusterId);
-    if (other.heardAt >= other.askedAt && !other.lacksClaims) return;
+    if (other.heardAt >= other.requestedAt && !other.lacksClaims) return;
     other.lacksClaims = true;
     other.heardAt = now;
     // A cluster that runs an older version yields only if it has a single voter and no keys, and only to another such
@@ -154,9 +154,10 @@ export class OtherClusters {
       if (clusterId === undefined) continue;
       const other = this.#get(clusterId);
       const isSettled = !isWaiting && (this.#yielded?.to === clusterId || other.claim?.yieldsTo !== undefined);
-      if (now < other.askedAt + (isSettled ? SETTLED_CLAIM_REQUEST_INTERVAL_MS : CLAIM_REQUEST_INTERVAL_MS)) continue;
+      if (now < other.requestedAt + (isSettled ? SETTLED_CLAIM_REQUEST_INTERVAL_MS : CLAIM_REQUEST_INTERVAL_MS))
+        continue;
       const nodes = foreignPeers.filter((peer) => peer.clusterId === clusterId);
-      other.askedAt = now;
+      other.requestedAt = now;
       other.turn += 1;
       const member = nodes[other.turn % nodes.length]?.member;
       return member && { member, lacksClaims: other.lacksClaims && other.turn % OLD_VERSION_RECHECK_EVERY !== 0 };
@@ -214,7 +215,7 @@ export class OtherClusters {
       this.#others.delete(oldest);
     }
     const never = Number.NEGATIVE_INFINITY;
-    const other = { claim: undefined, heardAt: never, askedAt: never, turn: 0, lacksClaims: false };
+    const other = { claim: undefined, heardAt: never, requestedAt: never, turn: 0, lacksClaims: false };
     this.#others.set(clusterId, other);
     return other;
   }

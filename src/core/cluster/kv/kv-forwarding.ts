@@ -64,7 +64,8 @@ export class KvForwarding {
    */
   #nextId: number | undefined;
   readonly #sent: InFlightMap<number, Sent> = new InFlightMap();
-  readonly #gathered: Map<string, { to: MemberId; hops: number; asks: ForwardedRequest[]; bytes: number }> = new Map();
+  readonly #gathered: Map<string, { to: MemberId; hops: number; requests: ForwardedRequest[]; bytes: number }> =
+    new Map();
   readonly #pulled: PulledResponses;
   readonly #pace: Pace = new Pace();
   /** The number of the batch that is being gathered, and the sent batches in which no request has ended yet. */
@@ -98,13 +99,13 @@ export class KvForwarding {
     this.#dueAt = Math.min(this.#dueAt, deadline);
     // Lease renewals get their own frame, which may overtake bulk data.
     const key = `${request.hops} ${to} ${request.request.kind === 'renewLease'}`;
-    const frame = this.#gathered.get(key) ?? { to, hops: request.hops, asks: [], bytes: 0 };
-    frame.asks.push({ id, request: request.request });
+    const frame = this.#gathered.get(key) ?? { to, hops: request.hops, requests: [], bytes: 0 };
+    frame.requests.push({ id, request: request.request });
     frame.bytes += estimateSize(request.request);
     this.#gathered.set(key, frame);
     if (frame.bytes < FRAME_BYTES) return;
     this.#gathered.delete(key);
-    this.#context.router.send(to, { kind: 'kvRequests', hops: frame.hops + 1, asks: frame.asks }, effects);
+    this.#context.router.send(to, { kind: 'kvRequests', hops: frame.hops + 1, requests: frame.requests }, effects);
   }
 
   /** Sends the batched requests at the end of a turn. */
@@ -112,10 +113,10 @@ export class KvForwarding {
     if (this.#gathered.size === 0 || now < this.#pace.next(this.#inFlight.size)) return;
     this.#pace.onSent(now);
     this.#inFlight.add(this.#batch++);
-    for (const { to, hops, asks } of this.#gathered.values())
+    for (const { to, hops, requests } of this.#gathered.values())
       this.#context.router.send(
         to,
-        { kind: 'kvRequests', hops: hops + 1, asks },
+        { kind: 'kvRequests', hops: hops + 1, requests },
         effects,
         this.#context.router.periodicMode(to, now),
       );

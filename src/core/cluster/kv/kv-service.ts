@@ -251,7 +251,7 @@ export class KvService {
     if (message.kind === 'kvResponses') return this.#forwarding.onResponses(from, message.responses, now);
     if (message.kind === 'kvResponsePart') return this.#forwarding.onResponsePart(from, message, now, effects);
     if (message.kind === 'kvResponsePull') return this.#pending.kept.onPull(from, message, now, effects);
-    for (const { id, request } of message.asks)
+    for (const { id, request } of message.requests)
       this.#accept(
         {
           kind: 'peer',

@@ -62,7 +62,7 @@ interface HeldLease {
   /** The remaining time at the last checkpoint. */
   writtenMs: number;
   /** The arrival time of a renewal that has not been confirmed yet. */
-  askedAt: number;
+  requestedAt: number;
   isEnding: boolean;
 }
 
@@ -152,7 +152,7 @@ export class LeaseClock {
   /** Records the arrival of a request, which then waits for confirmation that this node is the leader. */
   onRequestArrived(leaseRequest: LeaderLeaseRequest, now: MonotonicMs): void {
     const lease = leaseRequest.kind === 'renewLease' ? this.#held.get(leaseRequest.id) : undefined;
-    if (lease !== undefined) lease.askedAt = this.#time(now);
+    if (lease !== undefined) lease.requestedAt = this.#time(now);
   }
 
   /** Responds to a request once it is confirmed that no other node was the leader when the request arrived. */
@@ -252,7 +252,7 @@ export class LeaseClock {
     firstCheckMs = CHECKPOINT_MS,
   ): void {
     const endsAt = time + leftMs;
-    this.#held.set(id, { ttlMs, endsAt, writtenMs, askedAt: Number.NEGATIVE_INFINITY, isEnding: false });
+    this.#held.set(id, { ttlMs, endsAt, writtenMs, requestedAt: Number.NEGATIVE_INFINITY, isEnding: false });
     this.#checks.set(id, Math.min(endsAt, time + firstCheckMs));
   }
 
@@ -303,7 +303,7 @@ export class LeaseClock {
     const lease = this.#held.get(id);
     if (lease === undefined) return;
     if (lease.endsAt > time) this.#checks.set(id, Math.min(lease.endsAt, time + CHECKPOINT_MS));
-    else if (time - lease.askedAt < CONFIRMATION_MS) this.#checks.set(id, lease.askedAt + CONFIRMATION_MS);
+    else if (time - lease.requestedAt < CONFIRMATION_MS) this.#checks.set(id, lease.requestedAt + CONFIRMATION_MS);
     else {
       lease.isEnding = true;
       this.#expiring += 1;

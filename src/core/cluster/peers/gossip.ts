@@ -237,7 +237,7 @@ export class Gossip {
     for (const event of this.removed.changes()) this.#notifyMemberEvent(event, effects);
   }
 
-  #notifyMemberEvent(event: ReturnType<RemovedMembers['told']>, effects: ClusterEffect[]): void {
+  #notifyMemberEvent(event: ReturnType<RemovedMembers['toReportedEvent']>, effects: ClusterEffect[]): void {
     if (event === undefined) return;
     notify(event, effects);
     for (const change of this.#endpoints.onMember(event.member)) notify(change, effects);
@@ -260,7 +260,7 @@ export class Gossip {
       case 'memberUpdated':
       case 'memberReaped':
         this.#onMember(event.member.name, now);
-        this.#notifyMemberEvent(this.removed.told(event), effects);
+        this.#notifyMemberEvent(this.removed.toReportedEvent(event), effects);
         return;
       case 'nameConflict':
         warn(`two processes have the node id ${event.name}: give one of them a different --node-id`, effects);
@@ -314,7 +314,7 @@ export class Gossip {
 
 function toJoinFailure(outcome: SerfOutcome): JoinFailure | undefined {
   if (outcome.kind !== 'joined' || outcome.errors[0] === undefined) return undefined;
-  return { text: outcome.errors[0], hasAnswered: outcome.isRefused === true };
+  return { text: outcome.errors[0], hasResponded: outcome.isRefused === true };
 }
 
 function joinOutcome(outcome: SerfOutcome): ClusterOutcome {

@@ -195,7 +195,7 @@ export class PeerRouter {
     const { replica, autopilot, self } = ownMember;
     const respond = (response: PeerResponse, out: ClusterEffect[]): void =>
       this.send(frame.from, { kind: 'response', id: request.id, response }, out);
-    if (request.ask === 'describe') {
+    if (request.subject === 'describe') {
       // Do not respond without a leader. Another cluster must not yield to a leaderless one, which may never elect a
       // leader again.
       if (replica.knownLeader(self, now).leader === undefined) return;
@@ -204,23 +204,23 @@ export class PeerRouter {
         { kind: 'description', clusterId: replica.clusterId, voters, isEmpty: replica.state.isStoreUnused },
         effects,
       );
-    } else if (request.ask === 'claim') {
+    } else if (request.subject === 'claim') {
       const claim = ownMember.claim(now);
       if (claim !== undefined) respond({ kind: 'claim', claim }, effects);
-    } else if (request.ask === 'hasAbandoned') {
+    } else if (request.subject === 'hasAbandoned') {
       const abandoned = frame.clusterId && clusterIdentity.abandonedCluster(frame.clusterId);
       if (abandoned !== undefined) respond({ kind: 'abandoned', ...abandoned }, effects);
     } else if (frame.clusterId !== replica.clusterId) {
       this.#dropForeign(frame, effects);
-    } else if (request.ask === 'shardHold') {
+    } else if (request.subject === 'shardHold') {
       const hold = this.#context.shardHolds.respondTo(frame.from, now);
       if (hold !== undefined) respond(hold, effects);
-    } else if (request.ask === 'endDrain') {
+    } else if (request.subject === 'endDrain') {
       this.#context.gracefulLeave.onEndDrain();
     } else if (!replica.isLeader) {
       respond({ kind: 'refused', reason: 'not the leader', leader: replica.knownLeader(self, now).leader }, effects);
     } else {
-      const isRetire = request.ask === 'retire';
+      const isRetire = request.subject === 'retire';
       // Nodes older than 0.3.0 send only `retire`, and understand only `done`.
       const onDecision: RespondToStop = (decision, out) =>
         respond({ kind: decision === 'removed' || isRetire ? 'done' : 'voteKept' }, out);
@@ -258,7 +258,7 @@ function isUrgent(message: PeerMessage): boolean {
     case 'followEntries':
       return message.entries.length === 0;
     case 'kvRequests':
-      return message.asks.every(({ request }) => request.kind === 'renewLease');
+      return message.requests.every(({ request }) => request.kind === 'renewLease');
     case 'snapshotChunk':
     case 'snapshotAck':
     case 'digest':

@@ -88,7 +88,7 @@ export interface JoinFailure {
   /** The message, in the form `host:port: reason`. */
   readonly text: string;
   /** Whether a gossip node responded at that address and rejected this node. */
-  readonly hasAnswered: boolean;
+  readonly hasResponded: boolean;
 }
 
 interface DiscoveredAddress {
@@ -434,7 +434,7 @@ export class Peers {
   /** Returns the addresses that refused to gossip with this node, each with the reason. */
   refusals(): string[] {
     return [...this.#joinResults.values()].flatMap((response) =>
-      response?.hasAnswered === true ? [response.text] : [],
+      response?.hasResponded === true ? [response.text] : [],
     );
   }
 

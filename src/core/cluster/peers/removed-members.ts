@@ -41,7 +41,7 @@ export class RemovedMembers {
   }
 
   /** Translates a gossip event into the event to report. Returns undefined if nothing should be reported. */
-  told(event: MemberEvent): MemberEvent | undefined {
+  toReportedEvent(event: MemberEvent): MemberEvent | undefined {
     const { member } = event;
     if (!this.has(member)) {
       const isBack = this.#reportedAsLeft.delete(member.name) && event.kind === 'memberUpdated';
@@ -56,7 +56,7 @@ export class RemovedMembers {
   changes(): MemberEvent[] {
     return this.#context.serf.members().flatMap((member) => {
       if (this.has(member) === this.#reportedAsLeft.has(member.name)) return [];
-      return this.told({ kind: 'memberUpdated', member }) ?? [];
+      return this.toReportedEvent({ kind: 'memberUpdated', member }) ?? [];
     });
   }
 }

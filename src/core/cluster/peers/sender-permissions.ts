@@ -37,13 +37,13 @@ type KvRequests = Extract<PeerMessage, { kind: 'kvRequests' }>;
  * Returns true if any of the requests changes users. That permission implies every other permission, so nodes that lack
  * it either reject such requests (`local-store-access.ts`) or send them to a voter as an ordinary client.
  */
-function changesUsers({ asks }: KvRequests): boolean {
-  return asks.some(({ request }) => request.kind === 'item' && isAuthItem(request.item));
+function changesUsers({ requests }: KvRequests): boolean {
+  return requests.some(({ request }) => request.kind === 'item' && isAuthItem(request.item));
 }
 
 /** Every node needs to read users in order to check its callers' permissions. */
-function readsUsers({ asks }: KvRequests): boolean {
-  return asks.every(({ request }) => request.kind === 'readAuth');
+function readsUsers({ requests }: KvRequests): boolean {
+  return requests.every(({ request }) => request.kind === 'readAuth');
 }
 
 function requiredRole(message: PeerMessage): NodeKind {

@@ -82,10 +82,10 @@ export class SnapshotDrafts {
       const end = offset + bytes.length;
       const request = { kind: 'write', draft: 'own', meta, size: stream.length, offset, bytes } as const;
       if (end < stream.length && count < HURRIED_PARTS_MAX && stream.isBehind(end)) {
-        this.#ask(request, out);
+        this.#callDisk(request, out);
         return writeFrom(end, out, count + 1);
       }
-      this.#ask(request, out, (_none, at, next) => {
+      this.#callDisk(request, out, (_none, at, next) => {
         if (this.#own !== stream) return;
         if (end < stream.length) return writeFrom(end, next);
         stream.close();
@@ -104,7 +104,7 @@ export class SnapshotDrafts {
   discardOwn(effects: ClusterEffect[]): void {
     this.#own?.close();
     this.#own = undefined;
-    this.#ask({ kind: 'discard', draft: 'own' }, effects);
+    this.#callDisk({ kind: 'discard', draft: 'own' }, effects);
   }
 
   /**
@@ -142,7 +142,7 @@ export class SnapshotDrafts {
       if (incoming.isOnDisk) {
         incoming.unwritten += 1;
         const request = { kind: 'write', draft: 'received', meta: incoming.meta, size, offset, bytes } as const;
-        this.#ask(request, effects, (_none, _at, out) => {
+        this.#callDisk(request, effects, (_none, _at, out) => {
           incoming.unwritten -= 1;
           if (incoming.unwritten === UNWRITTEN_MAX - 1 && this.#incoming === incoming && incoming.decoder !== undefined)
             acknowledge(incoming.decoder.offset, out);
@@ -169,7 +169,7 @@ export class SnapshotDrafts {
   load(meta: SnapshotMeta, size: number, effects: ClusterEffect[], done: Then<ReadImage | DecodeError>): void {
     const decoder = new ImageDecoder(size);
     const readNext = (out: ClusterEffect[]): void =>
-      this.#ask({ kind: 'read', meta, offset: decoder.offset }, out, (bytes, at, next) => {
+      this.#callDisk({ kind: 'read', meta, offset: decoder.offset }, out, (bytes, at, next) => {
         decoder.push(bytes);
         if (decoder.result === undefined) readNext(next);
         else done(decoder.result, at, next);
@@ -178,11 +178,11 @@ export class SnapshotDrafts {
   }
 
   #discardIncoming(effects: ClusterEffect[]): void {
-    if (this.#incoming?.isOnDisk === true) this.#ask({ kind: 'discard', draft: 'received' }, effects);
+    if (this.#incoming?.isOnDisk === true) this.#callDisk({ kind: 'discard', draft: 'received' }, effects);
     this.#incoming = undefined;
   }
 
-  #ask(request: PartRequest, effects: ClusterEffect[], then?: Then<Uint8Array>): void {
+  #callDisk(request: PartRequest, effects: ClusterEffect[], then?: Then<Uint8Array>): void {
     const id = this.#context.nextRequestId();
     if (then !== undefined) this.#waiting.set(id, then);
     effects.push({ kind: 'snapshotPart', id, request });

@@ -21,7 +21,7 @@ const EXCHANGES_MAX = 4_096;
 const HELD_MAX = 1_024;
 
 /** The progress of a routine renewal and its poll. The voter responds to the poll once both have been handled. */
-type Exchange = 'renewed' | 'answered' | { readonly poller: MemberId };
+type Exchange = 'renewed' | 'responded' | { readonly poller: MemberId };
 
 export interface LeaseRelayContext extends Pick<BaseContext, 'router'> {
   readonly ownMember: {
@@ -87,7 +87,7 @@ export class LeaseRelay {
     const exchange = this.#exchanges.get(node);
     const when = exchange === undefined ? router.periodicMode(to, now) : 'routine';
     router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects, when);
-    if (exchange === 'renewed') this.#exchanges.set(node, 'answered');
+    if (exchange === 'renewed') this.#exchanges.set(node, 'responded');
     else this.#exchanges.delete(node);
     if (typeof exchange === 'object') ownMember.replica.respondToPoll(exchange.poller, 'routine', now, effects);
   }
@@ -104,6 +104,6 @@ export class LeaseRelay {
       return 'deferred';
     }
     this.#exchanges.delete(node);
-    return exchange === 'answered' ? 'routine' : undefined;
+    return exchange === 'responded' ? 'routine' : undefined;
   }
 }

@@ -31,7 +31,7 @@ export class ShardHolds {
   /** The holds that this leader has placed on nodes. */
   readonly #held: Map<NodeId, ShardHold> = new Map();
   #own: ShardHold | undefined;
-  #askedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #requestedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: ShardHoldsContext) {
     this.#context = context;
@@ -57,9 +57,9 @@ export class ShardHolds {
   /** Runs after a change, or every 250 ms. */
   evaluate(input: NodeStateInput, effects: ClusterEffect[]): void {
     const { leader, isLeader, now } = input;
-    if (leader === undefined || isLeader || !isLeftOut(input) || now - this.#askedAt < QUERY_INTERVAL_MS) return;
-    this.#askedAt = now;
-    this.#context.router.sendToNode(leader, { kind: 'request', id: 0, ask: 'shardHold' }, effects);
+    if (leader === undefined || isLeader || !isLeftOut(input) || now - this.#requestedAt < QUERY_INTERVAL_MS) return;
+    this.#requestedAt = now;
+    this.#context.router.sendToNode(leader, { kind: 'request', id: 0, subject: 'shardHold' }, effects);
   }
 
   /**

@@ -309,7 +309,7 @@ export class GracefulLeave {
     for (const { node } of sharding.activeMap()?.owners ?? []) {
       const peer = peers.peer(node);
       if (peer?.isAlive === true && peer.member !== ownMember.self)
-        router.send(peer.member, { kind: 'request', id: requestId, ask: 'endDrain' }, effects);
+        router.send(peer.member, { kind: 'request', id: requestId, subject: 'endDrain' }, effects);
     }
   }
 
@@ -321,18 +321,18 @@ export class GracefulLeave {
       shardingDriver.step({ kind: 'drain', isStopping: true }, now, effects);
     } else if (step === 'stopServing') shardingDriver.step({ kind: 'stopping' }, now, effects);
     else if (step === 'pause') this.#responseStopServing(effects);
-    else if (step === 'askToRetire') {
+    else if (step === 'requestRetirement') {
       const leader = replica.raft?.leader;
       // Only nodes that have a leader respond to `describe`.
       for (const voter of this.#hasWaitedForSpare ? replica.configuration.voters : [])
-        if (voter !== self) router.send(voter, { kind: 'request', id: requestId, ask: 'describe' }, effects);
+        if (voter !== self) router.send(voter, { kind: 'request', id: requestId, subject: 'describe' }, effects);
       if (replica.isLeader) autopilot.handOverToStop(now, effects, this.#notifiedLeader);
       else if (leader !== undefined) {
         this.#notifiedLeader = leader;
         // Leaders older than 0.3.0 remove every member that sends `retire`, and ignore `stopping`.
         const mayBeRemoved = this.#wasOnlyVoter || !replica.configuration.voters.includes(self);
-        const ask = mayBeRemoved && !this.#isRemovalUnconfirmed() ? 'retire' : 'stopping';
-        router.send(leader, { kind: 'request', id: requestId, ask }, effects);
+        const subject = mayBeRemoved && !this.#isRemovalUnconfirmed() ? 'retire' : 'stopping';
+        router.send(leader, { kind: 'request', id: requestId, subject }, effects);
       }
     } else if (step === 'release') {
       shardingDriver.step({ kind: 'stopping' }, now, effects);

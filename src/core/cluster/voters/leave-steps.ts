@@ -56,7 +56,7 @@ export interface LeaveInput {
   readonly earlyRetryAt?: MonotonicMs | undefined;
 }
 
-export type LeaveStep = 'drain' | 'stopServing' | 'pause' | 'askToRetire' | 'release' | 'leaveGossip' | 'done';
+export type LeaveStep = 'drain' | 'stopServing' | 'pause' | 'requestRetirement' | 'release' | 'leaveGossip' | 'done';
 
 export class LeaveSteps {
   readonly requestId: RequestId;
@@ -65,8 +65,8 @@ export class LeaveSteps {
   /** An earlier deadline for the current step, derived from the latest input. */
   #earlyDeadline: MonotonicMs = Number.POSITIVE_INFINITY;
   readonly #handover: HandoverDeadline;
-  #askAt: MonotonicMs = 0;
-  #askedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #requestAt: MonotonicMs = 0;
+  #requestedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /**
    * Determined once, from the first input, so that a node that has just released its last shard still waits until
    * another node serves it.
@@ -89,8 +89,8 @@ export class LeaveSteps {
   nextDeadline(): MonotonicMs {
     if (this.#isPaused) return Number.POSITIVE_INFINITY;
     const until = Math.min(this.#until, this.#earlyDeadline);
-    const isAsking = this.#phase === 'retiring' || (this.#phase === 'draining' && this.#retiresEarly);
-    return isAsking ? Math.min(this.#askAt, until) : until;
+    const isRequesting = this.#phase === 'retiring' || (this.#phase === 'draining' && this.#retiresEarly);
+    return isRequesting ? Math.min(this.#requestAt, until) : until;
   }
 
   /** Returns the steps to perform now, in order. */
@@ -109,7 +109,7 @@ export class LeaveSteps {
       if (input.isMoving === true) this.#handover.onMoving(now);
       this.#until = this.#handover.until;
       this.#retiresEarly = input.mustRetireEarly === true;
-      if (this.#retiresEarly) this.#askIfDue(input, now, steps);
+      if (this.#retiresEarly) this.#requestIfDue(input, now, steps);
       if (this.#mustDrain && input.hasOthers && !input.isDrained && this.#hasTime(input, HURRIED_DRAIN_MS, now))
         return steps;
       this.#phase = 'retiring';
@@ -128,7 +128,7 @@ export class LeaveSteps {
       }
       if (this.#isPaused) return [...steps, 'pause'];
       if (isRetiring) {
-        this.#askIfDue(input, now, steps);
+        this.#requestIfDue(input, now, steps);
         return steps;
       }
       this.#phase = 'leaving';
@@ -141,12 +141,12 @@ export class LeaveSteps {
     return steps;
   }
 
-  #askIfDue({ earlyRetryAt = this.#askAt }: LeaveInput, now: MonotonicMs, steps: LeaveStep[]): void {
-    if (earlyRetryAt > this.#askedAt) this.#askAt = Math.min(this.#askAt, earlyRetryAt);
-    if (now < this.#askAt) return;
-    this.#askedAt = now;
-    this.#askAt = now + RETIRE_RETRY_MS;
-    steps.push('askToRetire');
+  #requestIfDue({ earlyRetryAt = this.#requestAt }: LeaveInput, now: MonotonicMs, steps: LeaveStep[]): void {
+    if (earlyRetryAt > this.#requestedAt) this.#requestAt = Math.min(this.#requestAt, earlyRetryAt);
+    if (now < this.#requestAt) return;
+    this.#requestedAt = now;
+    this.#requestAt = now + RETIRE_RETRY_MS;
+    steps.push('requestRetirement');
   }
 
   #hasTime({ isHurried, leaderlessUntil }: LeaveInput, hurriedMs: number, now: MonotonicMs): boolean {

@@ -53,9 +53,9 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   const storing = running.filter((voter) => !input.isStalled(voter));
   const hasSpare = input.candidates.some(({ member }) => !voters.includes(member) && !input.isUnreachable(member));
   const wouldStall = keepsQuorum && hasSpare && storing.length <= voters.length / 2;
-  const patient = stopping.filter(({ waitingForMs }) => wouldStall || waitingForMs < TAKEOVER_MS);
+  const stillWaiting = stopping.filter(({ waitingForMs }) => wouldStall || waitingForMs < TAKEOVER_MS);
   const isOptional = keepsQuorum && !wouldStall;
-  const takeover = input.isPaused && isOptional ? undefined : planTakeover(input, patient, isOptional);
+  const takeover = input.isPaused && isOptional ? undefined : planTakeover(input, stillWaiting, isOptional);
   if (takeover !== undefined) return takeover;
   if (keepsQuorum) return planScaleIn(input, stopping) ?? KEEP_VOTES;
   const shrink = planShrink(input, waiting, others);

@@ -42,7 +42,9 @@ export function ActionCell({ action }: { readonly action: Action | undefined }):
   return may ? <td class="acts">{action !== undefined && <ActionButton action={action} />}</td> : null;
 }
 
-type Progress = { readonly kind: 'asked' | 'working' | 'done' } | { readonly kind: 'failed'; readonly problem: string };
+type Progress =
+  | { readonly kind: 'confirming' | 'working' | 'done' }
+  | { readonly kind: 'failed'; readonly problem: string };
 
 /**
  * The confirmation dialog. It belongs to the page rather than to a view, because the action may remove the button that
@@ -59,14 +61,14 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   const dialog = useRef<HTMLDialogElement>(null);
   const closer = useRef<HTMLButtonElement>(null);
   const [typed, setTyped] = useState('');
-  const [progress, setProgress] = useState<Progress>({ kind: 'asked' });
+  const [progress, setProgress] = useState<Progress>({ kind: 'confirming' });
   useEffect(() => dialog.current?.showModal(), []);
   const perform = (): void => {
     // Move the focus, because the pressed button is about to disappear.
     closer.current?.focus();
     setProgress({ kind: 'working' });
-    const asked = callNode<{ readonly succeeded?: boolean }>(action.method, action.request);
-    asked
+    const call = callNode<{ readonly succeeded?: boolean }>(action.method, action.request);
+    call
       .finally(() => store.notePerformed())
       .then(
         ({ succeeded }) =>
@@ -83,11 +85,11 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
     <dialog ref={dialog} onClose={onClose} aria-labelledby="action">
       <h2 id="action">{action.name}</h2>
       <p>{action.text}</p>
-      {action.plan !== undefined && progress.kind === 'asked' && <Plan question={action.plan} />}
+      {action.plan !== undefined && progress.kind === 'confirming' && <Plan request={action.plan} />}
       <p class="same">
         Equivalent command: <code>{action.command}</code>
       </p>
-      {action.typed !== undefined && progress.kind === 'asked' && (
+      {action.typed !== undefined && progress.kind === 'confirming' && (
         <label class="typed">
           Type {action.typed} to confirm
           <input
@@ -105,9 +107,9 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
       </p>
       <div class="buttons">
         <button ref={closer} type="button" class="action" onClick={() => dialog.current?.close()}>
-          {progress.kind === 'asked' ? 'Cancel' : 'Close'}
+          {progress.kind === 'confirming' ? 'Cancel' : 'Close'}
         </button>
-        {progress.kind === 'asked' && (
+        {progress.kind === 'confirming' && (
           <button
             type="button"
             class={action.typed === undefined ? 'main' : 'main grave'}
@@ -133,9 +135,9 @@ const PLAN_MS = 4_000;
 /** The maximum number of rows in the table of changes. */
 const NODES_MAX = 12;
 
-function Plan({ question: request }: { readonly question: object }): JSX.Element {
-  const { picture } = usePageState();
-  const { answer: response, problem } = usePolled<PlanResponse>(() => callNode('funk.v1.Node/PlanShards', request), {
+function Plan({ request }: { readonly request: object }): JSX.Element {
+  const { clusterState } = usePageState();
+  const { response, problem } = usePolled<PlanResponse>(() => callNode('funk.v1.Node/PlanShards', request), {
     inputs: [JSON.stringify(request)],
     everyMs: PLAN_MS,
   });
@@ -145,7 +147,7 @@ function Plan({ question: request }: { readonly question: object }): JSX.Element
   if (changed.length === 0) return <p>No shards will move.</p>;
   return (
     <div class="plan">
-      {picture !== undefined && picture.node.pauses.length > 0 && (
+      {clusterState !== undefined && clusterState.node.pauses.length > 0 && (
         <p>Moves are paused, so voluntary moves will wait until the pause ends.</p>
       )}
       {response.moved === 0 ? (

@@ -17,25 +17,25 @@ const INDICATORS = {
 } as const;
 
 function indicatorState(
-  { picture, broken, lookingAt }: PageState,
+  { clusterState, broken, lookingAt }: PageState,
   outage: Finding | undefined,
 ): keyof typeof INDICATORS {
   if (broken !== undefined) return 'old';
   if (lookingAt !== undefined) return 'past';
   if (outage !== undefined) return 'outage';
-  return picture !== undefined && isGossipOnly(picture) ? 'gossip' : 'live';
+  return clusterState !== undefined && isGossipOnly(clusterState) ? 'gossip' : 'live';
 }
 
 export function Freshness({ outage }: { readonly outage: Finding | undefined }): JSX.Element {
   const known = usePageState();
-  const { picture, broken, caller } = known;
-  if (picture === undefined || broken?.needsLogin === true) return <span class="fresh" />;
+  const { clusterState, broken, caller } = known;
+  if (clusterState === undefined || broken?.needsLogin === true) return <span class="fresh" />;
   const state = indicatorState(known, outage);
-  const label = state === 'outage' && isLeaderless(picture) ? 'No leader' : INDICATORS[state];
+  const label = state === 'outage' && isLeaderless(clusterState) ? 'No leader' : INDICATORS[state];
   return (
     <span class={`fresh ${state}`}>
       <i aria-hidden="true" /> <b>{label}</b> {state === 'old' ? 'from' : 'as seen by'}{' '}
-      <a href={`#/member/${encodeURIComponent(picture.node.id)}`}>{picture.node.id}</a>
+      <a href={`#/member/${encodeURIComponent(clusterState.node.id)}`}>{clusterState.node.id}</a>
       {caller !== undefined && caller.user !== '' && ` · logged in as ${caller.user}`}
     </span>
   );
@@ -52,7 +52,7 @@ export function OutageBanner({ outage }: { readonly outage: Finding }): JSX.Elem
 /** Shows a banner with the age of the data if updates have stopped, or a notice if the user is viewing a past state. */
 export function LinkState(): JSX.Element | null {
   const { store } = usePageContext();
-  const { picture, broken, heardAt, lookingAt } = usePageState();
+  const { clusterState, broken, heardAt, lookingAt } = usePageState();
   const age = useElapsedSince(heardAt);
   if (broken?.needsLogin === true)
     return (
@@ -64,11 +64,11 @@ export function LinkState(): JSX.Element | null {
       </div>
     );
   if (broken !== undefined) {
-    const others = otherConsoleNodes(picture);
+    const others = otherConsoleNodes(clusterState);
     return (
       <div class="strip old" role="alert">
         <b>Not connected: {broken.reason}.</b>
-        {picture !== undefined && ` The data below is ${formatShortDuration(age)} old.`}
+        {clusterState !== undefined && ` The data below is ${formatShortDuration(age)} old.`}
         {!broken.isRefused && ' Reconnecting…'}
         {others.length > 0 && (
           <span>

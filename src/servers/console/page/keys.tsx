@@ -17,19 +17,19 @@ const REFRESH_THROTTLE_MS = 1_000;
 
 export function KeysView(): JSX.Element {
   const prefix = useRoute().query.get('under') ?? '';
-  const { answer, problem, again } = usePolled(() => keysUnder(prefix, KEYS_MAX), {
+  const { response, problem, again } = usePolled(() => keysUnder(prefix, KEYS_MAX), {
     inputs: [prefix],
     everyMs: POLL_INTERVAL_MS,
   });
-  useChanges(prefix, answer?.revision, again);
-  const { folders, keys } = groupByDirectory(answer?.pairs ?? [], prefix);
+  useChanges(prefix, response?.revision, again);
+  const { directories, keys } = groupByDirectory(response?.pairs ?? [], prefix);
   return (
     <section class="panel keys" aria-labelledby="keys">
       <div class="head">
         <h1 id="keys">Keys</h1>
         <p class="quiet" role="status">
-          {answer !== undefined &&
-            `${countText(answer.count)} ${answer.count === 1 ? 'key' : 'keys'} at revision ${answer.revision}`}
+          {response !== undefined &&
+            `${countText(response.count)} ${response.count === 1 ? 'key' : 'keys'} at revision ${response.revision}`}
         </p>
       </div>
       <CurrentOnlyNotice what="Keys" />
@@ -48,18 +48,18 @@ export function KeysView(): JSX.Element {
           }}
         />
         <output class="quiet">
-          {(answer?.count ?? 0) > KEYS_MAX
+          {(response?.count ?? 0) > KEYS_MAX
             ? `Only the first ${countText(KEYS_MAX)} keys are shown. Enter a longer prefix to see others.`
             : ''}
         </output>
       </div>
       {problem !== undefined && <p role="alert">{problem}</p>}
-      {answer?.count === 0 && <p class="quiet">No keys found.</p>}
+      {response?.count === 0 && <p class="quiet">No keys found.</p>}
       <PlainTable heads={['Key', 'Revision', 'Writes', 'Lease', 'Value']}>
-        {folders.map(({ prefix: folder, count }) => (
-          <tr key={folder}>
+        {directories.map(({ prefix: directory, count }) => (
+          <tr key={directory}>
             <th scope="row">
-              <a href={hrefOf(folder)}>{folder}</a>
+              <a href={hrefOf(directory)}>{directory}</a>
             </th>
             <td colSpan={4} class="quiet">
               {countText(count)} {count === 1 ? 'key' : 'keys'}
@@ -124,12 +124,12 @@ function KeyRow({ pair: { key, modRevision, version, lease } }: { readonly pair:
 
 /** Shows a key's value, and reloads it whenever the key is written. */
 function Value({ name, revision }: { readonly name: string; readonly revision: KeyPair['modRevision'] }): JSX.Element {
-  const { answer, problem } = usePolled(async () => (await fetchValue(name)) ?? 'The key has been deleted.', {
+  const { response, problem } = usePolled(async () => (await fetchValue(name)) ?? 'The key has been deleted.', {
     inputs: [revision],
     everyMs: 0,
   });
   // Make the element focusable, so that a long value can be scrolled with the keyboard.
-  return <pre tabIndex={0}>{problem ?? answer ?? '…'}</pre>;
+  return <pre tabIndex={0}>{problem ?? response ?? '…'}</pre>;
 }
 
 // Reads keys from the store through the node.

@@ -34,7 +34,7 @@ async function fetchLocks(): Promise<LocksSnapshot> {
 
 export function LocksView(): JSX.Element {
   const { performed } = usePageState();
-  const { answer: response, problem } = usePolled(fetchLocks, { inputs: [performed], everyMs: POLL_INTERVAL_MS });
+  const { response, problem } = usePolled(fetchLocks, { inputs: [performed], everyMs: POLL_INTERVAL_MS });
   const age = useElapsedSince(response?.at ?? 0);
   const mayRelease = useHasPermission('operate');
   return (
@@ -54,8 +54,12 @@ export function LocksView(): JSX.Element {
           <GroupedTable
             heads={['Name', 'Holder', 'Fencing token', 'Lease remaining', 'Waiters', ...(mayRelease ? ['Action'] : [])]}
           >
-            {response.rooms.map((room) => (
-              <ResourceRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
+            {response.rooms.map((resource) => (
+              <ResourceRows
+                key={`${resource.kind} ${resource.namespace}/${resource.name}`}
+                resource={resource}
+                age={age}
+              />
             ))}
           </GroupedTable>
         )}
@@ -72,22 +76,22 @@ export function LocksView(): JSX.Element {
 }
 
 interface ResourceProps {
-  readonly room: ReportedResource;
+  readonly resource: ReportedResource;
   /** The time in milliseconds since the data was fetched. */
   readonly age: number;
 }
 
 /** Renders one row for each holder. */
-function ResourceRows({ room, age }: ResourceProps): JSX.Element {
-  const { kind, namespace, name, places, more, lastRun } = room;
+function ResourceRows({ resource, age }: ResourceProps): JSX.Element {
+  const { kind, namespace, name, places, more, lastRun } = resource;
   const [title, word] = KINDS[kind] ?? [kind, kind];
   const holders = places.filter(({ standing }) => standing !== 'waits');
   const waiting = places.filter(({ standing }) => standing === 'waits').map(({ by }) => by || 'unnamed process');
   const rows = holders.length === 0 ? [undefined] : holders;
   return (
     <tbody class="group">
-      {rows.map((place, at) => (
-        <tr key={place?.key ?? ''}>
+      {rows.map((waiter, at) => (
+        <tr key={waiter?.key ?? ''}>
           {at === 0 && (
             <th scope="rowgroup" rowSpan={rows.length}>
               {name}
@@ -98,21 +102,21 @@ function ResourceRows({ room, age }: ResourceProps): JSX.Element {
             </th>
           )}
           <td>
-            {place === undefined ? 'none' : place.by || 'unnamed process'}
-            {place?.standing === 'perhaps' && (
+            {waiter === undefined ? 'none' : waiter.by || 'unnamed process'}
+            {waiter?.standing === 'perhaps' && (
               <span class="kind">may be waiting, depending on the number of permits</span>
             )}
-            {lastRun !== '' && <span class="kind">{lastRunText(lastRun, place !== undefined)}</span>}
+            {lastRun !== '' && <span class="kind">{lastRunText(lastRun, waiter !== undefined)}</span>}
           </td>
-          <td>{place?.token}</td>
-          <td class="rate">{place !== undefined && formatTimeLeft(place, age)}</td>
+          <td>{waiter?.token}</td>
+          <td class="rate">{waiter !== undefined && formatTimeLeft(waiter, age)}</td>
           {at === 0 && (
             <td rowSpan={rows.length}>
               {waiting.length + more === 0 ? 'none' : waiting.join(', ')}
               {more > 0 && ` and ${countText(more)} more`}
             </td>
           )}
-          <ActionCell action={place && releaseAction(`${word} ${name}`, place)} />
+          <ActionCell action={waiter && releaseAction(`${word} ${name}`, waiter)} />
         </tr>
       ))}
     </tbody>

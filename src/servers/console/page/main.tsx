@@ -31,18 +31,18 @@ const VIEWS: readonly (readonly [view: string, title: string])[] = [
 
 function Page(): JSX.Element {
   const place = useRoute();
-  const { picture, broken } = usePageState();
-  const outage = useMemo(() => picture && findOutage(picture), [picture]);
+  const { clusterState, broken } = usePageState();
+  const outage = useMemo(() => clusterState && findOutage(clusterState), [clusterState]);
   const shown = place.view === 'member' ? 'members' : place.view;
   const title = VIEWS.find(([view]) => view === shown)?.[1] ?? 'Overview';
   const alarm = broken !== undefined ? 'Disconnected: ' : outage !== undefined ? 'Critical: ' : '';
-  document.title = picture === undefined ? 'funknode' : `${alarm}${title} – ${picture.node.cluster}`;
+  document.title = clusterState === undefined ? 'funknode' : `${alarm}${title} – ${clusterState.node.cluster}`;
   return (
     <>
       <header class="top">
         <div class="brand">
           <img src="console/icon.svg" alt="" width="22" height="22" />
-          <span>{picture?.node.cluster ?? 'funknode'}</span>
+          <span>{clusterState?.node.cluster ?? 'funknode'}</span>
         </div>
         <nav aria-label="Views">
           {VIEWS.map(([view, name]) => (
@@ -57,7 +57,7 @@ function Page(): JSX.Element {
       {/* The overview already shows this finding at the top. */}
       {outage !== undefined && broken === undefined && title !== 'Overview' && <OutageBanner outage={outage} />}
       <main class={broken === undefined ? undefined : 'stale'}>
-        {picture === undefined || broken?.needsLogin === true ? <Waiting /> : <View view={place.view} />}
+        {clusterState === undefined || broken?.needsLogin === true ? <Waiting /> : <View view={place.view} />}
       </main>
       <ProposedAction />
     </>

@@ -32,7 +32,7 @@ interface Status {
 }
 
 export function SelfReport({ name }: { readonly name: string }): JSX.Element {
-  const { answer: response, problem } = usePolled(
+  const { response, problem } = usePolled(
     () => callNode<{ status: Status }>('funk.v1.Node/GetStatus', {}, name).then(({ status }) => status),
     { inputs: [name], everyMs: POLL_INTERVAL_MS },
   );
@@ -60,7 +60,7 @@ export function SelfReport({ name }: { readonly name: string }): JSX.Element {
 }
 
 function statusRows(status: Status): readonly (readonly [title: string, text: string])[] {
-  const { room, ailment: problem, certificateEndsInMs: certificateMs } = status;
+  const { room: diskSpace, ailment: problem, certificateEndsInMs: certificateMs } = status;
   return [
     ['State', `${status.state} for ${formatShortDuration(status.stateForMs)}`],
     ['Role', `${status.role}, term ${status.term}`],
@@ -69,7 +69,7 @@ function statusRows(status: Status): readonly (readonly [title: string, text: st
     ['Shards', countText(status.shardsOwned)],
     ['Applied log index', countText(status.appliedIndex)],
     ['Event loop delay (p99)', `${status.loopDelayMs.toFixed(1)} ms`],
-    ['Disk space', room === 'enough' || room === '' ? 'sufficient' : room],
+    ['Disk space', diskSpace === 'enough' || diskSpace === '' ? 'sufficient' : diskSpace],
     ...(problem === ''
       ? []
       : [['Problem', problem === 'disk' ? 'disk writes are stalling' : 'the machine is overloaded'] as const]),
@@ -127,8 +127,14 @@ function chooseWitnesses({ node, members }: ClusterState, about: string): readon
     .slice(0, WITNESSES_MAX);
 }
 
-export function PeerReports({ name, picture }: { readonly name: string; readonly picture: ClusterState }): JSX.Element {
-  const witnesses = chooseWitnesses(picture, name);
+export function PeerReports({
+  name,
+  clusterState,
+}: {
+  readonly name: string;
+  readonly clusterState: ClusterState;
+}): JSX.Element {
+  const witnesses = chooseWitnesses(clusterState, name);
   const reports: PolledResult<readonly Witness[]> = usePolled(
     () => Promise.all(witnesses.map((witness) => queryWitness(witness, name))),
     { inputs: [name, witnesses.join()], everyMs: POLL_INTERVAL_MS },
@@ -149,7 +155,7 @@ export function PeerReports({ name, picture }: { readonly name: string; readonly
             </tr>
           </thead>
           <tbody>
-            {(reports.answer ?? []).map((witness) => (
+            {(reports.response ?? []).map((witness) => (
               <tr key={witness.name}>
                 <th scope="row">{witness.name}</th>
                 {witness.problem === undefined ? (

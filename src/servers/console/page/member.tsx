@@ -17,22 +17,22 @@ import { CurrentOnlyNotice } from './current-only-notice.tsx';
 import { PeerReports, SelfReport } from './member-reports.tsx';
 
 export function MemberView(): JSX.Element | null {
-  const { picture } = usePageState();
+  const { clusterState } = usePageState();
   const { name } = useRoute();
-  if (picture === undefined) return null;
-  const row = toMemberRows(picture).find((one) => one.name === name);
+  if (clusterState === undefined) return null;
+  const row = toMemberRows(clusterState).find((one) => one.name === name);
   if (row === undefined)
     return (
       <section class="panel">
         <h1>{name}</h1>
-        <p>{picture.node.id} has no record of a member with this name.</p>
+        <p>{clusterState.node.id} has no record of a member with this name.</p>
         <p>
           <a href="#/members">All members</a>
         </p>
       </section>
     );
   const isGone = row.status === 'failed' || row.status === 'left';
-  const age = formatShortDuration(picture.now - row.since);
+  const age = formatShortDuration(clusterState.now - row.since);
   const tags = Object.entries(row.tags).sort(([a], [b]) => (a < b ? -1 : 1));
   const host = parseEndpoint(row.address)?.host ?? '';
   const health = row.status === 'alive' ? endpointHealth((tag) => row.tags[tag]) : 'inactive';
@@ -47,7 +47,7 @@ export function MemberView(): JSX.Element | null {
       </p>
       <div class="head">
         <h1 id="member">{row.name}</h1>
-        <Actions row={row} picture={picture} />
+        <Actions row={row} clusterState={clusterState} />
       </div>
       <dl class="facts">
         <div>
@@ -55,7 +55,7 @@ export function MemberView(): JSX.Element | null {
           <dd>
             <span class={`state ${displayedStatus(row)}`}>{displayedStatus(row)}</span>
           </dd>
-          <dd class="note">{isGone ? `last contact ${age} ago` : `known to ${picture.node.id} for ${age}`}</dd>
+          <dd class="note">{isGone ? `last contact ${age} ago` : `known to ${clusterState.node.id} for ${age}`}</dd>
         </div>
         <div>
           <dt>Role</dt>
@@ -65,7 +65,7 @@ export function MemberView(): JSX.Element | null {
         <div>
           <dt>Shards</dt>
           <dd>{countText(row.shards)}</dd>
-          <dd class="note">of {countText(picture.map?.shardCount ?? 0)}</dd>
+          <dd class="note">of {countText(clusterState.map?.shardCount ?? 0)}</dd>
         </div>
         <div>
           <dt>Gossip address</dt>
@@ -76,7 +76,7 @@ export function MemberView(): JSX.Element | null {
       <CurrentOnlyNotice what="The status reports below" />
       <div class="columns even">
         <SelfReport name={row.name} />
-        <PeerReports name={row.name} picture={picture} />
+        <PeerReports name={row.name} clusterState={clusterState} />
         <Pairs title={health === 'healthy' ? 'Endpoints' : `Endpoints (${health})`} pairs={endpoints} />
         <Pairs title="Tags" pairs={others} />
       </div>
@@ -84,10 +84,10 @@ export function MemberView(): JSX.Element | null {
   );
 }
 
-function Actions({ row, picture }: { readonly row: MemberRow; readonly picture: ClusterState }): JSX.Element {
+function Actions({ row, clusterState }: { readonly row: MemberRow; readonly clusterState: ClusterState }): JSX.Element {
   const [weight, setWeight] = useState('');
   const { caller } = usePageState();
-  const { permit } = picture.node;
+  const { permit } = clusterState.node;
   const mayOperate = caller?.rights.includes('operate') === true;
   return (
     <div class="actions">

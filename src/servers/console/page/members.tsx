@@ -37,15 +37,15 @@ const TITLES: readonly (readonly [column: Column, title: string])[] = [
 ];
 
 export function MembersView(): JSX.Element | null {
-  const { picture } = usePageState();
+  const { clusterState } = usePageState();
   const { query } = useRoute();
   const find = query.get('find') ?? '';
   const by = query.get('by') ?? 'name';
   const column = TITLES.find(([name]) => name === by.replace(/^-/, ''))?.[0] ?? 'name';
   const isDescending = by.startsWith('-');
   const all = useMemo(
-    () => (picture === undefined ? [] : toMemberRows(picture)),
-    [picture?.members, picture?.map, picture?.node],
+    () => (clusterState === undefined ? [] : toMemberRows(clusterState)),
+    [clusterState?.members, clusterState?.map, clusterState?.node],
   );
   const found = useMemo(() => filterMemberRows(all, find), [all, find]);
   const [visibleNames, setVisibleNames] = useState<readonly string[]>([]);
@@ -58,7 +58,7 @@ export function MembersView(): JSX.Element | null {
     () => sortMemberRows(found, { column, isDown: isDescending }, vitals),
     [found, column, isDescending, vitals],
   );
-  if (picture === undefined) return null;
+  if (clusterState === undefined) return null;
   return (
     <section class="panel" aria-labelledby="members">
       <div class="head">
@@ -116,7 +116,11 @@ export function MembersView(): JSX.Element | null {
         }
       >
         {(row) => (
-          <MemoizedCells row={row} vitals={row.status === 'alive' ? vitals.get(row.name) : null} now={picture.now} />
+          <MemoizedCells
+            row={row}
+            vitals={row.status === 'alive' ? vitals.get(row.name) : null}
+            now={clusterState.now}
+          />
         )}
       </Rows>
     </section>
@@ -134,7 +138,9 @@ interface VitalsProps {
 
 /** Renders the vitals, and highlights any that the member has flagged as a problem. */
 function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
-  const { room, ailment: problem } = factsFromTags((tag) => (row.status === 'alive' ? row.tags[tag] : undefined));
+  const { diskSpace, unfitReason: problem } = factsFromTags((tag) =>
+    row.status === 'alive' ? row.tags[tag] : undefined,
+  );
   const unknown = vitals === undefined ? '…' : DASH;
   return (
     <>
@@ -147,8 +153,8 @@ function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
       <div class={problem === 'loop' ? 'delay failed' : 'delay'} role="cell">
         {vitals ? msText(vitals.loopDelayMs) : unknown}
       </div>
-      <div class={room === '' ? 'room' : 'room failed'} role="cell">
-        {vitals?.freeBytes === undefined ? room || unknown : bytesText(vitals.freeBytes)}
+      <div class={diskSpace === '' ? 'room' : 'room failed'} role="cell">
+        {vitals?.freeBytes === undefined ? diskSpace || unknown : bytesText(vitals.freeBytes)}
       </div>
       <div class="version" role="cell">
         {vitals?.version ?? unknown}

@@ -16,15 +16,15 @@ import { Timeline } from './timeline.tsx';
 import { useVitals } from './use-vitals.ts';
 
 export function Overview(): JSX.Element | null {
-  const { picture, broken } = usePageState();
-  if (picture === undefined) return null;
-  const facts = toClusterFacts(picture);
+  const { clusterState, broken } = usePageState();
+  if (clusterState === undefined) return null;
+  const facts = toClusterFacts(clusterState);
   return (
     <>
-      {broken === undefined ? <Verdict facts={facts} /> : <UnknownHealth node={picture.node.id} />}
-      <Facts picture={picture} facts={facts} />
+      {broken === undefined ? <Verdict facts={facts} /> : <UnknownHealth node={clusterState.node.id} />}
+      <Facts clusterState={clusterState} facts={facts} />
       <div class="columns">
-        <ShardsPanel picture={picture} />
+        <ShardsPanel clusterState={clusterState} />
         <Timeline />
       </div>
     </>
@@ -79,8 +79,8 @@ function UnknownHealth({ node }: { readonly node: string }): JSX.Element {
  * it, so the user finds out immediately.
  */
 function Recent(): JSX.Element | null {
-  const { past, heardAt, picture, lookingAt } = usePageState();
-  const now = (picture?.wall ?? 0) + useElapsedSince(heardAt);
+  const { past, heardAt, clusterState, lookingAt } = usePageState();
+  const now = (clusterState?.wall ?? 0) + useElapsedSince(heardAt);
   const recent = newestTimelineEvents(past).filter(({ at }) => now - at < RECENT_MS);
   if (recent.length === 0 || lookingAt !== undefined) return null;
   return (
@@ -95,22 +95,28 @@ function Recent(): JSX.Element | null {
   );
 }
 
-function Facts({ picture, facts }: { readonly picture: ClusterState; readonly facts: ClusterFacts }): JSX.Element {
-  const { node, map } = picture;
+function Facts({
+  clusterState,
+  facts,
+}: {
+  readonly clusterState: ClusterState;
+  readonly facts: ClusterFacts;
+}): JSX.Element {
+  const { node, map } = clusterState;
   const alive = facts.members.filter(({ status }) => status === 'alive').length;
   const failed = facts.members.filter(({ status }) => status === 'failed').length;
   const spare = spareVoters(facts);
-  const leaderless = isLeaderless(picture);
+  const leaderless = isLeaderless(clusterState);
   const liveMembers = (
     <Fact name="Live members" note={failed === 0 ? 'none failed' : `${failed} failed`}>
       <a href="#/members">{countText(alive)}</a>
     </Fact>
   );
-  if (isGossipOnly(picture))
+  if (isGossipOnly(clusterState))
     return (
       <dl class="facts">
         {liveMembers}
-        <PolledFacts picture={picture} />
+        <PolledFacts clusterState={clusterState} />
       </dl>
     );
   return (
@@ -122,19 +128,19 @@ function Facts({ picture, facts }: { readonly picture: ClusterState; readonly fa
         {node.voters.length}
       </Fact>
       {liveMembers}
-      <Fact name="Shards" note={describeShards(picture, facts)} isBad={leaderless || facts.unserved > 0}>
+      <Fact name="Shards" note={describeShards(clusterState, facts)} isBad={leaderless || facts.unserved > 0}>
         {map === undefined ? 'none yet' : countText(map.shardCount)}
       </Fact>
       <Fact name="Restart permit" note={node.permit === null ? 'no planned restart' : `held by ${node.permit.holder}`}>
         {node.permit?.node ?? 'not held'}
       </Fact>
-      <PolledFacts picture={picture} />
+      <PolledFacts clusterState={clusterState} />
     </dl>
   );
 }
 
-function describeShards(picture: ClusterState, { unserved, pauses = [], isMoving }: ClusterFacts): string {
-  if (isLeaderless(picture)) return 'last known, may be stale';
+function describeShards(clusterState: ClusterState, { unserved, pauses = [], isMoving }: ClusterFacts): string {
+  if (isLeaderless(clusterState)) return 'last known, may be stale';
   if (unserved > 0) return `${countText(unserved)} without a live owner`;
   if (pauses.length > 0) return 'moves are paused';
   return isMoving ? 'moves in progress' : 'none moving';
@@ -151,14 +157,14 @@ const VITALS_MS = 60_000;
  * Shows version and certificate information, which is not available through gossip. In a large cluster, only the voters
  * and a subset of the other nodes are queried.
  */
-function PolledFacts({ picture: { node, members, wall } }: { readonly picture: ClusterState }): JSX.Element {
+function PolledFacts({ clusterState: { node, members, wall } }: { readonly clusterState: ClusterState }): JSX.Element {
   const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);
   const older = nodes.filter(({ status, tags }) => status === 'alive' && !(TAG_FEATURES in tags)).length;
   const names = [...new Set([node.id, ...node.voters, ...nodes.slice(0, VITALS_NAMES_MAX).map(({ name }) => name)])];
   const known = new Map([...useVitals(names, VITALS_MS)].filter(([name]) => names.includes(name)));
   const reportedVersions = [...known.values()].flatMap((vitals) => vitals?.version ?? []);
   const versions = [...new Set([node.version, ...reportedVersions])].sort();
-  const asked =
+  const coverage =
     reportedVersions.length >= nodes.length
       ? 'on all nodes'
       : `on ${Math.max(1, reportedVersions.length)} of ${countText(nodes.length)} nodes`;
@@ -168,7 +174,7 @@ function PolledFacts({ picture: { node, members, wall } }: { readonly picture: C
     <>
       <Fact
         name={versions.length === 1 ? 'Version' : 'Versions'}
-        note={older === 0 ? asked : `${countText(older)} still on 0.1.0`}
+        note={older === 0 ? coverage : `${countText(older)} still on 0.1.0`}
       >
         {versions.join(', ')}
       </Fact>

@@ -37,25 +37,25 @@ const PAUSE_DURATIONS: Readonly<Record<string, number>> = {
 };
 
 export function PlacementView(): JSX.Element | null {
-  const { picture } = usePageState();
-  if (picture === undefined) return null;
-  const { settings } = picture.node;
+  const { clusterState } = usePageState();
+  if (clusterState === undefined) return null;
+  const { settings } = clusterState.node;
   return (
     <section class="panel parts" aria-labelledby="placement">
       <h1 id="placement">Shard placement</h1>
-      <Pauses picture={picture} />
+      <Pauses clusterState={clusterState} />
       {settings === null ? (
         <p class="quiet">
-          {picture.node.id} does not store the shard settings. Open the console on a voter to see them.
+          {clusterState.node.id} does not store the shard settings. Open the console on a voter to see them.
         </p>
       ) : (
         <>
           {settings.balance === 'load' && <Load />}
-          <Pins picture={picture} settings={settings} />
+          <Pins clusterState={clusterState} settings={settings} />
           <Weights settings={settings} />
         </>
       )}
-      <Count picture={picture} />
+      <Count clusterState={clusterState} />
     </section>
   );
 }
@@ -77,7 +77,7 @@ function Part({ title, text, children }: PartProps): JSX.Element {
   );
 }
 
-function Pauses({ picture: { node, now } }: { readonly picture: ClusterState }): JSX.Element {
+function Pauses({ clusterState: { node, now } }: { readonly clusterState: ClusterState }): JSX.Element {
   const { caller, heardAt } = usePageState();
   const age = useElapsedSince(heardAt);
   const [reason, setReason] = useState('');
@@ -162,7 +162,7 @@ function Load(): JSX.Element {
   );
 }
 
-function Count({ picture: { map, node } }: { readonly picture: ClusterState }): JSX.Element | null {
+function Count({ clusterState: { map, node } }: { readonly clusterState: ClusterState }): JSX.Element | null {
   const [text, setText] = useState('');
   if (map === undefined) return null;
   const { shardCount, nextShardCount } = map;
@@ -207,10 +207,13 @@ interface SettingsProps {
   readonly settings: SettingsPart;
 }
 
-function Pins({ picture, settings: { pins } }: SettingsProps & { readonly picture: ClusterState }): JSX.Element | null {
+function Pins({
+  clusterState,
+  settings: { pins },
+}: SettingsProps & { readonly clusterState: ClusterState }): JSX.Element | null {
   const [text, setText] = useState('');
   const [node, setNode] = useState('');
-  const { map, members } = picture;
+  const { map, members } = clusterState;
   if (map === undefined) return null;
   const span = parseShardSpan(text, map.shardCount);
   const isKnown = members.some(({ name }) => name === node);

@@ -25,18 +25,18 @@ const SAMPLES_MAX = 6;
 const HEADS = ['Destination', 'Service', 'Requests/s', 'Requests', 'Waits', 'Mean wait', 'Retries', 'Errors'];
 
 export function RoutingView(): JSX.Element | null {
-  const { picture } = usePageState();
-  const from = useRoute().name || (picture?.node.id ?? '');
+  const { clusterState } = usePageState();
+  const from = useRoute().name || (clusterState?.node.id ?? '');
   const options = useMemo(
     () =>
-      picture?.members
+      clusterState?.members
         .filter(({ name, status, tags }) => name === from || (status === 'alive' && TAG_FEATURES in tags))
         .map(({ name }) => (
           <option key={name} value={name}>
             {name}
           </option>
         )),
-    [picture?.members, from],
+    [clusterState?.members, from],
   );
   return (
     <section class="panel routing" aria-labelledby="routing">
@@ -61,7 +61,7 @@ export function RoutingView(): JSX.Element | null {
 
 function Flows({ from }: { readonly from: string }): JSX.Element {
   const samples = useRef<readonly RoutingSample[]>([]);
-  const { answer: response, problem } = usePolled(
+  const { response, problem } = usePolled(
     async () => {
       const stats = await fetchFromNode<RoutingStats>(`console/routing?name=${encodeURIComponent(from)}`);
       const sample = { at: performance.now(), stats };

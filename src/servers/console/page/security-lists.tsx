@@ -16,14 +16,14 @@ const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
 
 interface ReloadableListProps {
   readonly title: string;
-  readonly asked: PolledResult<readonly unknown[]>;
+  readonly polled: PolledResult<readonly unknown[]>;
   readonly heads: readonly string[];
   /** The table rows. */
   readonly children: ComponentChildren;
 }
 
-export function ReloadableList({ title, asked, heads, children }: ReloadableListProps): JSX.Element {
-  const { answer: response, problem, again } = asked;
+export function ReloadableList({ title, polled, heads, children }: ReloadableListProps): JSX.Element {
+  const { response, problem, again } = polled;
   return (
     <>
       <div class="head below">
@@ -61,13 +61,13 @@ function highestPermission({ roles }: User): ManagementRight | undefined {
 }
 
 export function UserList(): JSX.Element {
-  const asked = usePolled(() => callNode<Users>('funk.v1.Security/ListUsers', {}), FETCH_ONCE);
-  const { users = [], roles = [] } = asked.answer ?? {};
+  const polled = usePolled(() => callNode<Users>('funk.v1.Security/ListUsers', {}), FETCH_ONCE);
+  const { users = [], roles = [] } = polled.response ?? {};
   const keysOf = new Map(roles.map(({ name, keys }) => [name, keys]));
   return (
     <ReloadableList
       title="Users"
-      asked={{ ...asked, answer: asked.answer?.users }}
+      polled={{ ...polled, response: polled.response?.users }}
       heads={['Name', 'Permission', 'Key access', 'Password']}
     >
       {users.map((user) => (
@@ -110,14 +110,14 @@ async function fetchCertificate(name: string): Promise<Certificate> {
 }
 
 /** Lists the voters' certificates in order of expiry, soonest first. */
-export function CertificateList({ picture }: { readonly picture: ClusterState }): JSX.Element {
-  const asked = usePolled(async () => {
-    const found = await Promise.all(picture.node.voters.map(fetchCertificate));
+export function CertificateList({ clusterState }: { readonly clusterState: ClusterState }): JSX.Element {
+  const polled = usePolled(async () => {
+    const found = await Promise.all(clusterState.node.voters.map(fetchCertificate));
     return found.sort((a, b) => a.endsInMs - b.endsInMs);
   }, FETCH_ONCE);
   return (
-    <ReloadableList title="Voter certificates" asked={asked} heads={['Node', 'Expires', 'Renewal']}>
-      {asked.answer?.map(({ name, endsInMs, isOverdue, problem }) => (
+    <ReloadableList title="Voter certificates" polled={polled} heads={['Node', 'Expires', 'Renewal']}>
+      {polled.response?.map(({ name, endsInMs, isOverdue, problem }) => (
         <tr key={name}>
           <th scope="row">{name}</th>
           <td>{problem === undefined ? formatExpiry(endsInMs) : 'unknown'}</td>

@@ -12,9 +12,9 @@ import { CertificateList, FETCH_ONCE, ReloadableList, UserList } from './securit
 import { shellOperand } from '../../../model/text/printed-text.ts';
 
 export function SecurityView(): JSX.Element {
-  const { caller, picture } = usePageState();
-  if (caller === undefined || picture === undefined) return <p class="quiet pad">Loading…</p>;
-  const { certificate, id } = picture.node;
+  const { caller, clusterState } = usePageState();
+  if (caller === undefined || clusterState === undefined) return <p class="quiet pad">Loading…</p>;
+  const { certificate, id } = clusterState.node;
   const isAdmin = caller.isEnforced && caller.rights.includes('admin');
   return (
     <section class="panel" aria-labelledby="security">
@@ -33,7 +33,7 @@ export function SecurityView(): JSX.Element {
         </div>
         <div>
           <dt>Certificate expiry on {id}</dt>
-          <dd>{certificate === null ? 'no certificate' : formatExpiry(certificate.endsAt - picture.wall)}</dd>
+          <dd>{certificate === null ? 'no certificate' : formatExpiry(certificate.endsAt - clusterState.wall)}</dd>
           <dd class="note">
             {certificate === null
               ? 'connections are not encrypted'
@@ -53,7 +53,7 @@ export function SecurityView(): JSX.Element {
       )}
       {isAdmin && <UserList />}
       {isAdmin && <Tokens />}
-      {isAdmin && certificate !== null && <CertificateList picture={picture} />}
+      {isAdmin && certificate !== null && <CertificateList clusterState={clusterState} />}
       {isAdmin && <Audit />}
       {caller.isEnforced && !isAdmin && (
         <p class="why">Viewing users, tokens and the audit log requires the admin permission.</p>
@@ -83,14 +83,14 @@ function revokeAction({ id }: Token): Action {
 
 function Tokens(): JSX.Element {
   const { performed } = usePageState();
-  const asked = usePolled(
+  const polled = usePolled(
     () => callNode<{ tokens: Token[] }>('funk.v1.Security/ListTokens', {}).then(({ tokens }) => tokens),
     { ...FETCH_ONCE, inputs: [performed] },
   );
   const heads = ['ID', 'Issued for', 'Expires', ...(useHasPermission('admin') ? ['Action'] : [])];
   return (
-    <ReloadableList title="Active tokens" asked={asked} heads={heads}>
-      {asked.answer?.map((token) => (
+    <ReloadableList title="Active tokens" polled={polled} heads={heads}>
+      {polled.response?.map((token) => (
         <tr key={token.id}>
           <th scope="row">{token.id}</th>
           <td>
@@ -115,14 +115,14 @@ interface AuditEntry {
 }
 
 function Audit(): JSX.Element {
-  const asked = usePolled(
+  const polled = usePolled(
     () =>
       callNode<{ entries: AuditEntry[] }>('funk.v1.Security/ReadAudit', { limit: 100 }).then(({ entries }) => entries),
     FETCH_ONCE,
   );
-  const entries = [...(asked.answer ?? [])].reverse();
+  const entries = [...(polled.response ?? [])].reverse();
   return (
-    <ReloadableList title="Audit log for this node" asked={asked} heads={['Time', 'Caller', 'Request', 'Outcome']}>
+    <ReloadableList title="Audit log for this node" polled={polled} heads={['Time', 'Caller', 'Request', 'Outcome']}>
       {entries.map(({ ageMs, address, user, nodeId, method, outcome }, place) => (
         <tr key={`${entries.length - place}`}>
           <td class="rate">{formatShortDuration(ageMs)} ago</td>

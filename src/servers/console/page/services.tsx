@@ -5,9 +5,9 @@ import { usePageState } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 
 export function ServicesView(): JSX.Element | null {
-  const { picture } = usePageState();
-  if (picture === undefined) return null;
-  const services = groupByService(toMemberRows(picture));
+  const { clusterState } = usePageState();
+  if (clusterState === undefined) return null;
+  const services = groupByService(toMemberRows(clusterState));
   return (
     <section class="panel" aria-labelledby="services">
       <h1 id="services">Services</h1>

@@ -21,28 +21,28 @@ type Grouping = (typeof GROUPINGS)[number];
 /** How long a shard is shown as recently moved. */
 const MOVED_MS = 10_000;
 
-export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JSX.Element {
+export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterState }): JSX.Element {
   const { colours } = usePageContext();
   const [grouping, setGrouping] = useState<Grouping>('owner');
   const [key, setKey] = useState('');
   const [isInteger, setInteger] = useState(false);
   const [lit, setLit] = useState<string>();
   const { past, broken } = usePageState();
-  const { map } = picture;
-  const measured = useLoad(grouping === 'load' && picture.node.settings?.balance === 'load').nodes;
-  const before = past.findLast(({ picture: { wall } }) => wall <= picture.wall - MOVED_MS) ?? past[0];
-  const moved = useMemo(() => movedSince(before?.picture.map, map), [before?.picture.map, map]);
+  const { map } = clusterState;
+  const measured = useLoad(grouping === 'load' && clusterState.node.settings?.balance === 'load').nodes;
+  const before = past.findLast(({ clusterState: { wall } }) => wall <= clusterState.wall - MOVED_MS) ?? past[0];
+  const moved = useMemo(() => movedSince(before?.clusterState.map, map), [before?.clusterState.map, map]);
   if (map === undefined)
     return (
       <section class="panel shards">
         <h2>Shards</h2>
         <p class="quiet">
-          {isGossipOnly(picture) ? 'This node does not track the shard map.' : 'There is no shard map yet.'}
+          {isGossipOnly(clusterState) ? 'This node does not track the shard map.' : 'There is no shard map yet.'}
         </p>
       </section>
     );
-  const groups = groupsOf(picture, map, grouping, measured);
-  const grayed = findUnservingOwners(picture).map((isUnserving) => isUnserving || broken !== undefined);
+  const groups = groupsOf(clusterState, map, grouping, measured);
+  const grayed = findUnservingOwners(clusterState).map((isUnserving) => isUnserving || broken !== undefined);
   const colored = new Set(groups.filter((_, owner) => grayed[owner] !== true));
   const { shard, note } = lookUpKey(map, key, isInteger);
   const counts = new Map<string, number>();
@@ -71,7 +71,7 @@ export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JS
         onInteger={setInteger}
         onInput={setKey}
       />
-      {grayed.includes(true) && <p class="unserved">{explainGray(picture, broken !== undefined)}</p>}
+      {grayed.includes(true) && <p class="unserved">{explainGray(clusterState, broken !== undefined)}</p>}
       <ShardCanvas map={map} groups={groups} grayed={grayed} lit={lit} marked={shard} moved={moved} colours={colours} />
       <ul class="owners" aria-label={`Shards by ${grouping}`}>
         {names.slice(0, OWNERS_MAX).map(([name, count]) => (
@@ -99,9 +99,9 @@ export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JS
   );
 }
 
-function explainGray(picture: ClusterState, isDisconnected: boolean): string {
+function explainGray(clusterState: ClusterState, isDisconnected: boolean): string {
   if (isDisconnected) return 'The map may be out of date.';
-  return isLeaderless(picture)
+  return isLeaderless(clusterState)
     ? 'This node has no leader, so it serves no shards. The last known owners are listed below, and may be stale.'
     : 'Gray shards are not served, because their owner is down.';
 }

@@ -12,13 +12,13 @@ const PAST_MAX = 1_000;
 const TIMELINE_EVENTS_MAX = 500;
 
 export interface HistoryEntry {
-  readonly picture: ClusterState;
-  readonly happenings: readonly TimelineEvent[];
+  readonly clusterState: ClusterState;
+  readonly events: readonly TimelineEvent[];
 }
 
 export interface PageState {
   /** The cluster state that is being shown. */
-  readonly picture: ClusterState | undefined;
+  readonly clusterState: ClusterState | undefined;
   /**
    * The time at which the last message arrived, on the page's clock. The age of the state is measured from this time.
    */
@@ -41,7 +41,7 @@ export interface PageState {
 }
 
 const INITIAL_STATE: PageState = {
-  picture: undefined,
+  clusterState: undefined,
   heardAt: performance.now(),
   broken: undefined,
   past: [],
@@ -81,9 +81,9 @@ export class PageStore {
 
   take(message: ClusterStateMessage): void {
     const before = this.#newest;
-    const picture = withMessage(before, message);
-    if (picture === undefined) return;
-    this.#newest = picture;
+    const clusterState = withMessage(before, message);
+    if (clusterState === undefined) return;
+    this.#newest = clusterState;
     this.#breaks = 0;
     const heardAt = performance.now();
     const isHeartbeat =
@@ -93,12 +93,12 @@ export class PageStore {
       message.gone === undefined;
     const past = isHeartbeat
       ? this.#known.past
-      : this.#withPast({ picture, happenings: timelineEventsBetween(before, picture) });
-    const shown = this.#known.lookingAt === undefined ? { picture } : {};
+      : this.#withPast({ clusterState, events: timelineEventsBetween(before, clusterState) });
+    const shown = this.#known.lookingAt === undefined ? { clusterState } : {};
     this.#change({ ...shown, past, heardAt, broken: undefined });
     // Fetch the user's permissions again when the leader changes, because a node may not know them until it has a
     // leader.
-    if (message.isWhole === true || picture.node.leader !== before?.node.leader)
+    if (message.isWhole === true || clusterState.node.leader !== before?.node.leader)
       void readJson<PageCaller>('console/caller').then((caller) =>
         this.#change(caller === undefined ? {} : { caller }),
       );
@@ -111,8 +111,10 @@ export class PageStore {
   lookAt(at: number | undefined): void {
     const { past } = this.#known;
     const then =
-      at === undefined ? this.#newest : (past.findLast(({ picture }) => picture.wall <= at) ?? past[0])?.picture;
-    this.#change({ lookingAt: at, picture: then });
+      at === undefined
+        ? this.#newest
+        : (past.findLast(({ clusterState }) => clusterState.wall <= at) ?? past[0])?.clusterState;
+    this.#change({ lookingAt: at, clusterState: then });
   }
 
   propose(action: Action | undefined): void {
@@ -154,11 +156,13 @@ const OTHERS_MAX = 12;
  * Returns the other nodes that serve the console. Voters come first, to match the list in the page's Content Security
  * Policy.
  */
-export function otherConsoleNodes(picture: ClusterState | undefined): readonly OtherNode[] {
-  if (picture === undefined) return [];
-  const voters = new Set(picture.node.voters);
-  return picture.members
-    .filter(({ name, status, tags }) => status === 'alive' && name !== picture.node.id && isAddress(tags['ep.http']))
+export function otherConsoleNodes(clusterState: ClusterState | undefined): readonly OtherNode[] {
+  if (clusterState === undefined) return [];
+  const voters = new Set(clusterState.node.voters);
+  return clusterState.members
+    .filter(
+      ({ name, status, tags }) => status === 'alive' && name !== clusterState.node.id && isAddress(tags['ep.http']),
+    )
     .filter(({ tags }) => TAG_FEATURES in tags)
     .sort((a, b) => Number(voters.has(b.name)) - Number(voters.has(a.name)))
     .slice(0, OTHERS_MAX)
@@ -175,7 +179,7 @@ function isAddress(text: string | undefined): boolean {
 
 export function newestTimelineEvents(past: readonly HistoryEntry[]): readonly TimelineEvent[] {
   return past
-    .flatMap(({ happenings }) => happenings)
+    .flatMap(({ events }) => events)
     .slice(-TIMELINE_EVENTS_MAX)
     .reverse();
 }

@@ -21,9 +21,9 @@ const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, 
 export function Timeline(): JSX.Element {
   const { store } = usePageContext();
   const { past, lookingAt } = usePageState();
-  const reported = useHistory(past.at(-1)?.picture.wall ?? 0);
-  const first = past[0]?.picture.wall ?? 0;
-  const last = past.at(-1)?.picture.wall ?? 0;
+  const reported = useHistory(past.at(-1)?.clusterState.wall ?? 0);
+  const first = past[0]?.clusterState.wall ?? 0;
+  const last = past.at(-1)?.clusterState.wall ?? 0;
   const events = useMemo(
     () => (reported.length === 0 ? observedEvents(past) : [...reported].reverse()),
     [reported, reported.length === 0 && past],
@@ -59,7 +59,7 @@ export function Timeline(): JSX.Element {
               const step = STEPS[event.key];
               if (step === undefined) return;
               event.preventDefault();
-              const walls = past.map(({ picture }) => picture.wall);
+              const walls = past.map(({ clusterState }) => clusterState.wall);
               const at = lookingAt ?? last;
               const to = step < 0 ? (walls.findLast((wall) => wall < at) ?? first) : walls.find((wall) => wall > at);
               store.lookAt(to === last ? undefined : to);

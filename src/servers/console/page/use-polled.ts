@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks';
 
 export interface PolledResult<Result> {
-  readonly answer: Result | undefined;
+  readonly response: Result | undefined;
   readonly problem: string | undefined;
   readonly again: () => void;
 }
@@ -40,5 +40,5 @@ export function usePolled<Result>(load: () => Promise<Result>, { inputs, everyMs
       document.removeEventListener('visibilitychange', poll);
     };
   }, [...inputs, round, everyMs]);
-  return { answer: response, problem, again: () => setRound((old) => old + 1) };
+  return { response, problem, again: () => setRound((old) => old + 1) };
 }

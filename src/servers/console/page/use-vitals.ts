@@ -17,7 +17,7 @@ const NONE: KnownVitals = new Map();
 export function useVitals(names: readonly string[], everyMs: number): KnownVitals {
   const query = buildQuery(names);
   const responses = useRef<readonly (VitalsMessage & { readonly at: number })[]>([]);
-  const { answer: response } = usePolled(
+  const { response } = usePolled(
     async () => {
       const fetched = query === '' ? { members: [] } : await fetchFromNode<VitalsMessage>(`console/vitals?${query}`);
       const now = performance.now();
@@ -47,7 +47,7 @@ interface MeasuredLoad {
 export function useLoad(isWanted: boolean): MeasuredLoad {
   const read = async (): Promise<MeasuredLoad | undefined> =>
     isWanted ? await callNode<MeasuredLoad>('funk.v1.Node/GetLoad', {}) : undefined;
-  const { answer: response, problem } = usePolled(read, { inputs: [isWanted], everyMs: isWanted ? 2_000 : 0 });
+  const { response, problem } = usePolled(read, { inputs: [isWanted], everyMs: isWanted ? 2_000 : 0 });
   return problem === undefined && response !== undefined
     ? response
     : { state: problem ?? 'loading', nodes: [], hottest: [] };

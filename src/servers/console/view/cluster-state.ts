@@ -133,9 +133,9 @@ export function relativeLoads(map: ShardMapState, costs: SettingsPart['costs']):
   return loads.map((load) => (mean === 0 ? 0 : load / mean));
 }
 
-export function toClusterFacts(picture: ClusterState): ClusterFacts {
-  const { node, map, bare, formerLeader, now, wall } = picture;
-  const members = picture.members.map((member) =>
+export function toClusterFacts(clusterState: ClusterState): ClusterFacts {
+  const { node, map, bare, formerLeader, now, wall } = clusterState;
+  const members = clusterState.members.map((member) =>
     node.silent.includes(member.name) ? { ...member, status: 'failed' as const } : member,
   );
   const voters = new Set(node.voters);

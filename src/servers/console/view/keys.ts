@@ -19,7 +19,7 @@ export interface KeysMessage {
 
 export interface KeyLevel {
   /** Groups of keys that share the next slash-delimited path segment. */
-  readonly folders: readonly { readonly prefix: string; readonly count: number }[];
+  readonly directories: readonly { readonly prefix: string; readonly count: number }[];
   readonly keys: readonly KeyPair[];
 }
 
@@ -33,5 +33,5 @@ export function groupByDirectory(pairs: readonly KeyPair[], prefix: string): Key
     if (slash === -1 || slash === pair.key.length - 1) keys.push(pair);
     else counts.set(pair.key.slice(0, slash + 1), (counts.get(pair.key.slice(0, slash + 1)) ?? 0) + 1);
   }
-  return { folders: [...counts].map(([folder, count]) => ({ prefix: folder, count })), keys };
+  return { directories: [...counts].map(([directory, count]) => ({ prefix: directory, count })), keys };
 }

@@ -39,19 +39,19 @@ interface ParsedResourceKey extends Pick<Resource, 'kind' | 'namespace' | 'name'
 }
 
 export function findResources(keys: readonly LeasedKey[]): readonly Resource[] {
-  const rooms = new Map<string, Resource>();
+  const resources = new Map<string, Resource>();
   for (const key of [...keys].sort((a, b) => a.createRevision - b.createRevision)) {
     const found = parseResourceKey(key);
     if (found === undefined) continue;
     const { rest, ...named } = found;
-    const { places } = rooms.get(named.prefix) ?? { places: [] };
+    const { places } = resources.get(named.prefix) ?? { places: [] };
     const isWaiter = key.lease !== '0';
     // Keys without a lease are records of earlier runs.
     if (!isWaiter && named.kind !== 'schedule') continue;
-    const place: Waiter = { ...key, standing: deriveHoldStatus(named.kind, rest, places) };
-    rooms.set(named.prefix, { ...named, places: isWaiter ? [...places, place] : places });
+    const waiter: Waiter = { ...key, standing: deriveHoldStatus(named.kind, rest, places) };
+    resources.set(named.prefix, { ...named, places: isWaiter ? [...places, waiter] : places });
   }
-  return [...rooms.values()];
+  return [...resources.values()];
 }
 
 function parseResourceKey({ key, lease }: LeasedKey): ParsedResourceKey | undefined {
@@ -60,8 +60,8 @@ function parseResourceKey({ key, lease }: LeasedKey): ParsedResourceKey | undefi
   // `etcdctl lock`, `etcdctl elect` and etcd's client libraries append the lease ID to the name.
   const end = `/${BigInt.asUintN(64, BigInt(lease)).toString(16)}`;
   if (lease === '0' || !key.endsWith(end) || key.length === end.length) return undefined;
-  const place = key.slice(0, -end.length);
-  return { kind: 'etcd', namespace: '', name: place, prefix: `${place}/`, rest: '' };
+  const etcdName = key.slice(0, -end.length);
+  return { kind: 'etcd', namespace: '', name: etcdName, prefix: `${etcdName}/`, rest: '' };
 }
 
 function deriveHoldStatus(kind: string, rest: string, before: readonly Waiter[]): HoldStatus {

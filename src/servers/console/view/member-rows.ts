@@ -37,8 +37,8 @@ export function isVitalsColumn(column: Column): column is VitalsColumn {
   return column in VITALS_SORT_KEYS;
 }
 
-export function toMemberRows(picture: ClusterState): readonly MemberRow[] {
-  const { members, map, node } = picture;
+export function toMemberRows(clusterState: ClusterState): readonly MemberRow[] {
+  const { members, map, node } = clusterState;
   const shards = new Map(map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0]));
   const voters = new Set(node.voters);
   const learners = new Set(node.learners);

@@ -4,8 +4,8 @@ import { diagnoseCluster } from '../../../model/health/verdict.ts';
 import { toClusterFacts, type ClusterState } from './cluster-state.ts';
 
 /** Returns the most severe finding if it indicates an outage. */
-export function findOutage(picture: ClusterState): Finding | undefined {
-  const [worst] = diagnoseCluster(toClusterFacts(picture));
+export function findOutage(clusterState: ClusterState): Finding | undefined {
+  const [worst] = diagnoseCluster(toClusterFacts(clusterState));
   return worst.severity === 'fault' ? worst : undefined;
 }
 
@@ -21,17 +21,17 @@ export function isGossipOnly({ node: { role, leader } }: ClusterState): boolean 
  * Returns true if the cluster has no working leader. All leases then expire, so the shard map shows only the last known
  * owners.
  */
-export function isLeaderless(picture: ClusterState): boolean {
-  if (isGossipOnly(picture)) return false;
-  const { leader, waiting } = picture.node;
+export function isLeaderless(clusterState: ClusterState): boolean {
+  if (isGossipOnly(clusterState)) return false;
+  const { leader, waiting } = clusterState.node;
   return leader === '' || waiting?.reason === 'quorum' || waiting?.reason === 'leader';
 }
 
 /** Returns, for each owner in the shard map, whether it is unable to serve its shards. */
-export function findUnservingOwners(picture: ClusterState): readonly boolean[] {
-  const owners = picture.map?.owners ?? [];
-  if (isLeaderless(picture)) return owners.map(() => true);
-  const running = picture.members.filter(({ status }) => status === 'alive' || status === 'leaving');
+export function findUnservingOwners(clusterState: ClusterState): readonly boolean[] {
+  const owners = clusterState.map?.owners ?? [];
+  if (isLeaderless(clusterState)) return owners.map(() => true);
+  const running = clusterState.members.filter(({ status }) => status === 'alive' || status === 'leaving');
   const names = new Set(running.map(({ name }) => name));
-  return owners.map(({ node }) => !names.has(node) || picture.node.silent.includes(node));
+  return owners.map(({ node }) => !names.has(node) || clusterState.node.silent.includes(node));
 }

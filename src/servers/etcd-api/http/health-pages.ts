@@ -71,7 +71,7 @@ async function runChecks(checks: readonly (readonly [string, Check])[], query: U
 function readProblem(store: StoreAccess, consistency: KvConsistency): Promise<string | undefined> {
   return new Promise((resolve) => {
     // No data is returned, and a liveness probe must pass while a restarted node waits for a leader.
-    store.ask({ ...FRESH_READ, consistency, mayRegress: true }, (response) =>
+    store.submit({ ...FRESH_READ, consistency, mayRegress: true }, (response) =>
       resolve(response.kind === 'done' ? undefined : responseToEtcdError(response).message),
     );
   });

@@ -16,7 +16,7 @@ import type { StreamRegistry } from '../stream-registry.ts';
 import type { LargeReply } from '../../../io/grpc/large-reply.ts';
 import { isLargeResult } from '../../../model/item-list.ts';
 import { largeResponse } from '../large-responses.ts';
-import { askKv } from '../guarded-kv.ts';
+import { callKv } from '../guarded-kv.ts';
 import { whileAllowed } from '../method-permissions.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../../api/management/status.ts';
 import { callerOf, failStream, type HandlerContext, reportIfUnexpected, streamLimit } from '../rpc.ts';
@@ -100,7 +100,7 @@ class Exchange {
       if (this.#isClosed || this.#abortError !== undefined) return;
       if (message.asks.length > REQUESTS_PER_MESSAGE_MAX)
         this.#abort(new InvalidRequestError(`a message may contain at most ${REQUESTS_PER_MESSAGE_MAX} requests`));
-      else for (const [position, ask] of message.asks.entries()) this.#ask(ask, position);
+      else for (const [position, requestMessage] of message.asks.entries()) this.#onRequest(requestMessage, position);
     });
     call.on('drain', () => call.resume());
     call.on('end', () => {
@@ -112,28 +112,28 @@ class Exchange {
   }
 
   /** `position` is the index of the request in its message. */
-  #ask(ask: KvAsk__Output, position: number): void {
+  #onRequest(requestMessage: KvAsk__Output, position: number): void {
     this.#open += 1;
     if (this.#open > OPEN_MAX || position >= OPEN_MAX) {
-      this.#respond({ ...BUSY, id: ask.id });
+      this.#respond({ ...BUSY, id: requestMessage.id });
       return;
     }
     try {
-      const request = fromKvRequestMessage(ask);
-      const options = ask.leaderWaitMs === 0 ? {} : { leaderWaitMs: ask.leaderWaitMs };
+      const request = fromKvRequestMessage(requestMessage);
+      const options = requestMessage.leaderWaitMs === 0 ? {} : { leaderWaitMs: requestMessage.leaderWaitMs };
       const isRange = request.kind === 'read' && request.query.rangeEnd.length > 0;
-      askKv(this.#context, this.#caller, request, {
+      callKv(this.#context, this.#caller, request, {
         ...options,
         delivery: 'streamed',
         ...(isRange && { signal: this.#aborter.signal }),
       })
         .then((done) => {
-          if (isLargeResult(done.result, done.lists)) this.#respondLarge(largeResponse(done, ask.id));
-          else this.#respond({ ...toKvResponseMessage(request, done), id: ask.id });
+          if (isLargeResult(done.result, done.lists)) this.#respondLarge(largeResponse(done, requestMessage.id));
+          else this.#respond({ ...toKvResponseMessage(request, done), id: requestMessage.id });
         })
-        .catch((error: unknown) => this.#refuse(ask.id, error));
+        .catch((error: unknown) => this.#refuse(requestMessage.id, error));
     } catch (error) {
-      this.#refuse(ask.id, error);
+      this.#refuse(requestMessage.id, error);
     }
   }
 

@@ -2,7 +2,7 @@
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { RefusedError } from '../../../api/handle-errors.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
-import { askQuery } from '../../../api/query-call.ts';
+import { runQuery } from '../../../api/query-call.ts';
 import type { ForceLeaveRequest__Output } from '../../../gen/funk/v1/ForceLeaveRequest.ts';
 import type { ForceLeaveResponse } from '../../../gen/funk/v1/ForceLeaveResponse.ts';
 import type { JoinRequest__Output } from '../../../gen/funk/v1/JoinRequest.ts';
@@ -62,7 +62,7 @@ export async function query(
   call: ServerWritableStream<QueryRequest__Output, QueryResponse>,
   signal: AbortSignal,
 ): Promise<void> {
-  const responses = askQuery(handle, toQueryParameters(call.request), { signal });
+  const responses = runQuery(handle, toQueryParameters(call.request), { signal });
   for (;;) {
     const { done, value } = await responses.next();
     if (done === true) {

@@ -17,7 +17,7 @@ import type { KvTxnRequest__Output } from '../../../gen/funk/v1/KvTxnRequest.ts'
 import type { KvTxnResponse } from '../../../gen/funk/v1/KvTxnResponse.ts';
 import { remainingMsUntil } from '../../../io/deadlines.ts';
 import { isLargeResult } from '../../../model/item-list.ts';
-import { askKv } from '../guarded-kv.ts';
+import { callKv } from '../guarded-kv.ts';
 import { largeResponse } from '../large-responses.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
 
@@ -74,13 +74,13 @@ const LEADER_WAIT_FRACTION = 0.8;
 /** Performs a single `funk.v1.Kv` request. */
 async function perform(
   context: HandlerContext,
-  ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>,
+  message: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>,
   { signal, deadline, caller, isRemote }: Omit<UnaryCall<unknown>, 'request' | 'hops'>,
 ): Promise<KvTold> {
-  const request = fromKvRequestMessage(ask);
+  const request = fromKvRequestMessage(message);
   const leaderWaitMs = LEADER_WAIT_FRACTION * remainingMsUntil(deadline);
   const delivery = isRemote === true ? 'streamed' : undefined;
-  const done = await askKv(context, caller, request, { signal, leaderWaitMs, delivery });
+  const done = await callKv(context, caller, request, { signal, leaderWaitMs, delivery });
   if (isRemote === true && isLargeResult(done.result, done.lists)) return { [done.result.kind]: largeResponse(done) };
   return toKvResponseMessage(request, done);
 }

@@ -80,7 +80,7 @@ describe('a node that failed repeatedly', () => {
     assert.deepEqual(sent, []);
     held.evaluate(waits, effects);
     held.evaluate({ ...waits, now: 20_100 }, effects);
-    assert.deepEqual(sent, [['a', { kind: 'request', id: 0, ask: 'shardHold' }]]);
+    assert.deepEqual(sent, [['a', { kind: 'request', id: 0, subject: 'shardHold' }]]);
     held.onResponse(HELD, answer, 20_200);
     assert.equal(held.own, undefined, 'only the leader knows');
     held.onResponse(LEADER, answer, 20_200);

@@ -112,7 +112,7 @@ class Harness {
       steps.push(step);
       if (step.kind === 'yield') this.clusterIdentity.setYielded(step.yielded, this.now);
       if (step.kind === 'resume') this.clusterIdentity.setYielded(undefined, this.now);
-      if (step.kind === 'ask') this.onAsk?.(step.member);
+      if (step.kind === 'requestClaim') this.onAsk?.(step.member);
     }
     return steps;
   }
@@ -261,7 +261,7 @@ describe('when two clusters with the same name meet', () => {
   }
 
   const kindsOf = (steps: readonly ClusterIdentityStep[]): string[] =>
-    steps.map(({ kind }) => kind).filter((kind) => kind !== 'ask');
+    steps.map(({ kind }) => kind).filter((kind) => kind !== 'requestClaim');
 
   it('a single voter without keys abandons its cluster for one of an older version only if its ID is larger', () => {
     const bench = described(SMALLER, 1);
@@ -381,7 +381,7 @@ describe('when two clusters with the same name meet', () => {
 
     it('queries the former voter and waits', () => {
       const steps = leftOver().look(30_000);
-      assert.ok(steps.some((step) => step.kind === 'askFormer' && step.member === later));
+      assert.ok(steps.some((step) => step.kind === 'queryFormer' && step.member === later));
       assert.ok(steps.some(({ kind }) => kind === 'conflict'));
       assert.ok(!steps.some(({ kind }) => kind === 'abandon'), 'a lost disk looks the same, and its cluster may live');
     });

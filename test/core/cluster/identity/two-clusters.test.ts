@@ -30,7 +30,7 @@ function partitionMachines(simulation: Simulation, one: readonly Machine[], othe
 
 function ask(simulation: Simulation, machine: Machine, request: KvRequest): KvResponse {
   let told: KvResponse | undefined;
-  machine.process?.askKv(request, (answer) => {
+  machine.process?.callKv(request, (answer) => {
     told = answer;
   });
   simulation.runUntil(() => told !== undefined, 10_000);

@@ -11,7 +11,7 @@ import { quietOptions } from '../../../sim/options.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
-import { askStore, cluster, describeOutcome, getOperation, one, putOperation, resultOf, store } from './kv-calls.ts';
+import { callStore, cluster, describeOutcome, getOperation, one, putOperation, resultOf, store } from './kv-calls.ts';
 
 const MIB = 1024 * 1024;
 
@@ -37,7 +37,7 @@ it('higher limits apply on the node that has them, once no node runs an older ve
   for (const machine of simulation.machines) simulation.start(machine);
   mustBecome(simulation, 'a whole cluster', () => missing(simulation) ?? missingVoters(simulation), 60_000);
   const outcome = (machine: Machine, request: StoreRequest): string =>
-    describeOutcome(askStore(simulation, machine, request));
+    describeOutcome(callStore(simulation, machine, request));
 
   const newer = [puts(129), putOfSize(1.6 * MIB), alarm('NOSPACE', false)];
   for (const request of newer) assert.equal(outcome(raised, request), 'OLD_MEMBER');
@@ -48,19 +48,19 @@ it('higher limits apply on the node that has them, once no node runs an older ve
   simulation.start(old);
   mustBecome(simulation, 'the upgrade', () => missing(simulation), 60_000);
   for (const request of [...newer, puts(300)]) assert.equal(outcome(raised, request), 'done');
-  assert.equal(resultOf(askStore(simulation, raised, txn(300, getOperation)), 'txn').results.length, 300);
+  assert.equal(resultOf(callStore(simulation, raised, txn(300, getOperation)), 'txn').results.length, 300);
   assert.equal(outcome(raised, puts(301)), STORE_ERRORS.tooManyOperations);
   assert.equal(outcome(raised, putOfSize(2 * MIB)), 'TOO_LARGE');
   assert.equal(outcome(voter, puts(129)), STORE_ERRORS.tooManyOperations);
   assert.equal(outcome(voter, putOfSize(1.6 * MIB)), 'TOO_LARGE');
   simulation.run(1_000);
-  assert.equal(resultOf(askStore(simulation, old, store(getOperation('k299'), 'stale')), 'range').count, 1);
+  assert.equal(resultOf(callStore(simulation, old, store(getOperation('k299'), 'stale')), 'range').count, 1);
 });
 
 it('NOSPACE rejects writes that add data and CORRUPT rejects all writes, but leases still expire', () => {
   const simulation = cluster(22, { voters: 1, nonVoters: 1 });
   const outcome = (request: StoreRequest): string =>
-    describeOutcome(askStore(simulation, simulation.machines[1] as Machine, request));
+    describeOutcome(callStore(simulation, simulation.machines[1] as Machine, request));
   const grant: StoreRequest = { kind: 'grantLease', id: '5', ttlSeconds: 3 };
   const remove = store({ kind: 'delete', ...one('k0'), prevKv: false });
   const read = store(getOperation('leased'));
@@ -70,7 +70,7 @@ it('NOSPACE rejects writes that add data and CORRUPT rejects all writes, but lea
   assert.equal(outcome(alarm('CORRUPT', true)), 'done');
   assert.deepEqual([puts(1), remove, read].map(outcome), [STORE_ERRORS.corrupt, STORE_ERRORS.corrupt, 'done']);
   simulation.run(4_000);
-  assert.equal(resultOf(askStore(simulation, simulation.machines[0] as Machine, read), 'range').count, 0);
+  assert.equal(resultOf(callStore(simulation, simulation.machines[0] as Machine, read), 'range').count, 0);
   for (const request of [alarm('CORRUPT', false), alarm('NOSPACE', false), puts(1)])
     assert.equal(outcome(request), 'done');
 });

@@ -9,7 +9,7 @@ import type { AutoCompaction } from '../../../../src/model/kv.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
-import { askStore, cluster, describeOutcome, getOperation, leaderOf, one, putOperation, store } from './kv-calls.ts';
+import { callStore, cluster, describeOutcome, getOperation, leaderOf, one, putOperation, store } from './kv-calls.ts';
 
 const MIB = 1024 * 1024;
 const MINUTE = 60_000;
@@ -94,9 +94,9 @@ describe('the compaction schedule', () => {
 
 describe('the history of a cluster', () => {
   const put = (simulation: Simulation, key: string, size: number): string =>
-    describeOutcome(askStore(simulation, leaderOf(simulation), store(putOperation(key, 'x'.repeat(size)))));
+    describeOutcome(callStore(simulation, leaderOf(simulation), store(putOperation(key, 'x'.repeat(size)))));
   const read = (simulation: Simulation, machine: Machine, revision: number): string =>
-    describeOutcome(askStore(simulation, machine, store(getOperation('a', revision))));
+    describeOutcome(callStore(simulation, machine, store(getOperation('a', revision))));
   const clusterWith = (settings: Partial<ClusterConfig>[], voters = settings.length): Simulation =>
     cluster(41, { voters, settings });
 
@@ -134,9 +134,9 @@ describe('the history of a cluster', () => {
       ['done', 'done', 'done', 'STORAGE_FULL'],
     );
     assert.equal(read(simulation, leaderOf(simulation), 2), 'done');
-    askStore(simulation, leaderOf(simulation), { kind: 'compact', revision: 4 });
+    callStore(simulation, leaderOf(simulation), { kind: 'compact', revision: 4 });
     const remove = store({ kind: 'delete', ...one('b'), prevKv: false });
-    assert.equal(describeOutcome(askStore(simulation, leaderOf(simulation), remove)), 'done');
+    assert.equal(describeOutcome(callStore(simulation, leaderOf(simulation), remove)), 'done');
     assert.equal(put(simulation, 'a', 30_000), 'done');
   });
 
@@ -146,9 +146,9 @@ describe('the history of a cluster', () => {
     let count = 0;
     while (put(simulation, `${count}`.padEnd(4_000, 'k'), 0) === 'done') count += 1;
     const all = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
-    askStore(simulation, leader, store({ kind: 'delete', ...all, prevKv: false }));
+    callStore(simulation, leader, store({ kind: 'delete', ...all, prevKv: false }));
     assert.equal(put(simulation, 'a', 90_000), 'STORAGE_FULL');
-    assert.equal(askStore(simulation, leader, { kind: 'compact', revision: count + 2 }).kind, 'done');
+    assert.equal(callStore(simulation, leader, { kind: 'compact', revision: count + 2 }).kind, 'done');
     simulation.run(10);
     assert.equal(leader.process?.cluster.stats().kv.chargedBytes, 0);
     assert.equal(put(simulation, 'a', 90_000), 'done');
@@ -170,7 +170,7 @@ describe('the history of a cluster', () => {
     assert.equal(limit(), 80 * MIB);
     const change = { alarm: { type: 'NOSPACE', memberId: '1' }, isRaised: true } as const;
     const needsFeature = { kind: 'changeAlarm', change } as const;
-    assert.equal(describeOutcome(askStore(simulation, leader, needsFeature)), 'done');
+    assert.equal(describeOutcome(callStore(simulation, leader, needsFeature)), 'done');
     assert.equal(limit(), 0);
   });
 

@@ -51,14 +51,14 @@ export function getOperation(key: string, revision = 0): StoreOperation {
   return { kind: 'range', ...one(key), limit: 0, keysOnly: false, countOnly: false, revision };
 }
 
-export function askStore(
+export function callStore(
   simulation: Simulation,
   machine: Machine,
   request: StoreRequest,
   withinMs = 10_000,
 ): StoreResponse {
   let answer: StoreResponse | undefined;
-  machine.process?.askStore(request, (heard) => {
+  machine.process?.callStore(request, (heard) => {
     answer = heard;
   });
   assert.equal(answer, undefined, 'no answer comes within the call');

@@ -48,7 +48,7 @@ describe('a forwarding node', () => {
       forwarding.flush(now, []);
       return sent
         .splice(0)
-        .flatMap((message) => (message.kind === 'kvRequests' ? message.asks.map(({ id }) => id) : []));
+        .flatMap((message) => (message.kind === 'kvRequests' ? message.requests.map(({ id }) => id) : []));
     };
     for (let now = 0; now < 50_000; now += 10_000) {
       const ids = [...forward(now), ...forward(now)];
@@ -66,10 +66,10 @@ describe('a forwarding node', () => {
       { kind: 'unknown', reason },
       { kind: 'reply', reply: { kind: 'refused', code: 'INVALID', reason } },
     ];
-    for (const answer of answers) {
+    for (const response of answers) {
       const out = new ByteWriter(16);
-      writeResponse(out, answer);
-      const expected = JSON.stringify(answer).replace(reason, `${'é'.repeat(254)}...`);
+      writeResponse(out, response);
+      const expected = JSON.stringify(response).replace(reason, `${'é'.repeat(254)}...`);
       assert.equal(JSON.stringify(readResponse(new ByteReader(out.finish()))), expected);
     }
   });
@@ -90,19 +90,19 @@ describe('a response that is pulled', () => {
     };
     return { kept, pulled, deliver };
   }
-  const offer = (kept: KeptResponses, id: number, bytes: number, answer = deleted(utf8('v'))): boolean =>
-    kept.offer(PEER, { id, response: answer, bytes, release: () => undefined }, []);
+  const offer = (kept: KeptResponses, id: number, bytes: number, response = deleted(utf8('v'))): boolean =>
+    kept.offer(PEER, { id, response, bytes, release: () => undefined }, []);
 
   it('arrives whole even if one value is larger than a frame', () => {
     const { kept, pulled, deliver } = link();
     const value = Buffer.alloc(PEER_FRAME_BYTES_MAX + 3 * MIB, 'abcdefg');
     const received: (ForwardedResponse | undefined)[] = [];
     offer(kept, 1, value.length, deleted(value));
-    pulled.add(PEER, { id: 1, done: (answer) => received.push(answer) }, 0, []);
+    pulled.add(PEER, { id: 1, done: (response) => received.push(response) }, 0, []);
     deliver();
-    const [answer] = received;
-    assert(answer?.kind === 'reply' && answer.reply.kind === 'done' && answer.reply.result.kind === 'delete');
-    assert(value.equals(answer.reply.result.prevs[0]?.value ?? new Uint8Array()));
+    const [response] = received;
+    assert(response?.kind === 'reply' && response.reply.kind === 'done' && response.reply.result.kind === 'delete');
+    assert(value.equals(response.reply.result.prevs[0]?.value ?? new Uint8Array()));
     assert.equal(kept.hasAnyFor(PEER), false);
   });
 

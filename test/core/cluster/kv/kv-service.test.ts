@@ -38,7 +38,7 @@ function get(key: string, consistency: KvConsistency = 'linearizable'): KvReques
 
 function ask(simulation: Simulation, machine: Machine, request: KvRequest, withinMs = 10_000): KvResponse {
   let answer: KvResponse | undefined;
-  machine.process?.askKv(request, (heard) => {
+  machine.process?.callKv(request, (heard) => {
     answer = heard;
   });
   mustBecome(simulation, 'an answer', () => (answer === undefined ? 'nothing was heard' : undefined), withinMs);
@@ -74,7 +74,7 @@ describe('key-value requests', () => {
     mustBecome(simulation, 'gossip', () => (machines.every(hasOthers) ? undefined : 'somebody is alone'), 10_000);
     let answered = 0;
     for (const machine of machines)
-      machine.process?.askKv(get('a'), () => {
+      machine.process?.callKv(get('a'), () => {
         answered += 1;
       });
     mustBecome(simulation, 'being whole', () => missing(simulation), 60_000);
@@ -103,8 +103,8 @@ describe('key-value requests', () => {
     const before = leader.process?.cluster.stats();
     let answers = 0;
     for (let i = 0; i < 50; i++) {
-      leader.process?.askKv(put(`k${i}`, 'v'), () => answers++);
-      leader.process?.askKv(get(`k${i}`), () => answers++);
+      leader.process?.callKv(put(`k${i}`, 'v'), () => answers++);
+      leader.process?.callKv(get(`k${i}`), () => answers++);
     }
     mustBecome(simulation, 'answers', () => (answers === 100 ? undefined : `${answers}`), 5_000);
     const after = leader.process?.cluster.stats();
@@ -158,7 +158,7 @@ describe('key-value requests', () => {
           const tookMs = simulation.now - askedAt;
           assert(tookMs <= waitMs + 100, `${waitMs} ms took ${tookMs} ms, ${sinceMs} ms after the majority was lost`);
         };
-        left.process?.askKv(get('a'), onResponse, waitMs);
+        left.process?.callKv(get('a'), onResponse, waitMs);
       }
       simulation.run(4_000);
       assert.deepEqual(heard, ['300: NO_LEADER', '1600: NO_LEADER', '3000: NO_LEADER']);
@@ -171,7 +171,7 @@ describe('key-value requests', () => {
     const others = simulation.machines.filter((machine) => machine !== leader);
     for (const other of others) simulation.crash(other, 'poweredOff');
     const answers: string[] = [];
-    for (let i = 0; i < 5; i++) leader.process?.askKv(put('a', `${i}`), (answer) => answers.push(verdict(answer)));
+    for (let i = 0; i < 5; i++) leader.process?.callKv(put('a', `${i}`), (answer) => answers.push(verdict(answer)));
     mustBecome(simulation, 'answers', () => (answers.length === 5 ? undefined : 'some lack'), 10_000);
     assert.deepEqual(
       answers,
@@ -195,7 +195,7 @@ describe('key-value requests', () => {
     assert.equal(verdict(ask(simulation, leader, put('a', 'x'.repeat(KV_REQUEST_BYTES_MAX)))), 'TOO_LARGE');
     const counts = new Map<string, number>();
     for (let i = 0; i < 6_000; i++)
-      leader.process?.askKv(put('a', `${i}`), (answer) =>
+      leader.process?.callKv(put('a', `${i}`), (answer) =>
         counts.set(verdict(answer), (counts.get(verdict(answer)) ?? 0) + 1),
       );
     const total = (): number => [...counts.values()].reduce((sum, count) => sum + count, 0);
@@ -247,7 +247,7 @@ describe('request frames', () => {
     const message: PeerMessage = {
       kind: 'kvRequests',
       hops: 1,
-      asks: [
+      requests: [
         { id: 7, request: { kind: 'item', item } },
         { id: 8, request: read },
         // This request is sent when a watch starts on a node other than the leader.
@@ -259,7 +259,7 @@ describe('request frames', () => {
     const hostile: PeerMessage = {
       kind: 'kvRequests',
       hops: 1,
-      asks: [{ id: 1, request: { kind: 'item', item: expiry } }],
+      requests: [{ id: 1, request: { kind: 'item', item: expiry } }],
     };
     assert.throws(() => decodePeerFrame(frame(hostile)), /must not send requests of type expireSessions/);
   });

@@ -11,7 +11,7 @@ import type { StoreResponse } from '../../../../src/model/store-request.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import {
-  askStore,
+  callStore,
   cluster,
   describeOutcome,
   getOperation,
@@ -30,7 +30,7 @@ const MEGABYTE = 1_000_000;
 function fill(simulation: Simulation, megabytes: number): void {
   for (let at = 0; at < megabytes; at++)
     resultOf(
-      askStore(simulation, leaderOf(simulation), store(putOperation(`jobs/${at}`, `${at}`.repeat(MEGABYTE)))),
+      callStore(simulation, leaderOf(simulation), store(putOperation(`jobs/${at}`, `${at}`.repeat(MEGABYTE)))),
       'put',
     );
 }
@@ -47,7 +47,7 @@ function putAndLists(lists: number): StoreOperation {
 /** Sends the requests in one turn, and returns the responses in order of arrival. */
 function askAll(simulation: Simulation, machine: Machine, operations: readonly StoreOperation[]): StoreResponse[] {
   const answers: StoreResponse[] = [];
-  for (const operation of operations) machine.process?.askStore(store(operation), (answer) => answers.push(answer));
+  for (const operation of operations) machine.process?.callStore(store(operation), (answer) => answers.push(answer));
   mustBecome(
     simulation,
     'all answers',
@@ -63,12 +63,12 @@ describe('large results', () => {
     const nonVoter = simulation.machines[3] as Machine;
     const follower = simulation.machines.find((machine) => machine !== leaderOf(simulation)) as Machine;
     fill(simulation, 5);
-    const { kvs } = resultOf(askStore(simulation, nonVoter, store(LIST)), 'range');
+    const { kvs } = resultOf(callStore(simulation, nonVoter, store(LIST)), 'range');
     assert.deepEqual(
       kvs.map(({ value }) => [value.length, value.at(-1)]),
       [48, 49, 50, 51, 52].map((byte) => [MEGABYTE, byte]),
     );
-    const { prevs } = resultOf(askStore(simulation, follower, store(TAKE)), 'delete');
+    const { prevs } = resultOf(callStore(simulation, follower, store(TAKE)), 'delete');
     assert.deepEqual(
       prevs.map(({ value }) => crc32c(value)),
       kvs.map(({ value }) => crc32c(value)),
@@ -80,23 +80,23 @@ describe('large results', () => {
     const leader = leaderOf(simulation);
     fill(simulation, 1);
     for (const machine of simulation.machines)
-      assert.equal(describeOutcome(askStore(simulation, machine, store(putAndLists(127)))), 'TOO_LARGE');
-    assert.equal(valueIn(askStore(simulation, leader, store(getOperation('a')))), undefined);
+      assert.equal(describeOutcome(callStore(simulation, machine, store(putAndLists(127)))), 'TOO_LARGE');
+    assert.equal(valueIn(callStore(simulation, leader, store(getOperation('a')))), undefined);
     const lastIndex = (): number => leader.process?.cluster.stats().raft?.lastIndex ?? 0;
     const before = lastIndex();
     const answers = askAll(simulation, leader, [putAndLists(35), putAndLists(35), putOperation('a', 'last')]);
     assert.deepEqual(answers.map(describeOutcome), ['done', 'done', 'done']);
     assert.equal(lastIndex(), before + 2);
-    assert.equal(valueIn(askStore(simulation, leader, store(getOperation('a')))), 'last');
+    assert.equal(valueIn(callStore(simulation, leader, store(getOperation('a')))), 'last');
   });
 
   it('report a write as committed if its result outgrew the estimate', () => {
     const simulation = cluster(33);
     const follower = simulation.machines.find((machine) => machine !== leaderOf(simulation)) as Machine;
     const success = [putOperation('jobs/0', 'x'.repeat(MEGABYTE)), ...Array<StoreOperation>(127).fill(LIST)];
-    const answer = askStore(simulation, follower, store({ kind: 'txn', compares: [], success, failure: [] }));
+    const answer = callStore(simulation, follower, store({ kind: 'txn', compares: [], success, failure: [] }));
     assert(answer.kind === 'unknown' && answer.isCommitted === true, answer.kind);
-    assert.equal(valueIn(askStore(simulation, follower, store(getOperation('jobs/0'))))?.length, MEGABYTE);
+    assert.equal(valueIn(callStore(simulation, follower, store(getOperation('jobs/0'))))?.length, MEGABYTE);
   });
 
   it('report a write as committed if the leader dies while it sends the result', () => {
@@ -105,7 +105,7 @@ describe('large results', () => {
     const follower = simulation.machines.find((machine) => machine !== leader) as Machine;
     fill(simulation, 5);
     let answer: StoreResponse | undefined;
-    follower.process?.askStore(store(TAKE), (heard) => {
+    follower.process?.callStore(store(TAKE), (heard) => {
       answer = heard;
     });
     simulation.runUntil(() => leader.process?.cluster.stats().kv.keys === 0, 1_000, 0.05);
@@ -123,7 +123,7 @@ describe('the leader', () => {
   it('spreads puts that copy their value over several entries', () => {
     const simulation = cluster(35, { voters: 1 });
     const leader = leaderOf(simulation);
-    askStore(simulation, leader, store(putOperation('a', '1')));
+    callStore(simulation, leader, store(putOperation('a', '1')));
     const batches = (): number => leader.process?.cluster.stats().kv.batches ?? 0;
     const before = batches();
     const copy = { ...putOperation('a', ''), ignoreValue: true };
@@ -139,7 +139,7 @@ describe('the leader', () => {
           { kind: 'addUser', user: name, passwordHash: '' },
           { kind: 'addRole', role: name },
         ] as const
-      ).map((change) => describeOutcome(askStore(simulation, leaderOf(simulation), { kind: 'changeAuth', change })));
+      ).map((change) => describeOutcome(callStore(simulation, leaderOf(simulation), { kind: 'changeAuth', change })));
     assert.deepEqual(add('n'.repeat(128)), ['done', 'done']);
     for (const fate of add('é'.repeat(65))) assert.match(fate, /name is too long: the limit is 128 bytes/);
     for (const fate of add('\uFEFF\uFEFFroot')) assert.match(fate, /name starts with a byte order mark/);

@@ -8,7 +8,7 @@ import type { StoreResponse, StoreRequest } from '../../../../src/model/store-re
 import { missing } from '../../../sim/health.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
-import { askStore, cluster, describeOutcome, leaderOf, putOperation, resultOf, store } from './kv-calls.ts';
+import { callStore, cluster, describeOutcome, leaderOf, putOperation, resultOf, store } from './kv-calls.ts';
 
 /** With the smallest slice, a replica deletes one key per simulated millisecond. */
 const KEYS = 4_000;
@@ -21,12 +21,12 @@ function filledCluster(seed: number, { nonVoters = 0, isLeased = false } = {}): 
   const settings = Array.from({ length: 3 + nonVoters }, () => ({ sliceWork: 1 }));
   const simulation = cluster(seed, { nonVoters, settings });
   const leader = leaderOf(simulation);
-  if (isLeased) askStore(simulation, leader, { kind: 'grantLease', id: LEASE, ttlSeconds: 600 });
+  if (isLeased) callStore(simulation, leader, { kind: 'grantLease', id: LEASE, ttlSeconds: 600 });
   for (let from = 0; from < KEYS; from += 125) {
     const success = Array.from({ length: 125 }, (_, at) =>
       putOperation(`k${from + at}`, '', isLeased ? LEASE : undefined),
     );
-    resultOf(askStore(simulation, leader, store({ kind: 'txn', compares: [], success, failure: [] })), 'txn');
+    resultOf(callStore(simulation, leader, store({ kind: 'txn', compares: [], success, failure: [] })), 'txn');
   }
   return simulation;
 }
@@ -34,7 +34,7 @@ function filledCluster(seed: number, { nonVoters = 0, isLeased = false } = {}): 
 /** Sends a request, and returns a function that returns its response once there is one. */
 function send(machine: Machine, request: StoreRequest): () => StoreResponse | undefined {
   let answer: StoreResponse | undefined;
-  machine.process?.askStore(request, (given) => {
+  machine.process?.callStore(request, (given) => {
     answer = given;
   });
   return () => answer;
@@ -57,12 +57,12 @@ describe('a write that takes seconds', () => {
     const survivors = simulation.machines.slice(0, 3);
     const losses = (): unknown => survivors.map(({ process }) => process?.cluster.stats().sharding.leaseLosses);
     const before = losses();
-    askStore(simulation, leader, { kind: 'grantLease', id: LEASE, ttlSeconds: 2 });
+    callStore(simulation, leader, { kind: 'grantLease', id: LEASE, ttlSeconds: 2 });
     const deletion = send(leader, DELETE_ALL);
     simulation.crash(simulation.machines[3] as Machine, 'killed');
     for (let renewal = 0; renewal < 6; renewal++) {
       simulation.run(500);
-      const answer = askStore(simulation, follower, { kind: 'renewLease', id: LEASE }, 200);
+      const answer = callStore(simulation, follower, { kind: 'renewLease', id: LEASE }, 200);
       assert.equal(resultOf(answer, 'lease').remainingSeconds, 2);
     }
     assert.equal(missing(simulation), undefined);
@@ -93,6 +93,6 @@ describe('a write that takes seconds', () => {
     simulation.crash(follower, 'killed');
     simulation.start(follower);
     assert.equal(resultOf(answerOf(simulation, renewal), 'lease').remainingSeconds, -1);
-    assert.equal(resultOf(askStore(simulation, follower, store(COUNT), 30_000), 'range').count, 0);
+    assert.equal(resultOf(callStore(simulation, follower, store(COUNT), 30_000), 'range').count, 0);
   });
 });

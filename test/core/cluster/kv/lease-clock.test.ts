@@ -6,7 +6,7 @@ import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import {
-  askStore,
+  callStore,
   cluster,
   describeOutcome,
   getOperation,
@@ -24,21 +24,24 @@ interface Granted {
 
 /** Grants a lease, and attaches a key that is named after the lease ID. */
 function grant(simulation: Simulation, machine: Machine, ttlSeconds: number, id = '0'): Granted {
-  const lease = resultOf(askStore(simulation, machine, { kind: 'grantLease', id, ttlSeconds }), 'lease');
-  assert.equal(describeOutcome(askStore(simulation, machine, store(putOperation(lease.id, 'held', lease.id)))), 'done');
+  const lease = resultOf(callStore(simulation, machine, { kind: 'grantLease', id, ttlSeconds }), 'lease');
+  assert.equal(
+    describeOutcome(callStore(simulation, machine, store(putOperation(lease.id, 'held', lease.id)))),
+    'done',
+  );
   return lease;
 }
 
 function renew(simulation: Simulation, machine: Machine, id: LeaseId): number {
-  return resultOf(askStore(simulation, machine, { kind: 'renewLease', id }), 'lease').remainingSeconds;
+  return resultOf(callStore(simulation, machine, { kind: 'renewLease', id }), 'lease').remainingSeconds;
 }
 
 function remaining(simulation: Simulation, machine: Machine, id: LeaseId): number {
-  return resultOf(askStore(simulation, machine, { kind: 'readLease', id, withKeys: false }), 'lease').remainingSeconds;
+  return resultOf(callStore(simulation, machine, { kind: 'readLease', id, withKeys: false }), 'lease').remainingSeconds;
 }
 
 function isHeld(simulation: Simulation, machine: Machine, id: LeaseId): boolean {
-  return valueIn(askStore(simulation, machine, store(getOperation(id)))) === 'held';
+  return valueIn(callStore(simulation, machine, store(getOperation(id)))) === 'held';
 }
 
 /** Returns the time from now until the lease expires. */
@@ -75,7 +78,7 @@ describe('a lease', () => {
       assert.equal(renew(simulation, machine, id), -1);
       assert.equal(remaining(simulation, machine, id), -1);
       assert.equal(
-        describeOutcome(askStore(simulation, machine, { kind: 'revokeLease', id })),
+        describeOutcome(callStore(simulation, machine, { kind: 'revokeLease', id })),
         STORE_ERRORS.leaseNotFound,
       );
     }
@@ -98,20 +101,20 @@ describe('a lease', () => {
     for (const [at, machine] of simulation.machines.entries()) {
       const id = `${at - 2 ** 40}`;
       grant(simulation, machine, 60, id);
-      const again = askStore(simulation, first, { kind: 'grantLease', id, ttlSeconds: 2 });
+      const again = callStore(simulation, first, { kind: 'grantLease', id, ttlSeconds: 2 });
       assert.equal(describeOutcome(again), STORE_ERRORS.leaseExists);
       assert(remaining(simulation, first, id) > 50, 'it keeps its time');
-      askStore(simulation, first, store(putOperation('a', '', id)));
-      const read = resultOf(askStore(simulation, machine, { kind: 'readLease', id, withKeys: true }), 'lease');
+      callStore(simulation, first, store(putOperation('a', '', id)));
+      const read = resultOf(callStore(simulation, machine, { kind: 'readLease', id, withKeys: true }), 'lease');
       assert.deepEqual(
         read.keys.map((key) => Buffer.from(key).toString()),
         [id, 'a'],
       );
       assert(read.remainingSeconds >= 58 && read.remainingSeconds <= 60);
-      assert.deepEqual(resultOf(askStore(simulation, machine, { kind: 'listLeases' }), 'leases').ids, [id]);
-      assert.equal(describeOutcome(askStore(simulation, machine, { kind: 'revokeLease', id })), 'done');
+      assert.deepEqual(resultOf(callStore(simulation, machine, { kind: 'listLeases' }), 'leases').ids, [id]);
+      assert.equal(describeOutcome(callStore(simulation, machine, { kind: 'revokeLease', id })), 'done');
       assert.equal(isHeld(simulation, first, id), false);
-      assert.deepEqual(resultOf(askStore(simulation, machine, { kind: 'listLeases' }), 'leases').ids, []);
+      assert.deepEqual(resultOf(callStore(simulation, machine, { kind: 'listLeases' }), 'leases').ids, []);
     }
   });
 
@@ -161,8 +164,8 @@ describe('a lease', () => {
       { kind: 'readLease', id, withKeys: false } as const,
       { kind: 'listLeases' } as const,
     ])
-      assert.equal(describeOutcome(askStore(simulation, leader, request)), 'NO_LEADER');
-    assert.equal(valueIn(askStore(simulation, leader, store(getOperation(id), 'stale'))), 'held');
+      assert.equal(describeOutcome(callStore(simulation, leader, request)), 'NO_LEADER');
+    assert.equal(valueIn(callStore(simulation, leader, store(getOperation(id), 'stale'))), 'held');
   });
 
   it('expires promptly among thousands, and does not wait for all the leases that were due before it', () => {
@@ -170,19 +173,19 @@ describe('a lease', () => {
     const [machine] = simulation.machines as [Machine];
     let granted = 0;
     for (let i = 1; i <= 4_000; i++)
-      machine.process?.askStore({ kind: 'grantLease', id: `${i}`, ttlSeconds: 2 }, () => granted++);
+      machine.process?.callStore({ kind: 'grantLease', id: `${i}`, ttlSeconds: 2 }, () => granted++);
     mustBecome(simulation, 'leases', () => (granted === 4_000 ? undefined : `${granted}`), 1_000);
     // After a restart, all leases are due together, in the order in which they were granted.
     simulation.crash(machine, 'killed');
     simulation.start(machine);
     const list = { kind: 'listLeases' } as const;
-    assert.equal(resultOf(askStore(simulation, machine, list), 'leases').ids.length, 4_000);
+    assert.equal(resultOf(callStore(simulation, machine, list), 'leases').ids.length, 4_000);
     const restartedAt = simulation.now;
     simulation.run(2_000);
     let leftByLast = 0;
     let left = 4_000;
     const poll = (): void =>
-      machine.process?.askStore(list, (answer) => {
+      machine.process?.callStore(list, (answer) => {
         const { ids } = resultOf(answer, 'leases');
         left = ids.length;
         if (ids.at(-1) !== '4000') leftByLast = Math.max(leftByLast, left);

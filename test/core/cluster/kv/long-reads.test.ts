@@ -9,7 +9,7 @@ import type { StoreResponse, StoreRequest } from '../../../../src/model/store-re
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import {
-  askStore,
+  callStore,
   cluster,
   describeOutcome,
   getOperation,
@@ -45,7 +45,7 @@ describe('long reads', () => {
       order.push(name);
       answers.set(name, answer);
     };
-    machine.process?.askStore(request, onResponse, reader);
+    machine.process?.callStore(request, onResponse, reader);
   };
   const finish = (name: string): StoreResponse => {
     mustBecome(simulation, name, () => (answers.has(name) ? undefined : 'no response yet'), 10_000);
@@ -58,7 +58,7 @@ describe('long reads', () => {
     nonMember = simulation.addMachine('non-member');
     simulation.start(nonMember);
     const leader = leaderOf(simulation);
-    askStore(simulation, leader, { kind: 'grantLease', id: LEASE, ttlSeconds: 3_600 });
+    callStore(simulation, leader, { kind: 'grantLease', id: LEASE, ttlSeconds: 3_600 });
     for (let from = 0; from < KEYS; from += 128) {
       const put = (at: number): StoreOperation => putOperation(`k/${at}`, String((at * 7_919) % 10_007), LEASE);
       const success = Array.from({ length: 128 }, (_, at) => put(from + at));
@@ -91,7 +91,7 @@ describe('long reads', () => {
 
   it('are served by a non-voter itself, and include every earlier write', () => {
     for (const value of ['first', 'second', 'third']) {
-      askStore(simulation, leaderOf(simulation), store(putOperation('k/0', value, LEASE)));
+      callStore(simulation, leaderOf(simulation), store(putOperation('k/0', value, LEASE)));
       start(value, nonVoter, store(LIST), STREAMING);
       const answer = finish(value);
       assert(answer.kind === 'done' && answer.lists !== undefined, "the pairs are in the non-voter's own store");
@@ -109,7 +109,7 @@ describe('long reads', () => {
       { kind: 'readLease', id: LEASE, withKeys: true },
     ];
     const textOf = (machine: Machine, request: StoreRequest): string =>
-      JSON.stringify(askStore(simulation, machine, request), (name, value: unknown) => {
+      JSON.stringify(callStore(simulation, machine, request), (name, value: unknown) => {
         if (name === 'remainingSeconds') return undefined;
         if (value instanceof Uint8Array) return String.fromCharCode(...value);
         const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);

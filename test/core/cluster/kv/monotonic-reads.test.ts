@@ -5,7 +5,7 @@ import type { StoreResponse, StoreRequest } from '../../../../src/model/store-re
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import {
-  askStore,
+  callStore,
   cluster,
   describeOutcome,
   getOperation,
@@ -23,9 +23,9 @@ function askRightAfter(
   second: (revision: number) => StoreRequest,
 ): StoreResponse {
   const answers: StoreResponse[] = [];
-  machine.process?.askStore(first, (answer) => {
+  machine.process?.callStore(first, (answer) => {
     assert(answer.kind === 'done');
-    machine.process?.askStore(second(answer.revision), (heard) => answers.push(heard));
+    machine.process?.callStore(second(answer.revision), (heard) => answers.push(heard));
   });
   simulation.run(500);
   return answers[0] ?? assert.fail('the second request got no response');
@@ -45,7 +45,7 @@ describe('a node that has acknowledged the write of an etcd client', () => {
   it('no longer serves the revisions that it compacted', () => {
     const simulation = cluster(22, { nonVoters: 1 });
     for (const machine of simulation.machines) {
-      const put = askStore(simulation, leaderOf(simulation), store(putOperation('a', '1')));
+      const put = callStore(simulation, leaderOf(simulation), store(putOperation('a', '1')));
       assert(put.kind === 'done');
       simulation.run(500);
       const read = askRightAfter(simulation, machine, { kind: 'compact', revision: put.revision }, () =>
@@ -59,16 +59,16 @@ describe('a node that has acknowledged the write of an etcd client', () => {
     const simulation = cluster(23);
     const leader = leaderOf(simulation);
     const follower = simulation.machines.find((machine) => machine !== leader) ?? assert.fail();
-    askStore(simulation, leader, store(putOperation('a', 'old')));
+    callStore(simulation, leader, store(putOperation('a', 'old')));
     simulation.run(100);
     const answers: StoreResponse[] = [];
     const cutOff = (): void => {
       for (const other of simulation.machines) if (other !== follower) simulation.crash(other, 'killed');
-      follower.process?.askStore(store(getOperation('a'), 'stale'), (heard) => answers.push(heard));
+      follower.process?.callStore(store(getOperation('a'), 'stale'), (heard) => answers.push(heard));
     };
     // The response to an isolated write would arrive together with its commit notice.
-    follower.process?.askStore(store(putOperation('a', 'newer')), () =>
-      follower.process?.askStore(store(putOperation('a', 'newest')), cutOff),
+    follower.process?.callStore(store(putOperation('a', 'newer')), () =>
+      follower.process?.callStore(store(putOperation('a', 'newest')), cutOff),
     );
     simulation.run(500);
     assert.equal(answers.length, 0);
@@ -85,26 +85,26 @@ describe('a restarted node', () => {
   function written(): { readonly simulation: Simulation; readonly follower: Machine } {
     const simulation = cluster(24);
     const leader = leaderOf(simulation);
-    for (let at = 1; at <= WRITES; at++) askStore(simulation, leader, store(putOperation('a', `${at}`)));
+    for (let at = 1; at <= WRITES; at++) callStore(simulation, leader, store(putOperation('a', `${at}`)));
     return { simulation, follower: simulation.machines.find((machine) => machine !== leader) ?? assert.fail() };
   }
 
   it('refuses stale reads until it has caught up, and then serves them without a leader', () => {
     const { simulation, follower } = written();
     const others = simulation.machines.filter((machine) => machine !== follower);
-    assert.equal(valueIn(askStore(simulation, follower, STALE)), `${WRITES}`);
+    assert.equal(valueIn(callStore(simulation, follower, STALE)), `${WRITES}`);
     for (const machine of simulation.machines) simulation.crash(machine, 'killed');
     simulation.start(follower);
     for (const request of [STALE, { kind: 'hash', revision: 0 } as const])
-      assert.equal(describeOutcome(askStore(simulation, follower, request)), 'NO_LEADER');
+      assert.equal(describeOutcome(callStore(simulation, follower, request)), 'NO_LEADER');
     const diagnostic = { kind: 'store', operation: getOperation('a'), consistency: 'stale', mayRegress: true } as const;
-    assert.ok(Number(valueIn(askStore(simulation, follower, diagnostic))) < WRITES);
+    assert.ok(Number(valueIn(callStore(simulation, follower, diagnostic))) < WRITES);
 
     for (const machine of others) simulation.start(machine);
     simulation.run(5_000);
     for (const machine of others) simulation.crash(machine, 'killed');
     simulation.run(2_000);
-    assert.equal(valueIn(askStore(simulation, follower, STALE)), `${WRITES}`);
+    assert.equal(valueIn(callStore(simulation, follower, STALE)), `${WRITES}`);
   });
 
   it('returns only the latest value from its first moment, in every role', () => {
@@ -115,7 +115,7 @@ describe('a restarted node', () => {
       simulation.start(machine);
       for (let ms = 0; ms < 2_500; ms += 5) {
         simulation.run(5);
-        machine.process?.askStore(STALE, (answer) => answers.push(answer));
+        machine.process?.callStore(STALE, (answer) => answers.push(answer));
       }
       assert.deepEqual([...new Set(answers.map(valueIn))], [`${WRITES}`], machine.kind);
     }
@@ -126,7 +126,7 @@ describe('a voter that restarts without a leader', () => {
   it('shows no shard map and refuses backups until it has applied its log', () => {
     const simulation = cluster(24);
     const voter = leaderOf(simulation);
-    do askStore(simulation, voter, store(putOperation('a', '1')));
+    do callStore(simulation, voter, store(putOperation('a', '1')));
     while (voter.directory.durable.snapshot === undefined);
     const shown = simulation.view(voter)?.shardMap?.version ?? assert.fail();
     for (const machine of simulation.machines) simulation.crash(machine, 'killed');

@@ -9,7 +9,7 @@ import { missing } from '../../../sim/health.ts';
 import type { Machine } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import {
-  askStore,
+  callStore,
   cluster,
   describeOutcome,
   getOperation,
@@ -27,28 +27,28 @@ describe('etcd client requests', () => {
     const { machines } = simulation;
     let revision = 1;
     for (const [at, machine] of machines.entries()) {
-      const answer = askStore(simulation, machine, store(putOperation('a', `${at}`)));
+      const answer = callStore(simulation, machine, store(putOperation('a', `${at}`)));
       revision += 1;
       assert(answer.kind === 'done');
       assert.equal(answer.revision, revision);
       for (const other of machines)
-        assert.equal(valueIn(askStore(simulation, other, store(getOperation('a')))), `${at}`);
+        assert.equal(valueIn(callStore(simulation, other, store(getOperation('a')))), `${at}`);
     }
     for (const machine of machines) {
-      assert.equal(valueIn(askStore(simulation, machine, store(getOperation('a', 2)))), '0');
-      assert.equal(valueIn(askStore(simulation, machine, store(getOperation('a', 4)))), '2');
+      assert.equal(valueIn(callStore(simulation, machine, store(getOperation('a', 2)))), '0');
+      assert.equal(valueIn(callStore(simulation, machine, store(getOperation('a', 4)))), '2');
     }
   });
 
   it('succeed through any node while slow disks make each commit take two syncs of 2 s', () => {
     const settings = Array.from({ length: 3 }, () => ({ snapshots: DEFAULT_SNAPSHOT_POLICY }));
     const simulation = cluster(13, { nonVoters: 1, settings });
-    askStore(simulation, leaderOf(simulation), store(putOperation('a', 'first')));
+    callStore(simulation, leaderOf(simulation), store(putOperation('a', 'first')));
     for (const machine of simulation.machines) machine.syncMs = 2_000;
     const answers: string[] = [];
     for (let round = 0; round < 10; round++) {
       for (const { process } of simulation.machines)
-        process?.askStore(store(putOperation('a', `${round}`)), ({ kind }) => answers.push(kind));
+        process?.callStore(store(putOperation('a', `${round}`)), ({ kind }) => answers.push(kind));
       simulation.run(400);
     }
     simulation.run(10_000);
@@ -71,19 +71,19 @@ describe('etcd client requests', () => {
         success: [inner],
         failure: [putOperation('a', '1'), inner],
       });
-      assert.equal(resultOf(askStore(simulation, machine, txn), 'txn').succeeded, false);
-      const second = askStore(simulation, machine, txn);
+      assert.equal(resultOf(callStore(simulation, machine, txn), 'txn').succeeded, false);
+      const second = callStore(simulation, machine, txn);
       assert.equal(resultOf(second, 'txn').succeeded, true);
       assert(second.kind === 'done');
       const compact: StoreRequest = { kind: 'compact', revision: second.revision };
-      assert.equal(resultOf(askStore(simulation, machine, compact), 'done').kind, 'done');
-      assert.equal(describeOutcome(askStore(simulation, machine, compact)), STORE_ERRORS.compacted);
+      assert.equal(resultOf(callStore(simulation, machine, compact), 'done').kind, 'done');
+      assert.equal(describeOutcome(callStore(simulation, machine, compact)), STORE_ERRORS.compacted);
       assert.equal(
-        describeOutcome(askStore(simulation, machine, store(getOperation('a', second.revision - 1)))),
+        describeOutcome(callStore(simulation, machine, store(getOperation('a', second.revision - 1)))),
         STORE_ERRORS.compacted,
       );
       const everything = { key: utf8('\0'), rangeEnd: new Uint8Array(1) };
-      const deleted = askStore(simulation, machine, store({ kind: 'delete', ...everything, prevKv: true }));
+      const deleted = callStore(simulation, machine, store({ kind: 'delete', ...everything, prevKv: true }));
       assert.equal(resultOf(deleted, 'delete').deleted, 2);
     }
   });
@@ -91,19 +91,19 @@ describe('etcd client requests', () => {
   it('add no log entry if they only read, and share one entry per turn if they write', () => {
     const simulation = cluster(13);
     const leader = leaderOf(simulation);
-    askStore(simulation, leader, store(putOperation('a', '1')));
+    callStore(simulation, leader, store(putOperation('a', '1')));
     const lastIndex = (): number => leader.process?.cluster.stats().raft?.lastIndex ?? 0;
     const before = lastIndex();
     const reading = store({ kind: 'txn', compares: [], success: [getOperation('a')], failure: [getOperation('b')] });
-    assert.equal(resultOf(askStore(simulation, leader, reading), 'txn').succeeded, true);
+    assert.equal(resultOf(callStore(simulation, leader, reading), 'txn').succeeded, true);
     assert.equal(lastIndex(), before);
-    for (let i = 0; i < 50; i++) leader.process?.askStore(store(putOperation('a', `${i}`)), () => undefined);
+    for (let i = 0; i < 50; i++) leader.process?.callStore(store(putOperation('a', `${i}`)), () => undefined);
     simulation.run(100);
     assert.equal(lastIndex(), before + 1);
     // While two entries are in flight, new requests are batched into the next one.
     let answers = 0;
     for (let i = 0; i < 50; i++) {
-      leader.process?.askStore(store(putOperation('a', `${i}`)), () => answers++);
+      leader.process?.callStore(store(putOperation('a', `${i}`)), () => answers++);
       simulation.run(0.1);
     }
     simulation.run(100);
@@ -132,33 +132,33 @@ describe('etcd client requests', () => {
       [{ kind: 'compact', revision: 1_000_000 }, STORE_ERRORS.futureRevision],
     ];
     for (const machine of simulation.machines)
-      for (const [request, text] of cases) assert.equal(describeOutcome(askStore(simulation, machine, request)), text);
+      for (const [request, text] of cases) assert.equal(describeOutcome(callStore(simulation, machine, request)), text);
     for (const machine of simulation.machines)
-      assert.equal(describeOutcome(askStore(simulation, machine, store(putOperation('a', '1')))), 'done');
+      assert.equal(describeOutcome(callStore(simulation, machine, store(putOperation('a', '1')))), 'done');
   });
 
   it('return users and roles on every node, including one that was killed after they changed', () => {
     const simulation = cluster(16, { nonVoters: 1 });
     for (const [at, machine] of simulation.machines.entries()) {
       const change = { kind: 'addRole', role: `role${at}` } as const;
-      assert.equal(describeOutcome(askStore(simulation, machine, { kind: 'changeAuth', change })), 'done');
+      assert.equal(describeOutcome(callStore(simulation, machine, { kind: 'changeAuth', change })), 'done');
       const permission = { ...one('a'), allows: 'readWrite' } as const;
       const grant = { kind: 'grantPermission', role: `role${at}`, permission } as const;
-      assert.equal(describeOutcome(askStore(simulation, machine, { kind: 'changeAuth', change: grant })), 'done');
+      assert.equal(describeOutcome(callStore(simulation, machine, { kind: 'changeAuth', change: grant })), 'done');
       for (const other of simulation.machines) {
-        const { auth } = resultOf(askStore(simulation, other, { kind: 'readAuth' }), 'auth');
+        const { auth } = resultOf(callStore(simulation, other, { kind: 'readAuth' }), 'auth');
         assert.deepEqual(auth.roles.at(-1), { name: `role${at}`, permissions: [permission] });
       }
     }
     const [first, killed] = simulation.machines as [Machine, Machine];
     simulation.crash(killed, 'killed');
-    askStore(simulation, first, store(putOperation('b', '1')));
+    callStore(simulation, first, store(putOperation('b', '1')));
     simulation.start(killed);
     mustBecome(simulation, 'being whole', () => missing(simulation), 60_000);
     const states = simulation.machines.map((machine) => {
       const revision = machine.process?.cluster.revision;
-      const { auth } = resultOf(askStore(simulation, machine, { kind: 'readAuth' }), 'auth');
-      return { revision, auth, ...resultOf(askStore(simulation, machine, { kind: 'hash', revision: 0 }), 'hash') };
+      const { auth } = resultOf(callStore(simulation, machine, { kind: 'readAuth' }), 'auth');
+      return { revision, auth, ...resultOf(callStore(simulation, machine, { kind: 'hash', revision: 0 }), 'hash') };
     });
     for (const state of states) assert.deepEqual(state, states[0]);
   });
@@ -166,10 +166,12 @@ describe('etcd client requests', () => {
   it('need no leader for stale reads and checksums, which match on all members', () => {
     const simulation = cluster(15);
     const [first, ...others] = simulation.machines as [Machine, Machine, Machine];
-    for (let i = 0; i < 5; i++) askStore(simulation, first, store(putOperation(`${i % 3}`, `${i}`)));
+    for (let i = 0; i < 5; i++) callStore(simulation, first, store(putOperation(`${i % 3}`, `${i}`)));
     simulation.run(500);
     const hashes = (revision: number): unknown[] =>
-      simulation.machines.map((machine) => resultOf(askStore(simulation, machine, { kind: 'hash', revision }), 'hash'));
+      simulation.machines.map((machine) =>
+        resultOf(callStore(simulation, machine, { kind: 'hash', revision }), 'hash'),
+      );
     const newest = hashes(0);
     const old = hashes(4);
     assert.deepEqual(newest, Array(3).fill(newest[0]));
@@ -177,9 +179,9 @@ describe('etcd client requests', () => {
     assert.notDeepEqual(newest[0], old[0]);
     assert.deepEqual(hashes(6), newest);
     for (const other of others) simulation.crash(other, 'killed');
-    assert.equal(valueIn(askStore(simulation, first, store(getOperation('1'), 'stale'), 100)), '4');
-    assert.equal(describeOutcome(askStore(simulation, first, { kind: 'hash', revision: 0 }, 100)), 'done');
-    assert.equal(describeOutcome(askStore(simulation, first, store(getOperation('1')), 5_000)), 'NO_LEADER');
+    assert.equal(valueIn(callStore(simulation, first, store(getOperation('1'), 'stale'), 100)), '4');
+    assert.equal(describeOutcome(callStore(simulation, first, { kind: 'hash', revision: 0 }, 100)), 'done');
+    assert.equal(describeOutcome(callStore(simulation, first, store(getOperation('1')), 5_000)), 'NO_LEADER');
   });
 });
 
@@ -187,12 +189,12 @@ it('are not served by a removed node until it is added again', () => {
   const simulation = cluster(19, { nonVoters: 1 });
   const leader = leaderOf(simulation);
   const removed = simulation.machines.find((machine) => machine !== leader) as Machine;
-  askStore(simulation, leader, store(putOperation('a', '1')));
+  callStore(simulation, leader, store(putOperation('a', '1')));
   const outcomes: string[] = [];
   removed.process?.watches.watch({ ...one('a'), startRevision: 0, prevKv: false }, ({ kind }) => outcomes.push(kind));
   const fates = (): string[] =>
     [store(getOperation('a'), 'stale'), store(getOperation('a')), store(putOperation('b', '1'))].map((request) =>
-      describeOutcome(askStore(simulation, removed, request)),
+      describeOutcome(callStore(simulation, removed, request)),
     );
   const change = (kind: 'removeNode' | 'addNode'): void => {
     simulation.request(leader, { kind, node: removed.nodeId });

@@ -42,7 +42,7 @@ class Link implements Timers {
       assert.ok(uploadMs < timeoutMs, 'the attempt times out behind earlier uploads');
       await this.sleep(uploadMs + roundTripMs / 2 + (typeof fate === 'number' ? fate : 0));
       if (fate === 'request lost') throw new OutcomeUnknownError(fate);
-      const response = new Promise<KvResponse>((resolve) => machine.process?.askKv(request, resolve, leaderWaitMs));
+      const response = new Promise<KvResponse>((resolve) => machine.process?.callKv(request, resolve, leaderWaitMs));
       const timedOut = (): Error => new OutcomeUnknownError('no response');
       const done = doneOrError(await withTimeLimit(response, timeoutMs, timedOut, signal, this));
       await this.sleep(roundTripMs / 2);
@@ -222,7 +222,7 @@ it('the leader rejects a write whose earlier write is missing, or has lost its s
   const together = (...requests: KvRequest[]): (string | number)[] => {
     const outcomes: (string | number)[] = [];
     for (const [at, request] of requests.entries())
-      leaderOf(simulation).process?.askKv(request, (answer) => {
+      leaderOf(simulation).process?.callKv(request, (answer) => {
         const done = doneOrError(answer);
         if (done instanceof Error) outcomes[at] = done.constructor.name;
         else outcomes[at] = done.result.kind === 'session' ? done.result.session : 'done';

@@ -34,7 +34,7 @@ describe("a node's certificate", () => {
     const asks = (request: ForwardedKvRequest): PeerMessage => ({
       kind: 'kvRequests',
       hops: 0,
-      asks: [{ id: 1, request }],
+      requests: [{ id: 1, request }],
     });
     const put = asks({ kind: 'item', item: encodeKvItem({ kind: 'compact', revision: 5 }) });
     const leases = asks({ kind: 'listLeases' });
@@ -47,7 +47,7 @@ describe("a node's certificate", () => {
   it('allows only voters to change users, because a node could then act as any user', () => {
     const asked = (item: KvItem): PeerMessage => {
       const request = { kind: 'item', item: encodeKvItem(item) } as const;
-      return { kind: 'kvRequests', hops: 1, asks: [{ id: 1, request }] };
+      return { kind: 'kvRequests', hops: 1, requests: [{ id: 1, request }] };
     };
     const change = asked({ kind: 'auth', change: { kind: 'grantRole', user: 'eve', role: 'root' } });
     const compact = asked({ kind: 'compact', revision: 5 });

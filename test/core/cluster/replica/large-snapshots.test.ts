@@ -11,7 +11,7 @@ import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated
 import { missing, missingVoters } from '../../../sim/health.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
-import { askStore, cluster, getOperation, leaderOf, one, putOperation, store, valueIn } from '../kv/kv-calls.ts';
+import { callStore, cluster, getOperation, leaderOf, one, putOperation, store, valueIn } from '../kv/kv-calls.ts';
 
 const NO_SHARDS = new Uint8Array();
 const SETTINGS = { snapshots: { entries: 1_000, bytes: 8_000, trailing: 2, digests: 4, partBytes: 256 } };
@@ -19,7 +19,7 @@ const SETTINGS = { snapshots: { entries: 1_000, bytes: 8_000, trailing: 2, diges
 function write(simulation: Simulation, count: number, fill: string): void {
   for (let i = 0; i < count; i++)
     assert.equal(
-      askStore(simulation, leaderOf(simulation), store(putOperation(`k${i}`, fill.repeat(700)))).kind,
+      callStore(simulation, leaderOf(simulation), store(putOperation(`k${i}`, fill.repeat(700)))).kind,
       'done',
     );
 }
@@ -50,12 +50,12 @@ describe('a large snapshot', () => {
       if (input.kind === 'snapshotPartDone' && input.bytes.length > 0)
         keysWhileReading = process.cluster.stats().kv.keys;
       if (input.kind !== 'snapshotInstalled') return;
-      process.askStore(store(getOperation('k29'), 'stale'), (answer) => values.push(valueIn(answer)));
+      process.callStore(store(getOperation('k29'), 'stale'), (answer) => values.push(valueIn(answer)));
     };
     mustBecome(simulation, 'a read', () => (values.length > 0 ? undefined : 'no answer'), 10_000);
     assert.deepEqual([keysWhileReading, values], [0, ['b'.repeat(700)]]);
     write(simulation, 10, 'c');
-    assert.equal(valueIn(askStore(simulation, stale, store(getOperation('k9')))), 'c'.repeat(700));
+    assert.equal(valueIn(callStore(simulation, stale, store(getOperation('k9')))), 'c'.repeat(700));
   });
 
   it('reaches a voter that was replaced while it was down, even if the transfer takes seconds', () => {
@@ -77,12 +77,12 @@ describe('a large snapshot', () => {
       simulation.view(replaced)?.state === 'Operational' ? undefined : 'it is not Operational';
     const tookMs = mustBecome(simulation, 'its return', isBack, 20_000);
     assert.ok(tookMs > 2_000, `the transfer was too short for this test: ${tookMs} ms`);
-    assert.equal(valueIn(askStore(simulation, replaced, store(getOperation('k199'), 'stale'))), 'a'.repeat(700));
+    assert.equal(valueIn(callStore(simulation, replaced, store(getOperation('k199'), 'stale'))), 'a'.repeat(700));
   });
 
   it('has the same bytes in parts as in one piece, even if the store changes while it is read', () => {
     const simulation = cluster(52, { voters: 1, settings: [SETTINGS] });
-    const ask = (request: Parameters<typeof askStore>[2]) => askStore(simulation, leaderOf(simulation), request);
+    const ask = (request: Parameters<typeof callStore>[2]) => callStore(simulation, leaderOf(simulation), request);
     ask({ kind: 'grantLease', id: '7', ttlSeconds: 100 });
     write(simulation, 20, 'a');
     ask(store(putOperation('k1', 'leased', '7')));

@@ -2,13 +2,13 @@
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { askStore, cluster, leaderOf, putOperation, store } from '../kv/kv-calls.ts';
+import { callStore, cluster, leaderOf, putOperation, store } from '../kv/kv-calls.ts';
 
 it('O-16: a joining node finishes a snapshot transfer that keeps stalling', () => {
   // With this seed, snapshots are frequent and are sent in parts of 64 bytes.
   const simulation = cluster(2);
   for (let at = 0; at < 12; at++)
-    askStore(simulation, leaderOf(simulation), store(putOperation(`${at}`, 'x'.repeat(8_000))));
+    callStore(simulation, leaderOf(simulation), store(putOperation(`${at}`, 'x'.repeat(8_000))));
   // A restarted voter no longer has the first entries in memory.
   for (const voter of simulation.machines) {
     simulation.crash(voter, 'killed');

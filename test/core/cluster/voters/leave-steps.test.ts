@@ -31,17 +31,17 @@ describe('a graceful stop', () => {
     assert.deepEqual(leaving.evaluate({ ...drained, mustPause: true }, 100), ['stopServing', 'pause']);
     assert.equal(leaving.nextDeadline(), Number.POSITIVE_INFINITY);
     assert.deepEqual(leaving.evaluate({ ...drained, mustPause: true }, 9_000), []);
-    assert.deepEqual(leaving.evaluate(drained, 10_000), ['askToRetire']);
-    assert.deepEqual(leaving.evaluate(drained, 13_999), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(drained, 10_000), ['requestRetirement']);
+    assert.deepEqual(leaving.evaluate(drained, 13_999), ['requestRetirement']);
     assert.deepEqual(leaving.evaluate(drained, 14_000), ['release', 'leaveGossip']);
   });
 
   it('that keeps its shards for a restart stops serving before giving up its vote, once another node is leader', () => {
     const facts = { ...BUSY, mustDrain: false };
     const leaving = new LeaveSteps(1 as RequestId, 0, 500);
-    assert.deepEqual(leaving.evaluate(facts, 0), ['askToRetire'], 'it leads');
+    assert.deepEqual(leaving.evaluate(facts, 0), ['requestRetirement'], 'it leads');
     assert.deepEqual(leaving.evaluate({ ...facts, mustReleaseFirst: true }, 100), ['stopServing']);
-    assert.deepEqual(leaving.evaluate({ ...facts, mustReleaseFirst: true }, 250), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate({ ...facts, mustReleaseFirst: true }, 250), ['requestRetirement']);
     assert.deepEqual(leaving.evaluate({ ...facts, mustRetire: false }, 300), ['release', 'leaveGossip']);
   });
 
@@ -50,8 +50,8 @@ describe('a graceful stop', () => {
     const hurried = { ...BUSY, isHurried: true };
     assert.deepEqual(leaving.evaluate(hurried, 0), ['drain']);
     assert.equal(leaving.nextDeadline(), 650);
-    assert.deepEqual(leaving.evaluate(hurried, 650), ['askToRetire']);
-    assert.deepEqual(leaving.evaluate(hurried, 900), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(hurried, 650), ['requestRetirement']);
+    assert.deepEqual(leaving.evaluate(hurried, 900), ['requestRetirement']);
     assert.equal(leaving.nextDeadline(), 1_050);
     assert.deepEqual(leaving.evaluate(hurried, 1_050), ['release', 'leaveGossip']);
     assert.ok(leaving.nextDeadline() > 1_050);
@@ -71,10 +71,10 @@ describe('a graceful stop', () => {
   it('retries early if that is likely to help, but only once', () => {
     const leaving = newLeave();
     const drained = { ...BUSY, mustDrain: false, earlyRetryAt: 100 };
-    assert.deepEqual(leaving.evaluate(drained, 0), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(drained, 0), ['requestRetirement']);
     assert.deepEqual(leaving.evaluate(drained, 1), []);
     assert.equal(leaving.nextDeadline(), 100);
-    assert.deepEqual(leaving.evaluate(drained, 100), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(drained, 100), ['requestRetirement']);
     assert.deepEqual(leaving.evaluate(drained, 101), []);
     assert.equal(leaving.nextDeadline(), 350);
   });
@@ -83,7 +83,7 @@ describe('a graceful stop', () => {
     const leaving = newLeave();
     assert.deepEqual(leaving.evaluate(BUSY, 0), ['drain']);
     assert.deepEqual(leaving.evaluate(BUSY, 100), []);
-    assert.deepEqual(leaving.evaluate({ ...BUSY, isDrained: true }, 200), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate({ ...BUSY, isDrained: true }, 200), ['requestRetirement']);
     assert.equal(leaving.phase, 'retiring');
     assert.deepEqual(leaving.evaluate({ ...BUSY, isDrained: true, mustRetire: false }, 300), [
       'release',
@@ -100,7 +100,7 @@ describe('a graceful stop', () => {
     const facts = { ...BUSY, isDrained: true };
     const asked: number[] = [];
     for (let now = 10; now < 1_000; now += 10)
-      if (leaving.evaluate(facts, now).includes('askToRetire')) asked.push(now);
+      if (leaving.evaluate(facts, now).includes('requestRetirement')) asked.push(now);
     assert.deepEqual(asked, [10, 260, 510, 760]);
     assert.equal(leaving.nextDeadline(), 1_010);
   });
@@ -114,12 +114,12 @@ describe('a graceful stop', () => {
     leaving.evaluate(BUSY, 0);
     assert.deepEqual(leaving.evaluate({ ...BUSY, mustDrain: false }, 100), []);
     assert.equal(leaving.phase, 'draining');
-    assert.deepEqual(leaving.evaluate({ ...BUSY, mustDrain: false, isDrained: true }, 400), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate({ ...BUSY, mustDrain: false, isDrained: true }, 400), ['requestRetirement']);
   });
 
   it('does not drain if the node initially serves no shards, even if it gets some later', () => {
     const leaving = newLeave();
-    assert.deepEqual(leaving.evaluate({ ...BUSY, mustDrain: false }, 0), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate({ ...BUSY, mustDrain: false }, 0), ['requestRetirement']);
   });
 
   it('skips each step that times out, and always completes', () => {
@@ -128,18 +128,18 @@ describe('a graceful stop', () => {
     for (let now = 0; now < 13_000; now += 10)
       steps.push(...leaving.evaluate(BUSY, now).map((step) => `${step}@${now}`));
     assert.deepEqual(
-      steps.filter((step) => !step.startsWith('askToRetire')),
+      steps.filter((step) => !step.startsWith('requestRetirement')),
       ['drain@0', 'release@5500', 'leaveGossip@5500', 'done@12500'].concat(
         steps.filter((step) => step.startsWith('done@') && step !== 'done@12500'),
       ),
     );
-    assert.ok(steps.includes('askToRetire@1500'));
+    assert.ok(steps.includes('requestRetirement@1500'));
   });
 
   it('O-23: waits for shards for twice the time that an application may take to release them', () => {
     const leaving = new LeaveSteps(1 as RequestId, 0, 30_000);
     leaving.evaluate(BUSY, 0);
     assert.deepEqual(leaving.evaluate(BUSY, 60_499), []);
-    assert.deepEqual(leaving.evaluate(BUSY, 60_500), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(BUSY, 60_500), ['requestRetirement']);
   });
 });

@@ -2,12 +2,12 @@
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { askStore, cluster, describeOutcome, leaderOf, putOperation, store } from '../kv/kv-calls.ts';
+import { callStore, cluster, describeOutcome, leaderOf, putOperation, store } from '../kv/kv-calls.ts';
 
 it('a node that is too small for the data is named, is not promoted, and does not stop writes', () => {
   const simulation = cluster(1, { voters: 1 });
   const put = (key: string): string =>
-    describeOutcome(askStore(simulation, leaderOf(simulation), store(putOperation(key, 'x'.repeat(500_000)))));
+    describeOutcome(callStore(simulation, leaderOf(simulation), store(putOperation(key, 'x'.repeat(500_000)))));
   const warnings: string[] = [];
   simulation.watchers.push((_, event) => void (event.kind === 'warning' && warnings.push(event.text)));
   const small = simulation.addMachine('voter', 'small');

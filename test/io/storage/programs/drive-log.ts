@@ -12,12 +12,12 @@ import { SystemDisk } from '../../../../src/io/storage/system-disk.ts';
 import { after, assertState, DrivenLog, EMPTY_STATE, entries, hardState, MEMBER, snapshotMeta } from '../log-model.ts';
 import type { LogState, Operation } from '../log-model.ts';
 
-const [folder = '', steps = '', seed = ''] = process.argv.slice(2);
+const [directory = '', steps = '', seed = ''] = process.argv.slice(2);
 const STEPS_PER_OPENING = 25;
 const random = new SeededRandom(Number(seed));
 const below = (bound: number): number => Math.floor(random.next() * bound);
 
-for (const part of ['wal', 'snap', 'quarantine']) mkdirSync(join(folder, part));
+for (const part of ['wal', 'snap', 'quarantine']) mkdirSync(join(directory, part));
 let log = open();
 let state = after(EMPTY_STATE, { kind: 'persist', batch: { hardState: hardState(1, MEMBER) } });
 log.submit([{ kind: 'persist', batch: { hardState: hardState(1, MEMBER) } }]);
@@ -37,7 +37,7 @@ log.close();
 process.stdout.write(`${JSON.stringify({ steps: Number(steps), openings })}\n`);
 
 function open(): DrivenLog<SystemDisk> {
-  return new DrivenLog(new SystemDisk(), { directory: folder });
+  return new DrivenLog(new SystemDisk(), { directory });
 }
 
 function nextOperation({ next, hardState: held, commitHint, keepFrom, snapshot, entries: list }: LogState): Operation {

@@ -21,12 +21,12 @@ import { DEFAULT_SHARD_SETTINGS } from '../../../../src/model/shard-settings.ts'
 import { type FakeCall, FakeNodeHandle, fakeView } from '../../../fake-node-handle.ts';
 import { type ServedNode, serve } from '../../management/cluster-of-two.ts';
 import { runHosted } from '../../../cmd/funkctl-program.ts';
-import { pictureOf } from './pictures.ts';
+import { pictureOf } from './cluster-states.ts';
 import { shellWord } from '../../../../src/model/text/printed-text.ts';
 
 const view = fakeView({ id: 'n1', leader: 'n1' });
 const [row] = toMemberRows(pictureOf(view));
-const asker = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
+const caller = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
 const READS = ['planShards', 'copy'];
 
 describe('console actions', () => {
@@ -35,7 +35,7 @@ describe('console actions', () => {
     node = await serve(new FakeNodeHandle(view, { configureShards: () => DEFAULT_SHARD_SETTINGS }));
     // The handlers are loaded on the first request. On a busy machine, this takes longer than funkctl's connection
     // timeout.
-    await node.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, caller: asker });
+    await node.server.callLocally({ method: 'funk.v1.Node/GetStatus', request: {}, caller });
   });
   after(() => node.server.close());
 
@@ -74,7 +74,7 @@ describe('console actions', () => {
         assert.equal(code, 0, `${command}: ${err}`);
       });
       const byPage = await changesOf(async () => {
-        const answer = await node.server.ask({ method, request, caller: asker });
+        const answer = await node.server.callLocally({ method, request, caller });
         assert.equal(answer.kind, 'done', `${name}: ${JSON.stringify(answer)}`);
       });
       assert.ok(byPage.length > 0, name);
@@ -84,7 +84,7 @@ describe('console actions', () => {
 
   it('release a lock only if the same process still holds it', async () => {
     const put = { key: Buffer.from('a/.lock/x/5-1'), value: Buffer.from('w1') };
-    const change = (method: string, request: object) => node.server.ask({ method, request, caller: asker });
+    const change = (method: string, request: object) => node.server.callLocally({ method, request, caller });
     await change('funk.v1.Kv/Put', put);
     const told = { key: 'a/.lock/x/5-1', standing: 'has', by: 'w1', leftSeconds: 5, ttlSeconds: 10 } as const;
     const late = releaseAction('lock x', { ...told, token: 9 });

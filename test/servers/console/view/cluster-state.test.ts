@@ -9,7 +9,7 @@ import {
 } from '../../../../src/servers/console/view/cluster-state.ts';
 import { diagnoseCluster } from '../../../../src/model/health/verdict.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
-import { fakePicture, pictureOf } from './pictures.ts';
+import { fakePicture, pictureOf } from './cluster-states.ts';
 
 describe("the console's cluster state", () => {
   it('contains each shard with its owner, fencing token and standbys', () => {
@@ -56,8 +56,8 @@ describe("the console's cluster state", () => {
       name: 'n3',
       status: '',
       isVoter: true,
-      room: '',
-      ailment: '',
+      diskSpace: '',
+      unfitReason: '',
       isOwner: true,
     });
   });

@@ -11,8 +11,8 @@ function pairs(...keys: readonly string[]): KeyPair[] {
 describe('keys in the store', () => {
   it('are shown as folders, one level at a time', () => {
     const all = pairs('/registry/a', '/registry/b', 'plain', 'shop/carts/1', 'shop/carts/2');
-    const { folders, keys } = groupByDirectory(all, '');
-    assert.deepEqual(folders, [
+    const { directories, keys } = groupByDirectory(all, '');
+    assert.deepEqual(directories, [
       { prefix: '/registry/', count: 2 },
       { prefix: 'shop/', count: 2 },
     ]);

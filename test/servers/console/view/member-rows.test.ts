@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { filterMemberRows, toMemberRows, sortMemberRows } from '../../../../src/servers/console/view/member-rows.ts';
-import { fakePicture } from './pictures.ts';
+import { fakePicture } from './cluster-states.ts';
 
 const rows = toMemberRows(
   fakePicture({

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { OwnerColors } from '../../../../src/servers/console/view/owner-colors.ts';
 import { findOutage, findUnservingOwners, isLeaderless } from '../../../../src/servers/console/view/outage.ts';
 import { fakeView } from '../../../fake-node-handle.ts';
-import { pictureOf } from './pictures.ts';
+import { pictureOf } from './cluster-states.ts';
 
 const view = fakeView({ id: 'n1', leader: 'n2' });
 

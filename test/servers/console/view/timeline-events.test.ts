@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { timelineEventsBetween } from '../../../../src/servers/console/view/timeline-events.ts';
 import type { NodeView } from '../../../../src/model/node-view.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
-import { pictureOf } from './pictures.ts';
+import { pictureOf } from './cluster-states.ts';
 
 const view = fakeView({ id: 'n1', leader: 'n2' });
 
