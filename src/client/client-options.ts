@@ -13,7 +13,7 @@ export interface ConnectOptions {
   readonly connectTimeoutMs?: number;
   /**
    * Keepalive settings for detecting an unreachable host. A ping is sent every `timeMs` milliseconds and must be
-   * answered within `timeoutMs` plus two round trips. Default: 10,000 and 3,000, respectively.
+   * acknowledged within `timeoutMs` plus two round trips. Default: 10,000 and 3,000, respectively.
    */
   readonly keepalive?: { readonly timeMs: number; readonly timeoutMs: number };
   /**

@@ -9,7 +9,7 @@ export interface EntityCounts {
   failedCalls: number;
   /** The attempts that were repeated because an entity was moving or unreachable. */
   retries: number;
-  /** The retries that were answered with the saved result of an earlier attempt. */
+  /** The retries that received the saved result of an earlier attempt. */
   duplicates: number;
   /** How often an entity was loaded. */
   activations: number;

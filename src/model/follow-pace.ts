@@ -5,9 +5,9 @@
 import type { Timing } from './timing.ts';
 
 export interface FollowPace {
-  /** The interval between contacts while they are answered. */
+  /** The interval between contacts while they get responses. */
   readonly intervalMs: number;
-  /** The interval between contacts while they are not answered. */
+  /** The interval between contacts while they get no response. */
   readonly retryMs: number;
   /** How long a voter may hold a routine renewal, to send it to the leader together with others. */
   readonly relayDelayMs: number;

@@ -40,7 +40,7 @@ export type GossipRequest =
   | { readonly kind: 'closeQuery'; readonly query: number }
   /**
    * Responds to a received query, identified by its `token`. The response is rejected if the deadline has passed, if it
-   * is too large, or if the query has already been answered.
+   * is too large, or if the query has already received a response.
    */
   | { readonly kind: 'respond'; readonly token: number; readonly payload: Uint8Array }
   /**

@@ -114,7 +114,7 @@ export interface RaftStats {
 
 /** Statistics for the key-value store, and for the key-value requests that this node handles. */
 export interface KvServiceStats extends KvStats {
-  /** The number of requests that have been accepted but not answered yet. */
+  /** The number of requests that have been accepted but have no response yet. */
   readonly waiting: number;
   /**
    * `proposed` counts the requests that this node appended to the log as the leader, and `batches` counts the log

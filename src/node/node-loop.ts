@@ -152,7 +152,7 @@ export class NodeLoop {
     this.#schedule();
   }
 
-  /** Submits a request. `answer` is called exactly once, with the outcome or with `STOPPED` if the node stops first. */
+  /** Submits a request. `respond` is called exactly once, with the outcome, or `STOPPED` if the node stops first. */
   request(request: ClusterRequest, respond: (outcome: ClusterOutcome) => void): RequestId {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
@@ -165,7 +165,7 @@ export class NodeLoop {
     return requestId;
   }
 
-  /** Submits a key-value request. `answer` is called exactly once. */
+  /** Submits a key-value request. `respond` is called exactly once. */
   callKv(
     request: KvRequest,
     respond: (response: KvResponse) => void,
@@ -191,7 +191,7 @@ export class NodeLoop {
     return requestId;
   }
 
-  /** Submits an etcd client's request. `answer` is called exactly once, and never synchronously. */
+  /** Submits an etcd client's request. `respond` is called exactly once, and never synchronously. */
   callStore(request: StoreRequest, respond: (response: StoreResponse) => void, reader?: Reader): void {
     if (this.#isStopped) {
       queueMicrotask(() => respond({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));

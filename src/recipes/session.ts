@@ -274,8 +274,8 @@ export class Session {
   }
 
   /**
-   * Retries an unanswered write, and abandons the lease if the outcome remains unknown. A key that the write may have
-   * created would otherwise block other processes for as long as the lease is renewed.
+   * Retries a write that got no response, and abandons the lease if the outcome remains unknown. A key that the write
+   * may have created would otherwise block other processes for as long as the lease is renewed.
    */
   async #untilResponse(
     transaction: StoreTransaction,

@@ -178,7 +178,7 @@ function openReader(value: Uint8Array): ByteReader {
   return reader;
 }
 
-/** Returns the range of all keys that start with `folder`. In ASCII, `0` follows `/`. */
+/** Returns the range of all keys that start with `directory`. In ASCII, `0` follows `/`. */
 function prefixRange(directory: string): KeyRange {
   return { from: directory, to: `${directory.slice(0, -1)}0` };
 }

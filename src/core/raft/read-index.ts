@@ -1,7 +1,7 @@
 /**
  * Implements both the leader's and the follower's side of ReadIndex, which provides linearizable reads without writing
  * a log entry. A read uses the commit index from the start of a heartbeat round, once a quorum has confirmed the leader
- * in that round (raft.md 7.1; dissertation 6.4). `leader.ts` answers a follower directly if the two are a quorum.
+ * in that round (raft.md 7.1; dissertation 6.4). `leader.ts` replies to a follower directly if the two are a quorum.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import { NO_INDEX } from '../../model/ids.ts';

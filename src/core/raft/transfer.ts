@@ -24,7 +24,7 @@ interface Attempt {
 }
 
 /**
- * The transfer requests that were pending when the leader stepped down. They are answered once the new leader is known.
+ * The transfer requests that were pending when the leader stepped down. They get a reply once the new leader is known.
  */
 export interface Handover {
   readonly target: MemberId;

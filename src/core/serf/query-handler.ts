@@ -78,7 +78,7 @@ export class QueryHandler {
   readonly #respondToSelf: QueryHandlerOptions['respondToSelf'];
   readonly #isClaimant: QueryHandlerOptions['isClaimant'];
   readonly #deliver: QueryHandlerOptions['deliver'];
-  /** The unanswered queries, keyed by token, oldest first. */
+  /** The queries that await a response, keyed by token, oldest first. */
   readonly #pending: Map<number, Pending> = new Map();
   #nextToken = 1;
 
@@ -104,7 +104,7 @@ export class QueryHandler {
     this.#recent = new RecentRing<number>(limits, (a, b) => a === b);
   }
 
-  /** Answers the query if it is new and its filters match this node. */
+  /** Handles the query if it is new and its filters match this node. */
   onQuery(query: Query, now: MonotonicMs, send: SendDirect): RememberResult {
     this.clock.witness(query.lamportTime);
     const result = this.#recent.remember(query.lamportTime, this.clock.time, query.id);
@@ -137,7 +137,7 @@ export class QueryHandler {
   }
 
   /**
-   * Sends the application's response to the query with this `token`. Each query can be answered only once. Returns an
+   * Sends the application's response to the query with this `token`. Each query accepts only one response. Returns an
    * error message on failure, and undefined otherwise.
    */
   respond(token: number, payload: Uint8Array, now: MonotonicMs, send: SendDirect): string | undefined {

@@ -147,7 +147,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return this.#self.boot;
   }
 
-  /** Returns the lease for an attached application whose renewal is answered at `now`, or 0 if it gets none (O-35). */
+  /** Returns the lease for an attached application whose renewal is handled at `now`, or 0 if it gets none (O-35). */
   applicationLeaseMs(now: MonotonicMs): number {
     if (now >= this.#leaseUntil) return 0;
     // A grant can be longer than the lease that this node has applied (O-24), which is all that it waits for (O-38).

@@ -10,7 +10,7 @@
  * - A live process refutes the suspicion, and is accepted when it next gossips. If the member had failed, its ack alone
  *   is enough, which takes one round trip. If it had left, an ack is not enough, because the leaving process may still
  *   respond to pings. Only a new process refutes the suspicion.
- * - If all pings go unanswered, including a final one over TCP, the claim is rejected and a suspicion is broadcast, so
+ * - If every ping times out, including a final one over TCP, the claim is rejected and a suspicion is broadcast, so
  *   that nodes that still list the member as alive also check it. memberlist does the same for a dead record in a
  *   push/pull (8.5).
  */

@@ -80,7 +80,7 @@ export class Links {
     return { cancel, owesReply: () => link.isOld !== true };
   }
 
-  /** A connection that carries only long polls is silent too, so it gets a request that is answered at once. */
+  /** A connection that carries only long polls is silent too, so it gets a request with an immediate response. */
   #checkAlive(link: Link): void {
     const { timers } = this.#runtime;
     const requestedAt = timers.now();

@@ -56,7 +56,7 @@ export class OutgoingCall {
   #isSettled = false;
   #isAborted = false;
   #hasEnded = false;
-  /** Whether an attempt has gone unanswered, so that the method may have started without this process knowing. */
+  /** Whether an attempt got no response, so that the method may have started without this process knowing. */
   #mayHaveStarted = false;
   /** Whether the reply `started` is in force, and whether it has ever arrived. */
   #hasStarted = false;

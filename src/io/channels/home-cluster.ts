@@ -392,7 +392,7 @@ export class HomeCluster {
 
   async #probe({ at, address }: Sighting, signal: AbortSignal): Promise<Identity> {
     const { credentials, options } = this.#how as DialOptions;
-    // The survey has its own timeout, and an unanswered ping would end the probe sooner.
+    // The survey has its own timeout, and a ping that times out would end the probe sooner.
     const how = { credentials, options: { ...options, 'grpc.keepalive_time_ms': -1 } };
     const client = await dial(at, address, how, signal);
     const { id, lineage } = await this.#options.identify(client, signal, false);

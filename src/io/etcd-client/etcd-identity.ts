@@ -8,7 +8,7 @@ type Probe = { readonly [Path in EtcdPath]: readonly [Path, RequestFor<Path>] }[
 
 /** It needs no leader, and no permission for any key. */
 const MEMBER_LIST: Probe = ['/etcdserverpb.Cluster/MemberList', {}];
-/** funknode answers it before the user has logged in. */
+/** funknode responds to it before the user has logged in. */
 const AUTH_STATUS: Probe = ['/etcdserverpb.Auth/AuthStatus', {}];
 /** For proxies and other servers that have no member list of their own. A proxy caches serializable reads. */
 const READ: Probe = [RPC.range, { key: Uint8Array.of(0), countOnly: true }];

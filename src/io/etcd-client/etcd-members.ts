@@ -42,7 +42,7 @@ export class EtcdMember {
   readonly url: string;
   /** The reason why the member is not being used, or undefined while it is responding. */
   failure: string | undefined;
-  /** The time of the oldest unanswered request, or Infinity if there is none. */
+  /** The time of the oldest pending request, or Infinity if there is none. */
   awaitedSince: number = Number.POSITIVE_INFINITY;
   readonly #target: EtcdTarget;
   #credentials: grpc.ChannelCredentials;

@@ -73,7 +73,7 @@ export class LogMailbox {
     await Atomics.waitAsync(this.#head, POSTED, this.#taken | 0).value;
   }
 
-  /** Returns the next request to the log thread. The payload remains valid until the request is answered. */
+  /** Returns the next request to the log thread. The payload remains valid until the response is sent. */
   take(fromPort: () => LogRequest): LogRequest | undefined {
     if (Atomics.load(this.#head, POSTED) === (this.#taken | 0)) return undefined;
     this.#taken += 1;

@@ -10,7 +10,7 @@ export class AuthorityKeys {
   #signing: Authority | undefined;
   #next: Authority | undefined;
 
-  /** `folder` is undefined for a node that keeps its identity only in memory. */
+  /** `directory` is undefined for a node that keeps its identity only in memory. */
   constructor(directory: IdentityDirectory | undefined, signing: Authority | undefined, next?: Authority) {
     this.#directory = directory;
     this.#signing = signing;

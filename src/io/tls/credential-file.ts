@@ -36,7 +36,7 @@ export function credentialsDirectory(environment: NodeJS.ProcessEnv = process.en
 }
 
 /**
- * Writes the credential to `folder` and returns the file's path. It replaces an existing credential for the same
+ * Writes the credential to `directory` and returns the file's path. It replaces an existing credential for the same
  * cluster. If that credential belongs to another user, it is preserved at {@link keptPath}. A credential for a
  * different cluster with the same name is left in place.
  */
@@ -97,8 +97,8 @@ export function readCredential(path: string): StoredCredential {
 }
 
 /**
- * Reads the credentials in `folder`, sorted by file name. `damaged` has one message for each file that does not contain
- * a valid credential.
+ * Reads the credentials in `directory`, sorted by file name. `damaged` has one message for each file that does not
+ * contain a valid credential.
  */
 export function readCredentials(directory: string = credentialsDirectory()): {
   readonly credentials: readonly StoredCredential[];

@@ -79,8 +79,8 @@ export class NodeGossip {
    * `RefusedError` if the query could not be sent.
    *
    * ```ts
-   * for await (const answer of node.gossip.query('load', '', { tags: new Map([['role', 'web']]) }))
-   *   if (answer.kind === 'response') console.log(answer.from, new TextDecoder().decode(answer.payload));
+   * for await (const reply of node.gossip.query('load', '', { tags: new Map([['role', 'web']]) }))
+   *   if (reply.kind === 'response') console.log(reply.from, new TextDecoder().decode(reply.payload));
    * ```
    */
   query(

@@ -12,7 +12,7 @@ export class GossipKeys {
   readonly #loop: Pick<NodeLoop, 'cluster' | 'request'>;
   readonly #directory: IdentityDirectory | undefined;
 
-  /** `folder` is undefined for a node that keeps its identity only in memory. */
+  /** `directory` is undefined for a node that keeps its identity only in memory. */
   constructor(loop: Pick<NodeLoop, 'cluster' | 'request'>, directory: IdentityDirectory | undefined) {
     this.#loop = loop;
     this.#directory = directory;

@@ -55,7 +55,7 @@ export interface EtcdCallOptions {
   /** An `urgent` request is always hedged, and never waits behind others. An `upload` must not delay others. */
   readonly traffic?: 'urgent' | 'upload' | undefined;
   /**
-   * Whether the request is a write. If an attempt goes unanswered, a later rejection does not prove that the write had
+   * Whether the request is a write. If an attempt gets no response, a later rejection does not prove that the write had
    * no effect.
    */
   readonly isWrite?: boolean;
@@ -67,7 +67,7 @@ export interface EtcdCallOptions {
 
 export interface CallResponse<Response> {
   readonly response: Response;
-  /** Whether an earlier attempt went unanswered. */
+  /** Whether an earlier attempt got no response. */
   readonly isRepeated: boolean;
   /** Whether the request was delayed because all endpoints were temporarily unresponsive. */
   readonly wasDelayed: boolean;

@@ -42,7 +42,7 @@ export interface Store {
     listener: (outcome: StoreWatchOutcome) => void,
     onOutage?: (error: unknown) => void,
   ): () => void;
-  /** Reports for how long the store has left all requests unanswered. */
+  /** Reports for how long the store has not responded to any request. */
   silence?(): Silence;
   /** The store calls this when it moves to a restored or recreated cluster. */
   onReplaced?: () => void;

@@ -129,7 +129,7 @@ export class Console {
   }
 
   /**
-   * Returns whether {@link answer} should handle the request. Non-browser clients that request `/` get the plain page
+   * Returns whether {@link respond} should handle the request. Non-browser clients that request `/` get the plain page
    * instead, and so do browsers that request `/?plain`.
    */
   canHandle({ url = '/', headers }: IncomingMessage): boolean {

@@ -23,7 +23,7 @@ export class PageFiles {
   readonly #directory: string | undefined;
   readonly #read: Map<string, Promise<PageFile | undefined>> = new Map();
 
-  /** Tests can pass `folder` to read the files from a different directory. */
+  /** Tests can pass `directory` to read the files from a different directory. */
   constructor(directory?: string) {
     this.#directory = directory;
   }

@@ -18,7 +18,7 @@ type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
 export type RelayContext = Pick<ServiceContext, 'handle' | 'identity' | 'leaderClients'>;
 
 /**
- * Creates a method that runs `answer` on the leader. Other nodes forward the request to the leader. The node's errors
+ * Creates a method that runs `respond` on the leader. Other nodes forward the request to the leader. The node's errors
  * are converted to etcd errors.
  */
 export function leaderMethod<Path extends keyof Methods>(

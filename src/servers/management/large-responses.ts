@@ -54,7 +54,7 @@ const PAIRS: ItemCodec<KeyValue> = {
 };
 
 /**
- * Returns the response to a unary method, or, if `id` is given, a `KvExchangeResponse` with one answer. A handler
+ * Returns the response to a unary method, or, if `id` is given, a `KvExchangeResponse` with one result. A handler
  * passes it to grpc-js in place of a message.
  */
 export function largeResponse({ revision, result, lists }: KvDone, id?: number): LargeReply {

@@ -46,7 +46,7 @@ export class RouteCounts implements Disposable {
     return this.#connections;
   }
 
-  /** Tells the node that the service is routed, so that it can check the owners' endpoints. */
+  /** Notifies the node that the service is routed, so that it can check the owners' endpoints. */
   onOpened(): void {
     this.#routers += 1;
     this.#reportSoon();

@@ -14,7 +14,7 @@ import type { RpcHost } from './rpc-host.ts';
 
 /** The maximum combined number of event streams and queries per client. */
 const OPEN_MAX = 64;
-/** The maximum number of unanswered incoming queries that are tracked per client. */
+/** The maximum number of pending incoming queries that are tracked per client. */
 const PENDING_MAX = 1_024;
 /**
  * The queue size for query records, which must not be dropped. It is enough for an ack and a response from every member

@@ -56,7 +56,7 @@ export class Session {
   #wrongKeys = 0;
   /** Whether the last response has been sent. Further requests are ignored. */
   #isOver = false;
-  /** The sequence number of a pending `leave` request, which is answered once the node has left. */
+  /** The sequence number of a pending `leave` request, which gets its response once the node has left. */
   #leaveSeq: number | undefined;
 
   constructor(socket: Socket, host: RpcHost) {

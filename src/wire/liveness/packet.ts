@@ -41,7 +41,7 @@ export function echoOf(bytes: Uint8Array): Uint8Array | undefined {
   return echo;
 }
 
-/** Returns whether the packet is a full 16-byte echo, regardless of which probe it answers. */
+/** Returns whether the packet is a full 16-byte echo, regardless of which probe it belongs to. */
 export function isFullEcho(bytes: Uint8Array): boolean {
   return isMarked(bytes, ECHO_MARK);
 }

@@ -1,4 +1,4 @@
-/** Tells the operator when the log's disk is slow enough to delay elections, writes and shard moves (raft.md 12.4). */
+/** Warns the operator when the log's disk is slow enough to delay elections, writes and shard moves (raft.md 12.4). */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 

@@ -109,7 +109,7 @@ export class Snapshots {
   }
 
   #tickSender(now: MonotonicMs, effects: ClusterEffect[]): void {
-    // Raft is not told about these, because it may already be waiting for another transfer in a later term.
+    // Raft is not notified of these, because it may already be waiting for another transfer in a later term.
     this.#sender.cancel((outgoing) => this.#isObsolete(outgoing), []);
     const events: TransferEvent[] = [];
     this.#cancelOutdated(events, effects);

@@ -94,7 +94,7 @@ export class LeaseRelay {
 
   /**
    * Handles a poll from a follower that has all entries. Returns `deferred` if {@link toHolder} will respond to it, and
-   * `routine` if it belongs to a routine renewal that has already been answered.
+   * `routine` if it belongs to a routine renewal that has already received a response.
    */
   onPoll(poller: MemberId): 'deferred' | 'routine' | undefined {
     const node = nodeIdOf(poller);

@@ -1,6 +1,6 @@
 /**
  * Tracks the owners that lose shards in the pending map, and determines whether the map can be committed (O-17). The
- * coordinator asks after every renewal, so the usual answer takes constant time.
+ * coordinator checks this after every renewal, so the usual case takes constant time.
  */
 import type { LogIndex } from '../../../model/ids.ts';
 import { endsResize, type Owner } from '../../../model/shard-map.ts';

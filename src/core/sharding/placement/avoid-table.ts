@@ -1,5 +1,5 @@
 /**
- * Answers in constant time whether a node must avoid a shard. The rules' boundaries divide the shards into segments,
+ * Determines in constant time whether a node must avoid a shard. The rules' boundaries divide the shards into segments,
  * and the same rules apply to all shards in a segment.
  */
 import { compileSelector, type SelectableNode } from '../../../model/node-selector.ts';

@@ -1,4 +1,4 @@
-/** Groups the store's keys into folders. */
+/** Groups the store's keys into directories. */
 
 export interface KeyPair {
   readonly key: string;
@@ -23,7 +23,7 @@ export interface KeyLevel {
   readonly keys: readonly KeyPair[];
 }
 
-/** Splits the pairs into folders and keys. All pairs must start with `prefix`. */
+/** Splits the pairs into directories and keys. All pairs must start with `prefix`. */
 export function groupByDirectory(pairs: readonly KeyPair[], prefix: string): KeyLevel {
   const counts = new Map<string, number>();
   const keys: KeyPair[] = [];

@@ -19,7 +19,7 @@ const FIRST_STATE_TIMEOUT_MS = 1_500;
 const LEADERLESS_MS = 3_000;
 const RETRY_MIN_MS = 100;
 const RETRY_MAX_MS = 2_000;
-/** Tells listeners to read the view again. */
+/** Notifies listeners that they should read the view again. */
 const VIEW_CHANGED: NodeEvent = { kind: 'eventsForgotten', count: 0 };
 
 export class FollowedView {
