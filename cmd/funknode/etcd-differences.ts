@@ -73,11 +73,13 @@ export function fileDifferences(file: readonly FileSetting[], inFile: Layer, giv
       `${place}: funknode uses ${quote(value)}, but etcd ignores flags and variables when it has a configuration file, and uses ${inEtcd}`,
     );
   }
-  for (const { name, value, section, place } of file)
-    if (section === undefined && value !== undefined && value !== '' && TLS_NAMES.includes(name))
+  for (const { name, value, section, place } of file) {
+    const isSetAtTopLevel = section === undefined && value !== undefined && value !== '';
+    if (isSetAtTopLevel && TLS_NAMES.includes(name))
       warnings.push(
         `${place}: ${name}: funknode uses ${quote(value)}, but etcd ignores this key, because its TLS settings are in client-transport-security and peer-transport-security`,
       );
+  }
   const retention = given.get('autoCompactionRetention');
   if (retention?.source === 'file' && /^[1-9]\d*$/.test(String(retention.value)) && !inFile.has('autoCompactionMode'))
     warnings.push(

@@ -68,13 +68,17 @@ class Parser {
     return this.#at >= this.#input.length;
   }
 
+  #isAtEndOfOption(): boolean {
+    return this.isAtEnd || this.#peek() === '|' || this.#peek() === ')';
+  }
+
   choice(flags: Flags, depth: number): PatternNode {
     if (depth > DEPTH_MAX) return this.#fail();
     const options: PatternNode[] = [];
     let current = flags;
     do {
       const parts: PatternNode[] = [];
-      while (!this.failed && !this.isAtEnd && this.#peek() !== '|' && this.#peek() !== ')') {
+      while (!this.failed && !this.#isAtEndOfOption()) {
         const changed = this.#flagChange(current);
         if (changed !== undefined) current = changed;
         else parts.push(this.#repeated(this.#atom(current, depth)));
@@ -253,7 +257,8 @@ class Parser {
       const open = written[3] === '' ? Number.POSITIVE_INFINITY : Number(written[3]);
       counts = { least, most: written[2] === '' ? least : open };
       const isTooMany = least > REPEAT_MAX || (counts.most > REPEAT_MAX && counts.most !== Number.POSITIVE_INFINITY);
-      if (isTooMany || counts.most < least || (written[2] === '' && written[3] !== '')) this.failed = true;
+      const lacksComma = written[2] === '' && written[3] !== '';
+      if (isTooMany || counts.most < least || lacksComma) this.failed = true;
     }
     this.#eat('?');
     return counts;

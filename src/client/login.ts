@@ -124,5 +124,6 @@ function caStatus(
   );
   if (shown === own) return 'valid';
   if (chain.includes(authorities[own ?? -1] ?? '')) return 'exchanging';
-  return shown !== undefined && own !== undefined && shown >= 0 && shown < own ? 'valid' : 'exchanged';
+  const presentsOlderCa = shown !== undefined && own !== undefined && shown >= 0 && shown < own;
+  return presentsOlderCa ? 'valid' : 'exchanged';
 }

@@ -152,7 +152,9 @@ export class AddressWatch implements AsyncDisposable {
     if (seen !== this.#seen) this.#changedAt = now;
     this.#seen = seen;
     const isSettling = !this.#isSettled && now - this.#startedAt < SETTLING_MS;
-    if (now - this.#changedAt > RECHECK_MS && !isSettling && this.#lostAt === undefined && this.#failure === '') return;
+    const isStable = now - this.#changedAt > RECHECK_MS && !isSettling;
+    const hasProblem = this.#lostAt !== undefined || this.#failure !== '';
+    if (isStable && !hasProblem) return;
     try {
       await this.#decide((host ?? thisHost)(), isSettling);
       this.#failure = '';
@@ -252,7 +254,8 @@ export class AddressWatch implements AsyncDisposable {
     const atHome = usable.filter((found) => found.name === this.#home.name);
     const substitute = atHome.find((found) => isSubstitute(found.address, this.#home.address));
     const hasRegular = substitute !== undefined && !isSelfAssigned(substitute.address);
-    if (!isAway && !isSettling && hasRegular && !isSubstitute(address, this.#home.address)) return substitute;
+    const isSettledAtHome = !isAway && !isSettling;
+    if (isSettledAtHome && hasRegular && !isSubstitute(address, this.#home.address)) return substitute;
     // With discovery, the peers may be on the link-local network. If they are not, discovery moves the node.
     const hasPeersHere = (): boolean =>
       this.#host.peers?.().some((peer) => peer !== address && isSelfAssigned(peer)) === true;

@@ -32,7 +32,8 @@ export function decimal(low: number, high: number): Schema<number> {
 function number(low: number, high: number, isValid: (parsed: number, given: unknown) => boolean): Schema<number> {
   return new Schema<number>((value) => {
     const given = typeof value === 'string' && NUMBER.test(value) ? Number(value) : value;
-    return typeof given === 'number' && isValid(given, value) && given >= low && given <= high ? given : new Refusal();
+    const isValidNumber = typeof given === 'number' && isValid(given, value);
+    return isValidNumber && given >= low && given <= high ? given : new Refusal();
   });
 }
 

@@ -27,11 +27,12 @@ export async function operate(runtime: EntityRuntime, request: EntityRequest): P
   return row?.state ? [{ ...toRecord(runtime, entity, row), stateJson: row.state }] : [];
 }
 
+function isValidLimit(limit: number): boolean {
+  return Number.isInteger(limit) && limit >= 1 && limit <= ENTITY_LIST_MAX;
+}
+
 function checkRequest(request: EntityRequest): void {
-  if (
-    'limit' in request &&
-    !(Number.isInteger(request.limit) && request.limit >= 1 && request.limit <= ENTITY_LIST_MAX)
-  )
+  if ('limit' in request && !isValidLimit(request.limit))
     throw new InvalidArgumentError(`limit must be a whole number from 1 to ${ENTITY_LIST_MAX}`);
   if ('className' in request) checkClassName(request.className);
   if ('key' in request) checkKey(request.key);

@@ -8,7 +8,8 @@ import type { Logger } from '../model/ports/logger.ts';
 /** Checks `--data-dir` before anything is written to it. Throws {@link ConfigError} if it belongs to etcd. */
 export function checkForEtcdData(config: NodeConfig, logger: Logger): void {
   const { dataDir, kind, etcd } = config;
-  if (dataDir === undefined || kind !== 'voter' || etcd !== undefined || !holdsEtcdData(dataDir)) return;
+  const isRaftVoter = kind === 'voter' && etcd === undefined;
+  if (dataDir === undefined || !isRaftVoter || !holdsEtcdData(dataDir)) return;
   const text = importAdvice(dataDir, config);
   // Earlier versions created a cluster next to etcd's files, and that cluster may have data of its own by now.
   if (!existsSync(join(dataDir, 'CLUSTER'))) throw new ConfigError([text]);
@@ -18,7 +19,8 @@ export function checkForEtcdData(config: NodeConfig, logger: Logger): void {
 /** Returns an error message if a new node has etcd's options, and etcd's or Easegress's default directory has data. */
 export function defaultEtcdDataProblem(config: NodeConfig): string | undefined {
   const { dataDir, kind, etcd, inMemory, initialCluster, nodeId = 'default' } = config;
-  if (dataDir !== undefined || kind !== 'voter' || etcd !== undefined || inMemory) return undefined;
+  const isRaftVoter = kind === 'voter' && etcd === undefined;
+  if (dataDir !== undefined || !isRaftVoter || inMemory) return undefined;
   if (initialCluster.size === 0 && (config.zeroconf || config.join.length > 0)) return undefined;
   const found = [`${nodeId}.etcd`, ...(initialCluster.size > 0 ? ['data'] : [])].find(holdsEtcdData);
   return found === undefined ? undefined : importAdvice(found, config);

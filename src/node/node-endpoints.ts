@@ -96,7 +96,8 @@ export class NodeEndpoints {
   warnings({ endpoints, advertisedHost, interface: on }: NodeConfig): string[] {
     if (advertisedHost === undefined || advertisedHost === on.address) return [];
     const { host } = endpoints.serf.bind;
-    if (host !== advertisedHost && !isWildcard(host) && !isLoopback(advertisedHost) && isOnMachine(advertisedHost))
+    const listensElsewhere = host !== advertisedHost && !isWildcard(host);
+    if (listensElsewhere && !isLoopback(advertisedHost) && isOnMachine(advertisedHost))
       return [`this node advertises ${advertisedHost}, but listens on ${host}: use --interface ${advertisedHost}`];
     return [...this.#listeners].flatMap(([name, { local }]) => {
       const wanted = endpoints[name].bind.port;

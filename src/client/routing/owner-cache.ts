@@ -129,8 +129,8 @@ export class OwnerCache {
    */
   learn(target: Target, response: RouteResponse): boolean {
     const { shard, map: routedBy } = target;
-    if (shard === undefined || routedBy === undefined || response.owner === undefined || response.owner === target.node)
-      return false;
+    const wasRoutedByMap = shard !== undefined && routedBy !== undefined;
+    if (!wasRoutedByMap || response.owner === undefined || response.owner === target.node) return false;
     const held = this.#clusterState?.shardMap?.version ?? 0;
     if (response.map !== undefined && response.map < held) return false;
     if (this.#hints.size >= HINTS_MAX) this.#hints.clear();

@@ -357,7 +357,8 @@ export class ShardCall implements Call {
 
   #sendEnd(): void {
     const isAllSent = this.#messages === undefined || this.#sentCount === this.#messages.length;
-    if (!this.#isHalfClosed || !isAllSent || this.#inner === undefined || this.#isEndSent) return;
+    const isEndDue = this.#isHalfClosed && isAllSent && !this.#isEndSent;
+    if (!isEndDue || this.#inner === undefined) return;
     this.#isEndSent = true;
     this.#inner.halfClose();
   }

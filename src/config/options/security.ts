@@ -212,7 +212,8 @@ export function securityProblems(
       `${placeOf('caFile')}, ${own} and ${key}: set all three or none; for TLS on the management port only, use ${placeOf('tls')} with ${own} and ${key}`,
     );
   const isAlone = config.initialCluster.size === 1 && config.join.length === 0 && !config.zeroconf;
-  if (given === 3 && !isAlone && config.encrypt === undefined && config.keyringFile === undefined)
+  const hasGossipKey = config.encrypt !== undefined || config.keyringFile !== undefined;
+  if (given === 3 && !isAlone && !hasGossipKey)
     problems.push(
       `${placeOf('certFile')}: gossip does not use TLS, so it needs its own encryption key: set ${placeOf('keyringFile')} with the same keys on all nodes; "funkctl keygen" generates a key`,
     );

@@ -36,7 +36,8 @@ export function buildStore(contents: StoreContents, limits: BuildLimits): StoreS
   const { revision, compacted, leases, changes } = contents;
   const keys = new Keyspace(revision, Math.max(compacted, revision - limits.historyRevisions));
   for (const { id, ttlSeconds, remainingMs } of leases) {
-    if (id === NO_LEASE || keys.leases.has(id) || ttlSeconds < 1 || ttlSeconds > LEASE_SECONDS_MAX)
+    const isIdTaken = id === NO_LEASE || keys.leases.has(id);
+    if (isIdTaken || ttlSeconds < 1 || ttlSeconds > LEASE_SECONDS_MAX)
       throw new DecodeError(`lease ${id} with a TTL of ${ttlSeconds} s is invalid`);
     keys.leases.grant({ id, ttlSeconds, remainingMs: Math.min(remainingMs, ttlSeconds * 1_000) });
   }

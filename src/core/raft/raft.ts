@@ -468,7 +468,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     const state = this.#state;
     const { role, term } = state;
     const isFromLeader = role.kind === 'follower' && (role.leader === undefined || role.leader === from);
-    if (!isFromLeader || !state.mayCampaign || state.isFreshlyStarted || seq === 0) return state.drop();
+    const mayTakeOver = isFromLeader && state.mayCampaign && !state.isFreshlyStarted;
+    if (!mayTakeOver || seq === 0) return state.drop();
     if (!isUncancelled(state, { term, seq })) return state.drop();
     startCampaign(state, seq);
   }

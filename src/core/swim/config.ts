@@ -230,7 +230,8 @@ export function validateSwimConfig(config: SwimConfig): string[] {
   const values = config as unknown as Readonly<Record<string, unknown>>;
   for (const [setting, [low, high]] of Object.entries(BOUNDS)) {
     const value = values[setting];
-    if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < low || value > high) {
+    const isWholeNumber = typeof value === 'number' && Number.isSafeInteger(value);
+    if (!isWholeNumber || value < low || value > high) {
       problems.push(`${setting} must be a whole number from ${low} to ${high}`);
     }
   }

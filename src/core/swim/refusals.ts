@@ -161,8 +161,10 @@ export class Refusals {
   #begin(name: string, isConfirmation: boolean): void {
     const { config, isLeaving, table } = this.#context;
     const row = table.get(name);
-    if (row === undefined || !isPresent(row.state) || this.#context.isSelf(name) || isLeaving) return;
-    if (!config.tcpPing || config.refusalMs === 0 || this.#checks.has(name) || this.#checks.size >= CHECKS_MAX) return;
+    const isPresentPeer = row !== undefined && isPresent(row.state) && !this.#context.isSelf(name);
+    if (!isPresentPeer || isLeaving) return;
+    const isEnabled = config.tcpPing && config.refusalMs !== 0;
+    if (!isEnabled || this.#checks.has(name) || this.#checks.size >= CHECKS_MAX) return;
     const { endpoint } = row;
     const fresh: RefusalCheck = {
       row,

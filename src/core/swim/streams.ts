@@ -204,8 +204,10 @@ export class Streams {
    * that it is alive but busy.
    */
   awaitsResponseFrom(peer: Endpoint): boolean {
-    for (const stream of this.#streams.values())
-      if (stream.request !== undefined && stream.isOpen && !stream.held && sameEndpoint(stream.peer, peer)) return true;
+    for (const stream of this.#streams.values()) {
+      const awaitsResponse = stream.request !== undefined && stream.isOpen && !stream.held;
+      if (awaitsResponse && sameEndpoint(stream.peer, peer)) return true;
+    }
     return false;
   }
 

@@ -204,7 +204,8 @@ export class OutgoingCall {
       this.#hasStarted = true;
       this.#hasNestedCalls = true;
     } else if (kind === 'postponed') this.#hasStarted = this.#hasEffects;
-    if (isSaved === true || this.#hasEffects || (kind === 'started' && this.#isSettled)) this.#markParent();
+    const hasStartedLate = kind === 'started' && this.#isSettled;
+    if (isSaved === true || this.#hasEffects || hasStartedLate) this.#markParent();
     if (kind === 'lost') this.#onNoResponse();
     else if (kind === 'result' || kind === 'error' || kind === 'postponed') this.#mayHaveStarted = false;
     if (kind === 'started') return;

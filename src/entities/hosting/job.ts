@@ -143,7 +143,8 @@ export class Job {
     const { hasEffects, isBusy } = this;
     if (this.#isConnected)
       this.#send?.(this.#isFollowed && (hasEffects || isBusy) ? { ...sent, hasEffects, isBusy } : sent);
-    if (isRetried && this.#isConnected && lane && !this.isOutOfOrder) {
+    const breaksLane = isRetried && this.#isConnected && lane && !this.isOutOfOrder;
+    if (breaksLane) {
       this.#broken.add(lane);
       this.mailbox?.reject({ ...OUT_OF_ORDER, payload: reply.payload }, (job) => job.isOutOfOrder);
     }

@@ -137,7 +137,8 @@ export class Mailbox {
   }
 
   #endIfEmpty(): void {
-    if (this.#isDraining || this.#isSaving || this.#hasEnded || this.size > 0) return;
+    const isWorking = this.#isDraining || this.#isSaving;
+    if (isWorking || this.#hasEnded || this.size > 0) return;
     this.#hasEnded = true;
     this.#probeTimer?.cancel();
     this.#onEmpty();

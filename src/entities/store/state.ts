@@ -75,7 +75,9 @@ function findLostProperty(value: object): string | symbol | undefined {
 
 /** Visits the objects in a value in a fixed order. It skips an object's members if `visit` returns false. */
 function walk(value: unknown, visit: (value: object) => boolean): void {
-  if (typeof value !== 'object' || value === null || !visit(value) || ArrayBuffer.isView(value)) return;
+  if (typeof value !== 'object' || value === null) return;
+  const entersMembers = visit(value);
+  if (!entersMembers || ArrayBuffer.isView(value)) return;
   if (Array.isArray(value)) for (const member of value) walk(member, visit);
   else if (!(Symbol.iterator in value)) for (const member of Object.values(value)) walk(member, visit);
   else if (types.isMap(value)) for (const entry of value) for (const member of entry) walk(member, visit);

@@ -110,7 +110,8 @@ export class Survey {
     const staleAt = this.#staleAt.get(one);
     const isDue =
       staleAt === undefined ? this.probed.length < this.#options.addressesMax : performance.now() >= staleAt;
-    if (this.isOver || one.id !== undefined || !isDue || this.#options.skips?.(one)) return;
+    const needsProbe = !this.isOver && one.id === undefined && isDue;
+    if (!needsProbe || this.#options.skips?.(one)) return;
     this.#staleAt.set(one, performance.now() + STALE_PROBE_MS);
     const connection = new AbortController();
     this.#probes.push(connection);

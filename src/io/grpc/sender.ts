@@ -120,7 +120,8 @@ export class Sender {
   /** Sends a single response message and the OK status, in one contiguous write if there is enough space. */
   reply(to: Outgoing, message: Uint8Array): void {
     const size = PREFIX_BYTES + message.length;
-    if (to.hasHead || !this.headers.isShort || size > COPIED_BYTES_MAX || !this.#hasSpace(to, size)) {
+    const isShortReply = !to.hasHead && this.headers.isShort && size <= COPIED_BYTES_MAX;
+    if (!isShortReply || !this.#hasSpace(to, size)) {
       this.send(to, message);
       this.end(to, OK);
       return;

@@ -148,8 +148,8 @@ function parseCredentialJson(content: string): Credential | undefined {
   const fields = found as Readonly<Record<string, unknown>>;
   const { clusterName, user, domain, endpoints, certificate, key, authorities } = fields;
   if (!isString(clusterName) || !isString(user) || !isString(certificate) || !isString(key)) return undefined;
-  if (!isStringArray(endpoints) || !isStringArray(authorities) || !(domain === undefined || isString(domain)))
-    return undefined;
+  if (!isStringArray(endpoints) || !isStringArray(authorities)) return undefined;
+  if (domain !== undefined && !isString(domain)) return undefined;
   return {
     clusterName,
     user,

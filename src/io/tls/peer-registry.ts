@@ -89,7 +89,8 @@ export class PeerRegistry {
     const announcements = members.flatMap(({ name: node, status, tags, raft, memberId: member, isRemoved }) => {
       // An excluded member counts until it is revoked, because `force-new-cluster` also excludes members.
       const isRunning = status === 'alive' || status === 'leaving' || isRemoved === true;
-      if (!tags.has(TAG_PLAIN) || (status === 'left' && raft === '' && !isRunning)) return [];
+      const isGone = status === 'left' && raft === '' && !isRunning;
+      if (!tags.has(TAG_PLAIN) || isGone) return [];
       const { name, id, validAt } = announcedCertificate(tags);
       if (isOwnCa ? name === undefined && !isRunning : validAt === 0) return [];
       // Another cluster's revisions are unrelated to this cluster's.
@@ -157,7 +158,9 @@ export class PeerRegistry {
   /** An announcement ends a suspension at once, because the leader may need that member to update the record. */
   #revokes({ name, key, sharing, expiresAt }: StoredRevocation, candidate: Candidate): boolean {
     const hasKey = key === candidate.id;
-    if ((sharing === 'shared' && key !== '') || (!hasKey && name !== candidate.name)) return false;
+    const isSharedKey = sharing === 'shared' && key !== '';
+    const matchesCandidate = hasKey || name === candidate.name;
+    if (isSharedKey || !matchesCandidate) return false;
     const present = this.#byName.get(candidate.name)?.filter(({ isPresent }) => isPresent) ?? [];
     // A node cannot become a voter with a revoked key, so a voter that announces one has switched to it.
     if (hasKey && sharing === 'own') return !present.some(({ id, isVoter }) => isVoter && id === key);

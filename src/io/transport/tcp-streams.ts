@@ -189,7 +189,8 @@ export class TcpStreams implements AsyncDisposable {
       isOver = true;
       const isNotGossip =
         isHttp || (socket.bytesWritten > 0 && socket.bytesRead === 0 && failure !== CAUSES['ETIMEDOUT']);
-      if (to !== undefined && isNotGossip && !this.#held.has(socket) && this.#activeProbes < PORT_PROBES_MAX)
+      const needsDiagnosis = to !== undefined && isNotGossip && !this.#held.has(socket);
+      if (needsDiagnosis && this.#activeProbes < PORT_PROBES_MAX)
         void this.#diagnosePort(stream, socket, { to, failure });
       else this.#onClosed(stream, socket, failure);
     };
@@ -199,8 +200,8 @@ export class TcpStreams implements AsyncDisposable {
     });
     socket.on('data', (bytes) => {
       const isFirst = socket.bytesRead === bytes.length;
-      if (to === undefined && isFirst && isPortProbe(bytes) && this.#ignoresProbes?.() === true)
-        this.#onClosed(stream, socket, undefined);
+      const isIncomingProbe = to === undefined && isFirst && isPortProbe(bytes);
+      if (isIncomingProbe && this.#ignoresProbes?.() === true) this.#onClosed(stream, socket, undefined);
       isHttp ||= to !== undefined && isFirst && bytes.toString('latin1', 0, 5) === 'HTTP/';
       if (!isHttp && this.#sockets.get(stream) === socket) this.#events.bytes(stream, plainBytes(bytes));
     });

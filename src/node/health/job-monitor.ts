@@ -87,7 +87,8 @@ export class JobMonitor {
    */
   async read(): Promise<JobSummaries | undefined> {
     const { kind, leader, room: diskSpace } = this.#handle.view();
-    if (kind !== 'voter' || leader === undefined || diskSpace === 'full' || this.#store.revision <= 1) return undefined;
+    const isWorkingVoter = kind === 'voter' && leader !== undefined && diskSpace !== 'full';
+    if (!isWorkingVoter || this.#store.revision <= 1) return undefined;
     return await withTimeLimit(this.#summarize(), SCRAPE_LIMIT_MS, () => new StoreUnavailableError()).catch(
       () => undefined,
     );

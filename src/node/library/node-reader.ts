@@ -83,6 +83,7 @@ function managementAddresses({ members }: ClusterState): string[] {
   return members.flatMap(({ status, tags }) => {
     const role = tags.get(TAG_ROLE);
     const address = tags.get(TAG_EP_MANAGEMENT);
-    return status === 'alive' && address !== undefined && (role === 'voter' || role === 'non-voter') ? [address] : [];
+    const followsLog = role === 'voter' || role === 'non-voter';
+    return status === 'alive' && address !== undefined && followsLog ? [address] : [];
   });
 }

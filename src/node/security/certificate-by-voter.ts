@@ -31,7 +31,8 @@ export async function requestCertificateFromVoter(
   const reasons: string[] = [];
   for (const { name, status, tags } of members) {
     const at = parseEndpoint(tags.get(TAG_EP_MANAGEMENT) ?? '');
-    if (at === undefined || name === id || status !== 'alive' || tags.get(TAG_ROLE) !== 'voter') continue;
+    const isOtherLiveVoter = name !== id && status === 'alive' && tags.get(TAG_ROLE) === 'voter';
+    if (at === undefined || !isOtherLiveVoter) continue;
     try {
       const issued = await renewedCertificate(at, security.identity.material, subject, { now: now(), signal });
       if (isWanted(issued)) return issued;

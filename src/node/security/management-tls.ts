@@ -19,7 +19,8 @@ export async function managementTls(
   closers: (() => Promise<void>)[],
   onReloadFailed?: () => void,
 ): Promise<{ readonly identity?: TlsIdentity }> {
-  if (!tls || caFile !== undefined || certFile === undefined || keyFile === undefined) return {};
+  const isManagementOnly = tls && caFile === undefined;
+  if (!isManagementOnly || certFile === undefined || keyFile === undefined) return {};
   const clock = new SystemClock();
   try {
     // Nodes forward commands to each other's management ports, so they trust the certificates in their own certificate

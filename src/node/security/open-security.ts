@@ -156,8 +156,8 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     saveRound(dataDir, plain);
     return createSecuredCluster({ ...start, plain }, directory);
   };
-  if (clusterId !== undefined || !config.zeroconf || dataDir === undefined || config.dataDir !== undefined)
-    return create();
+  const usesDefaultDirectory = dataDir !== undefined && config.dataDir === undefined;
+  if (clusterId !== undefined || !config.zeroconf || !usesDefaultDirectory) return create();
   // Workers that start at the same time do not see each other through mDNS.
   return await decideAmongSiblings(dataDir, async (siblings) => {
     await checkNoSecuredSibling(config, siblings);

@@ -261,7 +261,7 @@ export class QueueDispatcher {
     const { clocks, closing } = this.#context;
     const until = clocks.monotonic() + Math.min(Math.max(WATCH_LAG_MS, 2 * this.#loadMs), WATCH_LAG_MS_MAX);
     const awaited = this.#awaited;
-    while (view.revision < awaited && view.end === undefined && !closing.aborted && this.#consumers.size > 0)
+    while (isBehind(view, awaited) && !closing.aborted && this.#consumers.size > 0)
       if (!(await this.#sleep(Math.max(0, until - clocks.monotonic())))) view.close();
   }
 
@@ -459,4 +459,9 @@ export class QueueDispatcher {
     for (const consumer of [...this.#consumers]) if (this.#remove(consumer)) consumer.reject(error);
     this.#wake?.();
   }
+}
+
+/** Returns true if the view is still open and has not reached `revision`. */
+function isBehind(view: QueueView, revision: number): boolean {
+  return view.revision < revision && view.end === undefined;
 }

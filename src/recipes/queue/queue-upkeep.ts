@@ -62,12 +62,11 @@ function planMoves(keys: QueueKeys, timers: readonly KeyValue[], bytesMax: numbe
     const { id } = parseTimerKey(keys, key);
     const move = [deleting(key), deleting(keys.delayed + id), ...puttingItem(keys, id, value)];
     let write = writes.at(-1);
-    if (
-      write === undefined ||
-      id < (last?.id ?? '') ||
-      write.bytes + value.length > bytesMax ||
-      write.operations.length + move.length > BATCH_PARTS_MAX
-    ) {
+    const isOutOfOrder = id < (last?.id ?? '');
+    const isFull =
+      write !== undefined &&
+      (write.bytes + value.length > bytesMax || write.operations.length + move.length > BATCH_PARTS_MAX);
+    if (write === undefined || isOutOfOrder || isFull) {
       write = { compares: last === undefined ? [] : [created(last.key, 0)], operations: [], bytes: 0 };
       writes.push(write);
     }

@@ -156,7 +156,8 @@ async function readCall(request: IncomingMessage): Promise<Call | string> {
   try {
     const call = JSON.parse(Buffer.concat(parts).toString()) as Readonly<Record<string, unknown>>;
     const { method, node, request: fields } = call;
-    if (typeof method === 'string' && isObject(fields) && (node === undefined || typeof node === 'string'))
+    const isNodeValid = node === undefined || typeof node === 'string';
+    if (typeof method === 'string' && isObject(fields) && isNodeValid)
       return findFault(fields, REQUEST_DEPTH_MAX) ?? { method, request: fields, node };
   } catch {
     // Malformed JSON gets the same response as JSON of the wrong shape.

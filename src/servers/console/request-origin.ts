@@ -24,7 +24,8 @@ export function foreignHost(host: string | undefined, own: readonly string[] = [
   if (host === undefined) return undefined;
   const name = hostName(host);
   // A name without a dot belongs to this machine or its local network.
-  if (isIP(name) !== 0 || !name.includes('.') || PRIVATE_SUFFIXES.test(name) || own.includes(name)) return undefined;
+  const isPublicName = isIP(name) === 0 && name.includes('.') && !PRIVATE_SUFFIXES.test(name);
+  if (!isPublicName || own.includes(name)) return undefined;
   return name;
 }
 

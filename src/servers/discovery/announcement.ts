@@ -87,7 +87,8 @@ export class Announcement {
     for (const { name, type } of questions) {
       const asked = name.toLowerCase();
       const wants = (other: string): boolean => type === other || type === 'ANY';
-      if (asked === ALL_SERVICE_TYPES && wants('PTR') && !this.isEmpty && isUnknownToSender(SERVICE_TYPE_POINTER)) {
+      const wantsServiceTypes = asked === ALL_SERVICE_TYPES && wants('PTR');
+      if (wantsServiceTypes && !this.isEmpty && isUnknownToSender(SERVICE_TYPE_POINTER)) {
         answers.add(SERVICE_TYPE_POINTER);
       }
       for (const service of this.#services) {

@@ -251,7 +251,8 @@ export class MdnsSocket implements AsyncDisposable {
 
   async #listenToOtherSubnets(): Promise<void> {
     const { family, isOurs, name } = this.#link;
-    if (this.#side === 'own' || family === 'IPv6' || !isOurs || name === LOOPBACK) return;
+    const isOurIpv4Network = family !== 'IPv6' && isOurs && name !== LOOPBACK;
+    if (this.#side === 'own' || !isOurIpv4Network) return;
     const socket = createSocket({ type: 'udp4', reuseAddr: true });
     this.#groupSocket = socket;
     socket.on('error', () => this.#closeGroupSocket());
@@ -410,7 +411,8 @@ function toPacket(record: DnsRecord): object {
 /** Validates a record from the package. Returns an empty array for record types that are not used here. */
 function fromPacket(record: unknown): DnsRecord[] {
   const { type, name, ttl, data, flush, class: family } = record as Record<string, unknown>;
-  if (typeof name !== 'string' || name.length > NAME_BYTES_MAX || !isTtl(ttl) || family !== 'IN') return [];
+  const isNameValid = typeof name === 'string' && name.length <= NAME_BYTES_MAX;
+  if (!isNameValid || !isTtl(ttl) || family !== 'IN') return [];
   const shared = { name, ttl, flush: flush === true };
   if (type === 'PTR')
     return typeof data === 'string' && data.length <= NAME_BYTES_MAX ? [{ type, name, ttl, data }] : [];

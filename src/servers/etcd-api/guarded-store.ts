@@ -132,12 +132,8 @@ export class GuardedStore implements StoreAccess {
       const user = this.#userWithoutWrites();
       if (user !== undefined) this.#grants.add(response.result.id, user);
     }
-    if (
-      request.kind === 'readLease' &&
-      request.withKeys &&
-      response.kind === 'done' &&
-      response.result.kind === 'lease'
-    )
+    const listsLeaseKeys = request.kind === 'readLease' && request.withKeys;
+    if (listsLeaseKeys && response.kind === 'done' && response.result.kind === 'lease')
       return (await this.#checkKeyAccess(keysOf(response.result), 'readKeys')) ?? response;
     // Check again, because a permission may have been revoked before the read started, and this node may have learned
     // about it only now.

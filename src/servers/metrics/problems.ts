@@ -49,8 +49,8 @@ function statusSamples({ view, stats }: Reading): ProblemSample[] {
   if (leader === undefined && view.kind !== 'non-member') samples.push(toSample('NoLeader', 'cluster', ''));
   if (view.waiting !== undefined) samples.push(toSample('Waiting', 'node', id));
   if (stats.loop.delayP99Ms >= LOOP_DELAY_MS) samples.push(toSample('Late', 'node', id));
-  if (view.role === 'NonVoter' && leader !== undefined && !view.holdsLease && stats.sharding.shardsOwned > 0)
-    samples.push(toSample('ShardsUnserved', 'node', id));
+  const lacksLease = view.role === 'NonVoter' && leader !== undefined && !view.holdsLease;
+  if (lacksLease && stats.sharding.shardsOwned > 0) samples.push(toSample('ShardsUnserved', 'node', id));
   if (view.clusterId !== undefined && otherClusters(view) > 0) samples.push(toSample('SeveralClusters', 'node', ''));
   if (members.some(({ name, tags }) => name === id && tags.has(TAG_YIELDS)))
     samples.push(toSample('ClusterStopped', 'node', ''));

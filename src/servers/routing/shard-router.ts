@@ -500,7 +500,8 @@ export class ShardRouter implements Disposable {
   #findTlsMismatch(reason: RouteReason): string | undefined {
     if (this.#hasReachedOwner || !('tls' in this.#node)) return undefined;
     const isSecured = this.#node.tls !== undefined;
-    if (isSecured && this.tls === undefined && (reason === 'broken' || reason === 'unreachable'))
+    const isConnectionFailure = reason === 'broken' || reason === 'unreachable';
+    if (isSecured && this.tls === undefined && isConnectionFailure)
       return "the cluster is secured, but the router has no tls option: if the service's servers use TLS, set tls: () => node.tls ?? {}";
     if (!isSecured && this.tls !== undefined && reason === 'unreachable')
       return "the router has a tls option, but the cluster is not secured: remove it unless the service's servers have their own certificates";

@@ -83,7 +83,8 @@ function* decodeChanges(bolt: BoltReader): Generator<StoreChange, void> {
       else reader.skip();
     const isDeletion = entry.key.length > REVISION_BYTES;
     const isValidPut = modRevision === revision && createRevision >= 1 && createRevision <= revision && version >= 1;
-    if (key.length === 0 || revision < FIRST_REVISION || !(isDeletion || isValidPut))
+    const isValidChange = isDeletion || isValidPut;
+    if (key.length === 0 || revision < FIRST_REVISION || !isValidChange)
       throw new DecodeError(`the record of revision ${revision} is inconsistent`);
     yield isDeletion
       ? { kind: 'delete', key, modRevision: revision }

@@ -462,7 +462,8 @@ function readLoadReport(reader: ByteReader): LoadReport {
   const shardCount = reader.varint();
   const spanMs = reader.varint();
   const count = reader.varint();
-  if (shardCount > SHARD_COUNT_MAX || count > shardCount || spanMs < LOAD_SPAN_MS || spanMs > LOAD_SPAN_MS_MAX)
+  const isTooLarge = shardCount > SHARD_COUNT_MAX || count > shardCount;
+  if (isTooLarge || spanMs < LOAD_SPAN_MS || spanMs > LOAD_SPAN_MS_MAX)
     throw new DecodeError('the size or the duration of a load report is out of bounds');
   const shards = new Uint16Array(count);
   const loads = new Float64Array(count);

@@ -159,7 +159,8 @@ function waitingWithoutVoters({ aliveOthers, leaderLostAt: since, clusterId, ref
  */
 function waitingWhileIsolated(input: NodeStateInput): Waiting | undefined {
   const { isInMap, ownsShards, stateSince: since, now } = input;
-  if (isInMap || !ownsShards || now - since < QUORUM_TIMEOUT_MS || input.aliveOthers().length > 0) return undefined;
+  const isOverdueForShards = !isInMap && ownsShards && now - since >= QUORUM_TIMEOUT_MS;
+  if (!isOverdueForShards || input.aliveOthers().length > 0) return undefined;
   const refusals = input.refusals();
   if (refusals.length === 0) return undefined;
   return { reason: 'members', nodes: [], since, advice: `no other node is gossiping with this one${causes(refusals)}` };

@@ -168,7 +168,8 @@ export class ClusterBoundary implements ClusterRelations {
     if (ours.clusterId === theirs) return true;
     // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
     const isReplaced = areRelated(this.#status, cluster) && isSuccessor(claim, ours) && prevails(claim, ours);
-    if (isReplaced && claim.isLed && claim.yieldsTo === undefined && ours.voters > 0)
+    const hasActiveSuccessor = isReplaced && claim.isLed && claim.yieldsTo === undefined;
+    if (hasActiveSuccessor && ours.voters > 0)
       clusterIdentity.onReplaced({ ours: ours.clusterId, to: theirs, node: config.nodeId, gossip }, this.#now);
     else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined)
       this.#unreported = { theirs, node: config.nodeId, gossip };

@@ -333,7 +333,8 @@ export class ClusterIdentity {
     const isServed = hasVoter(this.#clusterId, others);
     const hasChoice = others.some((peer) => peer.kind === 'voter' && isInOtherCluster(peer, this.#clusterId));
     const isOver = hasYielded(this.#clusterId, others) && inActiveClusters(others).length > 0;
-    return (isServed || !hasChoice) && !haveVotersMoved && !isOver ? undefined : { kind: 'forget' };
+    const hasBetterCluster = !isServed && hasChoice;
+    return hasBetterCluster || haveVotersMoved || isOver ? { kind: 'forget' } : undefined;
   }
 
   #onConflict(foreignPeers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
@@ -448,7 +449,8 @@ function largestCluster(peers: readonly Peer[]): ClusterId | undefined {
   let found: ClusterId | undefined;
   for (const [clusterId, count] of counts) {
     const best = found === undefined ? 0 : (counts.get(found) ?? 0);
-    if (found === undefined || count > best || (count === best && clusterId < found)) found = clusterId;
+    const winsTie = found !== undefined && count === best && clusterId < found;
+    if (found === undefined || count > best || winsTie) found = clusterId;
   }
   return found;
 }

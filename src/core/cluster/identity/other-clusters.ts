@@ -182,7 +182,8 @@ export class OtherClusters {
       if (own.mode === 'closed' && !(isRelated && isSuccessor(claim, ours))) continue;
       // A cluster that has yielded stays stopped, even if it has gained voters since.
       const hasLost = this.#yielded !== undefined || (own.mode === 'open' && merge?.mode === 'closed' && !isRelated);
-      if ((hasLost || prevails(claim, ours)) && (best === undefined || prevails(claim, best))) best = claim;
+      const beatsOurs = hasLost || prevails(claim, ours);
+      if (beatsOurs && (best === undefined || prevails(claim, best))) best = claim;
     }
     return best;
   }

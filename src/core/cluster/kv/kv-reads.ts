@@ -85,8 +85,8 @@ export class KvReads {
   /** Returns whether this node could serve a request that it is about to forward, if it knew the read index. */
   canServeLocally({ caller, request, isRetried }: OpenRequest): boolean {
     const { config, ownMember } = this.#context;
-    if ((request.kind !== 'read' && request.kind !== 'store') || caller.kind === 'peer' || isRetried === true)
-      return false;
+    const isStoreRead = request.kind === 'read' || request.kind === 'store';
+    if (!isStoreRead || caller.kind === 'peer' || isRetried === true) return false;
     return (
       config.kind !== 'non-member' &&
       ownMember.replica.state.creation !== undefined &&

@@ -599,7 +599,8 @@ export class Replica {
       last = entry.index;
     }
     const after = this.state.configuration;
-    if (after !== before && this.hasVoters && this.#isIn(before) && !this.#isIn(after)) this.#onRemoved(now);
+    const wasRemoved = after !== before && this.hasVoters && this.#isIn(before) && !this.#isIn(after);
+    if (wasRemoved) this.#onRemoved(now);
     this.#context.ownMember.onApplied(this.state.appliedIndex, now, effects);
     this.step({ kind: 'applied', index: last }, now, effects);
     this.#followers.schedulePush(now);

@@ -57,7 +57,8 @@ export class ShardHolds {
   /** Runs after a change, or every 250 ms. */
   evaluate(input: NodeStateInput, effects: ClusterEffect[]): void {
     const { leader, isLeader, now } = input;
-    if (leader === undefined || isLeader || !isLeftOut(input) || now - this.#requestedAt < QUERY_INTERVAL_MS) return;
+    const hasOtherLeader = leader !== undefined && !isLeader;
+    if (!hasOtherLeader || !isLeftOut(input) || now - this.#requestedAt < QUERY_INTERVAL_MS) return;
     this.#requestedAt = now;
     this.#context.router.sendToNode(leader, { kind: 'request', id: 0, subject: 'shardHold' }, effects);
   }

@@ -410,7 +410,8 @@ function spreadOverZones(input: AutopilotInput): MembershipChange | undefined {
 /** Returns true if all voters are healthy, and nothing else is changing or restarting them. */
 function mayMoveVote(input: AutopilotInput): boolean {
   const { voters } = input.configuration;
-  if (input.isPaused || input.isRestarting || input.wanted.size > 0 || voters.length % 2 === 0) return false;
+  const isChanging = input.isRestarting || input.wanted.size > 0 || voters.length % 2 === 0;
+  if (input.isPaused || isChanging) return false;
   const isWorking = (voter: MemberId): boolean =>
     isHealthy(input, voter) && input.presence(voter) === 'running' && !input.isStalled(voter);
   if (!voters.every(isWorking)) return false;

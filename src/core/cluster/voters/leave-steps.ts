@@ -110,8 +110,8 @@ export class LeaveSteps {
       this.#until = this.#handover.until;
       this.#retiresEarly = input.mustRetireEarly === true;
       if (this.#retiresEarly) this.#requestIfDue(input, now, steps);
-      if (this.#mustDrain && input.hasOthers && !input.isDrained && this.#hasTime(input, HURRIED_DRAIN_MS, now))
-        return steps;
+      const isStillDraining = this.#mustDrain && input.hasOthers && !input.isDrained;
+      if (isStillDraining && this.#hasTime(input, HURRIED_DRAIN_MS, now)) return steps;
       this.#phase = 'retiring';
       this.#until = now + RETIRE_MS;
     }

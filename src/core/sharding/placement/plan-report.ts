@@ -282,7 +282,8 @@ function* fewestMoves(comparison: Comparison): Sliced<number> {
       const planned = plan.ownerOf[slot] as number;
       const isPinned = comparison.pinnedTo[slot] === planned;
       if (isPinned) space[planned] = (space[planned] as number) - (costs[shard] as number);
-      if (target !== planned && (isPinned || target < 0 || comparison.avoided.isForbidden(slot, owner))) fewest += 1;
+      const mustMove = target !== planned && (isPinned || target < 0 || comparison.avoided.isForbidden(slot, owner));
+      if (mustMove) fewest += 1;
       else if (!isPinned) (mayStay[target] as number[]).push(costs[shard] as number);
       return 10;
     });

@@ -55,8 +55,10 @@ export function exchangeShards(ownerOf: Uint16Array, { shards, counts, quotas, s
   }
   const offer = (shard: number, to: number): void => {
     const from = ownerOf[shard] as number;
-    if (to === NO_STANDBY || (gains[to] as number) <= 0 || (from !== NO_STANDBY && (gains[from] as number) >= 0))
-      return;
+    const isFull = to === NO_STANDBY || (gains[to] as number) <= 0;
+    if (isFull) return;
+    const keepsShards = from !== NO_STANDBY && (gains[from] as number) >= 0;
+    if (keepsShards) return;
     if (from !== NO_STANDBY) gains[from] = (gains[from] as number) + 1;
     gains[to] = (gains[to] as number) - 1;
     ownerOf[shard] = to;

@@ -32,6 +32,7 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
   // Older nodes do not advertise that they are drained, so treat any node without shards as possibly drained.
   const mayBeDrained = TAG_DRAINED in row.tags || shards === 0;
   const isAlive = status === 'alive';
+  const canOwnShards = role !== 'non-member' && role !== 'serf agent';
   const node = { nodeId: name };
   const word = shellWord(name);
   const operand = shellOperand(name);
@@ -49,7 +50,7 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
           },
         ]
       : []),
-    ...(isAlive && mayBeDrained && role !== 'non-member' && role !== 'serf agent'
+    ...(isAlive && mayBeDrained && canOwnShards
       ? [
           {
             name: 'Undrain',

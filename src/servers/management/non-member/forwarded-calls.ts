@@ -35,7 +35,8 @@ export function callerMetadata(caller: Caller, method: string, isServiceNode: bo
   const isOpenToNodes = permission === 'read' || permission === 'anybody';
   // A service node does not learn of revocations, and the metadata cannot name a node.
   const isUnverifiable = identity?.kind === 'node' || (identity !== undefined && isServiceNode);
-  if (isUnverifiable && token === undefined && isOwn !== true && !isOpenToNodes)
+  const reliesOnCertificate = token === undefined && isOwn !== true;
+  if (isUnverifiable && reliesOnCertificate && !isOpenToNodes)
     throw new ForbiddenError('this node is not a voter, so it cannot forward this certificate: connect to a voter');
   // No user has an empty name.
   const named: Caller = { ...caller, identity: identity ?? { kind: 'user', domain: '', user: '' } };
