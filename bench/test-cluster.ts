@@ -21,7 +21,8 @@ import { readFileSync } from 'node:fs';
 const cpuMs = () => readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')[0] / 1e6;
 const times = { 'start of Node.js, CPU time': cpuMs() };
 async function measure(name, work) {
-  const [startedAt, cpuBefore] = [performance.now(), cpuMs()];
+  const startedAt = performance.now();
+const cpuBefore = cpuMs();
   const result = await work();
   times[name] = performance.now() - startedAt;
   times[name + ', CPU time'] = cpuMs() - cpuBefore;

@@ -21,7 +21,9 @@ async function live(
   let host = fakeHost((phases[0] as Phase)[0]);
   let second = 0;
   let listed = host.interfaces;
-  const [moves, told, cuts]: [string[], string[], string[]] = [[], [], []];
+  const moves: string[] = [];
+  const told: string[] = [];
+  const cuts: string[] = [];
   await using watch = new AddressWatch(resolveNodeConfig(options, { host }), {
     host: () => host,
     listed: () => listed,

@@ -52,7 +52,9 @@ async function start(t: TestContext, options: NodeOptions): Promise<Instance> {
   const handler = new HttpRouting(router).handler(
     (request) => router.shardOf(keyOf(request)),
     (request, response, ownership) => {
-      const [key, values, token = 0] = [keyOf(request), cache.get(ownership?.shard ?? -1), ownership?.epoch];
+      const key = keyOf(request);
+      const values = cache.get(ownership?.shard ?? -1);
+      const token = ownership?.epoch ?? 0;
       if (values === undefined) return void response.end('the shard is not loaded');
       if (token < (rows.get(key)?.token ?? 0)) return void response.end('the fencing token fell');
       const value = (values.get(key) ?? 0) + 1;

@@ -224,7 +224,8 @@ function headerSize(bytes: Uint8Array, at: number): number | undefined {
   if (tag <= 0xbf) return 1 + (tag & 31);
   const fixed = FIXED_SIZES.get(tag);
   if (fixed !== undefined) return fixed;
-  const [one = 0, two = 0] = [bytes[at + 1], bytes[at + 2]];
+  const one = bytes[at + 1] ?? 0;
+  const two = bytes[at + 2] ?? 0;
   if (tag === 0xd9 || tag === 0xc4) return 2 + one;
   if (tag === 0xda || tag === 0xc5) return 3 + one * 256 + two;
   return undefined;

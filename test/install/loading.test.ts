@@ -148,7 +148,8 @@ import { createRequire } from 'node:module';
 const require = createRequire(import.meta.url);
 const seen = new Map();
 for (const entry of ${JSON.stringify(entries)}) {
-  const [required, imported] = [require(entry), await import(entry)];
+  const required = require(entry);
+  const imported = await import(entry);
   assert.deepEqual(Object.keys(required).sort(), Object.keys(imported).sort());
   for (const [name, value] of Object.entries(imported)) {
     assert.equal(required[name], value, name);

@@ -124,7 +124,8 @@ describe('routing on real nodes', { timeout: 120_000 }, () => {
     });
     context.after(() => b.stop());
     await b.start(2);
-    const [staying = assert.fail(), stopping = assert.fail()] = [a.server, b.server];
+    const staying = a.server ?? assert.fail();
+    const stopping = b.server ?? assert.fail();
     let backend = stopping;
     let connections = 0;
     const balancer = createServer({ noDelay: true }, (socket) => {

@@ -383,10 +383,8 @@ describe('liveness: the echo rule', () => {
   it('never echoes an echo, so two nodes with one socket each do not loop', () => {
     const a = new Harness();
     const b = new Harness();
-    const [atA, atB]: [Endpoint, Endpoint] = [
-      { host: '10.0.0.1', port: 7949 },
-      { host: '10.0.0.2', port: 7949 },
-    ];
+    const atA: Endpoint = { host: '10.0.0.1', port: 7949 };
+    const atB: Endpoint = { host: '10.0.0.2', port: 7949 };
     a.answer = (_, bytes) => void b.receive(atA, bytes) as undefined;
     b.answer = (_, bytes) => void a.receive(atB, bytes) as undefined;
     a.watch('b', atB);

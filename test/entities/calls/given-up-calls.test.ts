@@ -120,7 +120,8 @@ async function startBank(t: TestContext) {
   const { cluster, on } = site;
   const [caller, owner, third] = cluster.nodes as [FunkNode, FunkNode, FunkNode];
   const keysOn = (node: FunkNode): string[] => KEYS.filter((one) => cluster.ownerOf(one) === node);
-  const [key = '', thirdKeys] = [keysOn(owner)[0], keysOn(third)];
+  const key = keysOn(owner)[0] ?? '';
+  const thirdKeys = keysOn(third);
   const { read } = ClusterStore.prototype;
   return {
     ...site,

@@ -31,7 +31,8 @@ function store(): [string, GrpcMethod][] {
     [
       'KV/Range',
       (request) => {
-        const [key = '', value] = [request.get(1), values.get(request.get(1) ?? '')];
+        const key = request.get(1) ?? '';
+        const value = values.get(key);
         const reply = new ProtobufWriter().bytes(1, header);
         if (value === undefined) return reply;
         const pair = new ProtobufWriter().bytes(1, Buffer.from(key)).bytes(5, Buffer.from(value)).finish();

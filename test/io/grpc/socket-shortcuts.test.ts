@@ -18,7 +18,8 @@ async function connected(t: TestContext): Promise<[Socket, Socket]> {
 describe('direct socket reads and writes', () => {
   it('keep all bytes in order while the kernel buffer is full and the reader pauses', async (t) => {
     const [near, far] = await connected(t);
-    const [sent, received]: [Buffer[], Buffer[]] = [[], []];
+    const sent: Buffer[] = [];
+    const received: Buffer[] = [];
     let queued = 0;
     while (queued < 10) {
       const piece = Buffer.alloc(10_007, `${sent.length},`);

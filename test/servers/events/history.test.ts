@@ -90,7 +90,8 @@ describe('the node history', () => {
 
   it('does not record the past that a restarted node catches up on', () => {
     const { handle, notes } = collecting(false);
-    const [n1, n2] = ['n1', 'n2'] as [NodeId, NodeId];
+    const n1 = 'n1' as NodeId;
+    const n2 = 'n2' as NodeId;
     handle.emit({ kind: 'memberJoined', member: fakeMember({ name: n2 }) });
     handle.emit({ kind: 'leaderChanged', leader: n2, term: handle.view().term });
     for (const voters of [[n1], [n1, n2]]) {

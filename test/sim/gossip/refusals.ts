@@ -40,7 +40,8 @@ export interface Refused {
 }
 
 export function measureRefusals({ nodes, loss, seeds, each, forMs }: RefusalPlan): Refused {
-  const [firstMs, allMs]: number[][] = [[], []];
+  const firstMs: number[] = [];
+  const allMs: number[] = [];
   let reported = 0;
   for (let seed = 1; seed <= seeds; seed++) {
     const formed = form(nodes, { seed: nodes * 1_000 + seed });
@@ -61,13 +62,13 @@ export function measureRefusals({ nodes, loss, seeds, each, forMs }: RefusalPlan
       if (forMs !== Number.POSITIVE_INFINITY) world.run(AFTER_MS);
       verdicts.end();
       reported += verdicts.times.length > 0 ? 1 : 0;
-      firstMs?.push(verdicts.times[0] ?? Number.NaN);
-      allMs?.push(verdicts.times.at(-1) ?? Number.NaN);
+      firstMs.push(verdicts.times[0] ?? Number.NaN);
+      allMs.push(verdicts.times.at(-1) ?? Number.NaN);
       world.loss = 0;
       settle(formed);
     }
   }
-  return { ended: seeds * each, reported, firstMs: firstMs ?? [], allMs: allMs ?? [] };
+  return { ended: seeds * each, reported, firstMs, allMs };
 }
 
 export interface RejectionPlan {

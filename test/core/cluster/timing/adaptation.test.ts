@@ -7,7 +7,8 @@ import type { NodeId } from '../../../../src/model/ids.ts';
 import { type Durations, electionWarning, TIMING_PROFILES, timingProblem } from '../../../../src/model/timing.ts';
 import { TIMING_STEPS } from '../../../../src/model/timing-steps.ts';
 
-const [A, B] = ['a', 'b'] as [NodeId, NodeId];
+const A = 'a' as NodeId;
+const B = 'b' as NodeId;
 
 /** An adaptive cluster that applies every decision immediately. */
 class AdaptiveCluster {

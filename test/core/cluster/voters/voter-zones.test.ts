@@ -84,7 +84,9 @@ it('after every start, failure and stop, the voters reach the best spread withou
   const property = fc.property(scenarios, ({ zones, votersWanted, votersMin, isGraceful, unreachable, toggled }) => {
     const nodes = zones.map((zone, at) => member(`${zone}${at}`));
     const isUnreachable = (one: MemberId): boolean => unreachable.includes(nodes.indexOf(one));
-    let [voters, learners, alive]: [MemberId[], MemberId[], MemberId[]] = [nodes.slice(0, 1), [], []];
+    let voters: MemberId[] = nodes.slice(0, 1);
+    let learners: MemberId[] = [];
+    let alive: MemberId[] = [];
     const areVotersAlive = (): boolean => voters.every((one) => alive.includes(one));
     const step = (): boolean => {
       const change = nextChange({

@@ -106,7 +106,8 @@ export class Cluster {
 
   /** Runs until there has been no new map for this long. */
   settle(quietSeconds: number = 2): this {
-    for (let [seconds, quiet] = [0, 0]; quiet < quietSeconds; seconds++) {
+    let quiet = 0;
+    for (let seconds = 0; quiet < quietSeconds; seconds++) {
       assert(seconds < SETTLE_SECONDS_MAX, 'the placement does not settle');
       const { map } = this;
       quiet = this.run(1).map === map ? quiet + 1 : 0;
