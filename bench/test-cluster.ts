@@ -22,7 +22,7 @@ const cpuMs = () => readFileSync('/proc/thread-self/schedstat', 'latin1').split(
 const times = { 'start of Node.js, CPU time': cpuMs() };
 async function measure(name, work) {
   const startedAt = performance.now();
-const cpuBefore = cpuMs();
+  const cpuBefore = cpuMs();
   const result = await work();
   times[name] = performance.now() - startedAt;
   times[name + ', CPU time'] = cpuMs() - cpuBefore;

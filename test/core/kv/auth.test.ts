@@ -178,7 +178,6 @@ test('the existing certificates of a removed node are invalid, but those issued 
   const store = new DrivenStore();
   const n1 = 'n1' as NodeId;
   const n2 = 'n2' as NodeId;
-  assert(n1 && n2);
   const certificate = (nodeId: NodeId, since?: number): Identity => {
     return { kind: 'node', domain: '0123456789abcdef', role: 'voter', nodeId, ...(since !== undefined && { since }) };
   };
