@@ -32,13 +32,7 @@ export function startPreVote(state: RaftState): void {
   const nextTerm = (state.term + 1) as Term;
   const request = { kind: 'preVoteReq', term: state.term, nextTerm, lastLog: state.log.lastLog } as const;
   const voters = otherVoters(state);
-  state.setRole({
-    kind: 'preCandidate',
-    request,
-    votes,
-    mayRequestAgain: new Set(voters),
-    campaign: openCampaign(state),
-  });
+  state.setRole({ kind: 'preCandidate', request, votes, mayResend: new Set(voters), campaign: openCampaign(state) });
   for (const voter of voters) state.send(voter, request);
   tallyVotes(state);
 }
@@ -50,7 +44,7 @@ export function startCampaign(state: RaftState, transferSeq: number): void {
   state.adoptTerm((state.term + 1) as Term, state.self);
   const request = { kind: 'voteReq', term: state.term, lastLog: state.log.lastLog, transferSeq } as const;
   const voters = otherVoters(state);
-  state.setRole({ kind: 'candidate', request, votes: new Map(), mayRequestAgain: new Set(voters) });
+  state.setRole({ kind: 'candidate', request, votes: new Map(), mayResend: new Set(voters) });
   // Hold the requests until the term and the log are durable. Otherwise, the node could win votes based on entries that
   // would be lost in a crash (P-4).
   for (const voter of voters) state.sendDurably(voter, request);
@@ -72,7 +66,7 @@ export function onSlowVoteDurable(state: RaftState, syncMs: number): void {
  * so the request may have been the first message on a connection to a process that has since been replaced.
  */
 export function onVoterUnreachable(state: RaftState, ballot: Ballot, voter: MemberId): void {
-  if (ballot.mayRequestAgain.delete(voter) && !ballot.votes.has(voter)) state.sendDurably(voter, ballot.request);
+  if (ballot.mayResend.delete(voter) && !ballot.votes.has(voter)) state.sendDurably(voter, ballot.request);
 }
 
 export function onPreVoteResp(

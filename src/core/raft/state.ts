@@ -40,7 +40,7 @@ export interface Ballot {
   readonly request: RaftMessage;
   readonly votes: Map<MemberId, boolean>;
   /** The voters to which the request may be sent a second time. */
-  readonly mayRequestAgain: Set<MemberId>;
+  readonly mayResend: Set<MemberId>;
   /** The time that a candidate adds to its timeout, if its own sync was slow (raft.md 4.8). */
   diskWaitMs?: number;
 }
