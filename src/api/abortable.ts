@@ -18,7 +18,8 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
   const { callbacks, dispatch } = LISTENERS.get(signal) ?? listenTo(signal);
   callbacks.add(callback);
   return () => {
-    if (!callbacks.delete(callback) || callbacks.size > 0) return;
+    const wasListed = callbacks.delete(callback);
+    if (!wasListed || callbacks.size > 0) return;
     LISTENERS.delete(signal);
     signal.removeEventListener('abort', dispatch);
   };

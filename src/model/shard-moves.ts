@@ -240,7 +240,9 @@ export class ShardMoves {
 
   #explain(node: string, cause: NodeCause): void {
     for (const { unexplained, shrinking, causes } of this.#waiting) {
-      if (unexplained.delete(node) || (shrinking.delete(node) && VOLUNTARY.includes(cause))) causes.set(node, cause);
+      const wasUnexplained = unexplained.delete(node);
+      const wasShrinking = !wasUnexplained && shrinking.delete(node);
+      if (wasUnexplained || (wasShrinking && VOLUNTARY.includes(cause))) causes.set(node, cause);
     }
     if (this.#map?.owners.some((owner) => owner.node === node) !== true)
       this.#noteAbsent(node, cause, this.#absent.get(node)?.boot);

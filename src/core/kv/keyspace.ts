@@ -148,7 +148,8 @@ export class Keyspace {
     const held = this.#at(position.newest);
     const isNew = held === NO_CELL;
     this.puts += 1;
-    const prev = put.prevKv && !isNew && budget.add(1, this.#chargedSize(held)) ? records.read(held) : undefined;
+    const returnsPrev = put.prevKv && !isNew && budget.add(1, this.#chargedSize(held));
+    const prev = returnsPrev ? records.read(held) : undefined;
     this.#write(position, {
       key: put.key,
       value: put.ignoreValue === true ? records.valueView(held) : put.value,

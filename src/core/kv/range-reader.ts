@@ -98,7 +98,8 @@ export class RangeReader implements CursorSource {
     const address = visibleAt(this.records, this.index.newest(query.key), revision, work);
     if (address === NO_CELL || !budget.scan(1)) return { address: NO_CELL, count: 0 };
     const isListed = !query.countOnly && filterOf(query, this.records)?.(address) !== false;
-    return { address: isListed && budget.add(1, this.#sizeOf(address, query.keysOnly)) ? address : NO_CELL, count: 1 };
+    const isReturned = isListed && budget.add(1, this.#sizeOf(address, query.keysOnly));
+    return { address: isReturned ? address : NO_CELL, count: 1 };
   }
 
   /** Returns copies of the records. */

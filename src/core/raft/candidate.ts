@@ -66,7 +66,8 @@ export function onSlowVoteDurable(state: RaftState, syncMs: number): void {
  * so the request may have been the first message on a connection to a process that has since been replaced.
  */
 export function onVoterUnreachable(state: RaftState, ballot: Ballot, voter: MemberId): void {
-  if (ballot.mayResend.delete(voter) && !ballot.votes.has(voter)) state.sendDurably(voter, ballot.request);
+  const isFirstFailure = ballot.mayResend.delete(voter);
+  if (isFirstFailure && !ballot.votes.has(voter)) state.sendDurably(voter, ballot.request);
 }
 
 export function onPreVoteResp(

@@ -155,7 +155,8 @@ export class PushPulls {
         this.#advance(join);
       });
     }
-    if (join.underWay > 0 || !this.#joins.delete(join)) return;
+    if (join.underWay > 0 || !this.#joins.has(join)) return;
+    this.#joins.delete(join);
     const { requestId, count, errors, isRefused } = join;
     const outcome = { kind: 'joined', count, errors, ...(isRefused && { isRefused }) } as const;
     this.#context.effects.push({ kind: 'reply', requestId, outcome });

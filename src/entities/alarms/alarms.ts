@@ -109,7 +109,8 @@ export class Alarms {
       if (this.#ready.length === 0) [this.#ready, this.#nextReady] = [this.#nextReady.reverse(), this.#ready];
       const entity = this.#ready.pop();
       if (entity === undefined) return;
-      if (this.#scheduled.delete(entity) && this.#isOwn(entity)) void this.#wake(entity);
+      const wasScheduled = this.#scheduled.delete(entity);
+      if (wasScheduled && this.#isOwn(entity)) void this.#wake(entity);
     }
   }
 

@@ -103,8 +103,11 @@ export class QueueView {
   /** Returns up to `count` of the oldest listed items that are not taken, and that `accepts` returns true for. */
   free(count: number, accepts: (item: ListedItem) => boolean): ListedItem[] {
     const free: ListedItem[] = [];
-    for (const item of this.#items.values())
-      if (!this.taken.has(item.id) && accepts(item) && free.push(item) >= count) break;
+    for (const item of this.#items.values()) {
+      if (this.taken.has(item.id) || !accepts(item)) continue;
+      free.push(item);
+      if (free.length >= count) break;
+    }
     return free;
   }
 

@@ -58,7 +58,8 @@ export class ClusterStateFeed {
     this.#viewers.add(viewer);
     viewer(JSON.stringify(this.#fullState()));
     return () => {
-      if (this.#viewers.delete(viewer) && this.#viewers.size === 0) this.#stop();
+      const wasViewer = this.#viewers.delete(viewer);
+      if (wasViewer && this.#viewers.size === 0) this.#stop();
     };
   }
 

@@ -421,7 +421,8 @@ export class Discovery implements AsyncDisposable {
     let isChanged = false;
     for (const service of changes.gone) {
       const node = this.#nodes.get(service.instance);
-      if (!this.#nodes.delete(service.instance) || node === undefined) continue;
+      this.#nodes.delete(service.instance);
+      if (node === undefined) continue;
       isChanged = true;
       this.#options.onGone?.(node);
     }

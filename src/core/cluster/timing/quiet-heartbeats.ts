@@ -78,7 +78,9 @@ export class QuietHeartbeats {
    * renews again before then needs its lease urgently. Delaying a grant is safe (ownership.md O-2).
    */
   holdGrant(to: MemberId, bytes: Uint8Array): boolean {
-    if (this.#intervalMs === undefined || this.#grants.delete(to)) return false;
+    if (this.#intervalMs === undefined) return false;
+    const hadHeldGrant = this.#grants.delete(to);
+    if (hadHeldGrant) return false;
     if (this.#context.ownMember.replica.raft?.hears?.(to) !== true) return false;
     this.#grants.set(to, bytes);
     return true;

@@ -115,7 +115,9 @@ export class HttpCall implements GrpcCall {
   }
 
   sendParts(parts: readonly MessagePart[]): boolean {
-    if (this.isOver || this.#unsent.push(parts) > 1) return false;
+    if (this.isOver) return false;
+    this.#unsent.push(parts);
+    if (this.#unsent.length > 1) return false;
     const onSent = (): void => {
       this.#response.setTimeout(0);
       for (const waiting of this.#unsent.splice(0).slice(1)) this.sendParts(waiting);
