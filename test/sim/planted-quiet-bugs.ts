@@ -89,7 +89,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     by: 'node',
     file: 'src/core/cluster/kv/pending-requests.js',
     rule: 'this.open -= 1;',
-    broken: "if (answer.kind !== 'unknown') this.open -= 1;",
+    broken: "if (response.kind !== 'unknown') this.open -= 1;",
     foundBy: /nothing left over/,
     seeds: 60,
   },
