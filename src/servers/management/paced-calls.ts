@@ -7,6 +7,7 @@ import type { ServerInterceptingCall, ServerInterceptingCallInterface, ServerInt
 import { BusyError } from '../../api/kv/kv-errors.ts';
 import { CLUSTER_ID_KEY } from '../../api/management/grpc-options.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
+import { ClosedSessions } from '../../io/pacing/closed-sessions.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { exemptFromThrottle, markProbing } from '../../io/pacing/read-throttle.ts';
 import { noteInput } from '../../io/pacing/time-budget.ts';
@@ -43,6 +44,7 @@ export class PacedCalls {
   readonly #counts: CallCounts;
   readonly #reportFailure: ReportFailure;
   readonly #connections: WeakMap<object, Connection> = new WeakMap();
+  readonly #closed: ClosedSessions = new ClosedSessions();
   readonly #calls: Queues = { requests: new JobQueues(), responses: new JobQueues() };
   readonly #probes: Queues = { requests: new JobQueues(), responses: new JobQueues() };
   /** A stream has only one waiting response at a time, and those do not count toward the backlog. */
@@ -72,6 +74,7 @@ export class PacedCalls {
       connection = { session, authContext: call.getAuthContext(), peer: call.getPeer(), isProbing: false };
       this.#connections.set(session ?? call, connection);
       session?.on('ping', noteInput).on('goaway', noteInput);
+      if (session !== undefined) this.#closed.track(session);
     }
     return connection;
   }
