@@ -62,14 +62,14 @@ export class StopQuorum {
     if (view === undefined || aliveNodes(view).length <= 1 || !this.isPresent) return;
     const isVoter = view.configuration.voters.some((voter) => nodeIdOf(voter) === view.id);
     if (!isVoter && this.#announcing === undefined) return;
-    const hasAnnounced = await this.#ask(() => this.#announceIdle(view.id), isVoter ? deadline : 0);
+    const hasAnnounced = await this.#request(() => this.#announceIdle(view.id), isVoter ? deadline : 0);
     if (hasAnnounced !== true || !isVoter) return;
     // A slow store has delayed the other nodes' keys too.
     const skewUntil = context.timers.now() + SIGNAL_SKEW_MS;
     const idle = new Map<string, string>();
     for (;;) {
       const isEarly = context.timers.now() < skewUntil;
-      const states = await this.#ask(() => this.#readStates(), deadline);
+      const states = await this.#request(() => this.#readStates(), deadline);
       if (states === undefined || context.timers.now() >= deadline) return;
       // The key of a node whose event loop is blocked expires, which must not make it count as staying.
       for (const [node, state] of states) if (state === IDLE) idle.set(node, state);
@@ -118,11 +118,11 @@ export class StopQuorum {
    * Resolves with undefined if the store refuses the request or does not respond. An election or a stalled voter only
    * delays the response, so the wait continues until `deadline` while a majority of the voters is alive.
    */
-  async #ask<Result>(request: () => Promise<Result>, deadline: number): Promise<Result | undefined> {
+  async #request<Result>(send: () => Promise<Result>, deadline: number): Promise<Result | undefined> {
     const context = this.#context;
     const ended = new AbortController();
     let result: Result | undefined;
-    const storing = retryDuringOutage(context, request, ended.signal)
+    const storing = retryDuringOutage(context, send, ended.signal)
       .then((value) => {
         result = value;
       })

@@ -59,7 +59,7 @@ export class Narrator implements Disposable {
   readonly #timers: () => Timers;
   readonly #moves: ShardMoves = new ShardMoves(() => this.#node.view());
   readonly #cleanups: (() => void)[] = [];
-  readonly #dropped: Map<string, { count: number; toldAt: number }> = new Map();
+  readonly #dropped: Map<string, { count: number; loggedAt: number }> = new Map();
   /** The time at which each warning was last logged. */
   readonly #warned: Map<string, number> = new Map();
   #waitLogged: string | undefined;
@@ -232,11 +232,11 @@ export class Narrator implements Disposable {
   #logDropped({ where, reason }: Extract<NodeEvent, { kind: 'dropped' }>): void {
     const now = this.#node.now();
     const key = `${where} ${reason}`;
-    const held = this.#dropped.get(key) ?? { count: 0, toldAt: Number.NEGATIVE_INFINITY };
+    const held = this.#dropped.get(key) ?? { count: 0, loggedAt: Number.NEGATIVE_INFINITY };
     held.count++;
     // Reasons come from fixed sets, so the limit is only a safeguard.
     if (this.#dropped.size < 256 || this.#dropped.has(key)) this.#dropped.set(key, held);
-    if (now - held.toldAt < DROP_LOG_INTERVAL_MS) return;
+    if (now - held.loggedAt < DROP_LOG_INTERVAL_MS) return;
     const words = DROP_MESSAGES[reason] ?? `dropped a ${where} message (reason: ${reason})`;
     const times = held.count === 1 ? '' : ` (${held.count} times)`;
     this.#log.say(HARMLESS.includes(reason) ? 'debug' : 'warn', 'dropped', `${words}${times}`, {
@@ -245,7 +245,7 @@ export class Narrator implements Disposable {
       count: held.count,
     });
     held.count = 0;
-    held.toldAt = now;
+    held.loggedAt = now;
   }
 }
 

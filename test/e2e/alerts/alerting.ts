@@ -23,14 +23,14 @@ export class Alerting implements AsyncDisposable {
   readonly #process: PeerProcess;
 
   /** All durations in the rules are divided by `speedup`, as is the scrape interval. */
-  constructor({ directory: folder, credentials }: MonitoredCluster, speedup: number) {
+  constructor({ directory, credentials }: MonitoredCluster, speedup: number) {
     const scale = (amount: string, unit: string): string => `${(Number(amount) * (UNIT_MS[unit] ?? 0)) / speedup}ms`;
     const rules = readShipped('grafana/alerts.yaml').replace(
       /(?<=for: |interval: |offset |\[)(\d+)([smh])\b/g,
       (_, amount: string, unit: string) => scale(amount, unit),
     );
-    writeFileSync(join(folder, 'alerts.yaml'), rules);
-    writeFileSync(join(folder, 'ca.crt'), credentials?.authorities.join('\n') ?? '');
+    writeFileSync(join(directory, 'alerts.yaml'), rules);
+    writeFileSync(join(directory, 'ca.crt'), credentials?.authorities.join('\n') ?? '');
     const scheme = credentials === undefined ? 'http' : 'https';
     const access = credentials && {
       tls_config: { ca_file: 'ca.crt' },
@@ -47,10 +47,10 @@ export class Alerting implements AsyncDisposable {
       rule_files: ['alerts.yaml'],
       scrape_configs: [{ job_name: 'funknode', honor_labels: true, scheme, http_sd_configs: sources, ...access }],
     };
-    writeFileSync(join(folder, 'prometheus.yml'), JSON.stringify(config));
+    writeFileSync(join(directory, 'prometheus.yml'), JSON.stringify(config));
     this.#process = new PeerProcess('prometheus', [
-      `--config.file=${join(folder, 'prometheus.yml')}`,
-      `--storage.tsdb.path=${join(folder, 'prometheus')}`,
+      `--config.file=${join(directory, 'prometheus.yml')}`,
+      `--storage.tsdb.path=${join(directory, 'prometheus')}`,
       `--web.listen-address=${ADDRESS}`,
     ]);
   }

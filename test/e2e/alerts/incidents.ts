@@ -25,28 +25,28 @@ const EVERY_FIVE_SECONDS = '*/5 * * * * *';
 const DECLARED: Setup = { options: () => ({ minVoters: 3 }) };
 const ON_ETCD: Setup = {
   options: () => ({ etcdEndpoints: `http://${MIDDLE}:2379`, bootstrap: undefined }),
-  prepare: ({ directory: folder, cleanups }) => {
+  prepare: ({ directory, cleanups }) => {
     const urls = ['listen', 'advertise'].map((use) => `--${use}-client-urls=http://${MIDDLE}:2379`);
-    const etcd = new PeerProcess('etcd', [`--data-dir=${join(folder, 'etcd')}`, ...urls]);
+    const etcd = new PeerProcess('etcd', [`--data-dir=${join(directory, 'etcd')}`, ...urls]);
     cleanups.push(() => etcd.stop());
   },
 };
 /** A node's application check fails while a file with its number exists. */
 const CHECKED: Setup = {
   options: (at) => ({ appCheck: `http://${MIDDLE}:8080/${at}` }),
-  prepare: ({ directory: folder, cleanups }) => {
+  prepare: ({ directory, cleanups }) => {
     const server = createServer(({ url = '' }, response) =>
-      response.writeHead(existsSync(join(folder, url)) ? 500 : 200).end(),
+      response.writeHead(existsSync(join(directory, url)) ? 500 : 200).end(),
     );
     server.listen(8080, MIDDLE);
     cleanups.push(() => server.close().closeAllConnections());
   },
 };
 
-function failApplications({ directory: folder }: MonitoredCluster, nodes: readonly number[]): void {
+function failApplications({ directory }: MonitoredCluster, nodes: readonly number[]): void {
   for (const at of VOTERS)
-    if (nodes.includes(at)) writeFileSync(join(folder, String(at)), '');
-    else rmSync(join(folder, String(at)), { force: true });
+    if (nodes.includes(at)) writeFileSync(join(directory, String(at)), '');
+    else rmSync(join(directory, String(at)), { force: true });
 }
 
 function awaitVoters(cluster: MonitoredCluster, count: number): Promise<void> {
@@ -357,7 +357,7 @@ const WORKLOADS: readonly Scenario[] = [
       const job = (): void => assert.ok(existsSync(join(cluster.directory, 'fixed')));
       connectRecipes(cluster).schedule('report', EVERY_FIVE_SECONDS, job, QUIET);
     },
-    later: [{ ...OK, cause: ({ directory: folder }) => writeFileSync(join(folder, 'fixed'), '') }],
+    later: [{ ...OK, cause: ({ directory }) => writeFileSync(join(directory, 'fixed'), '') }],
   },
   {
     name: 'a hung and a stopped schedule',

@@ -29,7 +29,7 @@ describe('a dropped frame', () => {
         clusterId,
         from: 'stranger@0123456789abcdef' as MemberId,
         to: process.cluster.self,
-        message: { kind: 'request', id: 1, ask: 'endDrain' },
+        message: { kind: 'request', id: 1, subject: 'endDrain' },
       });
       process.receive({ kind: 'peerFrame', bytes });
       simulation.run(10);
