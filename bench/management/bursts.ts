@@ -1,4 +1,5 @@
 /** Loads each of the leader's ports with as many clients as it accepts, and reports whether the cluster notices. */
+import { execFileSync } from 'node:child_process';
 import { connect as connectTcp, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
@@ -191,11 +192,18 @@ function listBursts(count: number, isSecured: boolean): Map<string, Burst> {
   return bursts.set('full Serf RPC port', rawCallers(serfRpc, 128, members.repeat(20), 'Members', handshake));
 }
 
+function setScheduling(policy: '--idle' | '--other'): void {
+  execFileSync('chrt', ['--all-tasks', policy, '--pid', '0', String(process.pid)]);
+}
+
 export async function measureBursts(
   cluster: Cluster,
   { cases, callers: count, ms }: { cases: RegExp; callers: number; ms: number },
 ): Promise<void> {
   print(`# bursts on the leader: ${count} callers of each call, and then each port's limit`);
+  // Real clients run on other machines. A lower priority alone would let this process delay the nodes' GC threads.
+  setScheduling('--idle');
   for (const [name, burst] of listBursts(count, cluster.tls !== undefined))
     if (cases.test(name)) await cluster.report(name, () => burst(cluster, ms));
+  setScheduling('--other');
 }

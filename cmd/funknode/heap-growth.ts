@@ -1,13 +1,18 @@
 /**
- * Lets a busy node's heap grow further between full garbage collections. A node's heap is small, and V8 starts a full
- * collection after 8 MB of growth, including buffers. Under heavy write load, this causes several collections per
- * second, each of which stalls all clients. An idle node keeps V8's default, which uses less memory.
+ * Chooses how far a busy node's heap grows between full garbage collections. V8's own choice is too small for a small
+ * heap: under heavy write load, it runs several collections per second, each of which stalls all clients. It is too
+ * large for the heap of a node with thousands of clients, because a collection's pause grows with the garbage that it
+ * frees. An idle node keeps V8's default, which uses less memory.
  */
 import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 
 const FLAG = '--heap-growing-percent';
-/** The growth percentage for a busy process. V8's own heuristic chooses values of up to 300. */
-const PERCENT = 200;
+/** The garbage that one collection should free. */
+const GROWTH_BYTES = 48 * 1024 * 1024;
+/** V8's own heuristic chooses values of up to 300. */
+const PERCENT_MAX = 200;
+/** With less, a large heap would spend too much time in collections. */
+const PERCENT_MIN = 40;
 /**
  * The process is considered busy after `COLLECTIONS` full collections within `WITHIN_MS`. Even an idle process runs up
  * to three in a row to release memory.
@@ -16,18 +21,29 @@ const COLLECTIONS = 5;
 const WITHIN_MS = 5_000;
 
 /**
- * Raises the heap growth limit once the process is busy. Only the `funknode` program calls this, because the flag
- * affects the whole process and a library should not tune the application that embeds it.
+ * Sets the heap growth limit after each full collection, once the process is busy or its heap is large. Only the
+ * `funknode` program calls this, because the flag affects the whole process and a library should not tune the
+ * application that embeds it.
  */
-export function growHeapWhenBusy(): void {
+export function tuneHeapGrowth(): void {
   if (process.execArgv.some((flag) => flag.replaceAll('_', '-').startsWith(FLAG))) return;
   const isBusy = createBusyDetector();
+  let current: number | undefined;
   const observer = new PerformanceObserver((list) => {
-    if (!list.getEntries().some((entry) => isFull(entry) && isBusy(entry.startTime))) return;
-    observer.disconnect();
-    void import('node:v8').then(({ setFlagsFromString }) => setFlagsFromString(`${FLAG}=${PERCENT}`));
+    const collection = list.getEntries().findLast(isFull);
+    if (collection === undefined) return;
+    const percent = growthPercent(process.memoryUsage().heapUsed);
+    const isNeeded = current !== undefined || percent < PERCENT_MAX || isBusy(collection.startTime);
+    if (!isNeeded || percent === current) return;
+    current = percent;
+    void import('node:v8').then(({ setFlagsFromString }) => setFlagsFromString(`${FLAG}=${percent}`));
   });
   observer.observe({ entryTypes: ['gc'] });
+}
+
+/** Returns the percentage by which a heap with this much live data may grow. */
+export function growthPercent(liveBytes: number): number {
+  return Math.min(PERCENT_MAX, Math.max(PERCENT_MIN, Math.round((100 * GROWTH_BYTES) / liveBytes)));
 }
 
 /** Returns a function that records the time of each full collection and reports whether the process is busy. */

@@ -8,7 +8,7 @@ import { Narrator } from '../../../src/node/log/narrator.ts';
 import { isSecuredNode, type StartFacts, startFields } from '../../../src/node/log/start-facts.ts';
 import { bannerText } from '../banner.ts';
 import { EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
-import { growHeapWhenBusy } from '../heap-growth.ts';
+import { tuneHeapGrowth } from '../heap-growth.ts';
 import { interceptSecuredEvent, printJoinCommand } from '../join-command.ts';
 import { type Log, openLog } from '../logging.ts';
 import { systemdSender, notifySystemd } from '../systemd.ts';
@@ -47,7 +47,7 @@ export async function runNode(facts: RunFacts): Promise<number> {
     (code) => process.exit(code),
   );
   exitOnUncaughtErrors(log);
-  growHeapWhenBusy();
+  tuneHeapGrowth();
   for (const warning of warnings) log.say('warn', 'setting', warning);
   const isTerminal = process.stdout.isTTY && process.stderr.isTTY;
   let hasPrintedJoinCommand = false;

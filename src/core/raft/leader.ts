@@ -38,7 +38,7 @@ const REMOVAL_TIMEOUTS = 4;
 export const COMMIT_NOTICE_MS = 3;
 
 const DISK_FULL_REASON = "the leader's disk is full: free disk space, or transfer leadership to another node";
-/** The number of recent heartbeat rounds that are always kept. They span more than one leader lease. */
+/** The number of recent heartbeat rounds that are always kept. They span at least one leader lease. */
 const ROUNDS_KEPT = 16;
 
 type PeerResponse = Extract<RaftMessage, { kind: 'appendOk' | 'appendRejected' | 'heartbeatResp' }>;
@@ -72,8 +72,8 @@ export class Leadership {
   readonly noopIndex: LogIndex;
   readonly rounds: Rounds = new Rounds();
   readonly transfer: Transfer;
-  /** The heartbeat interval that overrides the configured one while the leader is idle (raft.md 12.6). */
-  quietIntervalMs: number | undefined;
+  /** The heartbeat interval that overrides the configured one while the leader is idle or busy (raft.md 12.6). */
+  intervalOverrideMs: number | undefined;
   readonly #state: RaftState;
   readonly #reads: ReadBarriers;
   readonly #stall: CommitStall;
@@ -121,7 +121,7 @@ export class Leadership {
   }
 
   #nextHeartbeatAt(): MonotonicMs {
-    return this.#heartbeatAt + (this.quietIntervalMs ?? this.#state.config.heartbeatMs);
+    return this.#heartbeatAt + (this.intervalOverrideMs ?? this.#state.config.heartbeatMs);
   }
 
   get peers(): readonly Progress[] {

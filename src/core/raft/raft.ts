@@ -327,8 +327,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
       case 'loopDelay':
         state.timer.lagFactor = Math.min(TIMEOUT_FACTOR_MAX, Math.max(1, input.p99Ms / state.config.heartbeatMs));
         return;
-      case 'quiet':
-        if (role.kind === 'leader') role.quietIntervalMs = input.intervalMs;
+      case 'heartbeatInterval':
+        if (role.kind === 'leader') role.intervalOverrideMs = input.intervalMs;
         return;
       case 'timing':
         state.timing.adopt({ ...input.timing, index: input.index });

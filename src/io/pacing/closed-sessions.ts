@@ -1,6 +1,6 @@
 /**
  * Spreads the destruction of closed HTTP/2 sessions over several garbage collections. `node:http2` frees a session's
- * native state only when its handle is collected, which adds about 15 µs to the collection's pause. After thousands of
+ * native state only when its handle is collected, which adds about 25 µs to the collection's pause. After thousands of
  * clients have disconnected together, that pause would be longer than the leader's lease allows.
  *
  * The handle is not public. If it cannot be found, as on other runtimes than Node.js, nothing is retained.
@@ -8,7 +8,7 @@
 import type { Http2Session } from 'node:http2';
 
 /** The number of closed sessions that one collection may destroy. */
-const COLLECTIBLE_MAX = 2_000;
+const COLLECTIBLE_MAX = 1_000;
 
 export class ClosedSessions {
   readonly #collectibleMax: number;

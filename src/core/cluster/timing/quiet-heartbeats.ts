@@ -1,7 +1,7 @@
 /**
  * Halves the heartbeat rate of an idle leader in an adaptive cluster, and sends the voters' lease grants with those
  * heartbeats (raft.md 12.6). This affects only availability: the leader lease then tolerates a shorter stall, so
- * any work or delay restores the usual rate.
+ * any work or delay restores the usual rate. While clients are waiting for their turn, the rate is raised instead.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, MemberId } from '../../../model/ids.ts';
@@ -19,6 +19,10 @@ export const QUIET_HEARTBEAT_MS = 100;
 const LATENESS_MS = 50;
 /** How long the leader must have been free of work and delays. */
 const QUIET_AFTER_MS = 10_000;
+/** The interval while clients are waiting. It lets the lease survive the longer garbage collections that they cause. */
+const BUSY_HEARTBEAT_MS = 20;
+/** How long that interval is kept after a report of a backlog. Reports come once a second. */
+const BUSY_FOR_MS = 5_000;
 
 interface QuietHeartbeatsContext extends Pick<BaseContext, 'router' | 'timing'> {
   readonly ownMember: {
@@ -34,6 +38,8 @@ export class QuietHeartbeats {
   #quietFrom: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The quiet interval, or undefined while the usual one is in use. */
   #intervalMs: number | undefined;
+  /** The end of the busy interval, or undefined while it is not in use. */
+  #busyUntil: MonotonicMs | undefined;
   #lastIndex: LogIndex | undefined;
   /** The grant that waits for each voter's next heartbeat. */
   readonly #grants: Map<MemberId, Uint8Array> = new Map();
@@ -55,11 +61,18 @@ export class QuietHeartbeats {
   onClientBacklog(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.onRequests(now);
     this.#use(undefined, now, effects);
+    if (!this.#mayChangeInterval()) return;
+    this.#busyUntil = now + BUSY_FOR_MS;
+    this.#context.ownMember.replica.step({ kind: 'heartbeatInterval', intervalMs: BUSY_HEARTBEAT_MS }, now, effects);
   }
 
   /** Runs after the inputs and before Raft's tick. While the leader is quiet, it runs in every turn. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, timing } = this.#context.ownMember;
+    if (this.#busyUntil !== undefined && now >= this.#busyUntil) {
+      this.#busyUntil = undefined;
+      replica.step({ kind: 'heartbeatInterval', intervalMs: undefined }, now, effects);
+    }
     const lastIndex = replica.isLeader ? replica.raft?.lastIndex : undefined;
     if (lastIndex === undefined || lastIndex !== this.#lastIndex || this.#isDisturbed(now)) {
       this.#quietFrom = now + QUIET_AFTER_MS;
@@ -67,8 +80,7 @@ export class QuietHeartbeats {
       this.#use(undefined, now, effects);
     } else if (this.#intervalMs === undefined && now >= this.#quietFrom) {
       const { heartbeatMs } = timing.current;
-      const isAllowed = timing.isAdaptive && replica.hasVoters && heartbeatMs < QUIET_HEARTBEAT_MS;
-      if (isAllowed) this.#use(Math.min(2 * heartbeatMs, QUIET_HEARTBEAT_MS), now, effects);
+      if (this.#mayChangeInterval()) this.#use(Math.min(2 * heartbeatMs, QUIET_HEARTBEAT_MS), now, effects);
       else this.#quietFrom = now + QUIET_AFTER_MS;
     }
   }
@@ -95,6 +107,12 @@ export class QuietHeartbeats {
     router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects, router.periodicMode(to, now));
   }
 
+  #mayChangeInterval(): boolean {
+    const { replica, timing } = this.#context.ownMember;
+    const isFastAndAdaptive = timing.isAdaptive && timing.current.heartbeatMs < QUIET_HEARTBEAT_MS;
+    return isFastAndAdaptive && replica.isLeader && replica.hasVoters;
+  }
+
   /** Returns true if there are requests, or if the last round that a quorum acknowledged is older than it should be. */
   #isDisturbed(now: MonotonicMs): boolean {
     const { ownMember, timing } = this.#context;
@@ -108,6 +126,6 @@ export class QuietHeartbeats {
     if (intervalMs === this.#intervalMs) return;
     this.#intervalMs = intervalMs;
     for (const to of this.#grants.keys()) this.sendGrant(to, now, effects);
-    this.#context.ownMember.replica.step({ kind: 'quiet', intervalMs }, now, effects);
+    this.#context.ownMember.replica.step({ kind: 'heartbeatInterval', intervalMs }, now, effects);
   }
 }
