@@ -17,6 +17,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'core/cluster/identity/abandoned-cluster',
   'sim/gossip/sleeper',
   'testing/test-cluster',
+  'testing/node-stop',
   'core/serf/tag-sets',
   'core/sharding/model',
   'entities/calls/calls',

@@ -2,13 +2,15 @@
  * Chooses how far a busy node's heap grows between full garbage collections. V8's own choice is too small for a small
  * heap: under heavy write load, it runs several collections per second, each of which stalls all clients. It is too
  * large for the heap of a node with thousands of clients, because a collection's pause grows with the garbage that it
- * frees. An idle node keeps V8's default, which uses less memory.
+ * frees. An idle node with a small heap keeps V8's default, which uses less memory.
  */
 import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 
 const FLAG = '--heap-growing-percent';
 /** The garbage that one collection should free. */
 const GROWTH_BYTES = 48 * 1024 * 1024;
+/** An idle node's heap is smaller than this, even with the most shards. */
+const LARGE_BYTES = 32 * 1024 * 1024;
 /** V8's own heuristic chooses values of up to 300. */
 const PERCENT_MAX = 200;
 /** With less, a large heap would spend too much time in collections. */
@@ -32,8 +34,9 @@ export function tuneHeapGrowth(): void {
   const observer = new PerformanceObserver((list) => {
     const collection = list.getEntries().findLast(isFull);
     if (collection === undefined) return;
-    const percent = growthPercent(process.memoryUsage().heapUsed);
-    const isNeeded = current !== undefined || percent < PERCENT_MAX || isBusy(collection.startTime);
+    const { heapUsed } = process.memoryUsage();
+    const percent = growthPercent(heapUsed);
+    const isNeeded = current !== undefined || heapUsed > LARGE_BYTES || isBusy(collection.startTime);
     if (!isNeeded || percent === current) return;
     current = percent;
     void import('node:v8').then(({ setFlagsFromString }) => setFlagsFromString(`${FLAG}=${percent}`));

@@ -22,6 +22,8 @@ const SIGNAL_SKEW_MS = 500;
 const POLL_MS = 50;
 /** The interval at which a node that waits for the store checks whether it can still respond. */
 const STORE_WAIT_MS = 1_000;
+/** A store that takes longer than this has a problem that an election does not solve. */
+const STORE_WAIT_MS_MAX = 5_000;
 
 export class StopQuorum {
   readonly #context: Context;
@@ -116,10 +118,11 @@ export class StopQuorum {
 
   /**
    * Resolves with undefined if the store refuses the request or does not respond. An election or a stalled voter only
-   * delays the response, so the wait continues until `deadline` while a majority of the voters is alive.
+   * delays the response, so the wait continues for some time while a majority of the voters is alive.
    */
   async #request<Result>(send: () => Promise<Result>, deadline: number): Promise<Result | undefined> {
     const context = this.#context;
+    const until = Math.min(deadline, context.timers.now() + STORE_WAIT_MS_MAX);
     const ended = new AbortController();
     let result: Result | undefined;
     const storing = retryDuringOutage(context, send, ended.signal)
@@ -130,7 +133,7 @@ export class StopQuorum {
     while (!ended.signal.aborted) {
       await context.awaitAll([storing], STORE_WAIT_MS);
       const view = this.#view() as NodeView;
-      if (context.timers.now() >= deadline || !isMajority(view, aliveNodes(view))) ended.abort();
+      if (context.timers.now() >= until || !isMajority(view, aliveNodes(view))) ended.abort();
     }
     return result;
   }

@@ -34,7 +34,7 @@ export class RecentActivity {
 
   /** `unreachable` has the ports of other nodes that this node cannot reach. */
   observe(
-    { id, role, leader }: NodeView,
+    { id, role, leader, holdsLease }: NodeView,
     { storage, kv, routing }: NodeStats,
     now: number,
     unreachable: readonly NodePort[] = [],
@@ -49,7 +49,7 @@ export class RecentActivity {
     const handled = kv.proposed + kv.forwarded + kv.quorumReads + kv.leaseReads;
     const isStoreFailing = this.#stored.observe((kv.unavailable ?? 0) + kv.unknown, handled, now);
     // A node that cannot reach a leader is not ready for requests, and is reported for that.
-    const isCutOff = unreachable.some(({ node, service }) => node === leader && service === 'raft');
+    const isCutOff = !holdsLease && unreachable.some(({ node, service }) => node === leader && service === 'raft');
     const reachesLeader = leader !== undefined && !isCutOff;
     return {
       flapping: isLeader ? this.#flapping(now) : [],

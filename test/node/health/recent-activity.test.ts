@@ -48,8 +48,8 @@ describe('recent activity', () => {
     });
 
   it('leaves failing requests to the report of a blocked port, only if that is the Raft port of the leader', () => {
-    const follower = fakeView({ id: 'n3', leader: 'n1' });
-    const reportWithBlocked = (node: string, service: Service): readonly string[] | undefined => {
+    const reportWithBlocked = (node: string, service: Service, holdsLease = false): readonly string[] | undefined => {
+      const follower = { ...fakeView({ id: 'n3', leader: 'n1' }), holdsLease };
       const activity = new RecentActivity();
       const failing = (at: number): NodeStats => ({ ...ZERO, kv: { ...ZERO.kv, forwarded: at, unavailable: at } });
       const blocked = [{ node, service, port: 7947 }];
@@ -59,6 +59,7 @@ describe('recent activity', () => {
       return reports.at(-1)?.storeErrors;
     };
     assert.deepEqual(reportWithBlocked('n1', 'raft'), []);
+    assert.deepEqual(reportWithBlocked('n1', 'raft', true), ['n3']);
     assert.deepEqual(reportWithBlocked('n2', 'raft'), ['n3']);
     assert.deepEqual(reportWithBlocked('n1', 'http'), ['n3']);
   });
