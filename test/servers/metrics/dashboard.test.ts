@@ -136,6 +136,13 @@ describe('the Grafana dashboard', () => {
     });
     const routed = (from: string, to: string, perSecond: number): object =>
       counter('routing_requests', from, `service="web",method="GET",destination="${to}"`, perSecond);
+    const queueOn = (node: string, viewRank: number, items: number): object[] => {
+      const target = `job="funknode",instance="${node}:7950"`;
+      return [
+        { series: `funknode_health_view_rank{${target}}`, values: `${viewRank}x8` },
+        { series: `funknode_recipes_queue_items{${target},queue="mail",state="waiting"}`, values: `${items}x8` },
+      ];
+    };
     const series = [
       // n1 receives 300 requests, a third for each node. n2 receives 20 more directly, and n3 has no router.
       ...['n1', 'n2', 'n3'].map((owner) => routed('n1', owner, 100)),
@@ -145,6 +152,9 @@ describe('the Grafana dashboard', () => {
         series: 'funknode_routing_refusals_total{job="funknode",instance="n1:7950",reason="moving"}',
         values: '_x6 53x2',
       },
+      // n2 is cut off, so its queue length is stale.
+      ...queueOn('n1', 2, 7),
+      ...queueOn('n2', 1, 501),
       ...['n1', 'n2'].flatMap((node) => [
         { series: `funknode_node_info{job="funknode",instance="${node}:7950",node="${node}"}`, values: '1x8' },
         counter('management_requests', node, 'method="Drain",code="NOT_FOUND"', 1),
@@ -162,6 +172,7 @@ describe('the Grafana dashboard', () => {
       'Management calls': onEachNode('method="Drain"'),
       'Management errors': onEachNode('method="Drain",code="NOT_FOUND"', 60),
       'Refused and retried': { 'reason="moving"': 53 },
+      'Queue items': { 'queue="mail",state="waiting"': 7 },
       'Notable events': { 'kind="leaderChanged"': 60, 'kind="leaseLost"': 120 },
     };
     const panels = dashboards.flatMap(panelsOf);
