@@ -6,17 +6,23 @@
 import type { SystemClock } from './system-clock.ts';
 
 const WINDOW_MS = 10_000;
+/** A new node stalls while its code is compiled, which does not mean that its machine is overloaded. */
+const WARM_UP_MS = 5_000;
 
 export class LoopDelay implements Disposable {
+  readonly #warmUp: NodeJS.Timeout;
   readonly #timer: NodeJS.Timeout;
 
   /** `report` is called with the 99th percentile of each window, in milliseconds. */
-  constructor(clock: SystemClock, report: (p99Ms: number) => void) {
+  constructor(clock: Pick<SystemClock, 'takeLateness'>, report: (p99Ms: number) => void) {
+    this.#warmUp = setTimeout(() => clock.takeLateness(), WARM_UP_MS);
+    this.#warmUp.unref();
     this.#timer = setInterval(() => report(percentile99(clock.takeLateness())), WINDOW_MS);
     this.#timer.unref();
   }
 
   [Symbol.dispose](): void {
+    clearTimeout(this.#warmUp);
     clearInterval(this.#timer);
   }
 }
