@@ -21,6 +21,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'core/serf/tag-sets',
   'core/sharding/model',
   'entities/calls/calls',
+  'entities/held-shards',
   'entities/hosting/started-methods',
   'entities/calls/given-up-calls',
   'core/cluster/kv/lease-clock',

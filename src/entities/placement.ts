@@ -1,6 +1,7 @@
 /** Tracks where entities live, from the node's shard map and the endpoints that other nodes publish. */
 import { type ClusterState, publishedEndpoints } from '../model/cluster-source.ts';
 import type { Endpoint } from '../model/endpoint.ts';
+import { heldOwnership } from '../model/held-ownership.ts';
 import type { NodeView } from '../model/node-view.ts';
 import { shardOfKey } from '../model/shard-hash.ts';
 import type { ShardMap } from '../model/shard-map.ts';
@@ -65,19 +66,25 @@ export class Placement {
    * Returns the tenure under which this process may execute the request, or else the reply. A tenure is the same object
    * until it ends.
    */
-  tenureFor({ entity, epoch, chain }: Request): ShardTenure | Reply {
+  tenureFor({ kind, entity, epoch, chain }: Request): ShardTenure | Reply {
     const { map } = this;
     if (map === undefined) return MOVED;
-    const { shardCount } = map;
     const shard = shardOfKey(map, keyOf(entity));
     if (epoch !== map.epochs[shard]) return MOVED;
-    const ownership = this.#owns(shard, shardCount);
+    const ownership = this.#owns(shard, map.shardCount);
+    if (ownership?.epoch === epoch) return this.#tenureOf(ownership, map);
+    // A request or a method that holds up the release may be waiting for this very call.
+    const held = kind === 'alarm' ? undefined : heldOwnership(this.#runtime.node, shard);
+    if (held?.epoch === epoch && this.#isReleasing(held, map.shardCount)) return this.#tenureOf(held, map);
     const known = this.#tenures.get(shard);
-    if (ownership?.epoch !== epoch) {
-      if (known?.ownership.epoch !== epoch || known.ownership.signal.aborted) return MOVED;
-      // A method that holds up the release may be waiting for this very call.
-      return chain.length > 0 && known.nestedCalls > 0 && known.mayFinish() ? known : FINISHING;
-    }
+    if (known?.ownership.epoch !== epoch || known.ownership.signal.aborted) return MOVED;
+    return chain.length > 0 && known.nestedCalls > 0 && known.mayFinish() ? known : FINISHING;
+  }
+
+  #tenureOf(ownership: ShardTenure['ownership'], map: ShardMap): ShardTenure {
+    const { shard } = ownership;
+    const { shardCount } = map;
+    const known = this.#tenures.get(shard);
     if (known?.ownership === ownership && known.shardCount === shardCount) return known;
     const tenure: ShardTenure = {
       ownership,
@@ -86,7 +93,7 @@ export class Placement {
       token: Math.max(ownership.epoch, map.version),
       cluster: this.cluster,
       isValid: () => this.#owns(shard, shardCount) === ownership,
-      mayFinish: () => !this.#runtime.isClosed && (tenure.isValid() || this.#isReleasing(tenure)),
+      mayFinish: () => !this.#runtime.isClosed && (tenure.isValid() || this.#isReleasing(ownership, shardCount)),
       nestedCalls: 0,
     };
     this.#tenures.set(shard, tenure);
@@ -94,7 +101,7 @@ export class Placement {
   }
 
   /** The signal is aborted before a release is acknowledged, but can be late for a lost lease. The view is not. */
-  #isReleasing({ ownership: { shard, epoch, signal }, shardCount }: ShardTenure): boolean {
+  #isReleasing({ shard, epoch, signal }: ShardTenure['ownership'], shardCount: number): boolean {
     if (signal.aborted) return false;
     const { holdsLease, shardMap } = this.#runtime.node.view();
     return holdsLease && shardMap?.shardCount === shardCount && shardMap.epochs[shard] === epoch;

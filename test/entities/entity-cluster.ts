@@ -5,7 +5,7 @@ import { EntityRuntime } from '../../src/entities/runtime.ts';
 import type { Change, EntityStore } from '../../src/entities/store/store.ts';
 import type { FunkNode } from '../../src/index.ts';
 import type { Timers } from '../../src/model/ports/timers.ts';
-import { startCluster, type TestCluster } from '../../src/testing.ts';
+import { startCluster, type TestCluster, type TestNodeOptions } from '../../src/testing.ts';
 
 type Write = () => ReturnType<EntityStore['write']>;
 
@@ -27,9 +27,9 @@ export interface EntityCluster {
 export async function startEntities(
   test: TestContext,
   classes: Readonly<Record<string, EntityClass>>,
-  options: EntitiesOptions & { readonly size?: number } = {},
+  options: EntitiesOptions & { readonly size?: number; readonly nodeOptions?: TestNodeOptions } = {},
 ): Promise<EntityCluster> {
-  const { size = 3, ...entitiesOptions } = options;
+  const { size = 3, nodeOptions, ...entitiesOptions } = options;
   const apps = new Map<FunkNode | undefined, Entities>();
   const errors: string[] = [];
   const faults: Parameters<EntityCluster['interceptSave']>[0][] = [];
@@ -52,7 +52,7 @@ export async function startEntities(
     timers ??= runtime.timers;
     apps.set(node, runtime.app);
   };
-  const cluster = await startCluster({ size, nodeOptions: { shards: 63 }, setup });
+  const cluster = await startCluster({ size, nodeOptions: { shards: 63, ...nodeOptions }, setup });
   test.after(() => cluster.stop());
   return {
     cluster,

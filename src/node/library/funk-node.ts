@@ -43,6 +43,7 @@ import { sendThroughHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { provideStart } from '../../api/node-start.ts';
 import { timersOf } from '../../api/timers-of.ts';
+import { provideHeldOwnerships } from '../../model/held-ownership.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import { checkShard, shardLoad } from '../../api/shared-checks.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
@@ -64,6 +65,8 @@ const SESSIONS_CLOSE_MS = 500;
 const SESSIONS_HEAD_START_MS = 100;
 /** Besides the release of its shards, a node takes this long to stop serving only if its thread is stuck. */
 const STOP_SERVING_MS = 60_000;
+/** The time for requests whose shard has moved without them, for example after a lost lease, to use the recipes. */
+const LATE_HOLDS_MS = 2_000;
 
 /**
  * The application's callbacks. They are all called in the application's thread. With a pino logger or `console`, the
@@ -130,6 +133,7 @@ export class FunkNode implements AsyncDisposable {
     this.#config = 'endpoints' in settings ? settings : resolveNodeConfig(settings);
     this.#hooks = hooks;
     provideIdentity(this, () => this.#runner?.identity);
+    provideHeldOwnerships(this, (shard) => this.#ownerships?.findHeld(shard));
     provideStart(this, (listener) => {
       if (this.#runner?.handle === undefined) this.#startListeners.push(listener);
       else listener();
@@ -583,6 +587,7 @@ export class FunkNode implements AsyncDisposable {
       await this.#parts.finishWork();
       const limitMs = STOP_SERVING_MS + (this.#config.releaseTimeoutMs ?? 0);
       if (this.#hasStarted) await settledWithin(this.handle.ask('stopServing', {}), limitMs);
+      await this.#ownerships?.whenHoldsEnd(LATE_HOLDS_MS);
       await this.#parts.release();
     }
     if (this.#runner?.handle !== undefined) {

@@ -7,6 +7,7 @@ import { setMaxListeners } from 'node:events';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
+import { HOLD_FOR_ENTITY } from '../../model/held-ownership.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import {
@@ -34,6 +35,10 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 export const PART_INTERVAL_MS = 100;
 /** The interval for checking whether lost shards are served again, where no event reports that. */
 export const RESUME_CHECK_MS = 100;
+/** Entities accept calls for a held shard during this fraction of a release, so that the last ones can still finish. */
+const ENTITY_CALLS_SHARE = 0.6;
+/** The interval at which a stop checks for holds that have outlived their ownership. */
+const HOLD_POLL_MS = 10;
 
 interface OwnedSlot {
   readonly shard: ShardId;
@@ -52,41 +57,65 @@ export interface OwnershipHost {
   onWatched?(): void;
 }
 
+interface TenureListener {
+  onWatched(): void;
+  onApplicationHold(change: 1 | -1): void;
+}
+
 /** One ownership. Its signal is created on first use, because most callers only need the epoch. */
 class Tenure {
   readonly ownership: Ownership;
   #controller: AbortController | undefined;
   #ended: OwnershipEndedError | undefined;
+  /** The time until which entities accept calls if the application holds the shard. */
+  acceptsCallsUntil = Number.POSITIVE_INFINITY;
   #holds = 0;
+  #applicationHolds = 0;
   #onFree: (() => void) | undefined;
 
-  constructor(shard: ShardId, epoch: LogIndex, onWatched: () => void, isHookRunning: () => boolean) {
+  constructor(shard: ShardId, epoch: LogIndex, listener: TenureListener, isHookRunning: () => boolean) {
     const get = (): AbortSignal => {
       if (this.#controller === undefined) {
         this.#controller = new AbortController();
         // All requests for the shard share this signal.
         setMaxListeners(0, this.#controller.signal);
-        if (this.#ended === undefined) onWatched();
+        if (this.#ended === undefined) listener.onWatched();
         else this.#controller.abort(this.#ended);
       }
       return this.#controller.signal;
     };
-    const hold = (): (() => void) => {
-      onWatched();
-      let isHeld = true;
-      this.#holds += 1;
-      return () => {
-        if (!isHeld) return;
-        isHeld = false;
-        this.#holds -= 1;
-        if (this.#holds === 0) this.#onFree?.();
-      };
-    };
     // These are not enumerable, so an ownership can still be compared, logged and cloned as plain data.
     this.ownership = Object.defineProperties(
       { shard, epoch },
-      { signal: { get }, hold: { value: hold }, [IS_HOOK_RUNNING]: { value: isHookRunning } },
+      {
+        signal: { get },
+        hold: { value: () => this.#hold(listener, true) },
+        [HOLD_FOR_ENTITY]: { value: () => this.#hold(listener, false) },
+        [IS_HOOK_RUNNING]: { value: isHookRunning },
+      },
     ) as Ownership;
+  }
+
+  #hold(listener: TenureListener, isApplication: boolean): () => void {
+    const count = (change: 1 | -1): void => {
+      this.#holds += change;
+      if (!isApplication) return;
+      this.#applicationHolds += change;
+      listener.onApplicationHold(change);
+    };
+    listener.onWatched();
+    let isHeld = true;
+    count(1);
+    return () => {
+      if (!isHeld) return;
+      isHeld = false;
+      count(-1);
+      if (this.#holds === 0) this.#onFree?.();
+    };
+  }
+
+  get isHeldByApplication(): boolean {
+    return this.#ended === undefined && this.#applicationHolds > 0;
   }
 
   get isHeld(): boolean {
@@ -133,7 +162,14 @@ export class Ownerships {
   readonly #report: ReportFailure = applicationErrorReporter('FunkNode', undefined);
   #host: OwnershipHost | undefined;
   #hasLease = false;
-  readonly #onWatched = (): void => this.#host?.onWatched?.();
+  /** The number of the application's holds, including those whose ownership has ended. */
+  #applicationHolds = 0;
+  readonly #listener: TenureListener = {
+    onWatched: () => this.#host?.onWatched?.(),
+    onApplicationHold: (change) => {
+      this.#applicationHolds += change;
+    },
+  };
 
   constructor(hooks: ShardHooks = {}) {
     this.#hooks = hooks;
@@ -141,7 +177,7 @@ export class Ownerships {
 
   attach(host: OwnershipHost): void {
     this.#host = host;
-    if (this.#reportsLosses) this.#onWatched();
+    if (this.#reportsLosses) this.#listener.onWatched();
   }
 
   get #reportsLosses(): boolean {
@@ -163,12 +199,27 @@ export class Ownerships {
     return this.#findOrStart(this.#nextTenures, shard, epoch);
   }
 
+  /** See `heldOwnership`. */
+  findHeld(shard: ShardId): Ownership | undefined {
+    const tenure = this.#tenures.get(shard);
+    if (tenure?.isHeldByApplication !== true || this.#host === undefined) return undefined;
+    return this.#host.node.now() < tenure.acceptsCallsUntil ? tenure.ownership : undefined;
+  }
+
+  /** Waits for at most `limitMs` until the application has ended all its holds, even those on shards that it has lost. */
+  async whenHoldsEnd(limitMs: number): Promise<void> {
+    const timers = timersOf(this.#host?.node);
+    const deadline = timers.now() + limitMs;
+    while (this.#applicationHolds > 0 && timers.now() < deadline)
+      await new Promise<void>((resolve) => timers.after(HOLD_POLL_MS, resolve));
+  }
+
   onEvent(event: NodeEvent): void {
     if (event.kind === 'shardsStarted') this.renumber(event.layout);
     if (event.kind === 'leaseGained') this.onLeaseValid();
     else if (event.kind === 'leaseLost') this.onLeaseEnded();
     else if (event.kind === 'shardsStarted') this.#onStarted(event.shards, event.epoch);
-    else if (event.kind === 'shardsReleasing') this.#onReleasing(event.shards, event.epochs);
+    else if (event.kind === 'shardsReleasing') this.#onReleasing(event.shards, event.epochs, event.deadline);
     else if (event.kind === 'shardMapChanged') this.renumber(event.map);
     else if (event.kind === 'eventsForgotten') this.#revalidate();
     else if (event.kind === 'stopped') this.#onStopped();
@@ -307,7 +358,7 @@ export class Ownerships {
   #findOrStart(tenures: Map<ShardId, Tenure>, shard: ShardId, epoch: LogIndex): Ownership {
     const known = tenures.get(shard);
     if (known?.ownership.epoch === epoch) return known.ownership;
-    const tenure = new Tenure(shard, epoch, this.#onWatched, () => this.#runningHooks.has(shard));
+    const tenure = new Tenure(shard, epoch, this.#listener, () => this.#runningHooks.has(shard));
     tenures.set(shard, tenure);
     known?.end(new OwnershipEndedError('moved'));
     return tenure.ownership;
@@ -317,8 +368,11 @@ export class Ownerships {
     if (this.#reportsLosses) for (const slot of slots) this.#assigned.set(slot, epoch);
   }
 
-  #onReleasing(slots: readonly ShardId[], epochs: readonly LogIndex[]): void {
+  #onReleasing(slots: readonly ShardId[], epochs: readonly LogIndex[], deadline: number): void {
+    const now = this.#host?.node.now() ?? deadline;
     for (const slot of slots) {
+      const tenure = this.#tenures.get(slot);
+      if (tenure !== undefined) tenure.acceptsCallsUntil = now + ENTITY_CALLS_SHARE * (deadline - now);
       const acquisition = this.#acquisitions.get(slot);
       if (acquisition === undefined) continue;
       this.#acquisitions.delete(slot);

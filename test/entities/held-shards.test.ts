@@ -1,0 +1,132 @@
+/** Tests entity calls from work that holds a shard, such as a routed request, while that shard is being released. */
+import assert from 'node:assert/strict';
+import { describe, it, type TestContext } from 'node:test';
+import { Entity } from '../../src/entities.ts';
+import type { FunkNode } from '../../src/index.ts';
+import { coordination } from '../../src/recipes.ts';
+import { HttpRouting, ShardRouter } from '../../src/routing.ts';
+import type { TestNodeOptions } from '../../src/testing.ts';
+import { until } from '../support/until.ts';
+import { type EntityCluster, startEntities } from './entity-cluster.ts';
+
+class Counter extends Entity {
+  state = { count: 0 };
+  add(): number {
+    return ++this.state.count;
+  }
+}
+
+const KEYS = Array.from({ length: 200 }, (_, index) => `book-${index}`);
+/** Calls that had to wait for the move would not meet this deadline. */
+const SOON = { timeoutMs: 2_000 };
+
+function keyOn({ cluster }: EntityCluster, node: FunkNode): string {
+  return KEYS.find((key) => cluster.ownerOf(key) === node) ?? assert.fail('the node owns none of the keys');
+}
+
+function hold(node: FunkNode, key: string): () => void {
+  return node.owns(node.shardOf(key))?.hold() ?? assert.fail('the node does not serve the shard');
+}
+
+function whenReleasing(node: FunkNode, key: string): Promise<unknown> {
+  return until(() => node.owns(node.shardOf(key)) === undefined);
+}
+
+async function start(
+  t: TestContext,
+  nodeOptions: TestNodeOptions = {},
+): Promise<EntityCluster & { readonly node: FunkNode; readonly key: string }> {
+  const all = await startEntities(t, { Counter }, { nodeOptions });
+  const node = all.cluster.nodes[1] ?? assert.fail();
+  return { ...all, node, key: keyOn(all, node) };
+}
+
+describe('an entity whose shard is held during a release', { timeout: 60_000 }, () => {
+  for (const earlier of [0, 1])
+    it(`serves the routed request that holds it, after ${earlier} earlier calls`, async (t) => {
+      const { on, awayFrom, node, key } = await start(t);
+      if (earlier > 0) await on(node).get(Counter, key).add();
+      const loans = coordination(node, { namespace: 'library' }).queue('loans');
+      const router = new ShardRouter(node, { service: 'books' });
+      let stopping: Promise<void> | undefined;
+      const handle = new HttpRouting(router).fetch(
+        () => router.shardOf(key),
+        async () => {
+          stopping = node.stop();
+          await whenReleasing(node, key);
+          const count = await on(node).get(Counter, key, SOON).add();
+          await loans.put(key);
+          return Response.json(count);
+        },
+      );
+      const other = awayFrom(key);
+      assert.equal(await (await handle(new Request('http://any/'))).json(), earlier + 1);
+      await stopping;
+      assert.equal(await on(other).get(Counter, key).add(), earlier + 2);
+      assert.equal((await coordination(other, { namespace: 'library' }).queue('loans').counts()).waiting, 1);
+    });
+
+  it('serves two holders on different nodes that each call an entity of the other', async (t) => {
+    const all = await startEntities(t, { Counter }, { size: 5 });
+    const [first = assert.fail(), second = assert.fail()] = all.cluster.nodes.filter(
+      (one) => one !== all.cluster.leader,
+    );
+    const firstKey = keyOn(all, first);
+    const secondKey = keyOn(all, second);
+    const holds = [hold(first, firstKey), hold(second, secondKey)];
+    const drains = [first.handle.ask('drain', {}), second.handle.ask('drain', {})];
+    await Promise.all([whenReleasing(first, firstKey), whenReleasing(second, secondKey)]);
+    const calls = [
+      all.on(first).get(Counter, secondKey, SOON).add(),
+      all.on(second).get(Counter, firstKey, SOON).add(),
+    ];
+    assert.deepEqual(await Promise.all(calls), [1, 1]);
+    for (const end of holds) end();
+    await Promise.all(drains);
+  });
+
+  it('moves as soon as the hold ends, although calls keep arriving, and keeps them in order', async (t) => {
+    const { cluster, on, awayFrom, sleep, node, key } = await start(t);
+    const counter = on(awayFrom(key)).get(Counter, key);
+    const endHold = hold(node, key);
+    const calls: Promise<number>[] = [];
+    const drain = node.handle.ask('drain', {});
+    for (let round = 0; round < 60; round++) {
+      calls.push(counter.add());
+      if (round === 20) endHold();
+      await sleep(20);
+    }
+    assert.notEqual(cluster.ownerOf(key), node);
+    assert.deepEqual(
+      await Promise.all(calls),
+      calls.map((_, index) => index + 1),
+    );
+    await drain;
+  });
+
+  it('starts no call when the release is about to time out', async (t) => {
+    const { cluster, on, node, key } = await start(t, { releaseTimeout: '2s' });
+    hold(node, key);
+    const drain = node.handle.ask('drain', {});
+    await whenReleasing(node, key);
+    await cluster.advance(1_300);
+    assert.equal(await on(node).get(Counter, key).add(), 1);
+    assert.notEqual(cluster.ownerOf(key), node);
+    await drain;
+  });
+
+  it('stays reachable during the stop, as do the recipes, for a holder that has lost its lease', async (t) => {
+    const { cluster, on, sleep, node, key } = await start(t);
+    const loans = coordination(node, { namespace: 'library' }).queue('loans');
+    const endHold = hold(node, key);
+    await cluster.pause(node);
+    await cluster.resume(node);
+    const stopping = node.stop();
+    await until(() => node.state === 'Stopping');
+    await sleep(1_000);
+    assert.equal(await on(node).get(Counter, key).add(), 1);
+    await loans.put(key);
+    endHold();
+    await stopping;
+  });
+});
