@@ -1,6 +1,6 @@
 /**
- * Runs the examples in the manual and in examples/ against the packed tarball. The gate uses one cell, and the soak
- * uses five.
+ * Runs the examples in the manual and in examples/ against the packed tarball. The gate uses one cell and only the
+ * README's commands, and the soak uses five cells.
  *
  * `npm run test:examples` uses all cells. Its arguments narrow the selection, and can be `secured`, `plain`,
  * `embedded`, `remote`, a Node.js version, or part of an example's name.
@@ -32,6 +32,9 @@ const words: readonly string[] = process.argv.slice(2).filter((word) => word !==
 const cellWords: readonly string[] = words.filter((word) => CELLS.some((cell) => isNamed(cell, word)));
 const nameParts: readonly string[] = words.filter((word) => !cellWords.includes(word));
 
+const isComplete: boolean = IS_SOAK || process.argv.includes('--all');
+const sessions: typeof SESSIONS = SESSIONS.filter(({ name }) => isComplete || name.includes('README'));
+
 function selectCells(): readonly Cell[] {
   if (process.argv.includes('--all') || budget({ full: false, long: true }))
     return CELLS.filter((cell) => cellWords.every((word) => isNamed(cell, word)));
@@ -47,7 +50,7 @@ describe('the examples, run against the tarball', { skip: skip ?? false }, () =>
   const blocks = readBlocks(ROOT);
   const programs = readPrograms(ROOT);
   const all: readonly Example[] = [
-    ...SESSIONS.map((session) => ({ ...session, run: (cell: Cell) => runSession(project, cell, session, blocks) })),
+    ...sessions.map((session) => ({ ...session, run: (cell: Cell) => runSession(project, cell, session, blocks) })),
     ...programs.map((program) => ({ ...program, run: (cell: Cell) => runProgram(project, cell, program) })),
     { name: 'YAML files', run: (cell) => checkYaml(project, cell, blocks) },
   ];

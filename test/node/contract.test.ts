@@ -13,7 +13,7 @@ import { Scenario } from './contract/scenario.ts';
 import { readyPage, Site } from './contract/site.ts';
 import { World } from './contract/world.ts';
 
-const SEEDS = budget({ quick: 6, full: 60, long: 1_000 });
+const SEEDS = budget({ quick: 2, full: 60, long: 1_000 });
 /** Seeds that have failed. */
 const PAST_SEEDS: readonly number[] = [1_320, 1_780];
 

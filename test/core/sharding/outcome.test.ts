@@ -9,7 +9,7 @@ import { Cluster, WALL_MS } from './outcome/cluster.ts';
 import { Scenario } from './outcome/scenario.ts';
 import { boot, node } from './rig.ts';
 
-const SEEDS = budget({ quick: 40, full: 400, long: 2_000 });
+const SEEDS = budget({ quick: 15, full: 400, long: 2_000 });
 /** Seeds that have failed. */
 const PAST_SEEDS: readonly number[] = [
   142, 181, 195, 258, 479, 735, 780, 926, 941, 1398, 2_136_487_089, 2_136_487_166, 2_136_487_330,

@@ -1,4 +1,5 @@
 /** What becomes of a call that its caller has given up: its outcome, its long poll, its ID and its failure. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { type CallOptions, Entity } from '../../../src/entities.ts';

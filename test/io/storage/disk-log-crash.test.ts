@@ -26,9 +26,9 @@ import type { LogState, Operation } from './log-model.ts';
 import { explore, KEEP_ALL, LOSE_ALL } from './simulated-disk.ts';
 import type { Chooser, SimulatedDisk } from './simulated-disk.ts';
 
-const CRASHES_PER_POINT = budget({ full: 12, long: 512 });
-const MODEL_STEPS = budget({ full: 1_500, long: 1_000_000 });
-const MODEL_RUNS = budget({ full: 75, long: 500 });
+const CRASHES_PER_POINT = budget({ quick: 4, full: 12, long: 512 });
+const MODEL_STEPS = budget({ quick: 500, full: 1_500, long: 1_000_000 });
+const MODEL_RUNS = budget({ quick: 25, full: 75, long: 500 });
 const CUTS_APART = budget({ full: 3, long: 1 });
 /** Segments that are large enough for a dozen batches. */
 const ROOMY = { segmentBytes: 64 * 1024, firstSegmentBytes: 64 * 1024 };

@@ -2,6 +2,7 @@
  * Takes a secured cluster through a year of routine operations. The expected outcome comes only from what the operator
  * has done: the removed nodes' certificates are rejected until they expire, and every other running node is accepted.
  */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { randomBelow, SeededRandom, shuffle } from '../../../src/base/random.ts';
