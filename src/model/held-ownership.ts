@@ -15,7 +15,10 @@ export function provideHeldOwnerships(node: object, find: FindHeld): void {
   Object.defineProperty(node, FIND_HELD, { value: find });
 }
 
-/** Returns a shard's ownership if the application holds it, and its release has time left for another entity call. */
+/**
+ * Returns a shard's ownership if its release is waiting for the application's holds or for `onRelease`, and has time
+ * left for another entity call.
+ */
 export function heldOwnership(node: object, shard: ShardId): Ownership | undefined {
   return (node as { readonly [FIND_HELD]?: FindHeld })[FIND_HELD]?.(shard);
 }

@@ -5,7 +5,7 @@ import { EntityRuntime } from '../../src/entities/runtime.ts';
 import type { Change, EntityStore } from '../../src/entities/store/store.ts';
 import type { FunkNode } from '../../src/index.ts';
 import type { Timers } from '../../src/model/ports/timers.ts';
-import { startCluster, type TestCluster, type TestNodeOptions } from '../../src/testing.ts';
+import { type NodeSetup, startCluster, type TestCluster, type TestNodeOptions } from '../../src/testing.ts';
 
 type Write = () => ReturnType<EntityStore['write']>;
 
@@ -24,12 +24,18 @@ export interface EntityCluster {
   interceptSave(fault: (write: Write, changes: readonly Change[]) => ReturnType<Write>): void;
 }
 
+interface Options extends EntitiesOptions {
+  readonly size?: number;
+  readonly nodeOptions?: TestNodeOptions;
+  readonly hooks?: NodeSetup;
+}
+
 export async function startEntities(
   test: TestContext,
   classes: Readonly<Record<string, EntityClass>>,
-  options: EntitiesOptions & { readonly size?: number; readonly nodeOptions?: TestNodeOptions } = {},
+  options: Options = {},
 ): Promise<EntityCluster> {
-  const { size = 3, nodeOptions, ...entitiesOptions } = options;
+  const { size = 3, nodeOptions, hooks, ...entitiesOptions } = options;
   const apps = new Map<FunkNode | undefined, Entities>();
   const errors: string[] = [];
   const faults: Parameters<EntityCluster['interceptSave']>[0][] = [];
@@ -45,12 +51,13 @@ export async function startEntities(
   const onError = (error: unknown, operation: string): void => void errors.push(`${operation}: ${error}`);
   const skews = new Map<string, number>();
   let timers: Timers;
-  const setup = (node: FunkNode): void => {
+  const setup: NodeSetup = (node) => {
     const runtime = new EntityRuntime(node, classes, { onError, ...entitiesOptions }, wrap);
     const { wall } = runtime;
     Object.assign(runtime, { wall: () => wall() + (skews.get(node.id) ?? 0) });
     timers ??= runtime.timers;
     apps.set(node, runtime.app);
+    return hooks?.(node);
   };
   const cluster = await startCluster({ size, nodeOptions: { shards: 63, ...nodeOptions }, setup });
   test.after(() => cluster.stop());

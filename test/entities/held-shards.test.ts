@@ -5,7 +5,7 @@ import { Entity } from '../../src/entities.ts';
 import type { FunkNode } from '../../src/index.ts';
 import { coordination } from '../../src/recipes.ts';
 import { HttpRouting, ShardRouter } from '../../src/routing.ts';
-import type { TestNodeOptions } from '../../src/testing.ts';
+import type { NodeSetup, TestNodeOptions } from '../../src/testing.ts';
 import { until } from '../support/until.ts';
 import { type EntityCluster, startEntities } from './entity-cluster.ts';
 
@@ -129,4 +129,52 @@ describe('an entity whose shard is held during a release', { timeout: 60_000 }, 
     endHold();
     await stopping;
   });
+});
+
+describe('an entity whose shard waits for a request on another shard', { timeout: 60_000 }, () => {
+  for (const reason of ['whenIdle', 'handOver'])
+    it(`serves that request, if onRelease uses ${reason}`, async (t) => {
+      const routers = new Map<FunkNode, ShardRouter>();
+      const hooks: NodeSetup = (one) => {
+        const own = new ShardRouter(one, { service: 'books' });
+        routers.set(one, own);
+        return {
+          onRelease: async (shards, _deadlineMs, { handOver }) => {
+            if (reason === 'whenIdle') await own.whenIdle(shards);
+            else for (const shard of shards) handOver(shard, Uint8Array.of(1));
+          },
+        };
+      };
+      const all = await startEntities(t, { Counter }, { hooks });
+      const { cluster, on, sleep } = all;
+      const node = cluster.nodes[1] ?? assert.fail();
+      const router = routers.get(node) ?? assert.fail();
+      const key = keyOn(all, node);
+      const isElsewhere = (one: string): boolean => node.shardOf(one) !== node.shardOf(key);
+      const otherKey = KEYS.find((one) => cluster.ownerOf(one) === node && isElsewhere(one)) ?? assert.fail();
+      const counter = on(node).get(Counter, otherKey, SOON);
+      let drain: Promise<unknown> | undefined;
+      const handle = new HttpRouting(router).fetch(
+        () => router.shardOf(key),
+        async () => {
+          drain = node.handle.ask('drain', {});
+          await whenReleasing(node, key);
+          await sleep(150);
+          return Response.json(await counter.add());
+        },
+      );
+      assert.equal(await (await handle(new Request('http://any/'))).json(), 1);
+      // A steady flow of calls must neither prolong the release nor change its order.
+      const calls: Promise<number>[] = [];
+      while (cluster.ownerOf(otherKey) === node && calls.length < 100) {
+        calls.push(counter.add());
+        await sleep(10);
+      }
+      assert.notEqual(cluster.ownerOf(otherKey), node);
+      assert.deepEqual(
+        await Promise.all(calls),
+        calls.map((_, index) => index + 2),
+      );
+      await drain;
+    });
 });

@@ -8,7 +8,7 @@ import { applicationErrorReporter, callHook } from '../../api/application-errors
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import { HOLD_FOR_ENTITY } from '../../model/held-ownership.ts';
-import type { LogIndex, ShardId } from '../../model/ids.ts';
+import { type LogIndex, NO_INDEX, type ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import {
   type AcquireCall,
@@ -145,6 +145,14 @@ interface Acquisition {
   isResolved: boolean;
 }
 
+/** A release for which `onRelease` has been called. */
+interface HookRelease {
+  readonly call: ReleaseCall;
+  readonly acceptsCallsUntil: number;
+  /** The epochs of the shards that are waiting for the hook, or for the application's holds on other shards. */
+  waiting: ReadonlyMap<ShardId, LogIndex> | undefined;
+}
+
 export class Ownerships {
   readonly #hooks: ShardHooks;
   readonly #tenures: Map<ShardId, Tenure> = new Map();
@@ -157,6 +165,8 @@ export class Ownerships {
   readonly #acquisitions: Map<ShardId, Acquisition> = new Map();
   /** The number of calls to `onRelease` that are running for each slot. */
   readonly #runningHooks: Map<ShardId, number> = new Map();
+  /** Only the latest one matters, because it has superseded the others. */
+  #hookRelease: HookRelease | undefined;
   #layout: ShardLayout = { shardCount: 0 };
   #resumeCheck: Timer | undefined;
   readonly #report: ReportFailure = applicationErrorReporter('FunkNode', undefined);
@@ -201,9 +211,22 @@ export class Ownerships {
 
   /** See `heldOwnership`. */
   findHeld(shard: ShardId): Ownership | undefined {
+    if (this.#host === undefined) return undefined;
+    const now = this.#host.node.now();
     const tenure = this.#tenures.get(shard);
-    if (tenure?.isHeldByApplication !== true || this.#host === undefined) return undefined;
-    return this.#host.node.now() < tenure.acceptsCallsUntil ? tenure.ownership : undefined;
+    if (tenure?.isHeldByApplication === true) return now < tenure.acceptsCallsUntil ? tenure.ownership : undefined;
+    const release = this.#hookRelease;
+    const isOpen = release !== undefined && !release.call.signal.aborted && now < release.acceptsCallsUntil;
+    const epoch = isOpen ? release.waiting?.get(shard) : undefined;
+    if (epoch === undefined) return undefined;
+    // The shard may not have been used yet. `whenFree` runs after this, so it sees the holds on a new tenure too.
+    return tenure?.ownership ?? this.of(shard, epoch);
+  }
+
+  /** Records the shards of a release that cannot move until the application has finished something else. */
+  #setWaiting(call: ReleaseCall, shards: readonly OwnedSlot[] | undefined): void {
+    if (this.#hookRelease?.call !== call) return;
+    this.#hookRelease.waiting = shards && new Map(shards.map(({ shard, epoch }) => [shard, epoch]));
   }
 
   /** Waits for at most `limitMs` until the application has ended all its holds, even those on shards that it has lost. */
@@ -284,8 +307,11 @@ export class Ownerships {
     const giveUpAt = node.now() + holdTimeMs(deadlineMs - node.now());
     const listHeld = (): Tenure[] => rest.flatMap(({ shard }) => this.#listHeld(shard));
     const mustWait = (): boolean => !signal.aborted && node.now() < giveUpAt && listHeld().length > 0;
-    const mustStay = ({ shard }: OwnedSlot): boolean => withState.has(shard) || this.#listHeld(shard).length > 0;
+    const hasState = ({ shard }: OwnedSlot): boolean => withState.has(shard);
+    const mustStay = (slot: OwnedSlot): boolean => hasState(slot) || this.#listHeld(slot.shard).length > 0;
     for (let isFirst = true; mustWait(); isFirst = false) {
+      const isStateWaiting = withState.size > 0 && listHeld().some((tenure) => tenure.isHeldByApplication);
+      if (isStateWaiting) this.#setWaiting(call, rest.filter(hasState));
       await new Promise<void>((resolve) => {
         const finish = (): void => {
           timer.cancel();
@@ -296,6 +322,7 @@ export class Ownerships {
         signal.addEventListener('abort', finish);
         void Promise.all(listHeld().map((tenure) => tenure.whenFree())).then(finish);
       });
+      this.#setWaiting(call, undefined);
       if (!mustWait()) break;
       const free = rest.filter((shard) => !mustStay(shard));
       rest = rest.filter(mustStay);
@@ -316,13 +343,24 @@ export class Ownerships {
   }
 
   /** Calls `onRelease`, and records that it is running. */
-  async release<Result>({ shards }: ReleaseCall, hook: () => Promise<Result>): Promise<Result> {
+  async release<Result>(call: ReleaseCall, hook: () => Promise<Result>): Promise<Result> {
+    const { shards, version, deadlineMs, signal } = call;
+    const isAwaited = version !== NO_INDEX && !signal.aborted;
+    if (isAwaited) this.#hookRelease = { call, acceptsCallsUntil: this.#lastCallAt(deadlineMs), waiting: undefined };
+    this.#setWaiting(call, shards);
     this.#countHooks(shards, 1);
     try {
       return await hook();
     } finally {
       this.#countHooks(shards, -1);
+      this.#setWaiting(call, undefined);
     }
+  }
+
+  /** Returns the time until which entities accept calls during a release that starts now. */
+  #lastCallAt(deadline: number): number {
+    const now = this.#host?.node.now() ?? deadline;
+    return now + ENTITY_CALLS_SHARE * (deadline - now);
   }
 
   #countHooks(shards: readonly OwnedSlot[], change: number): void {
@@ -369,10 +407,10 @@ export class Ownerships {
   }
 
   #onReleasing(slots: readonly ShardId[], epochs: readonly LogIndex[], deadline: number): void {
-    const now = this.#host?.node.now() ?? deadline;
+    const lastCallAt = this.#lastCallAt(deadline);
     for (const slot of slots) {
       const tenure = this.#tenures.get(slot);
-      if (tenure !== undefined) tenure.acceptsCallsUntil = now + ENTITY_CALLS_SHARE * (deadline - now);
+      if (tenure !== undefined) tenure.acceptsCallsUntil = lastCallAt;
       const acquisition = this.#acquisitions.get(slot);
       if (acquisition === undefined) continue;
       this.#acquisitions.delete(slot);
