@@ -178,3 +178,18 @@ describe('an entity whose shard waits for a request on another shard', { timeout
       await drain;
     });
 });
+
+describe('an entity on a stopping node whose shards do not move', { timeout: 60_000 }, () => {
+  for (const options of [{ size: 1 }, { size: 3, nodeOptions: { restartGrace: '20s' } }] as const)
+    it(`serves a holder that is in progress, with ${JSON.stringify(options)}`, async (t) => {
+      const all = await startEntities(t, { Counter }, options);
+      const node = all.cluster.nodes.at(-1) ?? assert.fail();
+      const key = keyOn(all, node);
+      const endHold = hold(node, key);
+      const stopping = node.stop();
+      await all.sleep(700);
+      assert.equal(await all.on(node).get(Counter, key, SOON).add(), 1);
+      endHold();
+      await stopping;
+    });
+});

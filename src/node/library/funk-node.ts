@@ -65,7 +65,7 @@ const SESSIONS_CLOSE_MS = 500;
 const SESSIONS_HEAD_START_MS = 100;
 /** Besides the release of its shards, a node takes this long to stop serving only if its thread is stuck. */
 const STOP_SERVING_MS = 60_000;
-/** The time for requests whose shard has moved without them, for example after a lost lease, to use the recipes. */
+/** The time for requests that no release waits for, because the shards do not move or have moved without them. */
 const LATE_HOLDS_MS = 2_000;
 
 /**
@@ -581,19 +581,26 @@ export class FunkNode implements AsyncDisposable {
     });
   }
 
+  get #isAlone(): boolean {
+    return this.members.filter(({ status }) => status === 'alive').length <= 1;
+  }
+
   async #stop(): Promise<void> {
     const runner = await this.#opening?.catch(() => undefined);
-    if (!this.#parts.isEmpty) {
-      await this.#parts.finishWork();
+    const hasParts = !this.#parts.isEmpty;
+    if (hasParts) await this.#parts.finishWork();
+    // If the shards do not move, no release waits for their holders, and no other node serves their entities.
+    const hasEntities = entityServicesOf(this).size > 0;
+    const keepsEntities = hasEntities && (this.#config.restartGraceMs > 0 || this.#isAlone);
+    if (keepsEntities) await this.#ownerships?.whenHoldsEnd(LATE_HOLDS_MS);
+    if (hasParts) {
       const limitMs = STOP_SERVING_MS + (this.#config.releaseTimeoutMs ?? 0);
       if (this.#hasStarted) await settledWithin(this.handle.ask('stopServing', {}), limitMs);
       await this.#ownerships?.whenHoldsEnd(LATE_HOLDS_MS);
       await this.#parts.release();
     }
-    if (this.#runner?.handle !== undefined) {
-      const isAlone = this.members.filter(({ status }) => status === 'alive').length <= 1;
-      await settledWithin(this.kv.close(), isAlone ? SESSIONS_CLOSE_MS : SESSIONS_HEAD_START_MS);
-    }
+    if (this.#runner?.handle !== undefined)
+      await settledWithin(this.kv.close(), this.#isAlone ? SESSIONS_CLOSE_MS : SESSIONS_HEAD_START_MS);
     await runner?.stop();
     this.#parts.disposeSoon();
   }
