@@ -16,8 +16,8 @@ export function provideHeldOwnerships(node: object, find: FindHeld): void {
 }
 
 /**
- * Returns a shard's ownership if its release is waiting for the application's holds or for `onRelease`, and has time
- * left for another entity call.
+ * Returns a shard's ownership if its release is waiting for the application's holds, on this or another shard, and has
+ * time left for another entity call.
  */
 export function heldOwnership(node: object, shard: ShardId): Ownership | undefined {
   return (node as { readonly [FIND_HELD]?: FindHeld })[FIND_HELD]?.(shard);

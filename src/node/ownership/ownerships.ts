@@ -59,7 +59,7 @@ export interface OwnershipHost {
 
 interface TenureListener {
   onWatched(): void;
-  onApplicationHold(change: 1 | -1): void;
+  onApplicationHolds(tenure: Tenure, count: number): void;
 }
 
 /** One ownership. Its signal is created on first use, because most callers only need the epoch. */
@@ -101,7 +101,7 @@ class Tenure {
       this.#holds += change;
       if (!isApplication) return;
       this.#applicationHolds += change;
-      listener.onApplicationHold(change);
+      listener.onApplicationHolds(this, this.#applicationHolds);
     };
     listener.onWatched();
     let isHeld = true;
@@ -172,13 +172,11 @@ export class Ownerships {
   readonly #report: ReportFailure = applicationErrorReporter('FunkNode', undefined);
   #host: OwnershipHost | undefined;
   #hasLease = false;
-  /** The number of the application's holds, including those whose ownership has ended. */
-  #applicationHolds = 0;
+  /** The tenures that the application holds, including those that have ended. */
+  readonly #held: Set<Tenure> = new Set();
   readonly #listener: TenureListener = {
     onWatched: () => this.#host?.onWatched?.(),
-    onApplicationHold: (change) => {
-      this.#applicationHolds += change;
-    },
+    onApplicationHolds: (tenure, count) => void (count > 0 ? this.#held.add(tenure) : this.#held.delete(tenure)),
   };
 
   constructor(hooks: ShardHooks = {}) {
@@ -218,9 +216,17 @@ export class Ownerships {
     const release = this.#hookRelease;
     const isOpen = release !== undefined && !release.call.signal.aborted && now < release.acceptsCallsUntil;
     const epoch = isOpen ? release.waiting?.get(shard) : undefined;
-    if (epoch === undefined) return undefined;
+    if (epoch === undefined || !this.#isReleaseHeld()) return undefined;
     // The shard may not have been used yet. `whenFree` runs after this, so it sees the holds on a new tenure too.
     return tenure?.ownership ?? this.of(shard, epoch);
+  }
+
+  /** Returns whether the application holds a shard that is being released. If not, its hook may be cleaning up. */
+  #isReleaseHeld(): boolean {
+    return [...this.#held].some(
+      ({ isHeldByApplication, ownership }) =>
+        isHeldByApplication && this.#host?.servedEpoch(ownership.shard) === undefined,
+    );
   }
 
   /** Records the shards of a release that cannot move until the application has finished something else. */
@@ -233,7 +239,7 @@ export class Ownerships {
   async whenHoldsEnd(limitMs: number): Promise<void> {
     const timers = timersOf(this.#host?.node);
     const deadline = timers.now() + limitMs;
-    while (this.#applicationHolds > 0 && timers.now() < deadline)
+    while (this.#held.size > 0 && timers.now() < deadline)
       await new Promise<void>((resolve) => timers.after(HOLD_POLL_MS, resolve));
   }
 
@@ -310,8 +316,7 @@ export class Ownerships {
     const hasState = ({ shard }: OwnedSlot): boolean => withState.has(shard);
     const mustStay = (slot: OwnedSlot): boolean => hasState(slot) || this.#listHeld(slot.shard).length > 0;
     for (let isFirst = true; mustWait(); isFirst = false) {
-      const isStateWaiting = withState.size > 0 && listHeld().some((tenure) => tenure.isHeldByApplication);
-      if (isStateWaiting) this.#setWaiting(call, rest.filter(hasState));
+      if (withState.size > 0) this.#setWaiting(call, rest.filter(hasState));
       await new Promise<void>((resolve) => {
         const finish = (): void => {
           timer.cancel();
