@@ -16,6 +16,7 @@ import type { Peer } from '../../model/access.ts';
 import type { Server } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { JobQueues } from '../pacing/job-queues.ts';
+import { PacedScan } from '../pacing/paced-scan.ts';
 import { Lane } from '../pacing/time-budget.ts';
 import type { GrpcMethods } from './grpc-call.ts';
 import { DEFAULT_LIMITS, type GrpcLimits } from './limits.ts';
@@ -57,9 +58,9 @@ export class GrpcServer implements TransportHost {
   readonly traffic: Traffic = { received: 0, sent: 0 };
   readonly inputLane: Lane | undefined;
   readonly #writes: JobQueues = new JobQueues();
-  readonly #ticks: JobQueues = new JobQueues();
   readonly #http: Server | undefined;
   readonly #transports: Set<Transport> = new Set();
+  readonly #scan: PacedScan<Transport>;
   /** A close function for each connection whose protocol is not known yet. */
   readonly #undecided: Set<() => void> = new Set();
   #withOutput: Transport[] = [];
@@ -72,6 +73,8 @@ export class GrpcServer implements TransportHost {
 
   constructor({ methods, http, limits, isPaced, onFault, reportFailure }: GrpcServerOptions) {
     this.inputLane = isPaced === true ? new Lane() : undefined;
+    const perStep = isPaced === true ? DIRECT_CONNECTIONS_MAX : Number.POSITIVE_INFINITY;
+    this.#scan = new PacedScan(this.#transports, perStep, (transport) => this.#tickIfDue(transport));
     this.reportFailure = reportFailure;
     this.onFault = onFault;
     this.methods = methods;
@@ -120,13 +123,16 @@ export class GrpcServer implements TransportHost {
     this.#flushing = undefined;
     const transports = this.#withOutput;
     this.#withOutput = [];
-    this.#forEach(transports, this.#writes, this.#write);
+    const later = this.inputLane === undefined ? [] : transports.splice(DIRECT_CONNECTIONS_MAX);
+    for (const transport of transports) this.#write(transport);
+    for (const transport of later)
+      if (!this.#writes.isWaiting(transport)) this.#writes.run(transport, () => this.#write(transport));
   }
 
-  readonly #write = (transport: Transport): void => {
+  #write(transport: Transport): void {
     transport.flush();
     if (this.#transports.size > BUFFERED_CONNECTIONS_MAX) transport.connection.sender.output.release();
-  };
+  }
 
   /**
    * Stops accepting connections, gives clients `graceMs` to finish their calls, and fails the remaining calls with
@@ -166,27 +172,14 @@ export class GrpcServer implements TransportHost {
   }
 
   #tick(): void {
-    const now = performance.now();
     this.#wakeAt = Number.POSITIVE_INFINITY;
-    this.#tickedAt = now;
-    let next = Number.POSITIVE_INFINITY;
-    const due: Transport[] = [];
-    for (const transport of this.#transports) {
-      const { nextTick } = transport.connection;
-      if (nextTick <= now) due.push(transport);
-      else next = Math.min(next, nextTick);
-    }
-    this.wakeAt(next);
-    this.#forEach(due, this.#ticks, (transport) => {
-      transport.tick(performance.now());
-      this.wakeAt(transport.connection.nextTick);
-    });
+    this.#tickedAt = performance.now();
+    this.#scan.start();
   }
 
-  #forEach(transports: Transport[], queues: JobQueues, act: (transport: Transport) => void): void {
-    const later = this.inputLane === undefined ? [] : transports.splice(DIRECT_CONNECTIONS_MAX);
-    for (const transport of transports) act(transport);
-    for (const transport of later) if (!queues.isWaiting(transport)) queues.run(transport, () => act(transport));
+  #tickIfDue(transport: Transport): void {
+    if (transport.connection.nextTick <= this.#tickedAt) transport.tick(performance.now());
+    this.wakeAt(transport.connection.nextTick);
   }
 
   #isEmptyWithin(limitMs: number): Promise<boolean> {
