@@ -13,8 +13,6 @@ const LATENESSES_MAX = 2_000;
 export class SystemClock implements Clock {
   #timer: NodeJS.Timeout | undefined;
   #armedAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** When the timer should fire. A deadline that has already passed when it is set does not make the timer late. */
-  #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #wantedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #turn: () => void = () => {};
   /** Called whenever the timer fires, with how late it is. */
@@ -41,10 +39,8 @@ export class SystemClock implements Clock {
     // that time even if the timer were cleared.
     if (this.#timer !== undefined && this.#armedAt <= at) return;
     this.#disarm();
-    const now = this.monotonic();
-    const delay = Math.min(TIMER_MS_MAX, Math.max(0, at - now));
+    const delay = Math.min(TIMER_MS_MAX, Math.max(0, at - this.monotonic()));
     this.#armedAt = at;
-    this.#dueAt = now + delay;
     // Node.js measures the delay in whole milliseconds from the start of the current event loop turn. Without the extra
     // millisecond, the timer would fire early.
     this.#timer = setTimeout(this.#fire, delay === 0 ? 0 : Math.ceil(delay) + 1);
@@ -74,7 +70,7 @@ export class SystemClock implements Clock {
   readonly #fire = (): void => {
     this.#timer = undefined;
     const now = this.monotonic();
-    this.#lateness = Math.max(0, now - this.#dueAt);
+    this.#lateness = Math.max(0, now - this.#armedAt);
     this.onFired?.(this.#lateness);
     this.#latenesses.push(this.#lateness);
     if (this.#latenesses.length > LATENESSES_MAX) this.#latenesses.shift();

@@ -326,7 +326,8 @@ export class NodeLoop {
     // (ownership.md 1).
     const now = this.#clock.monotonic();
     this.#isInCore = true;
-    this.#nextDeadline = this.#cluster.turn(inputs, now, effects);
+    // The core requests an immediate turn with any time in the past, which must not count as the timer's lateness.
+    this.#nextDeadline = Math.max(now, this.#cluster.turn(inputs, now, effects));
     this.#isInCore = false;
     this.#stats.turns += 1;
     this.#stats.inputs += inputs.length;

@@ -180,6 +180,17 @@ describe('an entity whose shard waits for a request on another shard', { timeout
 });
 
 describe('an entity on a stopping node whose shards do not move', { timeout: 60_000 }, () => {
+  it('does not delay the stop for a hold that was never ended after a lost lease', async (t) => {
+    const { cluster, node, key } = await start(t, { restartGrace: '20s' });
+    hold(node, key);
+    await cluster.pause(node);
+    await cluster.resume(node);
+    await cluster.advance(15_000);
+    const startedAt = node.now();
+    await node.stop();
+    assert.ok(node.now() - startedAt < 2_000, `${node.now() - startedAt} ms of cluster time`);
+  });
+
   for (const options of [{ size: 1 }, { size: 3, nodeOptions: { restartGrace: '20s' } }] as const)
     it(`serves a holder that is in progress, with ${JSON.stringify(options)}`, async (t) => {
       const all = await startEntities(t, { Counter }, options);

@@ -14,11 +14,13 @@ import { SystemClock } from '../../src/io/system-clock.ts';
 import { SystemRandom } from '../../src/io/system-random.ts';
 import { ContainedFailures } from '../../src/model/contained-failures.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
+import { until } from '../support/until.ts';
 
 interface Rig {
   /** The texts of logged internal errors. */
   readonly logged: string[];
   readonly loop: NodeLoop;
+  readonly clock: SystemClock;
   readonly stops: { readonly reason: string; readonly exitCode: number }[];
   readonly performed: string[];
 }
@@ -53,7 +55,7 @@ function rig(failing?: string): Rig {
   const logged: string[] = [];
   const logger: Logger = { log: (_level, _event, { text }) => logged.push(String(text)), child: () => logger };
   const loop = new NodeLoop(cluster, clock, performer, new ContainedFailures(logger, () => 0));
-  return { loop, stops, performed, logged };
+  return { loop, clock, stops, performed, logged };
 }
 
 async function turns(count = 3): Promise<void> {
@@ -65,6 +67,18 @@ const IMPOSSIBLE: ClusterInput = { kind: 'identified', clusterId: 'AAAAAAAAAAAAA
 const START: ClusterInput = { kind: 'start', tags: new Map(), endpoints: new Map() };
 
 describe('the node loop', () => {
+  for (const deadline of [0, Number.NEGATIVE_INFINITY])
+    it(`is not late for the deadline ${deadline}, which had passed before the turn`, async (t) => {
+      const { loop, clock } = rig();
+      const turn = t.mock.method(Cluster.prototype, 'turn', () => Number.POSITIVE_INFINITY);
+      turn.mock.mockImplementationOnce(() => deadline);
+      const startedAt = clock.monotonic();
+      loop.post(START);
+      await until(() => turn.mock.callCount() > 1);
+      const [latenessMs = assert.fail('the timer has not fired')] = clock.takeLateness();
+      assert.ok(latenessMs <= clock.monotonic() - startedAt, `${latenessMs} ms`);
+    });
+
   it('stops with 70 when a turn violates an invariant, and responds to pending requests', async () => {
     const { loop, stops } = rig();
     const answers: ClusterOutcome[] = [];

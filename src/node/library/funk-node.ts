@@ -185,7 +185,8 @@ export class FunkNode implements AsyncDisposable {
    * Without running work, stopping normally takes less than a second. It takes less than 1.6 s when the nodes are
    * workers on one machine, or when all nodes stop together. In the worst case, leaving takes 13 s, and closing each
    * component takes 8 s. A slow release of shards adds up to `releaseTimeout`, and a voter that the quorum depends on
-   * waits up to `replacementTimeout` for a spare node. It is safe to call this method at any time, and more than once.
+   * waits up to `replacementTimeout` for a spare node. Holds that no release waits for add up to 4 s. It is safe to
+   * call this method at any time, and more than once.
    */
   stop(): Promise<void> {
     this.#stopRequested.abort(new NotRunningError('the node was stopped before it had an address'));

@@ -39,6 +39,8 @@ export const RESUME_CHECK_MS = 100;
 const ENTITY_CALLS_SHARE = 0.6;
 /** The interval at which a stop checks for holds that have outlived their ownership. */
 const HOLD_POLL_MS = 10;
+/** Such a hold is forgotten after this time, because an application does not have to end it. */
+const FORGET_HOLD_MS = 10_000;
 
 interface OwnedSlot {
   readonly shard: ShardId;
@@ -60,11 +62,13 @@ export interface OwnershipHost {
 interface TenureListener {
   onWatched(): void;
   onApplicationHolds(tenure: Tenure, count: number): void;
+  onEndedWhileHeld(tenure: Tenure): void;
 }
 
 /** One ownership. Its signal is created on first use, because most callers only need the epoch. */
 class Tenure {
   readonly ownership: Ownership;
+  readonly #listener: TenureListener;
   #controller: AbortController | undefined;
   #ended: OwnershipEndedError | undefined;
   /** The time until which entities accept calls if the application holds the shard. */
@@ -74,6 +78,7 @@ class Tenure {
   #onFree: (() => void) | undefined;
 
   constructor(shard: ShardId, epoch: LogIndex, listener: TenureListener, isHookRunning: () => boolean) {
+    this.#listener = listener;
     const get = (): AbortSignal => {
       if (this.#controller === undefined) {
         this.#controller = new AbortController();
@@ -89,21 +94,21 @@ class Tenure {
       { shard, epoch },
       {
         signal: { get },
-        hold: { value: () => this.#hold(listener, true) },
-        [HOLD_FOR_ENTITY]: { value: () => this.#hold(listener, false) },
+        hold: { value: () => this.#hold(true) },
+        [HOLD_FOR_ENTITY]: { value: () => this.#hold(false) },
         [IS_HOOK_RUNNING]: { value: isHookRunning },
       },
     ) as Ownership;
   }
 
-  #hold(listener: TenureListener, isApplication: boolean): () => void {
+  #hold(isApplication: boolean): () => void {
     const count = (change: 1 | -1): void => {
       this.#holds += change;
       if (!isApplication) return;
       this.#applicationHolds += change;
-      listener.onApplicationHolds(this, this.#applicationHolds);
+      this.#listener.onApplicationHolds(this, this.#applicationHolds);
     };
-    listener.onWatched();
+    this.#listener.onWatched();
     let isHeld = true;
     count(1);
     return () => {
@@ -132,6 +137,7 @@ class Tenure {
   }
 
   end(error: OwnershipEndedError): void {
+    if (this.isHeldByApplication) this.#listener.onEndedWhileHeld(this);
     this.#ended ??= error;
     this.#controller?.abort(error);
     this.#onFree?.();
@@ -172,11 +178,15 @@ export class Ownerships {
   readonly #report: ReportFailure = applicationErrorReporter('FunkNode', undefined);
   #host: OwnershipHost | undefined;
   #hasLease = false;
-  /** The tenures that the application holds, including those that have ended. */
+  /** The tenures that the application holds, including those that have recently ended. */
   readonly #held: Set<Tenure> = new Set();
   readonly #listener: TenureListener = {
     onWatched: () => this.#host?.onWatched?.(),
     onApplicationHolds: (tenure, count) => void (count > 0 ? this.#held.add(tenure) : this.#held.delete(tenure)),
+    onEndedWhileHeld: (tenure) => {
+      const timer = timersOf(this.#host?.node).after(FORGET_HOLD_MS, () => this.#held.delete(tenure));
+      timer.keepAlive(false);
+    },
   };
 
   constructor(hooks: ShardHooks = {}) {

@@ -287,11 +287,11 @@ export class GracefulLeave {
     const outcome = this.#isNotReplaced
       ? refusal('OUTCOME_UNKNOWN', NOT_REPLACED)
       : ({ kind: 'done', count: 1 } as const);
-    this.#responseStopServing(effects);
+    this.#respondToStopServing(effects);
     reply(this.#leaveRequest, outcome, effects);
   }
 
-  #responseStopServing(effects: ClusterEffect[]): void {
+  #respondToStopServing(effects: ClusterEffect[]): void {
     if (this.#servingRequest !== undefined) reply(this.#servingRequest, { kind: 'done', count: 1 }, effects);
     this.#servingRequest = undefined;
   }
@@ -320,7 +320,7 @@ export class GracefulLeave {
       this.#isDraining = true;
       shardingDriver.step({ kind: 'drain', isStopping: true }, now, effects);
     } else if (step === 'stopServing') shardingDriver.step({ kind: 'stopping' }, now, effects);
-    else if (step === 'pause') this.#responseStopServing(effects);
+    else if (step === 'pause') this.#respondToStopServing(effects);
     else if (step === 'requestRetirement') {
       const leader = replica.raft?.leader;
       // Only nodes that have a leader respond to `describe`.
