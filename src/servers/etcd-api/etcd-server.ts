@@ -18,7 +18,7 @@ import { healthPages } from './http/health-pages.ts';
 import { LeaderRequirement } from './leader-requirement.ts';
 import { ReplyHeader } from './reply-header.ts';
 import { guardedMethods } from './guarded-methods.ts';
-import { methodsOf } from './services.ts';
+import { SERVICES } from './services.ts';
 import type { ContainedFailures } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 import type { ClientPortTls } from '../../io/tls/secure-accept.ts';
@@ -79,7 +79,7 @@ export class EtcdServer {
     leader.update(view.leader !== undefined);
     this.#leaderChanges = Number(view.leader !== undefined);
     const context = { handle, store, header, writer, logins: access, identity, requestBytesMax, progressIntervalMs };
-    const guarded = guardedMethods({ ...context, leaderClients: new Map() }, access, methodsOf);
+    const guarded = guardedMethods({ ...context, leaderClients: new Map() }, access, SERVICES);
     const all = [...leader.guard(guarded), ...healthMethods()];
     const methods = new Map(
       all.map(([path, method]) => {

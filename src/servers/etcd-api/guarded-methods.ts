@@ -13,7 +13,7 @@ import { endWithError, EtcdError } from './etcd-error.ts';
 import { AccessError, GuardedStore } from './guarded-store.ts';
 import { LeaseGrants } from './lease-grants.ts';
 import { OpenCalls } from './open-calls.ts';
-import type { ServiceContext } from './service.ts';
+import type { CreateService, ServiceContext } from './service.ts';
 
 /**
  * The access that a method requires, in addition to the key permissions that {@link GuardedStore} checks.
@@ -90,25 +90,21 @@ const NOW_ENFORCED: GrpcStatus = new EtcdError(
   'etcdserver: server stopped',
   'authentication is now required',
 ).status;
-/** The maximum number of callers whose guarded methods are cached for reuse. */
-const CALLERS_MAX = 1_000;
 
-/**
- * Returns a cache key that is unique per caller. It is computed for every call. The token is length-prefixed because it
- * can contain any characters.
- */
-function nameOf({ address, identity, token = '' }: Caller): string {
-  const who = identity?.kind === 'user' ? identity.user : (identity?.nodeId ?? '');
-  return `${address} ${token.length} ${token} ${identity?.kind ?? ''} ${who}`;
+/** A method without access control, and the service that has created it. */
+interface Unguarded {
+  readonly path: keyof Methods;
+  readonly method: GrpcMethod;
+  readonly createService: CreateService;
 }
 
 export function guardedMethods(
   context: ServiceContext,
   access: AccessControl,
-  methodsOf: (context: ServiceContext) => GrpcMethods,
+  services: readonly CreateService[],
 ): GrpcMethods {
   const storesOfStreams: WeakMap<GrpcCall, GuardedStore> = new WeakMap();
-  const plain = methodsOf({ ...context, storeFor: (call) => storesOfStreams.get(call) });
+  const plain = createMethods(services, { ...context, storeFor: (call) => storesOfStreams.get(call) });
   const grants = new LeaseGrants();
   // Long-running calls that started before authentication was enforced are ended when it is enabled, which forces
   // their clients to call again and be authenticated.
@@ -116,37 +112,26 @@ export function guardedMethods(
   access.onChange(() => {
     if (access.isEnforced) unchecked.endAll(NOW_ENFORCED);
   });
-  let methodsByCaller: Map<string, GrpcMethods> = new Map();
-  const methodsFor = (caller: Caller): GrpcMethods =>
-    methodsOf({ ...context, store: new GuardedStore(context.store, access, caller, grants) });
-  const cachedMethodsFor = (caller: Caller): GrpcMethods => {
-    const name = nameOf(caller);
-    const methods = methodsByCaller.get(name) ?? methodsFor(caller);
-    if (methodsByCaller.size >= CALLERS_MAX) methodsByCaller = new Map();
-    methodsByCaller.set(name, methods);
-    return methods;
+  /** The result is not cached, because with thousands of callers a cache would fill the heap with long-lived garbage. */
+  const methodFor = ({ path, method, createService }: Unguarded, call: GrpcCall, caller: Caller): GrpcMethod => {
+    const store = new GuardedStore(context.store, access, caller, grants);
+    if (path !== WATCH) return createService({ ...context, store })[path] as GrpcMethod;
+    storesOfStreams.set(call, store);
+    return method;
   };
 
   /**
    * Authorizes a call and passes the caller's version of the method to `allowed`, synchronously if the decision is
    * available immediately.
    */
-  const guard = (path: string, call: GrpcCall, request: Uint8Array, allowed: (method: GrpcMethod) => void): void => {
-    const isStream = plain.get(path)?.kind === 'stream';
+  const guard = (target: Unguarded, call: GrpcCall, request: Uint8Array, allowed: (own: GrpcMethod) => void): void => {
+    const { path, method } = target;
     const sent = callerOf(call.peer, (name) => call.metadata.get(name));
-    const caller = isStream ? access.forStream(sent) : sent;
-    const go = (): void => {
-      if (path === WATCH && access.isEnforced) {
-        storesOfStreams.set(call, new GuardedStore(context.store, access, caller, grants));
-        return allowed(plain.get(path) as GrpcMethod);
-      }
-      const methods =
-        need === undefined || !access.isEnforced ? plain : isStream ? methodsFor(caller) : cachedMethodsFor(caller);
-      allowed(methods.get(path) as GrpcMethod);
-    };
+    const caller = method.kind === 'stream' ? access.forStream(sent) : sent;
+    const go = (): void => allowed(need === undefined || !access.isEnforced ? method : methodFor(target, call, caller));
     let need: AccessRequirement | undefined;
     try {
-      need = requiredPermission(path as keyof Methods, request, access, caller);
+      need = requiredPermission(path, request, access, caller);
     } catch (error) {
       return endWithError(call, error);
     }
@@ -166,9 +151,10 @@ export function guardedMethods(
       .catch((error: unknown) => call.fail(error));
   };
 
-  return new Map([...plain].map(([path, method]) => [path, guarded(path, method)]));
+  return new Map(plain.map((target) => [target.path, guarded(target)]));
 
-  function guarded(path: string, method: GrpcMethod): GrpcMethod {
+  function guarded(target: Unguarded): GrpcMethod {
+    const { path, method } = target;
     if (method.kind === 'unary') {
       const isLongRunning = LONG_RUNNING.includes(path);
       return {
@@ -178,7 +164,7 @@ export function guardedMethods(
             if (isLongRunning) unchecked.add(call);
             return method.handle(call, request);
           }
-          guard(path, call, request, (own) => own.kind === 'unary' && own.handle(call, request));
+          guard(target, call, request, (own) => own.kind === 'unary' && own.handle(call, request));
         },
       };
     }
@@ -190,7 +176,7 @@ export function guardedMethods(
           return method.open(call);
         }
         let isOpen = false;
-        guard(path, call, new Uint8Array(0), (own) => {
+        guard(target, call, new Uint8Array(0), (own) => {
           isOpen = true;
           if (own.kind === 'stream') own.open(call);
           call.resume();
@@ -200,6 +186,16 @@ export function guardedMethods(
       },
     };
   }
+}
+
+function createMethods(services: readonly CreateService[], context: ServiceContext): Unguarded[] {
+  return services.flatMap((createService) =>
+    Object.entries(createService(context)).map(([path, method]) => ({
+      path: path as keyof Methods,
+      method,
+      createService,
+    })),
+  );
 }
 
 /** Returns whether the method can be called without credentials. */

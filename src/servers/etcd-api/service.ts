@@ -44,6 +44,9 @@ export interface ServiceContext {
 /** The methods of a service, by path. */
 export type Service = Readonly<Partial<Record<keyof Methods, GrpcMethod>>>;
 
+/** It runs for every call that has its permissions checked, so it must be cheap, and keep no state between calls. */
+export type CreateService = (context: ServiceContext) => Service;
+
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
 type Response<Path extends keyof Methods> = MessageInit<Messages[Methods[Path]['response']]>;
 

@@ -1,5 +1,4 @@
 /** The list of all etcd services. Each one is implemented in its own file. */
-import type { GrpcMethods } from '../../io/grpc/grpc-call.ts';
 import { authService } from './auth-service.ts';
 import { clusterService } from './cluster-service.ts';
 import { electionService } from './election-service.ts';
@@ -7,10 +6,10 @@ import { kvService } from './kv-service.ts';
 import { leaseService } from './lease-service.ts';
 import { lockService } from './lock-service.ts';
 import { maintenanceService } from './maintenance-service.ts';
-import type { Service, ServiceContext } from './service.ts';
+import type { CreateService } from './service.ts';
 import { watchService } from './watch-service.ts';
 
-const SERVICES: readonly ((context: ServiceContext) => Service)[] = [
+export const SERVICES: readonly CreateService[] = [
   kvService,
   watchService,
   leaseService,
@@ -20,7 +19,3 @@ const SERVICES: readonly ((context: ServiceContext) => Service)[] = [
   lockService,
   electionService,
 ];
-
-export function methodsOf(context: ServiceContext): GrpcMethods {
-  return new Map(SERVICES.flatMap((service) => Object.entries(service(context))));
-}

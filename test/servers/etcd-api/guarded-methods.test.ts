@@ -7,7 +7,8 @@ import { decodeMessage, encodeMessage, type MessageInit } from '../../../src/wir
 import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { guardedMethods } from '../../../src/servers/etcd-api/guarded-methods.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
-import { methodsOf } from '../../../src/servers/etcd-api/services.ts';
+import type { ServiceContext } from '../../../src/servers/etcd-api/service.ts';
+import { SERVICES } from '../../../src/servers/etcd-api/services.ts';
 import type { GrpcMethods } from '../../../src/io/grpc/grpc-call.ts';
 import type { UserAccess } from '../../../src/servers/access/user-access.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
@@ -21,13 +22,19 @@ class Clients {
   readonly users: Users = new Users();
   readonly access: UserAccess = this.users.node();
   readonly methods: GrpcMethods;
+  /** The names of the services that have been created, in order. */
+  readonly created: string[] = [];
   readonly #tokens: Map<string, string> = new Map();
 
   constructor() {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
     const header = new ReplyHeader(handle.view());
     const context = { handle, store: this.users.store, header, writer: new MessageWriter(), logins: this.access };
-    this.methods = guardedMethods(context, this.access, methodsOf);
+    const services = SERVICES.map((create) => (given: ServiceContext) => {
+      this.created.push(create.name);
+      return create(given);
+    });
+    this.methods = guardedMethods(context, this.access, services);
   }
 
   async add(user: string, ...permissions: readonly string[]): Promise<void> {
@@ -83,6 +90,13 @@ async function secured(): Promise<Clients> {
   await clients.enforce();
   return clients;
 }
+
+test("a new caller's call creates only its own service", async () => {
+  const clients = await secured();
+  clients.created.length = 0;
+  assert.equal(await clients.try('ann', `${KV}/Range`, { key: a }), 'done');
+  assert.deepEqual(clients.created, ['kvService']);
+});
 
 test('reads and writes require permission, and any operation that reveals a value requires read permission', async () => {
   const clients = await secured();
