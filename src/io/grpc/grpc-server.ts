@@ -97,21 +97,25 @@ export class GrpcServer implements TransportHost {
     }
     const guarded = <Args extends readonly unknown[]>(act: (...args: Args) => void): ((...args: Args) => void) =>
       contained(this.reportFailure, 'accepting a connection', act, () => socket.destroy());
+    const forget = (): void => {
+      this.#undecided.delete(close);
+      socket.off('close', forget);
+    };
     const close: () => void = readFirstBytes(socket, this.limits.headersMs, {
       onHttp2: guarded((bytes: Buffer) => {
-        this.#undecided.delete(close);
+        forget();
         const transport = new Transport(this, socket, peer);
         this.#transports.add(transport);
         transport.receive(bytes);
       }),
       onOther: guarded(() => {
-        this.#undecided.delete(close);
+        forget();
         if (this.#http === undefined) socket.destroy();
         else this.#http.emit('connection', socket);
       }),
     });
     this.#undecided.add(close);
-    socket.once('close', () => this.#undecided.delete(close));
+    socket.on('close', forget);
   }
 
   /**
@@ -209,7 +213,7 @@ interface FirstBytes {
  * sends nothing for `limitMs`. Returns a function that closes it earlier.
  */
 export function readFirstBytes(socket: Duplex, limitMs: number, { onHttp2, onOther }: FirstBytes): () => void {
-  let first: Buffer = Buffer.alloc(0);
+  let partial: Buffer | undefined;
   let late: NodeJS.Immediate | undefined;
   // The `setImmediate` callback runs after pending socket reads. If the process has stalled, a client whose data has
   // already arrived therefore does not time out.
@@ -223,9 +227,10 @@ export function readFirstBytes(socket: Duplex, limitMs: number, { onHttp2, onOth
     socket.off('data', onData).off('error', onError).off('close', stop);
   };
   const onData = (bytes: Buffer): void => {
-    first = first.length === 0 ? bytes : Buffer.concat([first, bytes]);
+    const first = partial === undefined ? bytes : Buffer.concat([partial, bytes]);
     const isHttp2 = matchesPreface(first.subarray(0, DECIDING_BYTES));
-    if (isHttp2 && first.length < DECIDING_BYTES) return;
+    partial = isHttp2 && first.length < DECIDING_BYTES ? first : undefined;
+    if (partial !== undefined) return;
     stop();
     if (isHttp2) return onHttp2(first);
     socket.unshift(first);

@@ -3,7 +3,8 @@ import { HpackDecoder } from './http2/hpack-decoder.ts';
 import { OVERSIZED_HEAD, readRequestHead, type RequestHead } from './request-head.ts';
 
 interface KnownBlock {
-  readonly block: Buffer;
+  /** One character per byte. A `Buffer` would keep a whole slab of the buffer pool alive. */
+  readonly block: string;
   /** The version of the decoder's table when the block was decoded. The block's meaning depends on the table. */
   readonly version: number;
   readonly head: RequestHead | undefined;
@@ -31,7 +32,7 @@ export class RequestHeads {
     if (this.#decoder.isTruncated) return OVERSIZED_HEAD;
     const head = readRequestHead(fields);
     if (this.#decoder.version === version && to - from <= KNOWN_BLOCK_BYTES_MAX) {
-      this.#known[this.#oldest] = { block: Buffer.from(bytes.subarray(from, to)), version, head };
+      this.#known[this.#oldest] = { block: bytes.toString('latin1', from, to), version, head };
       this.#oldest = (this.#oldest + 1) % KNOWN_BLOCKS;
     }
     return head;
@@ -44,8 +45,8 @@ export class RequestHeads {
 }
 
 /** Compares the bytes in JavaScript, because blocks are only about ten bytes long and a native call would be slower. */
-function isSame(block: Buffer, bytes: Buffer, from: number, to: number): boolean {
+function isSame(block: string, bytes: Buffer, from: number, to: number): boolean {
   if (block.length !== to - from) return false;
-  for (let i = 0; i < block.length; i++) if (block[i] !== bytes[from + i]) return false;
+  for (let i = 0; i < block.length; i++) if (block.charCodeAt(i) !== bytes[from + i]) return false;
   return true;
 }

@@ -7,8 +7,10 @@ import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
 import { JobQueues } from '../pacing/job-queues.ts';
+import { PacedScan } from '../pacing/paced-scan.ts';
 import { noteInput } from '../pacing/time-budget.ts';
 import { isIssuedBy, type PresentedCertificate } from './node-certificates.ts';
+import { verifiedCertificateOf } from './retained-certificate.ts';
 import { peerOf } from './secure-names.ts';
 import type { CertificateOwner, TlsIdentity, TlsMaterial } from './tls-identity.ts';
 import { trustAnchors } from './trust-anchors.ts';
@@ -30,6 +32,8 @@ export const SPEAKS_TLS = 'this port speaks TLS';
  * the response. New requests are rejected at once (`Peer.lostAccess`).
  */
 const REMOVAL_GRACE_MS = 500;
+/** The number of connections that are checked together after a change. Verifying an issuer takes about 1 ms. */
+const RECHECKS_PER_STEP = 8;
 /** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
 const TIMER_MS_MAX = 3_600_000;
 /** The response to browsers and `curl` when they use `http://`. */
@@ -62,13 +66,15 @@ export interface SecureAcceptOptions {
 }
 
 interface Authenticated {
+  readonly socket: TLSSocket;
   readonly certificate: PresentedCertificate;
   /** What the certificate was when the connection was accepted. */
   readonly kind: string;
+  /** The CAs that were trusted when the certificate was last checked. */
+  authorities: readonly string[];
 }
 
 const PEER_ABORT_CODES: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ERR_TLS_HANDSHAKE_TIMEOUT']);
-
 export class SecureAccept implements Disposable {
   readonly #options: SecureAcceptOptions;
   readonly #server: Server | undefined;
@@ -80,7 +86,7 @@ export class SecureAccept implements Disposable {
   /** The plaintext connections that were accepted while they were allowed. */
   readonly #plain: Set<Socket> = new Set();
   /** The open connections that presented a valid certificate. */
-  readonly #authenticated: Map<TLSSocket, Authenticated> = new Map();
+  readonly #authenticated: Set<Authenticated> = new Set();
   readonly #handshakes: JobQueues = new JobQueues();
   readonly #unsubscribe: (() => void) | undefined;
 
@@ -101,13 +107,7 @@ export class SecureAccept implements Disposable {
     this.#server.on('secureConnection', (socket) => {
       noteInput();
       this.#waiting.delete(connectionKey(socket));
-      if (socket.authorized) {
-        const certificate = socket.getPeerCertificate();
-        this.#authenticated.set(socket, { certificate, kind: kindOf(identity.identify(certificate)) });
-        socket.once('close', () => this.#authenticated.delete(socket));
-        // The client reconnects with its renewed certificate.
-        closeAt(socket, Date.parse(certificate.valid_to));
-      }
+      this.#trackCertificate(socket, identity, material);
       options.accept(socket);
     });
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
@@ -117,28 +117,40 @@ export class SecureAccept implements Disposable {
       if (PEER_ABORT_CODES.has(error.code ?? '')) return;
       options.onRefused?.(peerOf(socket, undefined).address, `the TLS handshake failed: ${error.message}`);
     });
+    const recheck = new PacedScan(this.#authenticated, RECHECKS_PER_STEP, (one) => this.#closeIfChanged(one, identity));
     this.#unsubscribe = identity.onChange(() => {
       const before = material;
       ({ material } = identity);
       if (material !== before) this.#server?.setSecureContext(contextOptions(material, clientPort));
       if (identity.plain === 'refused') for (const socket of this.#plain) socket.destroy();
-      const hasDroppedAuthority = before.authorities.some((one) => !material.authorities.includes(one));
-      this.#closeChanged(identity, hasDroppedAuthority);
+      recheck.start();
     });
   }
 
+  #trackCertificate(socket: TLSSocket, identity: TlsIdentity, { authorities }: TlsMaterial): void {
+    const certificate = verifiedCertificateOf(socket);
+    if (certificate === undefined) return;
+    const connection = { socket, certificate, kind: kindOf(identity.identify(certificate)), authorities };
+    this.#authenticated.add(connection);
+    socket.once('close', () => this.#authenticated.delete(connection));
+    // The client reconnects with its renewed certificate.
+    closeAt(socket, certificate.expiresAt);
+  }
+
   /**
-   * Closes the connections whose certificate now has a different owner, such as those of a removed node, and those
-   * that may depend on a CA that is no longer trusted. A client that is still allowed reconnects.
+   * Closes a connection whose certificate now has a different owner, such as one of a removed node, or that may depend
+   * on a CA that is no longer trusted. A client that is still allowed reconnects.
    */
-  #closeChanged(identity: TlsIdentity, hasDroppedAuthority: boolean): void {
-    for (const [socket, { certificate, kind }] of this.#authenticated) {
-      if (hasDroppedAuthority && !isIssuedBy(certificate.raw, identity.material.authorities)) socket.destroy();
-      else if (kindOf(identity.identify(certificate)) !== kind) {
-        this.#authenticated.delete(socket);
-        const timer = setTimeout(() => socket.destroy(), REMOVAL_GRACE_MS).unref();
-        socket.once('close', () => clearTimeout(timer));
-      }
+  #closeIfChanged(connection: Authenticated, identity: TlsIdentity): void {
+    const { socket, certificate, kind } = connection;
+    const { authorities } = identity.material;
+    const hasDroppedAuthority = connection.authorities.some((one) => !authorities.includes(one));
+    connection.authorities = authorities;
+    if (hasDroppedAuthority && !isIssuedBy(certificate.raw, authorities)) socket.destroy();
+    else if (kindOf(identity.identify(certificate)) !== kind) {
+      this.#authenticated.delete(connection);
+      const timer = setTimeout(() => socket.destroy(), REMOVAL_GRACE_MS).unref();
+      socket.once('close', () => clearTimeout(timer));
     }
   }
 

@@ -3,12 +3,12 @@
  * certificate has not expired.
  */
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import type { Peer } from '../../model/access.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { type Identity, type NodeProof, parseIdentityUri } from '../../model/identity.ts';
 import { removedText } from '../../model/removal.ts';
 import type { PresentedCertificate } from './node-certificates.ts';
+import { verifiedCertificateOf } from './retained-certificate.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
 /**
@@ -39,13 +39,8 @@ export function identityIn(
 export function peerOf(socket: Socket, identity: TlsIdentity | undefined): Peer {
   const { remoteAddress = '?', remotePort = 0 } = socket;
   const address = formatEndpoint({ host: remoteAddress.replace(/^::ffff:(?=\d+\.)/i, ''), port: remotePort });
-  // A destroyed socket has no certificate.
-  const isAuthenticated =
-    identity !== undefined && socket instanceof TLSSocket && socket.authorized && !socket.destroyed;
-  return {
-    address,
-    ...(isAuthenticated ? identifyPeer(socket.getPeerCertificate(), identity) : { identity: undefined }),
-  };
+  const certificate = identity && verifiedCertificateOf(socket);
+  return { address, ...(identity && certificate ? identifyPeer(certificate, identity) : { identity: undefined }) };
 }
 
 /**

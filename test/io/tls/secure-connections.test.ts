@@ -12,6 +12,8 @@ import { identityIn, nodeProof, peerOf } from '../../../src/io/tls/secure-names.
 import type { TlsIdentity } from '../../../src/io/tls/tls-identity.ts';
 import type { Identity } from '../../../src/model/identity.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
+import { until } from '../../support/until.ts';
+import { SlowWork } from '../pacing/slow-work.ts';
 import { TestAuthority } from './test-authority.ts';
 
 const ours = new TestAuthority();
@@ -91,6 +93,38 @@ describe('a secured port', () => {
     server.shutOut([removed]);
     assert.equal(await seen(server, ours.node('n2').material), null);
     assert.deepEqual(await seen(server, ours.user('n2').material), { kind: 'user', domain: ours.domain, user: 'n2' });
+  });
+
+  it('checks many connections in several iterations after a change, and closes only the affected ones', async () => {
+    const next = new TestAuthority(ours.domain);
+    const authorities = [...n1.material.authorities, next.authority.certificate];
+    const server = new CurrentIdentity({ ...n1.material, authorities });
+    const accepted: Socket[] = [];
+    using accept = new SecureAccept({ identity: server, protocols: ['test'], accept: (one) => accepted.push(one) });
+    const listening = createServer((socket) => accept.take(socket)).listen(0, '127.0.0.1');
+    await once(listening, 'listening');
+    const endpoint = { host: '127.0.0.1', port: (listening.address() as AddressInfo).port };
+    const clients = [ours.user('dropped'), next.user('kept')].flatMap(({ material }) => {
+      const connect = new SecureConnect({ plain: 'refused', material: { ...material, authorities } });
+      return Array.from({ length: 30 }, () => connect.socket(endpoint, 'test').on('error', () => undefined));
+    });
+    try {
+      await until(() => accepted.length === clients.length);
+      const work = new SlowWork();
+      const identify = server.identify.bind(server);
+      server.identify = (certificate) => {
+        work.perform();
+        return identify(certificate);
+      };
+      server.replace({ ...server.material, authorities: authorities.slice(1) });
+      await until(() => work.total === 30 && accepted.filter(({ destroyed }) => destroyed).length === 30);
+      assert.ok(work.longestRun < 20, `${work.longestRun} connections were checked together`);
+      const left = accepted.filter(({ destroyed }) => !destroyed).map((socket) => peerOf(socket, server).identity);
+      assert.deepEqual(left, new Array(30).fill({ kind: 'user', domain: ours.domain, user: 'kept' }));
+    } finally {
+      for (const socket of [...clients, ...accepted]) socket.destroy();
+      listening.close();
+    }
   });
 
   it('is trusted by clients that know either CA during a rotation', async () => {
