@@ -23,7 +23,7 @@ const flags = parseOptions({
   stalls: { choices: ['on', 'off'] },
   shards: { fallback: 10_000, least: 3, most: 65_535 },
   seconds: { fallback: 2, least: 1, most: 60 },
-  callers: { fallback: 1_000, least: 1, most: 10_000 },
+  callers: { fallback: 1_000, least: 1, most: 6_000 },
   watchers: { fallback: 1_000, least: 0, most: 8_000 },
   'watchers-on': { choices: ['leader', 'all'] },
   readers: { fallback: 300, least: 0, most: 6_000 },

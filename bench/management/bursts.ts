@@ -25,7 +25,8 @@ import {
 /** The number of connections that are opened together, where opening them is not the load. */
 const CONNECT_BATCH = 500;
 const HANDSHAKES = 2_000;
-const PORT_LIMIT = 10_000;
+const ETCD_LIMIT = 10_000;
+const MANAGEMENT_LIMIT = 6_144;
 const WAIT_MS = 30_000;
 
 type Burst = (cluster: Cluster, ms: number) => Promise<string>;
@@ -143,7 +144,7 @@ async function etcdWatchers(cluster: Cluster, ms: number): Promise<string> {
     events += more;
   };
   const until = performance.now() + 4 * WAIT_MS;
-  while (watchers.length < PORT_LIMIT - 1) {
+  while (watchers.length < ETCD_LIMIT - 1) {
     const watcher = new LeanWatchClient(cluster.leaderHost, PORTS.etcd, count, tls);
     watcher.watch(Buffer.from('watched'));
     watchers.push(watcher);
@@ -178,11 +179,11 @@ function listBursts(count: number, isSecured: boolean): Map<string, Burst> {
   bursts.set('handshakes on the etcd port', handshakes(etcd, HANDSHAKES));
   bursts.set('full peer port', handshakes(peer, 4_096));
   bursts.set('full gossip port', handshakes(gossip, 120));
-  bursts.set('full management port', callers(management, GET_SHARD_MAP, PORT_LIMIT));
-  bursts.set('full etcd port, reads', callers(etcd, ETCD_RANGE, PORT_LIMIT));
-  bursts.set('full etcd port, writes', callers(etcd, put('written'), PORT_LIMIT));
+  bursts.set('full management port', callers(management, GET_SHARD_MAP, MANAGEMENT_LIMIT));
+  bursts.set('full etcd port, reads', callers(etcd, ETCD_RANGE, ETCD_LIMIT));
+  bursts.set('full etcd port, writes', callers(etcd, put('written'), ETCD_LIMIT));
   bursts.set('full etcd port, watches', etcdWatchers);
-  bursts.set('full etcd port, JSON', httpCallers(etcd, PORT_LIMIT, 'POST /v3/kv/range', '{"key":"YQ=="}'));
+  bursts.set('full etcd port, JSON', httpCallers(etcd, ETCD_LIMIT, 'POST /v3/kv/range', '{"key":"YQ=="}'));
   bursts.set('scrapes on the etcd port', httpCallers(etcd, count, 'GET /metrics'));
   bursts.set('full HTTP port', httpCallers(http, 128, 'GET /metrics'));
   if (isSecured) return bursts;

@@ -44,7 +44,8 @@ interface Policy {
 
 const POLICIES: Readonly<Record<ListenerName, Policy>> = {
   etcd: { max: 10_000, guaranteed: 1 / 8, cost: 1 },
-  management: { max: 10_000, guaranteed: 1 / 32, cost: 1 },
+  // A connection costs more garbage collection time than on the etcd port, which has its own HTTP/2 implementation.
+  management: { max: 6_144, guaranteed: 1 / 32, cost: 1 },
   // Health probes must get through, and scrapers and the console reconnect if they are evicted.
   http: { max: 128, guaranteed: 1 / 32, cost: 1, quietMs: 2_000 },
   serf_rpc: { max: 128, guaranteed: 1 / 64, cost: 1 },

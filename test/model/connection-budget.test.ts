@@ -62,7 +62,7 @@ describe('the connection budget', () => {
   it('has the limits that the manual states', () => {
     const limits = (descriptors: number): number[] => new Rig(descriptors).budget.usage().map(({ limit }) => limit);
     assert.deepEqual(limits(1_024), [546, 462, 128, 128, 120, 329]);
-    assert.deepEqual(limits(65_536), [10_000, 10_000, 128, 128, 120, 4_096]);
+    assert.deepEqual(limits(65_536), [10_000, 6_144, 128, 128, 120, 4_096]);
     const rig = new Rig(1_024);
     assert.deepEqual(
       LISTENERS.map((listener) => rig.fill(listener).length),

@@ -66,7 +66,7 @@ export function markProbing(socket: Socket | undefined, isProbing: boolean): voi
 
 /** The connections of one port. */
 export class ReadThrottle {
-  readonly #waitsForOutput: boolean;
+  readonly #isNodeHttp2: boolean;
   readonly #reading: Set<Handle> = new Set();
   /** The stopped connections, in the order in which they resume. */
   readonly #held: Set<Handle> = new Set();
@@ -74,11 +74,11 @@ export class ReadThrottle {
   #isScheduled = false;
 
   /**
-   * With `waitsForOutput`, a connection resumes only once its output has been sent. `node:http2` stops reading while it
+   * With `isNodeHttp2`, a connection resumes only once its output has been sent. `node:http2` stops reading while it
    * has unsent output, without changing `reading`, and that back-pressure must stay in effect.
    */
-  constructor(waitsForOutput: boolean) {
-    this.#waitsForOutput = waitsForOutput;
+  constructor(isNodeHttp2: boolean) {
+    this.#isNodeHttp2 = isNodeHttp2;
   }
 
   add(socket: Socket): void {
@@ -98,14 +98,15 @@ export class ReadThrottle {
   hold(): boolean {
     if (this.#wasHeld || this.#reading.size + this.#held.size <= BATCH_MIN) return false;
     this.#wasHeld = true;
+    // `node:http2` starts a held connection again after a write.
+    if (this.#isNodeHttp2) for (const handle of this.#held) handle.readStop();
     // The order is reversed, because the connections that resumed last are the ones that have not been read.
     for (const handle of [...this.#reading].reverse()) {
       if (probes.has(handle)) continue;
       this.#reading.delete(handle);
       this.#held.add(handle);
+      handle.readStop();
     }
-    // This includes those that were held before, which Node.js may have started again after a write.
-    for (const handle of this.#held) handle.readStop();
     this.#schedule();
     return true;
   }
@@ -140,7 +141,7 @@ export class ReadThrottle {
   #start(handle: Handle, retryMs: number = UNSENT_RETRY_MS): void {
     // A stream that does not want data starts its handle itself when it does.
     if (handle.reading === false) return;
-    if (!this.#waitsForOutput || !handle.writeQueueSize) return handle.readStart();
+    if (!this.#isNodeHttp2 || !handle.writeQueueSize) return handle.readStart();
     const retry = (): void => {
       if (this.#reading.has(handle)) this.#start(handle, Math.min(2 * retryMs, 1_000));
     };

@@ -26,7 +26,7 @@ import { containingHost } from './contained-service.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
 /** The limit for watches, and for Exchange streams. It is below the port's limit, so that operators can connect. */
-const FLEET_STREAMS_MAX = 8_192;
+const FLEET_STREAMS_MAX = 5_376;
 /** The limit for queries and backups, and for applications that try to attach. */
 const OTHER_STREAMS_MAX = 256;
 

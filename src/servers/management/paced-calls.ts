@@ -3,14 +3,18 @@
  * response before it is encoded. Health checks have their own queue, and an attached application never waits.
  */
 import type { Http2Session, ServerHttp2Stream } from 'node:http2';
+import type { PeerCertificate } from 'node:tls';
 import type { ServerInterceptingCall, ServerInterceptingCallInterface, ServerInterceptor } from '@grpc/grpc-js';
 import { BusyError } from '../../api/kv/kv-errors.ts';
 import { CLUSTER_ID_KEY } from '../../api/management/grpc-options.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import { ClosedSessions } from '../../io/pacing/closed-sessions.ts';
+import { deprioritizeHelperThreads } from '../../io/pacing/helper-threads.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { exemptFromThrottle, markProbing } from '../../io/pacing/read-throttle.ts';
 import { noteInput } from '../../io/pacing/time-budget.ts';
+import type { PresentedCertificate } from '../../io/tls/node-certificates.ts';
+import { RetainedCertificate } from '../../io/tls/retained-certificate.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { CallCounts } from './call-counts.ts';
 
@@ -71,7 +75,7 @@ export class PacedCalls {
     const session = (call as { readonly stream?: ServerHttp2Stream }).stream?.session;
     let connection = this.#connections.get(session ?? call);
     if (connection === undefined) {
-      connection = { session, authContext: call.getAuthContext(), peer: call.getPeer(), isProbing: false };
+      connection = { session, authContext: retainedAuthContext(call), peer: call.getPeer(), isProbing: false };
       this.#connections.set(session ?? call, connection);
       session?.on('ping', noteInput).on('goaway', noteInput);
       if (session !== undefined) this.#closed.track(session);
@@ -94,6 +98,7 @@ export class PacedCalls {
     const receive = (deliver: () => void): void => {
       noteInput();
       if (!requestStream && isFull(queues, connection)) {
+        deprioritizeHelperThreads();
         this.#counts.add(path.slice(1), 'RESOURCE_EXHAUSTED');
         return call.sendStatus(statusResponse(BUSY));
       }
@@ -126,6 +131,14 @@ export class PacedCalls {
         },
       });
   }
+}
+
+function retainedAuthContext(call: Call): Connection['authContext'] {
+  const context = call.getAuthContext();
+  if (context.sslPeerCertificate === undefined) return context;
+  // The handlers use only the fields of a `PresentedCertificate`.
+  const certificate: PresentedCertificate = new RetainedCertificate(context.sslPeerCertificate);
+  return { ...context, sslPeerCertificate: certificate as PeerCertificate };
 }
 
 function isFull({ requests, responses }: Queues, connection: Connection): boolean {
