@@ -24,7 +24,7 @@ const flags = parseOptions({
   shards: { fallback: 10_000, least: 3, most: 65_535 },
   seconds: { fallback: 2, least: 1, most: 60 },
   callers: { fallback: 1_000, least: 1, most: 6_000 },
-  watchers: { fallback: 1_000, least: 0, most: 8_000 },
+  watchers: { fallback: 1_000, least: 0, most: 5_376 },
   'watchers-on': { choices: ['leader', 'all'] },
   readers: { fallback: 300, least: 0, most: 6_000 },
 });

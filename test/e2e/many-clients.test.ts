@@ -7,12 +7,21 @@ import { SpawnedProcess } from '../support/spawned-process.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
 const TIMEOUT_MS = 15 * 60_000;
-const skip = process.getuid?.() === 0 && readDescriptorLimit() >= 8_192 ? false : 'needs root and 8,192 descriptors';
+const skip = process.getuid?.() === 0 && readDescriptorLimit() >= 16_384 ? false : 'needs root and 16,384 descriptors';
 
-for (const variant of ['--host=program --security=none', '--host=embedded --security=tls'])
-  it(`keeps its leader and leases with 1,000 callers, 2,000 handshakes and a fleet: ${variant}`, { skip }, async () => {
-    const args = ['--parts=bursts,fleet', '--cases=Node/GetS|handshakes|killing|stopping', ...variant.split(' ')];
-    const main = join(ROOT, 'dist/bench/management.js');
-    await using bench = new SpawnedProcess(process.execPath, [main, ...args], { name: 'bench', detached: true });
-    assert.equal(await bench.exitCode(TIMEOUT_MS), 0, bench.output);
-  });
+const LOADS: Readonly<Record<string, readonly string[]>> = {
+  '1,000 callers, 2,000 handshakes and a fleet': [
+    '--parts=bursts,fleet --cases=Node/GetS|handshakes|killing|stopping --host=program --security=none',
+    '--parts=bursts,fleet --cases=Node/GetS|handshakes|killing|stopping --host=embedded --security=tls',
+  ],
+  'full ports': ['--parts=bursts --cases=full --shards=65535 --seconds=1 --host=embedded --security=tls'],
+  '5,000 watchers on one node': ['--parts=fleet --cases=killing.a.follower --watchers=5000 --readers=0'],
+};
+
+for (const [load, variants] of Object.entries(LOADS))
+  for (const variant of variants)
+    it(`keeps its leader and leases with ${load}: ${variant}`, { skip }, async () => {
+      const args = [join(ROOT, 'dist/bench/management.js'), ...variant.split(' ')];
+      await using bench = new SpawnedProcess(process.execPath, args, { name: 'bench', detached: true });
+      assert.equal(await bench.exitCode(TIMEOUT_MS), 0, bench.output);
+    });

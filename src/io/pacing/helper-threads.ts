@@ -10,7 +10,7 @@ import { runtimeName } from '../runtime.ts';
 const HELPERS = 4;
 /** Node.js creates the helpers right after its main thread and the thread that schedules delayed tasks. */
 const THREADS_BEFORE_HELPERS = 2;
-/** It gives a helper a third of the weight of another thread. Less would slow a saturated machine's collections. */
+/** A helper gets a third of another thread's weight. With less, collections on a saturated machine would slow down. */
 const NICE_INCREMENT = 5;
 
 interface Thread {
@@ -37,9 +37,9 @@ export function deprioritizeHelperThreads(): void {
   }
 }
 
-/** The command line is read from the kernel, because `process.execArgv` is empty in an embedded node's thread. */
+/** An embedded node's thread has the program's flags in `argv` (`start-worker.ts`). */
 function hasOwnPoolSize(): boolean {
-  const flags = [readFileSync('/proc/self/cmdline', 'latin1'), process.env['NODE_OPTIONS']];
+  const flags = [...process.execArgv, ...process.argv, process.env['NODE_OPTIONS']];
   return /--v8[-_]pool[-_]size/.test(flags.join());
 }
 

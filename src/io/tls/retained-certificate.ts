@@ -32,7 +32,7 @@ export class RetainedCertificate implements PresentedCertificate {
 /** A connection's certificate cannot change, because the ports do not allow renegotiation. */
 const certificates: WeakMap<TLSSocket, RetainedCertificate> = new WeakMap();
 
-/** Returns the peer's certificate if TLS has verified it, and the connection is open. It is parsed only once. */
+/** Returns the peer's certificate if TLS has verified it and the connection is open. It is parsed only once. */
 export function verifiedCertificateOf(socket: Socket): RetainedCertificate | undefined {
   if (!(socket instanceof TLSSocket) || !socket.authorized || socket.destroyed) return undefined;
   const certificate = certificates.get(socket) ?? new RetainedCertificate(socket.getPeerCertificate());

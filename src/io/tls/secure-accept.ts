@@ -9,7 +9,8 @@ import { createServer, type SecureContextOptions, type Server, type TLSSocket } 
 import { JobQueues } from '../pacing/job-queues.ts';
 import { PacedScan } from '../pacing/paced-scan.ts';
 import { noteInput } from '../pacing/time-budget.ts';
-import { isIssuedBy, type PresentedCertificate } from './node-certificates.ts';
+import { Issuers } from './issuers.ts';
+import type { PresentedCertificate } from './node-certificates.ts';
 import { verifiedCertificateOf } from './retained-certificate.ts';
 import { peerOf } from './secure-names.ts';
 import type { CertificateOwner, TlsIdentity, TlsMaterial } from './tls-identity.ts';
@@ -32,7 +33,7 @@ export const SPEAKS_TLS = 'this port speaks TLS';
  * the response. New requests are rejected at once (`Peer.lostAccess`).
  */
 const REMOVAL_GRACE_MS = 500;
-/** The number of connections that are checked together after a change. Verifying an issuer takes about 1 ms. */
+/** The number of connections that are checked together after a change. One can take about 1 ms. */
 const RECHECKS_PER_STEP = 8;
 /** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
 const TIMER_MS_MAX = 3_600_000;
@@ -70,11 +71,12 @@ interface Authenticated {
   readonly certificate: PresentedCertificate;
   /** What the certificate was when the connection was accepted. */
   readonly kind: string;
-  /** The CAs that were trusted when the certificate was last checked. */
-  authorities: readonly string[];
+  /** See {@link Issuers.of}. */
+  readonly issuer: string | undefined;
 }
 
 const PEER_ABORT_CODES: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ERR_TLS_HANDSHAKE_TIMEOUT']);
+
 export class SecureAccept implements Disposable {
   readonly #options: SecureAcceptOptions;
   readonly #server: Server | undefined;
@@ -95,6 +97,7 @@ export class SecureAccept implements Disposable {
     const { identity, protocols, clientPort } = options;
     if (identity === undefined) return;
     let { material } = identity;
+    let issuers: Issuers | undefined;
     this.#server = createServer({
       ...contextOptions(material, clientPort),
       ALPNProtocols: [...protocols],
@@ -107,7 +110,8 @@ export class SecureAccept implements Disposable {
     this.#server.on('secureConnection', (socket) => {
       noteInput();
       this.#waiting.delete(connectionKey(socket));
-      this.#trackCertificate(socket, identity, material);
+      issuers ??= new Issuers(material.authorities);
+      this.#trackCertificate(socket, identity, issuers);
       options.accept(socket);
     });
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
@@ -121,16 +125,21 @@ export class SecureAccept implements Disposable {
     this.#unsubscribe = identity.onChange(() => {
       const before = material;
       ({ material } = identity);
-      if (material !== before) this.#server?.setSecureContext(contextOptions(material, clientPort));
+      if (material !== before) {
+        this.#server?.setSecureContext(contextOptions(material, clientPort));
+        issuers = new Issuers(material.authorities);
+        if (before.authorities.some((one) => !material.authorities.includes(one))) this.#closeUntrusted(issuers);
+      }
       if (identity.plain === 'refused') for (const socket of this.#plain) socket.destroy();
       recheck.start();
     });
   }
 
-  #trackCertificate(socket: TLSSocket, identity: TlsIdentity, { authorities }: TlsMaterial): void {
+  #trackCertificate(socket: TLSSocket, identity: TlsIdentity, issuers: Issuers): void {
     const certificate = verifiedCertificateOf(socket);
     if (certificate === undefined) return;
-    const connection = { socket, certificate, kind: kindOf(identity.identify(certificate)), authorities };
+    const kind = kindOf(identity.identify(certificate));
+    const connection = { socket, certificate, kind, issuer: issuers.of(certificate) };
     this.#authenticated.add(connection);
     socket.once('close', () => this.#authenticated.delete(connection));
     // The client reconnects with its renewed certificate.
@@ -138,20 +147,21 @@ export class SecureAccept implements Disposable {
   }
 
   /**
-   * Closes a connection whose certificate now has a different owner, such as one of a removed node, or that may depend
-   * on a CA that is no longer trusted. A client that is still allowed reconnects.
+   * Closes the connections that may depend on a dropped CA, including handshakes that started while it was trusted. A
+   * client that is still allowed reconnects. This cannot wait for the time budget, because calls do not check the CA.
    */
+  #closeUntrusted(issuers: Issuers): void {
+    for (const socket of this.#waiting.values()) socket.destroy();
+    for (const { socket, issuer } of this.#authenticated) if (!issuers.has(issuer)) socket.destroy();
+  }
+
+  /** Closes a connection whose certificate now has a different owner, such as one of a removed node. */
   #closeIfChanged(connection: Authenticated, identity: TlsIdentity): void {
     const { socket, certificate, kind } = connection;
-    const { authorities } = identity.material;
-    const hasDroppedAuthority = connection.authorities.some((one) => !authorities.includes(one));
-    connection.authorities = authorities;
-    if (hasDroppedAuthority && !isIssuedBy(certificate.raw, authorities)) socket.destroy();
-    else if (kindOf(identity.identify(certificate)) !== kind) {
-      this.#authenticated.delete(connection);
-      const timer = setTimeout(() => socket.destroy(), REMOVAL_GRACE_MS).unref();
-      socket.once('close', () => clearTimeout(timer));
-    }
+    if (socket.destroyed || kindOf(identity.identify(certificate)) === kind) return;
+    this.#authenticated.delete(connection);
+    const timer = setTimeout(() => socket.destroy(), REMOVAL_GRACE_MS).unref();
+    socket.once('close', () => clearTimeout(timer));
   }
 
   /** Handles a connection that a listening socket has accepted. */

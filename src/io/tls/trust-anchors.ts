@@ -25,6 +25,11 @@ export function trustAnchors(authorities: readonly string[]): string[] {
   );
 }
 
+/** Returns the certificates that TLS can use. */
+export function parseAuthorities(authorities: readonly string[]): X509Certificate[] {
+  return authorities.flatMap((text) => text.match(CERTIFICATE) ?? []).flatMap((one) => parse(one) ?? []);
+}
+
 /**
  * Encodes a certificate in the format produced by `openssl x509 -addtrust`, which appends a list of trusted purposes.
  */

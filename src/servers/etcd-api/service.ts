@@ -44,7 +44,7 @@ export interface ServiceContext {
 /** The methods of a service, by path. */
 export type Service = Readonly<Partial<Record<keyof Methods, GrpcMethod>>>;
 
-/** It runs for every call that has its permissions checked, so it must be cheap, and keep no state between calls. */
+/** A service is created again for every call whose permissions are checked, so it must be cheap and stateless. */
 export type CreateService = (context: ServiceContext) => Service;
 
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];

@@ -21,6 +21,8 @@ function cpuMsOf(thread: string): number {
 
 // This starts libuv's threads, which must keep their priority.
 await stat('.');
+// This overwrites the command line in /proc, as process managers do.
+process.title = 'crowded';
 const niceBefore = getPriority();
 const count = Number(process.argv[2]);
 const listener = new TcpListener({ accept: () => undefined });

@@ -95,7 +95,7 @@ describe('a secured port', () => {
     assert.deepEqual(await seen(server, ours.user('n2').material), { kind: 'user', domain: ours.domain, user: 'n2' });
   });
 
-  it('checks many connections in several iterations after a change, and closes only the affected ones', async () => {
+  it('closes only the connections of a dropped CA at once, and checks the others in several iterations', async () => {
     const next = new TestAuthority(ours.domain);
     const authorities = [...n1.material.authorities, next.authority.certificate];
     const server = new CurrentIdentity({ ...n1.material, authorities });
@@ -117,12 +117,35 @@ describe('a secured port', () => {
         return identify(certificate);
       };
       server.replace({ ...server.material, authorities: authorities.slice(1) });
-      await until(() => work.total === 30 && accepted.filter(({ destroyed }) => destroyed).length === 30);
+      assert.equal(accepted.filter(({ destroyed }) => destroyed).length, 30);
+      await until(() => work.total === 30);
       assert.ok(work.longestRun < 20, `${work.longestRun} connections were checked together`);
       const left = accepted.filter(({ destroyed }) => !destroyed).map((socket) => peerOf(socket, server).identity);
       assert.deepEqual(left, new Array(30).fill({ kind: 'user', domain: ours.domain, user: 'kept' }));
     } finally {
       for (const socket of [...clients, ...accepted]) socket.destroy();
+      listening.close();
+    }
+  });
+
+  it('does not accept a handshake that started before its CA was dropped', async () => {
+    const next = new TestAuthority(ours.domain).authority.certificate;
+    const server = new CurrentIdentity({ ...n1.material, authorities: [...n1.material.authorities, next] });
+    let accepted = 0;
+    using accept = new SecureAccept({ identity: server, protocols: ['test'], accept: () => accepted++ });
+    const listening = createServer((socket) => accept.take(socket)).listen(0, '127.0.0.1');
+    await once(listening, 'listening');
+    const endpoint = { host: '127.0.0.1', port: (listening.address() as AddressInfo).port };
+    const client = new SecureConnect(ours.user('root')).socket(endpoint, 'test').on('error', () => undefined);
+    // In TLS 1.3, the client is done before the server has seen its certificate.
+    await once(client, 'secureConnect');
+    server.replace({ ...server.material, authorities: [next] });
+    client.resume();
+    try {
+      await until(() => client.destroyed || accepted > 0);
+      assert.equal(accepted, 0);
+    } finally {
+      client.destroy();
       listening.close();
     }
   });
