@@ -18,15 +18,16 @@ interface Thread {
   readonly name: string;
 }
 
-let hasRun = false;
+/** The nodes of a process share its helpers. */
+const helpers: { isChecked: boolean } = { isChecked: false };
 
 /**
  * Lowers the helpers' priority on a Linux machine with few cores. This affects the whole process and cannot be undone,
  * so call it only when clients have made the heap large. A process that sets `--v8-pool-size` is left alone.
  */
 export function deprioritizeHelperThreads(): void {
-  if (hasRun) return;
-  hasRun = true;
+  if (helpers.isChecked) return;
+  helpers.isChecked = true;
   if (process.platform !== 'linux' || runtimeName() !== 'Node.js' || availableParallelism() > HELPERS) return;
   try {
     if (hasOwnPoolSize()) return;

@@ -1,4 +1,5 @@
 /** Tests which threads get a lower priority. The helpers are recognized by their work during garbage collections. */
+// Command: npm run test:real
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
