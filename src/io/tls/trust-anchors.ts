@@ -27,7 +27,17 @@ export function trustAnchors(authorities: readonly string[]): string[] {
 
 /** Returns the certificates that TLS can use. */
 export function parseAuthorities(authorities: readonly string[]): X509Certificate[] {
-  return authorities.flatMap((text) => text.match(CERTIFICATE) ?? []).flatMap((one) => parse(one) ?? []);
+  const certificates = authorities.flatMap((text) => text.match(CERTIFICATE) ?? []);
+  return certificates.flatMap((one) => parse(one) ?? []).filter(hasReadableKey);
+}
+
+/** A bundle may contain a CA whose key algorithm is newer than this version of Node.js. */
+function hasReadableKey(certificate: X509Certificate): boolean {
+  try {
+    return certificate.publicKey.type === 'public';
+  } catch {
+    return false;
+  }
 }
 
 /**

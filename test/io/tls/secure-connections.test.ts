@@ -1,5 +1,6 @@
 /** Tests how the two ends of a connection authenticate each other. */
 import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
@@ -148,6 +149,15 @@ describe('a secured port', () => {
       client.destroy();
       listening.close();
     }
+  });
+
+  it('ignores a trusted CA whose key algorithm is unknown', async () => {
+    const raw = Buffer.from(new X509Certificate(new TestAuthority().authority.certificate).raw);
+    const ecPublicKey = Buffer.from('2a8648ce3d0201', 'hex');
+    raw[raw.indexOf(ecPublicKey) + ecPublicKey.length - 1] = 0x7f;
+    const authorities = [...n1.material.authorities, new X509Certificate(raw).toString()];
+    const caller = await seen(new CurrentIdentity({ ...n1.material, authorities }), ours.user('root').material);
+    assert.deepEqual(caller, { kind: 'user', domain: ours.domain, user: 'root' });
   });
 
   it('is trusted by clients that know either CA during a rotation', async () => {
