@@ -15,9 +15,11 @@ export interface Peer {
   readonly removed?: Removal;
   /** Set if the certificate is this node's own. */
   readonly isOwn?: true;
+  /** Set if the certificate is another node's, and no leader has confirmed this node's list of removed nodes yet. */
+  readonly mayBeRemoved?: true;
   /**
-   * Set if the certificate was a node's when the peer was identified. It returns the reason if that is no longer the
-   * case, so that a removal applies to open connections and streams at once.
+   * Set if the certificate can be a node's. It returns the reason if `identity` is no longer valid, so that a removal
+   * applies to open connections and waiting calls at once.
    */
   readonly lostAccess?: () => string | undefined;
 }
@@ -26,6 +28,8 @@ export interface Peer {
 export interface Caller extends Peer {
   /** The value that the caller sent as `authorization` or `token`. It has not been verified yet. */
   readonly token: string | undefined;
+  /** Set if `identity` is the user for whom another node has forwarded the call. */
+  readonly isForwarded?: true;
 }
 
 /** The management permissions. Each one includes the ones listed before it. None of them grants access to keys. */
@@ -66,11 +70,11 @@ export interface Refusal {
    *
    * - `unknown`: The caller has no valid certificate, token or password.
    * - `forbidden`: The caller is authenticated, but lacks permission.
-   * - `unready`: The node has just started, and does not know yet whether the cluster has users.
+   * - `unverified`: The node requires a credential, but no leader has confirmed the state to check it against.
+   * - `unready`: An unsecured node does not know yet whether the cluster has users. This is the only kind that a server
+   *   may overrule, so that a cluster without users stays manageable without a leader.
    */
-  readonly kind: 'unknown' | 'forbidden' | 'unready';
+  readonly kind: 'unknown' | 'forbidden' | 'unverified' | 'unready';
   /** A message that identifies the caller and the missing credential or permission. */
   readonly reason: string;
-  /** Set if the caller presented a credential, but this node has not loaded the current users to check it against. */
-  readonly isUnverifiable?: true;
 }

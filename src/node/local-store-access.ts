@@ -5,6 +5,7 @@ import type { NodeHandle } from '../api/node-handle.ts';
 import type { StoreAccess, StoreWatch } from '../api/store-access.ts';
 import type { History } from '../model/ports/history.ts';
 import type { AuthView } from '../model/auth.ts';
+import type { ClusterId } from '../model/ids.ts';
 import type { Reader } from '../model/item-list.ts';
 import type { Revision } from '../model/kv.ts';
 import type { StoreResponse, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
@@ -20,7 +21,7 @@ import type { NodeLoop } from './node-loop.ts';
 /** Creates this node's access control, based on the users in its store. */
 export function createUserAccess(
   store: LocalStoreAccess,
-  { kind, doors, auditFile: file, clientCertAuth, authTokenTtl }: NodeConfig,
+  { kind, auditFile: file, clientCertAuth, authTokenTtl }: NodeConfig,
   dataDir: string | undefined,
   parts: {
     readonly identity: TlsIdentity | undefined;
@@ -45,7 +46,7 @@ export function createUserAccess(
   const access = new UserAccess({
     store,
     followsStore: kind !== 'non-member',
-    isServiceNode: !doors.has('raft'),
+    clusterId: () => store.clusterId,
     get isSecured() {
       return identity?.plain === 'refused';
     },
@@ -109,6 +110,10 @@ export class LocalStoreAccess implements StoreAccess {
 
   get isReplaying(): boolean {
     return this.#loop.cluster.isReplaying;
+  }
+
+  get clusterId(): ClusterId | undefined {
+    return this.#loop.cluster.clusterId;
   }
 
   get revision(): Revision {

@@ -25,8 +25,8 @@ export interface AccessControl {
    * was allowed.
    */
   record(caller: Caller, method: string, refusal: Refusal | undefined): void;
-  /** True if the cached users are too old to allow a request without calling `settle` first. */
-  readonly isOutdated?: boolean;
+  /** Returns true if the cached users are too old to allow this request without calling `settle` first. */
+  isOutdated?(need: AccessRequirement): boolean;
   /** Returns the most recent records, oldest first. */
   audit(limit: number): readonly AuditRecord[];
   /**
@@ -116,7 +116,8 @@ export async function decide(
   caller: Caller,
   needs: readonly AccessRequirement[],
 ): Promise<Refusal | undefined> {
-  if (access.isOutdated !== true && firstRefusal(access, caller, needs) === undefined) return undefined;
+  const isOutdated = needs.some((need) => access.isOutdated?.(need));
+  if (!isOutdated && firstRefusal(access, caller, needs) === undefined) return undefined;
   await access.settle(caller);
   return firstRefusal(access, caller, needs);
 }

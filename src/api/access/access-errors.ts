@@ -14,6 +14,6 @@ export class ForbiddenError extends FunkError {
 }
 
 export function toAccessError({ kind, reason }: Refusal): FunkError {
-  if (kind === 'unready') return new NoLeaderError(reason);
+  if (kind === 'unready' || kind === 'unverified') return new NoLeaderError(reason);
   return kind === 'unknown' ? new UnknownCallerError(reason) : new ForbiddenError(reason);
 }

@@ -19,7 +19,7 @@ export function callerOf(peer: Peer, getHeader: (name: string) => string | undef
   if (user === undefined || identity?.kind !== 'node' || identity.role !== 'voter') return { ...peer, token };
   const [name = '', since] = user.split('.');
   const named = { user: Buffer.from(name, 'base64url').toString(), ...(since && { since: Number(since) }) };
-  return { ...peer, identity: { kind: 'user', domain: identity.domain, ...named }, token };
+  return { ...peer, identity: { kind: 'user', domain: identity.domain, ...named }, token, isForwarded: true };
 }
 
 /** Returns the metadata to send with a forwarded call, so that the other node authorizes the same caller. */

@@ -5,7 +5,7 @@ import { type AccessControl, decide } from './access-control.ts';
 import { callerOf } from './forwarded-caller.ts';
 
 export interface RefusedPage {
-  readonly status: 401 | 403;
+  readonly status: 401 | 403 | 503;
   readonly body: string;
 }
 
@@ -42,6 +42,7 @@ export async function checkPageAccess(
   const caller: Caller = callerOf(peer(), (name) => headers[name]?.toString());
   const refusal = await decide(access, caller, [READ]);
   if (refusal === undefined || refusal.kind === 'unready') return undefined;
+  if (refusal.kind === 'unverified') return { status: 503, body: `${refusal.reason}\n` };
   access.record(caller, `GET ${path}`, refusal);
   return { status: refusal.kind === 'unknown' ? 401 : 403, body: `${refusal.reason}\n` };
 }

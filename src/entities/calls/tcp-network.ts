@@ -37,9 +37,10 @@ export class TcpNetwork implements EntityNetwork {
   async listen(accept: (channel: Channel) => ChannelListener): Promise<ServiceEndpoint> {
     const identity = identityOf(this.#node);
     const serve = (socket: Socket): void => {
-      const { identity: peer, lostAccess } = peerOf(socket, identity);
+      const { identity: peer, lostAccess, mayBeRemoved } = peerOf(socket, identity);
       // Plaintext connections get here only while the node allows them.
-      if (socket instanceof TLSSocket && peer?.kind !== 'node') return void this.#track(socket).destroy();
+      if (socket instanceof TLSSocket && (peer?.kind !== 'node' || mayBeRemoved === true))
+        return void this.#track(socket).destroy();
       // This listener runs before the one that reads the lines.
       socket.on('data', () => lostAccess?.() !== undefined && socket.destroy());
       const isLimited = peer?.kind === 'node' && peer.role === 'non-member';

@@ -2,7 +2,7 @@
 import { Listeners } from '../../base/listeners.ts';
 import type { ShutOutNode } from '../../model/auth.ts';
 import type { PresentedCertificate } from './node-certificates.ts';
-import { type AnnouncingMember, PeerRegistry } from './peer-registry.ts';
+import { type AnnouncingMember, PeerRegistry, type RemovalsState } from './peer-registry.ts';
 import type { CertificateOwner, PlainConnections, TlsIdentity, TlsMaterial } from './tls-identity.ts';
 
 export class CurrentIdentity implements TlsIdentity {
@@ -52,8 +52,8 @@ export class CurrentIdentity implements TlsIdentity {
   }
 
   /** Sets the nodes that are denied access. See {@link PeerRegistry.setRemovals}. */
-  shutOut(nodes: readonly ShutOutNode[], isConfirmed = true): void {
-    if (this.#peers.setRemovals(nodes, isConfirmed)) this.#changed();
+  shutOut(nodes: readonly ShutOutNode[], state: RemovalsState = 'confirmed'): void {
+    if (this.#peers.setRemovals(nodes, state)) this.#changed();
   }
 
   onChange(listener: () => void): () => void {

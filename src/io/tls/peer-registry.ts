@@ -57,6 +57,12 @@ interface Candidate {
   readonly expiresAt?: number;
 }
 
+/**
+ * How current the list of removed nodes is. It is `unknown` until a leader has confirmed it, and `stale` if the node has
+ * lost contact with the leader since.
+ */
+export type RemovalsState = 'unknown' | 'stale' | 'confirmed';
+
 /** The maximum number of cached candidates. The cache is emptied when it is full. */
 const CANDIDATES_MAX = 4_096;
 
@@ -71,7 +77,7 @@ export class PeerRegistry {
   #hasOldMember = false;
   #shutOut: readonly ShutOutNode[] = [];
   #revocations: readonly StoredRevocation[] = [];
-  #isConfirmed = true;
+  #removalsState: RemovalsState = 'confirmed';
 
   constructor(material: TlsMaterial) {
     this.#material = material;
@@ -104,15 +110,12 @@ export class PeerRegistry {
     return true;
   }
 
-  /**
-   * Sets the removed nodes. `isConfirmed` is false while the list may be outdated, because this node cannot reach a
-   * leader. Returns true if a decision may have changed.
-   */
-  setRemovals(shutOut: readonly ShutOutNode[], isConfirmed: boolean): boolean {
-    if (isConfirmed === this.#isConfirmed && isDeepStrictEqual(shutOut, this.#shutOut)) return false;
+  /** Sets the removed nodes. Returns true if a decision may have changed. */
+  setRemovals(shutOut: readonly ShutOutNode[], state: RemovalsState): boolean {
+    if (state === this.#removalsState && isDeepStrictEqual(shutOut, this.#shutOut)) return false;
     const hadRemovals = this.#shutOut.length > 0;
     this.#shutOut = shutOut;
-    this.#isConfirmed = isConfirmed;
+    this.#removalsState = state;
     this.#revocations = storedRevocations(shutOut);
     this.#index();
     return hadRemovals || shutOut.length > 0;
@@ -127,7 +130,8 @@ export class PeerRegistry {
     if (removed !== undefined) return { identity: undefined, removed };
     this.#own ??= this.#examine(parseCertificate(this.#material.certificate));
     if (candidate.name === this.#own.name && candidate.id === this.#own.id) return { identity: node, isOwn: true };
-    return { identity: candidate.name === this.#own.name || this.#isKnown(candidate) ? node : user };
+    if (candidate.name !== this.#own.name && !this.#isKnown(candidate)) return { identity: user };
+    return this.#removalsState === 'unknown' ? { identity: node, mayBeRemoved: true } : { identity: node };
   }
 
   #isKnown({ name }: Candidate): boolean {
@@ -149,7 +153,7 @@ export class PeerRegistry {
           ];
     // A node that has missed a readmission must not reject the readmitted voter, which may be its only way to a leader.
     const isReadmitted = (before: number): boolean =>
-      !this.#isConfirmed &&
+      this.#removalsState !== 'confirmed' &&
       this.#announcements?.some((one) => one.name === name && one.id === id && one.validAt >= before) === true;
     const record = records.find(({ before }) => !isReadmitted(before));
     return record && { node: record.node, by: record.by };

@@ -7,7 +7,7 @@ import type { Peer } from '../../model/access.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { type Identity, type NodeProof, parseIdentityUri } from '../../model/identity.ts';
 import { removedText } from '../../model/removal.ts';
-import type { PresentedCertificate } from './node-certificates.ts';
+import { isForServers, type PresentedCertificate } from './node-certificates.ts';
 import { verifiedCertificateOf } from './retained-certificate.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
@@ -49,13 +49,16 @@ export function peerOf(socket: Socket, identity: TlsIdentity | undefined): Peer 
 export function identifyPeer(certificate: PresentedCertificate, identity: TlsIdentity): Omit<Peer, 'address'> {
   let { version } = identity;
   const owner = identity.identify(certificate);
-  if (owner.identity?.kind !== 'node') return owner;
+  // With the operator's CA, a stopped node's certificate looks like a user's until this node learns of its removal.
+  const mayBeStoppedNode = owner.identity?.domain === NO_DOMAIN && isForServers(certificate);
+  if (owner.identity?.kind !== 'node' && !mayBeStoppedNode) return owner;
   let reason: string | undefined;
   const lostAccess = (): string | undefined => {
     if (version === identity.version) return reason;
     ({ version } = identity);
     const current = identity.identify(certificate);
-    if (current.identity?.kind === 'node') reason = undefined;
+    const kind = current.identity?.kind;
+    if (kind === 'node' || kind === owner.identity?.kind) reason = undefined;
     else reason = current.removed === undefined ? NO_LONGER_A_NODE : removedText(current.removed);
     return reason;
   };

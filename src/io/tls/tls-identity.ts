@@ -44,7 +44,7 @@ export interface PeerRules {
 export type PlainConnections = 'sent' | 'accepted' | 'refused';
 
 /** The node or user that a certificate belongs to. */
-export type CertificateOwner = Pick<Peer, 'identity' | 'removed' | 'isOwn'>;
+export type CertificateOwner = Pick<Peer, 'identity' | 'removed' | 'isOwn' | 'mayBeRemoved'>;
 
 export interface TlsIdentity {
   /** The current TLS material. Each renewal replaces the object. */

@@ -59,7 +59,7 @@ export class RevocationList {
   /** Takes the list from a state that a leader has confirmed. */
   onConfirmed({ revision, shutOut }: AuthView): void {
     this.#revision = revision;
-    this.#identity.shutOut(shutOut, true);
+    this.#identity.shutOut(shutOut, 'confirmed');
     if (!isDeepStrictEqual(shutOut, this.#saved.shutOut))
       this.#save({ ...this.#saved, shutOut, clusterId: this.#clusterId });
   }
@@ -83,7 +83,7 @@ export class RevocationList {
   }
 
   onLeaderLost(): void {
-    this.#identity.shutOut(this.#saved.shutOut, false);
+    this.#identity.shutOut(this.#saved.shutOut, this.#revision === undefined ? 'unknown' : 'stale');
   }
 
   #save(next: Saved): void {

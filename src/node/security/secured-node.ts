@@ -239,7 +239,10 @@ export class SecuredNode implements AsyncDisposable {
       config,
       store,
       onRefused,
-      onRead: (auth) => this.#onRead(auth, store, handle),
+      onRead: (auth) => {
+        this.#onRead(auth, store, handle);
+        access.onRead(auth);
+      },
     });
     // With `--client-cert-auth`, the operator enables authentication, as in etcd.
     if (isUnfinished || (own !== undefined && !config().clientCertAuth))

@@ -6,7 +6,6 @@ import type { Identity } from '../../model/identity.ts';
 import { verifySecret, parseToken } from '../../io/tls/token-text.ts';
 import { passwordMark, readLoginToken } from './login-tokens.ts';
 import type { Passwords } from './passwords.ts';
-import { ROOT } from './rights.ts';
 
 export type Credential = {
   readonly shown: 'certificate' | 'token' | 'password';
@@ -46,8 +45,6 @@ class LastingCaller implements Caller {
     return passwordMark(found.user) === this.#password ? found : undefined;
   }
 }
-
-const BOOTSTRAP_ROOT = { kind: 'user', user: { name: ROOT, roles: [ROOT], passwordHash: '', since: 0 } } as const;
 
 /** The maximum number of tokens whose verification result is cached. */
 const CACHE_ENTRIES_MAX = 10_000;
@@ -96,9 +93,6 @@ export class Credentials {
     if (token !== undefined) return this.#resolveToken(token, view);
     if (identity?.kind === 'node') return { kind: 'node', identity, shown: 'certificate', endsAt: undefined };
     if (identity === undefined) return undefined;
-    // A node that has not had a leader since it started has not loaded any users, but an operator needs access to
-    // diagnose the problem. It is safe to admit `root`, because that user cannot be deleted.
-    if (isBlank(view) && identity.user === ROOT) return { ...BOOTSTRAP_ROOT, shown: 'certificate', endsAt: undefined };
     const found = asUser(view, identity.user, 'certificate', undefined);
     return found?.kind === 'user' && belongsToUser(identity, found.user) ? found : undefined;
   }
@@ -188,9 +182,4 @@ function asUser(
 ): Credential | undefined {
   const user = users.find((one) => one.name === name);
   return user && { kind: 'user', user, shown, endsAt };
-}
-
-/** Returns true if the store has never had users, or the node has not loaded them yet. */
-export function isBlank({ revision }: AuthView): boolean {
-  return revision === 1;
 }

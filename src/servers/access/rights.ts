@@ -18,7 +18,7 @@ export class Rights {
   readonly #read: Coverage;
   readonly #write: Coverage;
 
-  constructor({ roles: names }: AuthUser, { roles }: AuthView) {
+  constructor({ roles: names }: AuthUser, { roles }: Pick<AuthView, 'roles'>) {
     const highest = ORDER.findLastIndex((right) => names.includes(MANAGEMENT_ROLES[right]));
     this.isRoot = names.includes(ROOT);
     this.management = ORDER.slice(0, highest + 1);

@@ -270,8 +270,7 @@ export class Console {
       this.#access.record(caller, 'GET /', undefined);
     if (refusal === undefined || refusal.kind === 'unready') return undefined;
     // A 401 would make the browser discard a credential that may turn out to be valid.
-    if (refusal.isUnverifiable === true && this.#options.handle.view().leader === undefined)
-      return { status: 503, body: `${refusal.reason}\n` };
+    if (refusal.kind === 'unverified') return { status: 503, body: `${refusal.reason}\n` };
     // A browser sends its first request without credentials, and this response makes it prompt the user for them.
     const isFirst = path === '/' && caller.token === undefined && caller.identity === undefined;
     if (!isFirst) this.#access.record(caller, `GET ${path}`, refusal);

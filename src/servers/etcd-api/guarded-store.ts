@@ -92,7 +92,7 @@ export class GuardedStore implements StoreAccess {
       if (currentRefusal === undefined) return;
       close();
       // If the credentials have become invalid, end the whole stream, which prompts the client to log in again.
-      if (currentRefusal.kind === 'unknown') listener({ kind: 'ended', reason: currentRefusal.reason });
+      if (currentRefusal.kind !== 'forbidden') listener({ kind: 'ended', reason: currentRefusal.reason });
       else listener({ kind: 'refused', reason: toEtcdMessage(currentRefusal, this.#caller) });
     });
     const close = (): void => {
@@ -113,7 +113,8 @@ export class GuardedStore implements StoreAccess {
     const response = await this.#callChecked(request, reader);
     if ('kind' in response) return response;
     const { refusal } = response;
-    if (refusal.kind === 'unready') return { kind: 'refused', code: 'NO_LEADER', reason: refusal.reason };
+    if (refusal.kind === 'unready' || refusal.kind === 'unverified')
+      return { kind: 'refused', code: 'NO_LEADER', reason: refusal.reason };
     this.#access.record(this.#caller, methodOf(request), refusal);
     return { kind: 'refused', code: 'INVALID', reason: toEtcdMessage(refusal, this.#caller) };
   }
@@ -203,7 +204,7 @@ export class AccessError extends EtcdError {
 }
 
 export function toEtcdMessage({ kind }: Refusal, { token, identity }: Caller): string {
-  if (kind === 'unready') return 'etcdserver: no leader';
+  if (kind === 'unready' || kind === 'unverified') return 'etcdserver: no leader';
   if (kind === 'forbidden') return AUTH_ERRORS.permissionDenied;
   // On `invalidToken`, clients log in again and retry the request.
   return token === undefined && identity === undefined ? AUTH_ERRORS.userEmpty : AUTH_ERRORS.invalidToken;

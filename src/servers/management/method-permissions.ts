@@ -62,10 +62,9 @@ export async function authorizeMethod(
   const need = access.isEnforced ? permissionForMethod(path) : undefined;
   if (need === undefined) return undefined;
   const decided = await decide(access, caller, [need]);
-  // Without a leader, the node cannot know whether the cluster has users. Allow the call, because a cluster without
-  // users must remain manageable.
-  const mayHaveNoUsers = decided?.kind === 'unready' && decided.isUnverifiable !== true;
-  const refusal = mayHaveNoUsers && need.kind === 'manage' ? undefined : decided;
+  // Without a leader, an unsecured node cannot know whether the cluster has users. Allow the call, because a cluster
+  // without users must remain manageable.
+  const refusal = decided?.kind === 'unready' && need.kind === 'manage' ? undefined : decided;
   const isAudited = isChange(need) && findPolicy(path.slice(1))?.isRoutine !== true;
   if (refusal !== undefined || isAudited) access.record(caller, path.slice(1), refusal);
   return refusal;

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import { decide } from '../../../src/api/access/access-control.ts';
 import type { Caller, AccessRequirement } from '../../../src/model/access.ts';
+import type { NodeId } from '../../../src/model/ids.ts';
 import type { UserAccess } from '../../../src/servers/access/user-access.ts';
 import { bearer, certified, Users } from './users.ts';
 
@@ -148,7 +149,7 @@ test('HTTP Basic credentials are accepted', async () => {
 test('with --client-cert-auth, any certificate has full access only while authentication is known to be off', async () => {
   const users = new Users();
   const access = users.node({ isSecured: true, trustsCertificates: true });
-  assert.equal(access.refusal(certified('anyone'), READ)?.kind, 'unready');
+  assert.equal(access.refusal(certified('anyone'), READ)?.kind, 'unverified');
   assert.equal(await outcome(access, certified('anyone')), 'allowed');
   assert.equal(await outcome(access, bearer(undefined)), 'unknown');
   await users.enforce();
@@ -166,4 +167,69 @@ test('a node that is catching up does not return to a state without authenticati
   assert.equal(await outcome(access, bearer(undefined)), 'unknown');
   await follower.add('root');
   assert.equal(await outcome(access, bearer(undefined)), 'unknown');
+});
+
+test('a node that is catching up does not bring back a deleted user', async () => {
+  const leader = new Users();
+  const follower = new Users();
+  await leader.enforce();
+  await leader.add('ann', 'read a');
+  await leader.change({ kind: 'deleteUser', user: 'ann' });
+  const submitLocally = follower.store.submit.bind(follower.store);
+  follower.store.submit = (request, responded) =>
+    request.kind === 'readAuth' ? leader.store.submit(request, responded) : submitLocally(request, responded);
+  const access = follower.node({ isSecured: true });
+  assert.equal(await outcome(access, certified('ann')), 'unknown');
+  await follower.enforce();
+  await follower.add('ann', 'read a');
+  assert.equal(await outcome(access, certified('ann')), 'unknown');
+});
+
+test('a secured node grants nothing on the basis of its own store', async () => {
+  const identity = { kind: 'node', domain: '', role: 'voter', nodeId: 'n2' as NodeId } as const;
+  const node: Caller = { ...bearer(undefined), identity };
+  const needs: AccessRequirement[] = [READ, OPERATE, { kind: 'known' }, { kind: 'manage', right: 'read' }];
+  for (const isEnabled of [false, true])
+    for (const followsStore of [false, true]) {
+      const users = new Users();
+      await users.add('ann', '@root');
+      if (isEnabled) await users.enforce();
+      users.loseLeader();
+      const access = users.node({ isSecured: true, trustsCertificates: true, followsStore });
+      for (const need of needs) {
+        for (const caller of [
+          certified('ann'),
+          bearer('token'),
+          node,
+          { ...certified('root'), isForwarded: true } as const,
+        ]) {
+          assert.equal(await outcome(access, caller, need), 'unverified');
+          assert.deepEqual(access.principalOf(caller).rights, []);
+        }
+        assert.equal(await outcome(access, certified('root'), need), 'allowed');
+        assert.equal(await outcome(access, { ...node, isOwn: true }, need), 'allowed');
+      }
+      await assert.rejects(access.logIn('ann', 'secret'), { code: 'FUNK_NO_LEADER' });
+    }
+});
+
+test('a confirmed state outlasts the leader, but does not apply in another cluster', async () => {
+  const users = new Users();
+  let clusterId = 'empty';
+  const access = users.node({ isSecured: true, trustsCertificates: true, clusterId: () => clusterId });
+  assert.equal(await outcome(access, certified('anyone')), 'allowed');
+  users.loseLeader();
+  assert.equal(await outcome(access, certified('anyone')), 'allowed');
+  clusterId = 'established';
+  assert.equal(await outcome(access, certified('anyone')), 'unverified');
+});
+
+test('a node that does not follow the store checks every change against the latest users', async () => {
+  const users = new Users();
+  await users.add('ann', '@funknode-operate');
+  await users.enforce();
+  const access = users.node({ followsStore: false, isSecured: true });
+  assert.equal(await outcome(access, certified('ann'), OPERATE), 'allowed');
+  await users.change({ kind: 'deleteUser', user: 'ann' });
+  assert.equal(await outcome(access, certified('ann'), OPERATE), 'unknown');
 });

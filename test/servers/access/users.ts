@@ -64,6 +64,12 @@ export class Users {
     }
   }
 
+  /** Makes every further request to the store fail. */
+  loseLeader(): void {
+    this.store.submit = (_request, responded) =>
+      queueMicrotask(() => responded({ kind: 'refused', code: 'NO_LEADER', reason: 'no leader was found in time' }));
+  }
+
   /** Adds the user `root` and enables authentication. */
   async enforce(): Promise<void> {
     await this.add('root', '@root');

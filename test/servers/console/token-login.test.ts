@@ -177,8 +177,9 @@ describe('a token as the password of the console', () => {
       });
 
   it('gets 503 instead of 401 from a node that has had no leader to load the users from', async (t) => {
-    const { get, handle } = await serve(t, new Users());
-    handle.change({ leader: undefined });
+    const users = new Users();
+    users.loseLeader();
+    const { get } = await serve(t, users);
     assert.equal((await get('/console/stream')).status, 503);
   });
 });

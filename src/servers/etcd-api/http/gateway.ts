@@ -7,7 +7,7 @@
  * which browsers add to every such request and other clients do not.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { type AccessControl, OPEN_ACCESS } from '../../../api/access/access-control.ts';
+import { type AccessControl, decide, OPEN_ACCESS } from '../../../api/access/access-control.ts';
 import { AUTHENTICATE, checkPageAccess } from '../../../api/access/page-access.ts';
 import { callerOf } from '../../../api/access/forwarded-caller.ts';
 import { contained } from '../../../model/contained-failures.ts';
@@ -179,10 +179,8 @@ async function respond(
 async function authenticate(call: HttpCall, access: AccessControl, kind: GrpcMethod['kind']): Promise<void> {
   const sent = callerOf(call.peer, (name) => call.metadata.get(name));
   const caller = kind === 'stream' ? access.forStream(sent) : sent;
-  if (access.refusal(caller, { kind: 'known' })?.kind !== 'unknown') return;
-  await access.settle(caller);
-  const refusal = access.refusal(caller, { kind: 'known' });
-  if (refusal?.kind !== 'unknown') return;
+  const refusal = await decide(access, caller, [{ kind: 'known' }]);
+  if (refusal === undefined) return;
   access.record(caller, call.path.slice(1), refusal);
   throw new AccessError(refusal, caller);
 }

@@ -18,7 +18,13 @@ import type { CertificateIssuer } from '../../../io/tls/certificate-issuer.ts';
 import { serializeAuthority } from '../../../io/tls/identity-directory.ts';
 import { fingerprintOf, parseToken, verifySecret } from '../../../io/tls/token-text.ts';
 import type { Caller } from '../../../model/access.ts';
-import { type AccessToken, type AuthorityExchange, type AuthUser, belongsToUser } from '../../../model/auth.ts';
+import {
+  type AccessToken,
+  type AuthorityExchange,
+  type AuthUser,
+  belongsToUser,
+  removalOf,
+} from '../../../model/auth.ts';
 import { type Identity, allowsRole } from '../../../model/identity.ts';
 import { type ClusterId, isNodeId } from '../../../model/ids.ts';
 import type { NodeView } from '../../../model/node-view.ts';
@@ -139,16 +145,18 @@ async function verifyToken(store: StoreAccess, text: string): Promise<VerifiedTo
 async function verifyCertificateOwner(
   store: StoreAccess,
   issuer: CertificateIssuer,
-  { identity, removed }: Caller,
+  { identity, removed, lostAccess }: Caller,
   domain: string,
 ): Promise<Identity> {
   if (removed !== undefined) throw new RefusedError(removedText(removed));
   if (identity?.domain !== domain) throw new BadTokenError('provide a token, or present the certificate to be renewed');
+  // A voter that has no leader may have missed the node's removal or the user's deletion.
+  const { users, shutOut } = await readAuth(store);
   if (identity.kind === 'node') {
-    if (!issuer.isRemoved(identity.nodeId)) return identity;
+    const isRevoked = removalOf(identity, shutOut) !== undefined || lostAccess?.() !== undefined;
+    if (!isRevoked && !issuer.isRemoved(identity.nodeId)) return identity;
     throw new RefusedError(removedText({ node: identity.nodeId, by: '' }));
   }
-  const { users } = await readAuth(store);
   if (users.some((user) => belongsToUser(identity, user))) return identity;
   throw new BadTokenError(`user ${identity.user} no longer exists`);
 }

@@ -21,7 +21,6 @@ import type { KeyRange } from '../../../model/kv.ts';
 import { prefixRange } from '../../../model/prefix-range.ts';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 import { AUTH_ERRORS } from '../../../wire/kv/auth-errors.ts';
-import { TAG_EP_RAFT } from '../../../model/tags.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
 
 /**
@@ -29,15 +28,15 @@ import type { HandlerContext, UnaryCall } from '../rpc.ts';
  * authenticated, and its permissions.
  */
 export async function whoAmI(
-  { access, identity, handle }: HandlerContext,
+  { access, identity }: HandlerContext,
   { caller }: UnaryCall<WhoAmIRequest__Output>,
 ): Promise<WhoAmIResponse> {
   await access.settle(caller);
   const { user = '', node = '', shown, endsAt, rights, roles, permissions } = access.principalOf(caller);
-  // A service node must not report a valid user as unknown. With the operator's CA, the caller may be a joining node.
-  const lacksUsers = identity?.material.domain !== undefined && !handle.view().endpoints.has(TAG_EP_RAFT);
-  const refusal = lacksUsers ? access.refusal(caller, { kind: 'known' }) : undefined;
-  if (refusal?.isUnverifiable === true) throw toAccessError(refusal);
+  // A valid user must not be reported as unknown. A starting node needs `plainConnections` even without a leader.
+  const mayBeNode = caller.token === undefined && caller.lostAccess !== undefined;
+  const refusal = mayBeNode ? undefined : access.refusal(caller, { kind: 'known' });
+  if (refusal?.kind === 'unverified') throw toAccessError(refusal);
   return {
     isEnforced: access.isEnforced,
     user,
