@@ -39,6 +39,8 @@ export interface WrittenFacts {
   readonly completedRunAt: number;
   readonly failedRunAt: number;
   readonly lockToken: number;
+  /** The first time of a yearly timetable that has never run. Since 0.7.0, whose data also has expiring records. */
+  readonly firstPlannedAt?: number;
 }
 
 export interface Journal extends entitiesLibrary.Entity {

@@ -58,13 +58,14 @@ export async function continueApplication(opened: OpenedDataSet): Promise<void> 
   for (const location of LOCATIONS) {
     await using shared = coordination(node, { namespace: location });
     const check = { findings, what: `${what}, in the ${location}` };
-    for (const part of [continueCounters, continueQueue, continueSchedule])
+    for (const part of [continueCounters, continueQueue, continueSchedule, continueTimetable])
       await findings.part(check.what, () => part(check, shared, expected.written?.[location] as WrittenFacts));
     if (expected.killedAt !== undefined) await findings.part(check.what, () => continueReminders(check, shared));
   }
   await using leased = coordination(node, { namespace: LEASED });
   const items = (await consume(leased.queue('jobs'), 2)).map(describeItem).sort();
   findings.same(`${what}: items whose leases have expired`, items, ['claimed, attempt 2', 'delayed, attempt 3']);
+  await until('a record expires', async () => (await leased.once('brief', () => 'again', WAIT)).ranHere, TIMEOUT_MS);
 }
 
 /** Continues with the entities in a database into which the recorded table has been loaded. */
@@ -125,6 +126,10 @@ async function continueCounters(
   );
   const { ranHere, result } = await shared.once('migration', () => 'repeated', WAIT);
   findings.same(`${what}: a job that ran once`, [ranHere, result], [false, 'migrated']);
+  if (written.firstPlannedAt !== undefined) {
+    const welcome = await shared.once('welcome', () => 'repeated', WAIT);
+    findings.same(`${what}: a record that has not expired`, welcome.result, 'sent');
+  }
   await using lock = await shared.lock('ledger', WAIT);
   findings.holds(
     `${what}: a lock's fencing token is above ${written.lockToken}`,
@@ -182,6 +187,19 @@ async function continueReminders({ findings, what }: Check, shared: recipes.Coor
   findings.same(`${what}: ID of a delayed item`, items[3]?.id, 'delayed/1 🔑');
   const { waiting, delayed, active, failed } = await queue.counts();
   findings.same(`${what}: only the dead letter remains`, [waiting, delayed, active, failed], [0, 0, 0, 1]);
+}
+
+/** Only the stored timetable can tell a process with other times which runs were planned. */
+async function continueTimetable(
+  { findings, what }: Check,
+  shared: recipes.Coordination,
+  { firstPlannedAt }: WrittenFacts,
+): Promise<void> {
+  if (firstPlannedAt === undefined) return;
+  const runs: recipes.Run[] = [];
+  await using _changed = shared.schedule('billing', '0 0 1 7 *', (run) => void runs.push(run), { catchUp: true });
+  await until('the changed schedule catches up', () => runs.length > 0, TIMEOUT_MS);
+  findings.same(`${what}: the first missed time of a replaced timetable`, Number(runs[0]?.missed[0]), firstPlannedAt);
 }
 
 async function continueSchedule(

@@ -161,6 +161,10 @@ export class NodeRun {
     await until(`${this.name} is ready`, isReady, timeoutMs);
   }
 
+  signal(signal: NodeJS.Signals): void {
+    this.#process?.signal(signal);
+  }
+
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | NodeJS.Signals | null> {
     this.#process?.signal(signal);
     return this.ended();

@@ -20,6 +20,7 @@ export const RELEASES = {
   '0.4.0': 'd0c4733',
   '0.5.0': 'b017455',
   '0.6.0': 'ceb0fbb',
+  '0.7.0': 'b049af2',
 } as const;
 export type Release = keyof typeof RELEASES;
 export const LATEST_RELEASE: Release = Object.keys(RELEASES).at(-1) as Release;

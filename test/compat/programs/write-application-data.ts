@@ -115,6 +115,18 @@ async function writeSchedule(
   return { completedRunAt, failedRunAt };
 }
 
+/** Deploys a timetable for 09:00 on New Year's Day in Tokyo, which is midnight in UTC. Returns its first time. */
+async function writeTimetable(shared: recipes.Coordination, location: StorageLocation): Promise<number> {
+  await using _yearly = shared.schedule('billing', '0 9 1 1 *', () => undefined, {
+    timezone: 'Asia/Tokyo',
+    catchUp: true,
+  });
+  await until('the timetable is stored', async () =>
+    (await node.kv.range({ prefix: location })).kvs.some(({ text }) => text.includes('Asia/Tokyo')),
+  );
+  return Date.UTC(new Date(Date.now()).getUTCFullYear() + 1, 0, 1);
+}
+
 async function writeToLocation(location: StorageLocation): Promise<WrittenFacts> {
   for (const journals of stores) await writeEntities(journals, location);
   for (const transfers of transferStores) await interruptTransfer(transfers, location);
@@ -124,8 +136,10 @@ async function writeToLocation(location: StorageLocation): Promise<WrittenFacts>
   await shared.counter('orders').add();
   await shared.counter('debt').add(-Number.MAX_SAFE_INTEGER);
   await shared.once('migration', () => 'migrated');
+  await shared.once('welcome', () => 'sent', { expireAfterMs: 24 * HOUR_MS });
+  const firstPlannedAt = await writeTimetable(shared, location);
   await using lock = await shared.lock('ledger');
-  return { ...(await writeQueue(shared)), ...(await writeSchedule(shared)), lockToken: lock.token };
+  return { ...(await writeQueue(shared)), ...(await writeSchedule(shared)), lockToken: lock.token, firstPlannedAt };
 }
 
 /** The node writes a snapshot after 32 to 48 MiB of entries. These fail their comparison, so the store stays small. */
@@ -150,6 +164,7 @@ const snapshot = await writeToLocation('snapshot');
 await forceSnapshot();
 const log = await writeToLocation('log');
 await writeLeasedItems();
+await coordination(node, { namespace: LEASED }).once('brief', () => 'recorded', { expireAfterMs: 3_000 });
 const { revision } = await node.kv.put('last of all', 'acknowledged before the end');
 process.stdout.write(JSON.stringify({ revision, killedAt: Date.now(), written: { snapshot, log } }), () =>
   process.kill(process.pid, 'SIGKILL'),
