@@ -43,7 +43,7 @@ const listener: Argument = ['listener', () => undefined, 'function'];
 const shard: Argument = ['shard', 7, 'number'];
 const numbering: Argument = ['of', undefined, 'undefined object'];
 const shardCount: Argument = ['shards', 16, 'number'];
-const folder: Argument = ['folder', '/nowhere', 'text'];
+const directory: Argument = ['directory', '/nowhere', 'text'];
 const source = { picture: () => undefined, subscribe: () => () => undefined };
 const keyed = (takes: string): readonly Argument[] => [['key', 'x', takes], shardCount];
 const key: Argument = ['key', 'k', 'text bytes'];
@@ -200,33 +200,33 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   'GrpcRouting.close': [],
   servedOwnership: [['metadata', { get: () => [] }, '']],
 
-  runningProcess: [folder],
-  adminCredential: [folder],
-  copyDirectory: [folder],
+  runningProcess: [directory],
+  adminCredential: [directory],
+  copyDirectory: [directory],
   encodeBackup: [['backup', { meta: {}, image: [] }, '']],
-  forceNewCluster: [folder, ['shared', undefined, 'undefined'], options],
+  forceNewCluster: [directory, ['shared', undefined, 'undefined'], options],
   forceNewClusterInEtcd: [['options', { endpoints: [], prefix: '/a', ttlSeconds: 3 }, '']],
-  inspectDirectory: [folder],
+  inspectDirectory: [directory],
   isEtcdSnapshot: [['path', '/nowhere/file', 'text']],
   readEtcdSnapshot: [['path', '/nowhere/file', 'text'], options],
   storeEtcdSnapshot: [
     ['path', '/nowhere/file', 'text'],
     ['backup', { image: Uint8Array.of() }, ''],
   ],
-  newRootPassword: [folder],
+  newRootPassword: [directory],
   describeEntry: [['entry', { kind: 'noop', data: Uint8Array.of() }, '']],
   meaningOf: [['entry', { kind: 'noop', data: Uint8Array.of() }, '']],
-  requireNodeData: [folder],
-  refuseWithoutNode: [folder],
-  restoreBackup: [folder, ['backup', { takenBy: 'a', meta: {} }, ''], options],
-  setAside: [folder],
+  requireNodeData: [directory],
+  refuseWithoutNode: [directory],
+  restoreBackup: [directory, ['backup', { takenBy: 'a', meta: {} }, ''], options],
+  setAside: [directory],
   storeBackup: [
     ['path', '/nowhere/file', 'text'],
     ['pieces', [], 'array numbers bytes'],
   ],
   verifyBackup: [['path', '/nowhere/file', 'text']],
-  verifySnapshots: [folder],
-  walDump: [folder],
+  verifySnapshots: [directory],
+  walDump: [directory],
 };
 
 const question: Argument = ['question', undefined, 'undefined object'];

@@ -48,7 +48,7 @@ export const STORAGE_BUGS: readonly (readonly [name: string, tests: string, chan
     'I-25, I-26: .*: appends',
     {
       file: SEGMENTS,
-      rule: 'this.#disk.syncDirectory(this.#folder);\n        this.#active?.file.close();',
+      rule: 'this.#disk.syncDirectory(this.#directory);\n        this.#active?.file.close();',
       broken: 'this.#active?.file.close();',
     },
   ],
@@ -67,7 +67,7 @@ export const STORAGE_BUGS: readonly (readonly [name: string, tests: string, chan
     'I-25, I-26: .*: a snapshot that keeps',
     {
       file: SNAPSHOTS,
-      rule: 'this.#disk.syncDirectory(this.#folder);',
+      rule: 'this.#disk.syncDirectory(this.#directory);',
       broken: '',
     },
   ],
