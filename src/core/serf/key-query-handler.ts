@@ -1,12 +1,12 @@
 /**
  * Responds to Serf's internal keyring queries: `_serf_install-key`, `_serf_use-key`, `_serf_remove-key` and
- * `_serf_list-keys` (serf-wire.md 17.2). A change takes effect immediately. If there is a keyring file, the response is
- * sent only after the file has been written, so a change that was reported as successful survives a restart.
+ * `_serf_list-keys` (serf-wire.md 17.2). If there is a keyring file, a change takes effect only after the file has
+ * been written. Otherwise a node could use a key that it loses at its next restart.
  */
 import { assert } from '../../base/assert.ts';
 import { encodeBase64 } from '../../base/base64.ts';
 import type { KeyOperation } from '../../model/gossip-request.ts';
-import type { Keyring } from '../swim/swim.ts';
+import { Keyring } from '../swim/swim.ts';
 import { encodeSerfMessage, type Query } from '../../wire/serf/messages.ts';
 import { decodeQueryPayload, encodeQueryPayload, type KeyResponse } from '../../wire/serf/payloads.ts';
 import type { SerfConfig } from './config.ts';
@@ -46,9 +46,16 @@ export interface KeyQueryHandlerOptions {
 /** Responds to one query. It may be called in a later turn. */
 export type KeyQueryResponder = (payload: Uint8Array) => void;
 
+interface PendingChange {
+  readonly operation: Change;
+  readonly key: Uint8Array;
+  readonly reply: KeyQueryResponder;
+}
+
 export class KeyQueryHandler {
   readonly #options: KeyQueryHandlerOptions;
-  readonly #pending: Map<number, KeyQueryResponder> = new Map();
+  /** The changes in their order of arrival. The first one is being written. */
+  readonly #pending: PendingChange[] = [];
   #lastSave = 0;
 
   constructor(options: KeyQueryHandlerOptions) {
@@ -64,58 +71,56 @@ export class KeyQueryHandler {
     return true;
   }
 
-  /**
-   * Called when writing the keyring file has succeeded or failed. As in Serf, the change stays in effect either way.
-   */
+  /** Called when writing the keyring file has succeeded or failed. */
   onSaved(save: number, error: string | undefined): void {
-    const reply = this.#pending.get(save);
-    if (reply === undefined) return;
-    this.#pending.delete(save);
-    if (error !== undefined) this.#options.notify({ kind: 'keyringNotSaved', reason: error });
-    reply(response(error === undefined, error === undefined ? '' : `Failed to write keyring file: ${error}`));
+    const change = save === this.#lastSave ? this.#pending.shift() : undefined;
+    if (change === undefined) return;
+    if (error === undefined) this.#apply(change);
+    else {
+      this.#options.notify({ kind: 'keyringNotSaved', reason: error });
+      change.reply(response(false, `Failed to write keyring file: ${error}`));
+    }
+    this.#saveNext();
   }
 
   check(): void {
     assert(
-      this.#pending.size <= SAVES_MAX,
+      this.#pending.length <= SAVES_MAX,
       'the number of keyring changes waiting for the disk must not exceed its limit',
     );
   }
 
   #change(operation: Change, payload: Uint8Array | undefined, reply: KeyQueryResponder): void {
-    const { config, notify, save } = this.#options;
-    const problem = this.#apply(operation, payload);
-    if (problem !== undefined) {
-      reply(response(false, problem));
-      return;
-    }
-    const keyring = this.#options.keyring();
-    notify({ kind: 'keysChanged', operation, keys: keyring.keys.length });
-    if (!config.hasKeyringFile) {
-      reply(response(true, ''));
-      return;
-    }
-    this.#lastSave += 1;
-    this.#pending.set(this.#lastSave, reply);
-    save(this.#lastSave, keyring.keys.map(encodeBase64));
-  }
-
-  /** Applies a change. Returns undefined on success, or memberlist's error message if nothing was changed. */
-  #apply(operation: Change, payload: Uint8Array | undefined): string | undefined {
-    const keyring = this.#options.keyring();
-    if (keyring.isEmpty) return 'No keyring to modify (encryption not enabled)';
-    if (this.#pending.size >= SAVES_MAX) return 'too many keyring changes are in progress';
+    const { config, keyring } = this.#options;
+    if (keyring().isEmpty) return reply(response(false, 'No keyring to modify (encryption not enabled)'));
+    if (this.#pending.length >= SAVES_MAX) return reply(response(false, 'too many keyring changes are in progress'));
     const request = payload === undefined ? undefined : decodeQueryPayload(payload);
     // Serf does not respond at all in this case.
-    if (request?.kind !== 'keyRequest') return 'the key request could not be decoded';
-    switch (operation) {
-      case 'install':
-        return keyring.install(request.key);
-      case 'use':
-        return keyring.use(request.key);
-      case 'remove':
-        return keyring.remove(request.key);
+    if (request?.kind !== 'keyRequest') return reply(response(false, 'the key request could not be decoded'));
+    const change = { operation, key: request.key, reply };
+    if (!config.hasKeyringFile) this.#apply(change);
+    else if (this.#pending.push(change) === 1) this.#saveNext();
+  }
+
+  /** Starts writing the result of the next valid change, and rejects the invalid ones before it. */
+  #saveNext(): void {
+    for (let change = this.#pending[0]; change !== undefined; change = this.#pending[0]) {
+      const changed = new Keyring(this.#options.keyring().keys);
+      const problem = changed[change.operation](change.key);
+      if (problem === undefined) {
+        this.#lastSave += 1;
+        return this.#options.save(this.#lastSave, changed.keys.map(encodeBase64));
+      }
+      this.#pending.shift();
+      change.reply(response(false, problem));
     }
+  }
+
+  #apply({ operation, key, reply }: PendingChange): void {
+    const keyring = this.#options.keyring();
+    const problem = keyring[operation](key);
+    if (problem === undefined) this.#options.notify({ kind: 'keysChanged', operation, keys: keyring.keys.length });
+    reply(response(problem === undefined, problem ?? ''));
   }
 
   /**

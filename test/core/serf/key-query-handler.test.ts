@@ -215,7 +215,12 @@ describe('key management', () => {
     assert.deepEqual([installed.responses, installed.failures], [3, 1]);
     assert.deepEqual([...installed.messages], [['n2', 'Failed to write keyring file: EROFS: read-only file system']]);
     assert.equal(n2.heard('keyringNotSaved').length, 1);
-    assert.equal(keys(net, n1, 'list').keys.get(B2), 3, 'it counts in memory all the same, as with Serf');
+    assert.equal(keys(net, n1, 'list').keys.get(B2), 2, 'a change that has failed has no effect');
+    n3.diskError = n2.diskError;
+    n2.diskError = undefined;
+    assert.equal(keys(net, n1, 'install', B2).failures, 1);
+    assert.equal(keys(net, n1, 'use', B2).failures, 1);
+    assert.deepEqual(Object.fromEntries(keys(net, n1, 'list').primaryKeys), { [B1]: 1, [B2]: 2 });
     const short = keys(net, n1, 'install', encodeBase64(new Uint8Array(5)));
     assert.deepEqual(new Set(short.messages.values()), new Set(['key size must be 16, 24 or 32 bytes']));
     assert.match(JSON.stringify(outcomeOf(net, n1, 'install', 'not base64!')), /refused.*not base64/);
