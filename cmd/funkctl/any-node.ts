@@ -33,7 +33,7 @@ export function withReplica<T>(options: GlobalOptions, work: Work<T>): Promise<T
 
 /**
  * Connects for a command that acts on the node `name`, or on the called node if it is undefined. A non-member is called
- * directly, because a service node cannot check a forwarded certificate.
+ * directly, because a service node before version 0.8.0 cannot check a forwarded certificate.
  */
 export function withTarget<T>(name: string | undefined, options: GlobalOptions, work: Work<T>): Promise<T> {
   if (name === undefined) return withNode(options, work);

@@ -17,7 +17,7 @@ export class ClusterSurvey {
   readonly #client: ManagementClient;
   /** The addresses that have timed out. Waiting for them again could exceed a monitoring system's own timeout. */
   readonly #timedOut: Set<string> = new Set();
-  /** The service nodes that have responded, but do not know the user. They cannot be checked. */
+  /** The service nodes that do not know the user, as before version 0.8.0. They cannot be checked. */
   readonly #unchecked: Set<string> = new Set();
 
   constructor(client: ManagementClient) {

@@ -127,3 +127,6 @@ export function isRoutable(address: string): boolean {
 export function sameEndpoint(a: Endpoint, b: Endpoint): boolean {
   return a.port === b.port && a.host === b.host;
 }
+
+/** Stands for the Raft endpoint of a node that has none. Frames reach that node over the link that it has opened. */
+export const NO_RAFT_ENDPOINT: Endpoint = { host: '', port: 0 };

@@ -109,4 +109,4 @@ export const VOLATILE_FIELDS: RegExp =
 
 /** The limits of a node's role, which its error must name. */
 export const REAL_CAUSES: RegExp =
-  /is not a voter|non-member's certificate does not grant|a service node (?:cannot reach|does not know)|only voters can/;
+  /is not a voter|non-member's certificate does not grant|a service node cannot reach|only voters can/;

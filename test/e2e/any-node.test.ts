@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { ServiceDefinition, ServiceError } from '@grpc/grpc-js';
+import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadProtos } from '../../src/api/management/protos.ts';
 import {
   ClusterReader,
@@ -18,24 +18,13 @@ import {
   readCredential,
 } from '../../src/client.ts';
 import { ClientConnection } from '../../src/client/client-connection.ts';
-import { authorizationMetadata } from '../../src/client/client-options.ts';
 import { type Endpoint, FunkNode, formatEndpoint, type Logger, type NodeOptions } from '../../src/index.ts';
-import { fingerprintOf } from '../../src/io/tls/token-text.ts';
 import { runHosted } from '../cmd/funkctl-program.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
-import {
-  ARGUMENTS,
-  OWN_STATUS_FIELDS,
-  REAL_CAUSES,
-  REQUESTS,
-  SKIPPED,
-  VARYING,
-  VOLATILE_FIELDS,
-} from './any-node-rows.ts';
+import { callRpc, type Outcome } from './any-node-calls.ts';
+import { ARGUMENTS, OWN_STATUS_FIELDS, REAL_CAUSES, SKIPPED, VARYING, VOLATILE_FIELDS } from './any-node-rows.ts';
 import { freshClusterName } from './node-process.ts';
-
-type Outcome = { readonly value?: unknown; readonly error?: string };
 
 const OTHERS: Readonly<Record<string, NodeOptions>> = {
   spare: {},
@@ -79,37 +68,6 @@ function differenceOf(name: string, expected: Outcome, actual: Outcome): string 
       .slice(0, 4)
       .join(' ');
   return `${only(got, wanted)} (leader: ${only(wanted, got)})`;
-}
-
-/** Calls a method of any kind. A stream is read up to its first complete result. */
-async function callRpc(
-  connection: ClientConnection,
-  name: string,
-  method: ServiceDefinition[string],
-): Promise<Outcome> {
-  const { path, requestSerialize, responseDeserialize } = method;
-  const metadata = authorizationMetadata(connection.credentials);
-  const stream = connection.client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata, {
-    deadline: Date.now() + 20_000,
-  });
-  // The ID of the current CA stands for a rotation that has ended.
-  const [authority] = connection.credentials?.authorities ?? [];
-  const rotation = { exchange: authority && fingerprintOf(authority) };
-  stream.on('error', () => undefined).end(name === 'ExchangeAuthority' ? rotation : (REQUESTS[name] ?? {}));
-  const messages: { synced?: object; error?: { message: string } }[] = [];
-  try {
-    for await (const message of stream) {
-      messages.push(message);
-      if (messages.at(-1)?.synced) break;
-    }
-  } catch (error) {
-    return { error: (error as ServiceError).details };
-  } finally {
-    stream.cancel();
-  }
-  const error =
-    messages[0]?.error?.message ?? (name === 'Exchange' ? REAL_CAUSES.exec(JSON.stringify(messages))?.[0] : undefined);
-  return error === undefined ? { value: method.responseStream ? messages : messages[0] } : { error };
 }
 
 /** Returns the commands in the help, except for those that only group others. */
@@ -312,8 +270,8 @@ for (const secure of [false, true])
           const run = (node: FunkNode): Promise<Outcome> =>
             callRpc(connections.get(node) as ClientConnection, name, method);
           // A token can be forwarded by any node that can check it.
-          const isLimited = ({ id, config }: FunkNode): boolean =>
-            secure && config.kind !== 'voter' && !(id === 'non-member' && credentials?.token !== undefined);
+          const isLimited = ({ config }: FunkNode): boolean =>
+            secure && config.kind !== 'voter' && !(config.kind === 'non-member' && credentials?.token !== undefined);
           problems.push(...(await compare(name, run, isLimited)));
         }
         assert.equal(problems.length, 0, problems.join('\n'));

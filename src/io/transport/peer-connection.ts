@@ -21,6 +21,8 @@ export interface Dialer {
   readonly pool: BytePool;
   now(): number;
   connect(endpoint: Endpoint): Socket;
+  /** Returns a handler for the frames that the peer sends back, if this node has no port to receive them on. */
+  receiverFor?(socket: Socket): ((frame: Uint8Array) => void) | undefined;
 }
 
 interface ConnectionEvents {
@@ -70,6 +72,7 @@ export class PeerConnection {
         onProgress();
         events.marksReturned?.(count);
       },
+      frame: dialer.receiverFor?.(socket),
       ended: events.ended,
     });
   }

@@ -1,11 +1,11 @@
 /**
- * Manages the connections between nodes. They are long-lived, one-way gRPC streams, because opening a call
+ * Manages the connections between nodes. They are long-lived gRPC streams, because opening a call
  * costs more than sending a thousand messages on it. The streams carry frames, whose format is defined in wire/peer.
  * Frames may be lost, because a link drops them when it is broken or its queue is full.
  */
 import { BytePool } from '../../base/byte-pool.ts';
 import { plainBytes } from '../../base/bytes.ts';
-import { formatEndpoint, type Endpoint } from '../../model/endpoint.ts';
+import { formatEndpoint, type Endpoint, NO_RAFT_ENDPOINT } from '../../model/endpoint.ts';
 import type { NodeProof } from '../../model/identity.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { PeerStats } from '../../model/node-stats.ts';
@@ -24,6 +24,7 @@ import { exemptFromThrottle } from '../pacing/read-throttle.ts';
 import { TcpListener } from './tcp-listener.ts';
 import { type Dialer, ECHO_VALUE, EXCHANGE_PATH } from './peer-connection.ts';
 import { PeerLink, REDIAL_MS, UNUSED_MS } from './peer-link.ts';
+import { ReplyStreams } from './reply-streams.ts';
 import type { Uplink } from './send-queue.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
@@ -94,6 +95,7 @@ export class PeerLinks implements AsyncDisposable {
   readonly #dialled: Map<MemberId, { readonly address: string; readonly at: number }> = new Map();
   readonly #sendFailures: Map<NodeId, number> = new Map();
   readonly #incoming: Set<Incoming> = new Set();
+  readonly #replies: ReplyStreams = new ReplyStreams();
   readonly #dialer: Dialer & Uplink;
   #due: PeerLink[] = [];
   #sweeper: { readonly timer: NodeJS.Timeout; readonly delayMs: number; readonly dueAt: number } | undefined;
@@ -124,6 +126,7 @@ export class PeerLinks implements AsyncDisposable {
       pool: new BytePool(),
       now,
       connect: (endpoint) => this.#connect.socket(endpoint, 'h2'),
+      receiverFor: (socket) => (this.#listener === undefined ? this.#receiverFor(socket) : undefined),
       bulkAt: Number.NEGATIVE_INFINITY,
     };
     let wasSecured = this.#connect.isSecured;
@@ -209,14 +212,17 @@ export class PeerLinks implements AsyncDisposable {
    * same peer stay in order, except that small urgent frames overtake a backlog.
    */
   gather(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: SendMode = 'now', isUrgent = false): void {
-    const link = this.#linkTo(to, endpoint);
-    if (link === undefined || !link.gather(bytes, when === 'routine', isUrgent)) {
+    const isReply = endpoint === NO_RAFT_ENDPOINT;
+    const link = isReply ? undefined : this.#linkTo(to, endpoint);
+    const isQueued = isReply ? this.#replies.send(to, bytes) : link?.gather(bytes, when === 'routine', isUrgent);
+    if (isQueued !== true) {
       this.#stats.messagesDropped += 1;
       this.#countSendFailure(nodeIdOf(to));
       return;
     }
     this.#stats.messagesSent += 1;
     this.#stats.bytesSent += bytes.length;
+    if (link === undefined) return;
     if (link.isWaiting) this.#sweepIn(SWEEP_MS);
     if (when === 'soon') this.#deferTimer ??= setTimeout(this.#sendWaiting, DEFER_MS);
     else if (!link.isFlushDue) {
@@ -357,6 +363,18 @@ export class PeerLinks implements AsyncDisposable {
     if (this.#dialled.size + this.#links.size > 0) this.#sweepIn(IDLE_SWEEP_MS);
   }
 
+  /** Returns the handler for the frames that come back on an outgoing connection. */
+  #receiverFor(socket: Socket): (frame: Uint8Array) => void {
+    return (frame) => {
+      const sender = nodeProof(peerOf(socket, this.#identity));
+      // The other node may have been removed since the handshake.
+      if (sender === undefined && this.#connect.isSecured) return void socket.destroy();
+      this.#stats.messagesReceived += 1;
+      this.#stats.bytesReceived += frame.length;
+      this.#events.frame(plainBytes(frame), sender);
+    };
+  }
+
   #onExchange(call: GrpcCall): void {
     const sender = nodeProof(call.peer);
     if (call.peer.removed !== undefined || (this.#identity?.plain === 'refused' && sender === undefined)) {
@@ -367,22 +385,28 @@ export class PeerLinks implements AsyncDisposable {
     exemptFromThrottle(this.#sockets.get(call.peer));
     const incoming: Incoming = { call, echoedAt: 0, isEchoPending: false };
     this.#incoming.add(incoming);
+    let endReplies: (() => void) | undefined;
+    const forget = (): void => {
+      this.#incoming.delete(incoming);
+      endReplies?.();
+    };
     call.onMessage = (bytes) => {
       const message = call.peer.lostAccess?.();
       if (message !== undefined) {
-        this.#incoming.delete(incoming);
+        forget();
         call.end({ code: STATUS.unauthenticated, message });
         return;
       }
       const frames = splitPeerBatch(plainBytes(bytes));
+      endReplies ??= this.#replies.add(call, frames[0] ?? NO_FRAME, sender);
       this.#stats.messagesReceived += frames.length;
       this.#stats.bytesReceived += bytes.length;
       if (!isUnconfirmedBatch(bytes)) this.#confirm(incoming);
       for (const frame of frames) this.#events.frame(frame, sender);
     };
-    call.onCancel = () => this.#incoming.delete(incoming);
+    call.onCancel = forget;
     call.onEnd = () => {
-      this.#incoming.delete(incoming);
+      forget();
       call.end();
     };
   }

@@ -19,6 +19,8 @@ import {
   WINDOW_MAX,
   writeFrameHeader,
 } from '../grpc/http2/protocol.ts';
+import { PEER_FRAME_BYTES_MAX } from '../../wire/peer/peer-message.ts';
+import { MessageReader } from '../grpc/message-reader.ts';
 import { type Outgoing, Sender } from '../grpc/sender.ts';
 import { readDirectly, writeDirectly } from '../grpc/socket-shortcuts.ts';
 import { type Unsent, writePrefix } from '../grpc/unsent.ts';
@@ -33,6 +35,8 @@ const PING_PAYLOAD: Uint8Array = new Uint8Array(8);
 export interface PeerStreamEvents {
   /** Called when the peer has sent a response. `lastByte` is undefined if the frame does not hold a whole message. */
   responded(lastByte: number | undefined): void;
+  /** If set, it is called with each response that is a peer frame, and not a one-byte echo. */
+  readonly frame?: ((bytes: Uint8Array) => void) | undefined;
   /** Called when the peer has received the data before the next `count` marks. */
   marksReturned?(count: number): void;
   /**
@@ -58,6 +62,7 @@ export class PeerStream implements FrameSink, Outgoing {
   readonly #events: PeerStreamEvents;
   readonly #sender: Sender = new Sender(() => undefined);
   readonly #frames: FrameReader = new FrameReader(this);
+  readonly #responses: MessageReader = new MessageReader(PEER_FRAME_BYTES_MAX);
   /** The total number of bytes passed to the sender, and that number at each mark that has not been written yet. */
   #position = 0;
   readonly #marks: number[] = [];
@@ -173,6 +178,14 @@ export class PeerStream implements FrameSink, Outgoing {
     }
     const [from, to] = unpadded(flags, bytes, start, end);
     this.#events.responded(to - from > MESSAGE_PREFIX_BYTES ? bytes[to - 1] : undefined);
+    const { frame: onFrame } = this.#events;
+    if (onFrame === undefined) return;
+    const responses = this.#responses;
+    responses.append(bytes, from, to);
+    for (let message = responses.next(); message !== undefined; message = responses.next())
+      if (message.length > 1) onFrame(message);
+    responses.keep();
+    if (responses.problem !== undefined) this.#end();
   }
 
   #onWindowUpdate(id: number, more: number): void {

@@ -71,8 +71,8 @@ export class SecurityStateTracker {
       store.submit({ kind: 'readAuth' }, (response) => {
         this.#refreshing = undefined;
         const refusal = response.kind === 'refused' ? response : undefined;
-        if (refusal?.code === 'NOT_A_MEMBER' && this.state.kind === 'unknown')
-          this.#state = { kind: 'unknown', cause: refusal.reason };
+        if (this.state.kind === 'unknown')
+          this.#state = refusal?.code === 'NOT_A_MEMBER' ? { kind: 'unknown', cause: refusal.reason } : NO_LEADER_YET;
         if (response.kind === 'done' && response.result.kind === 'auth') this.onRead(response.result.auth);
         // If the leader's version does not support users, the cluster cannot have any.
         else this.onRead(refusal?.code === 'OLD_MEMBER' && !this.#options.isSecured ? store.auth : undefined);

@@ -9,8 +9,8 @@ import { callerMetadata } from '../../../src/servers/management/non-member/forwa
 const VOTER = { kind: 'node', domain: '0'.repeat(16), role: 'voter', nodeId: 'web' as NodeId } as const;
 
 test("a non-member with a voter's certificate does not lend it to its callers", () => {
-  const seenAs = (identity: Identity | undefined, token?: string, isServiceNode = false): string => {
-    const metadata = callerMetadata({ address: '', identity, token }, 'funk.v1.Node/RemoveNode', isServiceNode);
+  const seenAs = (identity: Identity | undefined, token?: string): string => {
+    const metadata = callerMetadata({ address: '', identity, token }, 'funk.v1.Node/RemoveNode');
     const caller = callerOf({ address: '', identity: VOTER }, (name) => metadata.get(name)[0]?.toString());
     return caller.token ?? (caller.identity?.kind === 'user' ? `user "${caller.identity.user}"` : 'a voter');
   };
@@ -18,12 +18,4 @@ test("a non-member with a voter's certificate does not lend it to its callers", 
   assert.equal(seenAs({ kind: 'user', domain: VOTER.domain, user: 'ada' }), 'user "ada"');
   assert.equal(seenAs(undefined, 'secret'), 'secret');
   assert.throws(() => seenAs(VOTER), /cannot forward/);
-  assert.throws(() => seenAs({ kind: 'user', domain: VOTER.domain, user: 'ada' }, undefined, true), /cannot forward/);
-});
-
-test('a service node does not forward even a read for another node, which may have been removed', () => {
-  const caller = { address: '', identity: VOTER, token: undefined };
-  assert.throws(() => callerMetadata(caller, 'funk.v1.Node/GetShardMap', true), /does not know whether/);
-  assert.doesNotThrow(() => callerMetadata(caller, 'funk.v1.Node/GetShardMap', false));
-  assert.doesNotThrow(() => callerMetadata({ ...caller, isOwn: true }, 'funk.v1.Node/GetShardMap', true));
 });

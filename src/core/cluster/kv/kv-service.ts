@@ -399,7 +399,7 @@ export class KvService {
       return true;
     }
     if (this.#context.config.isServiceNode === true) {
-      this.#pending.respond(open.caller, refused('NOT_A_MEMBER', NO_PEER_PORT));
+      this.#dispatchOnServiceNode(open, now, effects);
       return true;
     }
     const isInGroup = replica.isInGroup(self);
@@ -437,6 +437,21 @@ export class KvService {
     }
     this.#forwarding.forward(isStale && !mayRegress ? this.#monotonic.forForwarding(open) : open, to, now, effects);
     return true;
+  }
+
+  /**
+   * A service node reads only the security state. It does not wait for a voter to appear, because a group of service
+   * nodes and seeds can also run without any.
+   */
+  #dispatchOnServiceNode(open: OpenRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { config, peers, random, ownMember } = this.#context;
+    const { clusterId } = ownMember.replica;
+    const refuse = (reason: string): void => this.#pending.respond(open.caller, refused('NOT_A_MEMBER', reason));
+    if (open.request.kind !== 'readAuth') return refuse(NO_PEER_PORT);
+    const voters = clusterId === undefined ? [] : peers.votersOf(clusterId, []).possible;
+    const to = voters[randomBelow(random, Math.max(1, voters.length))];
+    if (to === undefined) return refuse(`it knows no voter of the cluster "${config.clusterName}"`);
+    this.#forwarding.forward(open, to, now, effects);
   }
 
   /**

@@ -7,6 +7,7 @@
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
+import { type Endpoint, NO_RAFT_ENDPOINT } from '../../../model/endpoint.ts';
 import type { NodeProof } from '../../../model/identity.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import { FrameCodec } from '../../../wire/peer/frame-codec.ts';
@@ -54,7 +55,7 @@ interface PeerRouterContext extends Pick<BaseContext, 'hasChanged' | 'hasOnlySto
     readonly self: MemberId;
     readonly shardingDriver: Pick<ShardingDriver, 'onLeaseFrame' | 'onRaftFrame' | 'onStateAck' | 'onStateMessage'>;
   };
-  readonly peers: Pick<Peers, 'onHeardFrom' | 'peer' | 'raftEndpoint'>;
+  readonly peers: Pick<Peers, 'gossipOf' | 'onHeardFrom' | 'peer' | 'raftEndpoint'>;
   readonly shardHolds: Pick<ShardHolds, 'respondTo' | 'onResponse'>;
   readonly startCheck: Pick<StartCheck, 'isWaiting'>;
 }
@@ -71,7 +72,7 @@ export class PeerRouter {
   /** Sends a message on a best-effort basis. It is dropped if gossip does not know the member's address. */
   send(to: MemberId, message: PeerMessage, effects: ClusterEffect[], when?: 'soon' | 'routine'): void {
     if (this.#context.startCheck.isWaiting) return;
-    const endpoint = this.#context.peers.raftEndpoint(to);
+    const endpoint = this.#context.peers.raftEndpoint(to) ?? this.#serviceEndpoint(to, message);
     if (endpoint === undefined) return;
     const { self, replica } = this.#context.ownMember;
     const bytes = this.#codec.encode({
@@ -81,6 +82,14 @@ export class PeerRouter {
       message,
     });
     effects.push({ kind: 'sendPeer', to, endpoint, bytes, when, isUrgent: isUrgent(message) });
+  }
+
+  /** A service node or a seed is not a peer, and receives only the responses to its reads of the security state. */
+  #serviceEndpoint(to: MemberId, { kind }: PeerMessage): Endpoint | undefined {
+    const { peers } = this.#context;
+    const node = nodeIdOf(to);
+    if (kind !== 'kvResponses' && kind !== 'kvResponsePart') return undefined;
+    return peers.peer(node) === undefined && peers.gossipOf(node) !== undefined ? NO_RAFT_ENDPOINT : undefined;
   }
 
   /** Records that a peer has responded to a heartbeat or to a lease renewal. */

@@ -17,26 +17,18 @@ import { abortable } from '../../../api/abortable.ts';
 
 export type Definition = ServiceDefinition[string];
 
-/** A service node does not learn of removals, so it cannot tell whether another node's certificate is still valid. */
-export function mayBeRemovedNode({ identity, token, isOwn }: Caller, isServiceNode: boolean): boolean {
-  return isServiceNode && identity?.kind === 'node' && token === undefined && isOwn !== true;
-}
-
 /**
  * Returns the metadata that makes the other node authorize the caller again. This node may hold a voter's certificate,
  * which must not stand in for a credential that it cannot check, or for a missing one.
  * @throws {ForbiddenError} if the caller's certificate cannot be forwarded.
  */
-export function callerMetadata(caller: Caller, method: string, isServiceNode: boolean): Metadata {
-  if (mayBeRemovedNode(caller, isServiceNode))
-    throw new ForbiddenError("a service node does not know whether a node's certificate is revoked: use another node");
+export function callerMetadata(caller: Caller, method: string): Metadata {
   const { identity, token, isOwn } = caller;
   const permission = findPolicy(method)?.permission;
   const isOpenToNodes = permission === 'read' || permission === 'anybody';
-  // A service node does not learn of revocations, and the metadata cannot name a node.
-  const isUnverifiable = identity?.kind === 'node' || (identity !== undefined && isServiceNode);
   const reliesOnCertificate = token === undefined && isOwn !== true;
-  if (isUnverifiable && reliesOnCertificate && !isOpenToNodes)
+  // The metadata cannot name a node.
+  if (identity?.kind === 'node' && reliesOnCertificate && !isOpenToNodes)
     throw new ForbiddenError('this node is not a voter, so it cannot forward this certificate: connect to a voter');
   // No user has an empty name.
   const named: Caller = { ...caller, identity: identity ?? { kind: 'user', domain: '', user: '' } };
@@ -68,7 +60,7 @@ export async function forwardUnary(
     const bytes = await callUnary(node.channel(), encoded, call.request, {
       deadline,
       signal: call.signal,
-      metadata: callerMetadata(call.caller, method, upstream.isServiceNode),
+      metadata: callerMetadata(call.caller, method),
       errorOf: (error) => toError(upstream, node, error, isRead),
     });
     return { bytes, from: node };
@@ -102,7 +94,7 @@ export async function forwardStream(
   // A connection carries only 128 calls at a time, which long streams would use up.
   const client = node.connect();
   await abortable<void>(signal, (resolve, reject) => {
-    const metadata = callerMetadata(caller, path.slice(1), upstream.isServiceNode);
+    const metadata = callerMetadata(caller, path.slice(1));
     // Responses stay encoded, because they can be large.
     const stream = client.makeBidiStreamRequest(path, requestSerialize, (bytes) => bytes, metadata);
     // A client of a broken stream already treats its open requests as having an unknown outcome.

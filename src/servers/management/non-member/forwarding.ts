@@ -22,7 +22,7 @@ import { StoppedError } from '../../../api/handle-errors.ts';
 import type { Handlers } from '../services.ts';
 import type { StreamRegistry } from '../stream-registry.ts';
 import { FollowedView } from './followed-view.ts';
-import { type Definition, forwardStream, forwardUnary, mayBeRemovedNode } from './forwarded-calls.ts';
+import { type Definition, forwardStream, forwardUnary } from './forwarded-calls.ts';
 import { MERGES } from './merged-responses.ts';
 import { type Route, ROUTES } from './routes.ts';
 import { Upstream } from './upstream.ts';
@@ -173,11 +173,8 @@ export class NonMemberForwarding implements Disposable {
     return (context, method) => {
       const followed = new FollowedView(context.handle, this.#upstream);
       const local = createLocal({ ...context, handle: followed.handle }, method);
-      const gossipOnly = createLocal(context, method);
       return (call) => {
         if (call.cancelled) return;
-        const caller = callerOf(call, call.metadata, context.identity);
-        if (mayBeRemovedNode(caller, this.#upstream.isServiceNode)) return gossipOnly(call);
         let isStopping = false;
         const leave = this.#registries.watches.enter({
           end: () => {

@@ -59,7 +59,7 @@ export class Upstream implements Disposable {
     this.#connect = new SecureConnect(identity);
   }
 
-  /** Whether this node has no peer links, and therefore no access to the store or its users. */
+  /** Whether this node has no Raft port, and therefore no access to the store. */
   get isServiceNode(): boolean {
     return !this.#handle.view().endpoints.has(TAG_EP_RAFT);
   }
