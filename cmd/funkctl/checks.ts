@@ -32,7 +32,8 @@ export interface Thresholds {
   readonly unserved: Limits;
   readonly clock: Limits;
   readonly loopDelay: Limits;
-  readonly certificate: Limits;
+  /** With `scalesWithLifetime`, the limits are lower for short-lived certificates. */
+  readonly certificate: Limits & { readonly scalesWithLifetime?: boolean };
   /** Whether to leave out the line about queues and schedules. */
   readonly ignoreJobs?: boolean;
 }
@@ -297,22 +298,28 @@ function checkLoopDelay(nodes: readonly NodeReading[], members: readonly MemberF
   return { name: 'loop', grade: above(delay, limits), text, value: delay };
 }
 
-function checkCertificates(nodes: readonly NodeReading[], limits: Limits): CheckResult {
-  const secured = nodes.filter(({ status }) => status.certificateEndsInMs !== 0);
-  const first = secured.toSorted((a, b) => a.status.certificateEndsInMs - b.status.certificateEndsInMs)[0]?.status;
+function checkCertificates(nodes: readonly NodeReading[], limits: Thresholds['certificate']): CheckResult {
+  const results = nodes
+    .filter(({ status }) => status.certificateEndsInMs !== 0)
+    .map(({ status }) => checkCertificate(status, limits))
+    .sort((a, b) => a.value - b.value);
+  const [first] = results;
   if (first === undefined) return { name: 'certificates', grade: 'ok', text: 'the nodes do not use certificates' };
-  const left = first.certificateEndsInMs;
-  const grade = below(left, limits);
-  const certificate = { leftMs: left, isOverdue: first.certificateIsOverdue };
-  const found = rules.certificateFindings({ node: first.nodeId, certificate });
-  const text =
-    joinSentences(found) || `the next certificate to expire is on ${first.nodeId}, in ${formatDuration(left)}`;
-  return {
-    name: 'certificates',
-    grade: grade === 'ok' && first.certificateIsOverdue ? 'warning' : grade,
-    text,
-    value: left,
-  };
+  const [worst = first] = results.toSorted((a, b) => GRADES.indexOf(b.grade) - GRADES.indexOf(a.grade));
+  return { ...worst, value: first.value };
+}
+
+function checkCertificate(status: NodeStatus, limits: Thresholds['certificate']): Required<CheckResult> {
+  const { nodeId: node, certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, expiringCa } = status;
+  const isScaled = limits.scalesWithLifetime === true && status.certificateLifetimeMs > 0;
+  const lifetimeMs = isScaled ? status.certificateLifetimeMs : Number.POSITIVE_INFINITY;
+  const grade = below(leftMs, {
+    warning: Math.min(limits.warning, lifetimeMs / 4),
+    critical: Math.min(limits.critical, lifetimeMs / 12),
+  });
+  const found = rules.certificateFindings({ node, certificate: { leftMs, isOverdue, expiringCa } });
+  const text = joinSentences(found) || `the next certificate to expire is on ${node}, in ${formatDuration(leftMs)}`;
+  return { name: 'certificates', grade: grade === 'ok' && isOverdue ? 'warning' : grade, text, value: leftMs };
 }
 
 function checkVersions(nodes: readonly NodeReading[]): CheckResult {

@@ -196,7 +196,7 @@ function addCheckVerb(funkctl: Command): void {
     .addOption(
       limitsOption(
         '--certificate <warn:crit>',
-        "alert when a node's certificate expires within this time",
+        "alert when a node's certificate or its CA expires within this time; unless you set it, the thresholds are at most a quarter and a twelfth of that certificate's lifetime",
         '20d:7d',
         parseValidity,
       ),
@@ -207,6 +207,8 @@ function addCheckVerb(funkctl: Command): void {
       const { checkCluster } = await import('./commands/monitoring.ts');
       const spareVoters =
         command.getOptionValueSource('spareVoters') === 'default' ? undefined : thresholds.spareVoters;
-      await checkCluster({ ...thresholds, spareVoters }, options.json ? 'json' : format, options);
+      const scalesWithLifetime = command.getOptionValueSource('certificate') === 'default';
+      const certificate = { ...thresholds.certificate, scalesWithLifetime };
+      await checkCluster({ ...thresholds, spareVoters, certificate }, options.json ? 'json' : format, options);
     });
 }

@@ -124,7 +124,7 @@ export class TopState {
       clusterId: status.clusterId,
     });
     const members = markDispensable(reported, this.#shards, status.leaderId);
-    const { certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, waiting } = status;
+    const { certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, expiringCa, waiting } = status;
     return {
       node: status.nodeId,
       state: status.state,
@@ -136,7 +136,7 @@ export class TopState {
       unserved: countUnserved(members, this.#shards),
       isMoving: status.pendingVersion !== 0,
       waiting: waiting === null ? undefined : { ...waiting, forMs: waiting.forMs + since },
-      certificate: leftMs === 0 ? undefined : { leftMs, isOverdue },
+      certificate: leftMs === 0 ? undefined : { leftMs, isOverdue, expiringCa },
       pauses: status.pauses.filter(({ endsInMs }) => endsInMs > since),
     };
   }

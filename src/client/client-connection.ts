@@ -95,7 +95,7 @@ export class ClientConnection {
     } catch (error) {
       if (error instanceof TimedOutError) this.#disconnect(client);
       const isTlsError = error instanceof Error && /certificate|issuer/i.test(error.message);
-      throw (isTlsError ? await credentialProblem(this.#at, credentials) : undefined) ?? error;
+      throw (isTlsError ? await credentialProblem(this.#at, credentials, error.message) : undefined) ?? error;
     }
   }
 

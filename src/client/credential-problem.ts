@@ -6,20 +6,26 @@ import { clockProblem, fetchPresentedNode } from '../io/tls/presented-authority.
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { CallRefusedError } from './client-errors.ts';
 import type { ClusterCredentials } from './client-options.ts';
+import { clientCertificateProblem } from './tls-failure.ts';
+import { NO_CREDENTIAL } from '../model/access.ts';
 import { shellWord } from '../model/text/printed-text.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;
 
 /**
  * Diagnoses a connection that failed or was rejected. Returns undefined if the credentials do not appear to be the
- * cause. Never rejects.
+ * cause. `message` is the node's response, if there is one. Never rejects.
  */
 export async function credentialProblem(
   at: Endpoint,
   credentials: ClusterCredentials | undefined,
+  message = '',
 ): Promise<CallRefusedError | undefined> {
   const { authorities = [], certificate, domain } = credentials ?? {};
-  if (authorities.length > 0 && domain === undefined) return undefined;
+  if (authorities.length > 0 && domain === undefined) {
+    const wasIgnored = certificate !== undefined && message.includes(NO_CREDENTIAL);
+    return wasIgnored ? refused(`${message}; ${clientCertificateProblem(certificate, authorities)}`) : undefined;
+  }
   const where = 'path' in (credentials ?? {}) ? ` in ${String((credentials as { path?: unknown }).path)}` : '';
   const again = `log in again with "funkctl --endpoint ${shellWord(formatEndpoint(at))} login" and a new token`;
   const presented = await fetchPresentedNode(at, AbortSignal.timeout(PROBE_TIMEOUT_MS)).catch(() => undefined);

@@ -13,6 +13,7 @@ import { ClientConnection } from './client-connection.ts';
 import { CallRefusedError, TimedOutError, TurnedAwayError, UnreachableError } from './client-errors.ts';
 import { type ConnectOptions, authorizationMetadata } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
+import { serverCertificateProblem } from './tls-failure.ts';
 
 const TCP_TIMEOUT_MS = 3_000;
 /** A node that has accepted the connection may have thousands of handshakes to do first. */
@@ -43,8 +44,11 @@ export async function openConnection(
     if (client === undefined) throw error;
     const hasFailed = error instanceof ConnectionFailedError;
     const problem = hasFailed ? await credentialProblem(endpoint, presented) : undefined;
-    if (problem === undefined && wasTurnedAway(client)) throw new TurnedAwayError(connection.address, error);
-    throw problem ?? new UnreachableError(`cannot connect to ${connection.address}`, { cause: error });
+    if (problem !== undefined) throw problem;
+    const tlsProblem = hasFailed ? await serverCertificateProblem(endpoint, presented) : undefined;
+    if (tlsProblem === undefined && wasTurnedAway(client)) throw new TurnedAwayError(connection.address, error);
+    const why = tlsProblem === undefined ? '' : `: ${tlsProblem}`;
+    throw new UnreachableError(`cannot connect to ${connection.address}${why}`, { cause: error });
   } finally {
     options.signal?.removeEventListener('abort', onAbort);
   }

@@ -1215,6 +1215,14 @@ export const DEFINITIONS: object = {
          "rule": "repeated",
          "type": "string",
          "id": 50
+        },
+        "certificateLifetimeMs": {
+         "type": "uint64",
+         "id": 51
+        },
+        "expiringCa": {
+         "type": "string",
+         "id": 52
         }
        }
       },

@@ -64,6 +64,9 @@ export interface Principal {
   readonly permissions: readonly KeyPermission[];
 }
 
+/** The reason for an anonymous caller. A certificate that fails verification counts as none. */
+export const NO_CREDENTIAL = 'this cluster requires a certificate, a token, or a user name and password';
+
 export interface Refusal {
   /**
    * The kind of rejection:

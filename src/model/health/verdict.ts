@@ -38,7 +38,9 @@ export interface ClusterFacts {
       }
     | undefined;
   /** The status of the node's certificate, or undefined if it has none. */
-  readonly certificate: { readonly leftMs: number; readonly isOverdue: boolean } | undefined;
+  readonly certificate:
+    | { readonly leftMs: number; readonly isOverdue: boolean; readonly expiringCa?: string | undefined }
+    | undefined;
   /** The active pauses on voluntary moves. The list is absent or empty if there are none. */
   readonly pauses?: readonly { readonly holder: string; readonly reason: string }[];
 }
@@ -352,11 +354,17 @@ export function applicationFindings(members: readonly MemberFacts[]): Finding[] 
 export function certificateFindings({ certificate, node }: Pick<ClusterFacts, 'certificate' | 'node'>): Finding[] {
   if (certificate === undefined || (!certificate.isOverdue && certificate.leftMs > 0)) return [];
   const hasExpired = certificate.leftMs <= 0;
+  const problem = hasExpired ? 'CertificateExpired' : 'CertificateOverdue';
+  if (certificate.expiringCa) {
+    const state = hasExpired ? 'has expired' : 'expires soon';
+    const text = `The certificate for ${node} depends on a CA that ${state}: ${certificate.expiringCa}.`;
+    return [{ ...findingFor(problem, text, [node]), advice: 'Renew the CA, and update --ca-file and --cert-file.' }];
+  }
   const when = hasExpired
     ? 'has expired, and other nodes reject this node'
     : `expires in ${formatDuration(certificate.leftMs)}`;
   const text = `The certificate for ${node} ${when}. It has not been renewed.`;
-  return [findingFor(hasExpired ? 'CertificateExpired' : 'CertificateOverdue', text, [node])];
+  return [findingFor(problem, text, [node])];
 }
 
 function drainFindings({ members }: ClusterFacts): Finding[] {

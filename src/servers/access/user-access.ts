@@ -7,6 +7,7 @@ import { NotLeaderError } from '../../api/handle-errors.ts';
 import { changeAuth } from '../../api/access/auth-store.ts';
 import {
   MANAGEMENT_ROLES,
+  NO_CREDENTIAL,
   type Caller,
   type ManagementRight,
   type AccessRequirement,
@@ -275,8 +276,6 @@ export class UserAccess implements AccessControl, Logins {
     return signer;
   }
 }
-
-const NO_CREDENTIAL = 'this cluster requires a certificate, a token, or a user name and password';
 
 const UNREADY: Refusal = {
   kind: 'unready',

@@ -9,7 +9,7 @@ import { queryEventHistory } from '../../api/event-query.ts';
 import type { History } from '../../model/ports/history.ts';
 import { AUTHENTICATE } from '../../api/access/page-access.ts';
 import { callerOf } from '../../api/access/forwarded-caller.ts';
-import { certificateTime } from '../../io/tls/certificate-time.ts';
+import { type CertificateTime, certificateTime } from '../../io/tls/certificate-time.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { foreignHost, isForeignScript } from './request-origin.ts';
@@ -436,7 +436,10 @@ function sendJson(response: ServerResponse, { status, body }: PageResponse): num
   return status;
 }
 
-function certificateOf(identity: TlsIdentity, now: number): { readonly endsAt: number; readonly isOverdue: boolean } {
-  const { endsAt, isOverdue } = certificateTime(identity.material, now);
-  return { endsAt, isOverdue };
+function certificateOf(
+  identity: TlsIdentity,
+  now: number,
+): Pick<CertificateTime, 'endsAt' | 'isOverdue' | 'expiringCa'> {
+  const { endsAt, isOverdue, expiringCa } = certificateTime(identity.material, now);
+  return { endsAt, isOverdue, expiringCa };
 }

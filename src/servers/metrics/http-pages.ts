@@ -2,6 +2,7 @@
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { SystemClock } from '../../io/system-clock.ts';
+import { certificateFindings } from '../../model/health/verdict.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TAG_ENTITIES } from '../../model/tags.ts';
@@ -31,9 +32,6 @@ export interface PageSources {
 
 const TEXT = 'text/plain; charset=utf-8';
 const JSON_TYPE = 'application/json';
-const RENEWAL_FAILS =
-  "this node's certificate expires soon and has not been renewed: " +
-  'see its log for the cause. Once it expires, other nodes will reject this node';
 const PATHS: readonly HttpPath[] = [
   '/',
   '/metrics',
@@ -114,8 +112,8 @@ function healthPage({ loop, lease }: PageSources): Page {
 }
 
 /** Returns only the readiness and the state, for callers that are not allowed to see the details. */
-export function minimalReadyPage({ handle }: PageSources): Page {
-  const { status } = readyPage(handle);
+export function minimalReadyPage({ handle, identity }: PageSources): Page {
+  const { status } = readyPage(handle, identity);
   const body = JSON.stringify({ ready: status === 200, state: handle.view().state });
   return { status, contentType: JSON_TYPE, body: `${body}\n` };
 }
@@ -129,10 +127,15 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   const isEntitiesAdvice = hasFailedEntities && (waiting === undefined || waiting.reason === 'shards');
   const loading = loadingAdvice(handle, view);
   const advice = isEntitiesAdvice ? entitiesAdvice(handle, entities) : (waiting?.advice ?? loading);
+  const [overdue] = certificateFindings({ node: view.id, certificate });
+  const renewal = overdue && `${overdue.text} ${overdue.advice}`;
+  // Open connections keep the node Operational after its CA has expired, but nobody can connect to it.
+  const hasExpired = overdue?.problem === 'CertificateExpired';
   const response = {
     // A node with a stalled disk is not ready, because every operation that writes to disk is blocked (raft.md 12.4).
     // If the entities' database is down for all nodes, they keep their shards, but cannot serve them.
-    ready: state === 'Operational' && view.ailment !== 'disk' && !hasFailedEntities && loading === undefined,
+    ready:
+      state === 'Operational' && view.ailment !== 'disk' && !hasFailedEntities && loading === undefined && !hasExpired,
     node: view.id,
     state,
     role,
@@ -141,7 +144,7 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
     reason: waiting?.reason ?? null,
     waitingFor: waiting?.nodes ?? [],
     waitingSeconds: waiting === undefined ? 0 : seconds(handle.now() - waiting.since),
-    advice: advice ?? (certificate?.isOverdue === true ? RENEWAL_FAILS : null),
+    advice: (hasExpired ? renewal : (advice ?? renewal)) ?? null,
     certificateEndsInSeconds: certificate === undefined ? null : Math.round(certificate.leftMs / 1_000),
     diskRoom: view.room,
     ailment: view.ailment ?? null,

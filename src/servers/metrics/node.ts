@@ -40,13 +40,13 @@ export function registerNode(families: Families): void {
   );
   families.gauge(
     'funknode_node_certificate_end_timestamp_seconds',
-    "Expiry time of this node's certificate, as a Unix timestamp. Absent unless the node is secured.",
+    "Earliest expiry time in this node's certificate chain, as a Unix timestamp. Absent unless the node is secured.",
     ({ certificate }) => certificate && certificate.endsAt / 1_000,
   );
   families.gauge(
     'funknode_node_certificate_overdue',
-    "Whether this node's certificate has less than a quarter of its " +
-      'lifetime left because it was not renewed: 1 or 0.',
+    "Whether a certificate in this node's chain has less than a quarter of its " +
+      'lifetime left, and for a CA also less than 30 days: 1 or 0.',
     ({ certificate }) => certificate && Number(certificate.isOverdue),
   );
   registerStates(families);

@@ -16,7 +16,9 @@ it('a certificate is overdue when less than a quarter of its validity period is 
   assert.deepEqual(certificateTime(material, now), {
     endsAt: now + 99 * DAY_MS,
     leftMs: 99 * DAY_MS,
+    lifetimeMs: 100 * DAY_MS,
     isOverdue: false,
+    expiringCa: '',
   });
   assert.equal(certificateTime(material, now + 73 * DAY_MS).isOverdue, false);
   assert.equal(certificateTime(material, now + 75 * DAY_MS).isOverdue, true);

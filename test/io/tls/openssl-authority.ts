@@ -1,5 +1,6 @@
 /** Creates CAs and certificates with the `openssl` program, as an operator's own PKI would issue them. */
 import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { programPath } from '../../peers/peer.ts';
 
@@ -34,4 +35,30 @@ export function issue(directory: string, name: string, options: IssueOptions = {
   if (by !== undefined) words.push('-CA', by.certFile, '-CAkey', by.keyFile);
   execFileSync(OPENSSL, [...words, ...extensions.flatMap((one) => ['-addext', one])], { stdio: 'pipe' });
   return issued;
+}
+
+/** Signs a certificate again with the same subject, key and extensions, for a period in Unix milliseconds. */
+export function reissue({ certFile, keyFile }: Issued, by: Issued, from: number, to: number): void {
+  const openssl = (...words: string[]): unknown => execFileSync(OPENSSL, words, { stdio: 'pipe' });
+  const time = (ms: number): string => new Date(ms).toISOString().replace(/[-:T]|\.\d+/g, '');
+  const settings = [`database=${certFile}.db`, `serial=${certFile}.serial`, 'policy=names', 'copy_extensions=copy'];
+  writeFileSync(`${certFile}.db`, '');
+  writeFileSync(`${certFile}.cnf`, ['[own]', ...settings, '[names]', 'commonName=supplied'].join('\n'));
+  openssl(
+    'x509',
+    '-x509toreq',
+    '-copy_extensions',
+    'copy',
+    '-in',
+    certFile,
+    '-key',
+    keyFile,
+    '-out',
+    `${certFile}.csr`,
+  );
+  openssl(
+    ...['ca', '-batch', '-notext', '-rand_serial', '-md', 'sha256', '-config', `${certFile}.cnf`, '-name', 'own'],
+    ...['-cert', by.certFile, '-keyfile', by.keyFile, '-startdate', time(from), '-enddate', time(to)],
+    ...['-in', `${certFile}.csr`, '-out', certFile, '-outdir', join(certFile, '..')],
+  );
 }

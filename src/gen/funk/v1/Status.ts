@@ -55,6 +55,8 @@ export interface Status {
   'drainedNodes'?: (string)[];
   'timing'?: (_funk_v1_ClusterTiming | null);
   'problems'?: (string)[];
+  'certificateLifetimeMs'?: (number | string | Long);
+  'expiringCa'?: (string);
 }
 
 export interface Status__Output {
@@ -103,4 +105,6 @@ export interface Status__Output {
   'drainedNodes': (string)[];
   'timing': (_funk_v1_ClusterTiming__Output | null);
   'problems': (string)[];
+  'certificateLifetimeMs': (number);
+  'expiringCa': (string);
 }

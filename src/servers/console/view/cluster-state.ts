@@ -160,8 +160,7 @@ export function toClusterFacts(clusterState: ClusterState): ClusterFacts {
     unserved: countUnserved(facts, owned),
     isMoving: node.isMoving,
     waiting: waiting === null ? undefined : { ...waiting, forMs: now - waiting.since },
-    certificate:
-      certificate === null ? undefined : { leftMs: certificate.endsAt - wall, isOverdue: certificate.isOverdue },
+    certificate: certificate === null ? undefined : { ...certificate, leftMs: certificate.endsAt - wall },
     // Omit pauses that had already expired at the displayed time.
     pauses: node.pauses.filter(({ endsAt }) => endsAt > now),
   };

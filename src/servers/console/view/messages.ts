@@ -52,7 +52,7 @@ export interface NodePart {
   /** The shard placement settings, or null on a node without a replica. */
   readonly settings: SettingsPart | null;
   /** The node's certificate. `endsAt` is in milliseconds since the Unix epoch. */
-  readonly certificate: { readonly endsAt: number; readonly isOverdue: boolean } | null;
+  readonly certificate: { readonly endsAt: number; readonly isOverdue: boolean; readonly expiringCa?: string } | null;
 }
 
 export interface SettingsPart {

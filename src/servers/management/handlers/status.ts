@@ -57,8 +57,13 @@ function ownStatus({ handle, identity, securing, store, issuer }: HandlerContext
   const problems = observedFindings(memberFactsOf(view)).map(({ text, advice }) => `${text} ${advice}`);
   const status = { ...statusMessage(view, handle.now()), ...own, problems };
   if (identity === undefined) return status;
-  const { leftMs: certificateEndsInMs, isOverdue } = certificateTime(identity.material, nowMs);
-  const certificate = { certificateEndsInMs, certificateIsOverdue: isOverdue };
+  const { leftMs: certificateEndsInMs, isOverdue, lifetimeMs, expiringCa } = certificateTime(identity.material, nowMs);
+  const certificate = {
+    certificateEndsInMs,
+    certificateIsOverdue: isOverdue,
+    certificateLifetimeMs: lifetimeMs,
+    expiringCa,
+  };
   const notReady = securing?.notReady;
   const changeover = notReady && { securing: { notReady: [...notReady] } };
   const exchange = store?.auth.exchange;
