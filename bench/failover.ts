@@ -4,16 +4,19 @@
  *
  * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`. Set `BESIDE` to alternate the trials
  * with those of another build, and `--peers yes` to alternate them with kills of etcd's leader.
+ *
+ * With `--pauses 100,300,700,1200,2000,4000`, it pauses nodes for these times instead, and sums up what that costs.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { listBuilds, printBuild } from './lib/builds.ts';
+import { startEtcd, startFunknode, sweepPauses } from './failover/pauses.ts';
+import { forEachBuild, listBuilds, printBuild } from './lib/builds.ts';
 import { formatLastStates, startCluster, startNode, whenOperational, whenSettled } from './lib/cluster.ts';
 import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { Etcd } from './lib/etcd.ts';
 import { type Funknode, whenAll } from './lib/funknode.ts';
 import { UnaryClient } from './lib/grpc-client.ts';
 import { inOwnNetwork, isOwnNetwork } from './lib/own-network.ts';
-import { killAll } from './lib/program.ts';
+import { killAll, Program } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
 import { parseOptions } from './lib/options.ts';
 import { put } from './lib/wan-clusters.ts';
@@ -28,15 +31,24 @@ const JITTER_MS = 1_000;
 /** How long the survivors are observed after recovery. The cluster should remain stable during this time. */
 const WATCH_MS = 1_000;
 const PUT_INTERVAL_MS = 20;
+/** A busy process ends after ten minutes, even if the benchmark is killed. */
+const BUSY_LOOP = 'for (const end = Date.now() + 600_000; Date.now() < end; );';
 
 const flags = parseOptions({
   nodes: { fallback: 3, least: 3, most: 7 },
   victim: { choices: ['leader', 'follower', 'non-voter'] },
   trials: { fallback: 10, least: 1, most: 1_000 },
-  /** The seconds to wait before each fault. After 10 s, an idle leader sends quiet heartbeats. */
-  idle: { fallback: 0, least: 0, most: 600 },
+  /** The seconds to wait before each fault. A leader's shards move later within its first lease (ownership.md O-15). */
+  idle: { fallback: 3, least: 0, most: 600 },
   signal: { choices: ['SIGKILL', 'SIGSTOP'] },
   peers: { choices: ['no', 'yes'] },
+  /** The number of processes that keep a core busy. */
+  busy: { fallback: 0, least: 0, most: 16 },
+  program: { text: 'the start.js of an installed package, to measure in place of this build' },
+  pauses: { text: 'a comma-separated list of milliseconds' },
+  paused: { text: 'with --pauses, a comma-separated list of leader, follower, all and lone (each of them)' },
+  security: { choices: ['none', 'tls'] },
+  host: { choices: ['program', 'embedded'] },
 });
 
 interface Recovery {
@@ -52,6 +64,7 @@ interface Recovery {
 }
 
 const clusterOf = (main: string | undefined): string => `failover-${process.pid}${main === undefined ? '' : '-beside'}`;
+const programOf = (main: string | undefined): string | undefined => main ?? (flags.program || undefined);
 // Repeated pauses would make an adaptive cluster slow down, and so change what later trials measure.
 if (flags.signal === 'SIGSTOP') process.env['FUNKNODE_RAFT_PROFILE'] = 'fast';
 
@@ -62,17 +75,30 @@ interface Contender {
   readonly recoveries: Recovery[];
 }
 
-async function run(): Promise<void> {
+async function measurePauses(): Promise<void> {
+  printHead(`pauses: ${flags.host}, security ${flags.security}, totals of ${flags.trials} trials`);
+  const paused = (flags.paused || 'leader,follower,all,lone').split(',');
+  const sweep = { paused, pausesMs: flags.pauses.split(',').map(Number), trials: flags.trials };
+  const kind = { isSecured: flags.security === 'tls', isEmbedded: flags.host === 'embedded' };
+  const options = { ...kind, hasProbe: false, shards: 10_000, isForFailover: true };
+  await forEachBuild((main) =>
+    sweepPauses((size) => startFunknode({ ...options, size, main: programOf(main) }), sweep),
+  );
+  if (flags.peers === 'no') return;
+  print('## etcd');
+  await sweepPauses(startEtcd, sweep);
+}
+
+async function measureFailover(): Promise<void> {
   printHead(`failover: ${flags.signal} of a ${flags.victim}, ${flags.nodes} voters, ${flags.trials} trials`);
   const roles = { voters: flags.nodes, nonVoters: flags.victim === 'non-voter' ? 1 : 0 };
-  if (flags.peers === 'yes' && !isOwnNetwork)
-    throw new Error('etcd runs only in a private network, which requires root');
+  for (let i = 0; i < flags.busy; i++) new Program([process.execPath, '-e', BUSY_LOOP], () => undefined);
   const etcd = flags.peers === 'yes' ? new Etcd() : undefined;
   const etcdMs: number[] = [];
   // etcd takes its ports first, because funknode can choose others.
   await etcd?.leader();
   const contenders = listBuilds().map(
-    (main): Contender => ({ main, nodes: startCluster(clusterOf(main), roles, main), recoveries: [] }),
+    (main): Contender => ({ main, nodes: startCluster(clusterOf(main), roles, programOf(main)), recoveries: [] }),
   );
   try {
     for (let trial = 1; trial <= flags.trials; trial++) {
@@ -120,7 +146,12 @@ async function failOver(nodes: Funknode[], leader: string, main: string | undefi
   if (flags.signal === 'SIGSTOP') victim.signal('SIGCONT');
   else {
     await victim.ended;
-    nodes[at] = startNode(clusterOf(main), victim.id, flags.victim === 'non-voter' ? 'non-voter' : 'voter', main);
+    nodes[at] = startNode(
+      clusterOf(main),
+      victim.id,
+      flags.victim === 'non-voter' ? 'non-voter' : 'voter',
+      programOf(main),
+    );
   }
   const isBackAt = await whenOperational(nodes, nodes.length, RECOVER_MS);
   if (recoveredAt === undefined) return undefined;
@@ -178,4 +209,8 @@ function report(recoveries: readonly Recovery[], never: number): void {
 }
 
 if (flags.peers === 'yes') useDebianEtcd();
-await inOwnNetwork(run);
+await inOwnNetwork(async () => {
+  if (flags.peers === 'yes' && !isOwnNetwork)
+    throw new Error('etcd runs only in a private network, which requires root');
+  await (flags.pauses === '' ? measureFailover() : measurePauses());
+});

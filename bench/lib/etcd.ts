@@ -19,6 +19,8 @@ export interface EtcdOptions {
   readonly authority?: TestAuthority | undefined;
   /** A command prefix, such as a profiler. */
   readonly launcher?: readonly string[] | undefined;
+  /** The number of members, at most 3. */
+  readonly size?: number;
   readonly args?: readonly string[] | undefined;
 }
 
@@ -29,7 +31,7 @@ export class Etcd {
 
   constructor(options: EtcdOptions = {}) {
     this.#options = options;
-    this.programs = HOSTS.map((_, at) => this.#start(at));
+    this.programs = HOSTS.slice(0, options.size).map((_, at) => this.#start(at));
   }
 
   /** Waits for a member to end, and starts it again with its data. */
@@ -45,7 +47,7 @@ export class Etcd {
   leader(): Promise<number> {
     const { authority } = this.#options;
     return findLeader(
-      HOSTS.map((_, at) => this.address(at)),
+      this.programs.map((_, at) => this.address(at)),
       authority && rootTls(authority),
     );
   }
@@ -56,7 +58,9 @@ export class Etcd {
     const name = `e${at + 1}`;
     const client = `${scheme}://${this.address(at)}`;
     const peer = `${scheme}://${HOSTS[at]}:2380`;
-    const all = HOSTS.map((host, other) => `e${other + 1}=${scheme}://${host}:2380`).join();
+    const all = HOSTS.slice(0, this.#options.size)
+      .map((host, other) => `e${other + 1}=${scheme}://${host}:2380`)
+      .join();
     const words = [...launcher, 'etcd', '--name', name, '--data-dir', join(this.#directory, name), ...args];
     words.push('--listen-client-urls', client, '--advertise-client-urls', client);
     words.push('--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer);

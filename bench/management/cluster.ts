@@ -31,6 +31,10 @@ export interface ClusterOptions {
   readonly isEmbedded: boolean;
   readonly hasProbe: boolean;
   readonly shards: number;
+  /** The number of nodes, at most 3. */
+  readonly size?: number;
+  /** If true, the nodes have no priority over other processes, and embedded ones route requests and hold a lock. */
+  readonly isForFailover?: boolean;
 }
 
 interface Counters {
@@ -60,7 +64,7 @@ export class Cluster {
       this.tls = { secureContext, rejectUnauthorized: false };
       for (const at of HOSTS.keys()) secureData(dataDirectoryFor(this.#name, `n${at}`), `n${at}`, this.authority);
     }
-    this.nodes = HOSTS.map((_, at) => this.#start(at));
+    this.nodes = HOSTS.slice(0, options.size).map((_, at) => this.#start(at));
   }
 
   get leaderHost(): string {
@@ -82,7 +86,7 @@ export class Cluster {
   async settle(): Promise<void> {
     const nodes = this.#running();
     // A node that has stopped gracefully may have given up its vote.
-    const voters = nodes.length === HOSTS.length ? nodes.length : undefined;
+    const voters = nodes.length === this.nodes.length ? nodes.length : undefined;
     const leader = await whenSettled(nodes, { owners: nodes, voters, ms: SETTLE_MS });
     if (leader === undefined) throw new Error(`the cluster has not settled\n${formatLastStates(nodes)}`);
     this.leader = this.nodes.findIndex(({ id }) => id === leader);
@@ -91,7 +95,7 @@ export class Cluster {
   /** Runs `act`, and prints its note with what happened on the nodes that kept running. */
   async report(name: string, act: () => Promise<string>, expectedElections = 0): Promise<void> {
     const before = new Map<Funknode, Counters>();
-    for (const node of this.#running()) before.set(node, await this.#counters(node));
+    for (const node of this.#running()) before.set(node, await this.counters(node));
     const from = performance.now();
     const note = await act();
     await sleep(AFTERMATH_MS);
@@ -99,7 +103,7 @@ export class Cluster {
     const seen = { elections: 0, lostLeases: 0, longerMs: 0, stallMs: 0, gapMs: 0 };
     for (const [node, earlier] of before) {
       if (node.hasEnded) continue;
-      const later = await this.#counters(node);
+      const later = await this.counters(node);
       seen.elections = Math.max(seen.elections, later.term - earlier.term);
       seen.lostLeases += later.lostLeases - earlier.lostLeases;
       seen.longerMs = Math.max(seen.longerMs, later.leaseMs - earlier.leaseMs);
@@ -116,8 +120,8 @@ export class Cluster {
   }
 
   /** Returns a page of a node's HTTP port, over a new connection. */
-  async page(at: number, path: string): Promise<string> {
-    const options = { host: HOSTS[at], port: PORTS.http, path, agent: false, signal: AbortSignal.timeout(SETTLE_MS) };
+  async page(at: number, path: string, port: number = PORTS.http): Promise<string> {
+    const options = { host: HOSTS[at], port, path, agent: false, signal: AbortSignal.timeout(SETTLE_MS) };
     const request = this.tls === undefined ? get(options) : getSecured({ ...this.tls, ...options });
     const [response] = await once(request, 'response');
     return await text(response as IncomingMessage);
@@ -127,7 +131,7 @@ export class Cluster {
     return this.nodes.filter(({ hasEnded }) => !hasEnded);
   }
 
-  async #counters(node: Funknode): Promise<Counters> {
+  async counters(node: Funknode): Promise<Counters> {
     const metrics = await this.page(this.nodes.indexOf(node), '/metrics');
     const lostLeases = Number(/^funknode_sharding_lease_losses_total (\d+)/m.exec(metrics)?.[1]);
     const { term, timing } = await node.status();
@@ -135,14 +139,16 @@ export class Cluster {
   }
 
   #start(at: number): Funknode {
-    const { main, isEmbedded, hasProbe, shards } = this.#options;
+    const { main, isEmbedded, hasProbe, shards, size = HOSTS.length, isForFailover } = this.#options;
     const host = HOSTS[at] as string;
-    const args = ['--interface', host, '--shards', String(shards), '--bootstrap-expect', '3'];
+    const args = ['--interface', host, '--shards', String(shards), '--bootstrap-expect', String(size)];
     args.push('--join', HOSTS.map((other) => `${other}:${PORTS.gossip}`).join());
     args.push('--client-endpoint', `${host}:${PORTS.etcd}`, '--http-endpoint', `${host}:${PORTS.http}`);
     if (this.tls === undefined) args.push('--serf-rpc-addr', `${host}:${PORTS.serfRpc}`);
-    const node = { id: `n${at}`, cluster: this.#name, credentials: this.credentials, launcher: PRIORITY };
+    const launcher = isForFailover ? [] : PRIORITY;
+    const node = { id: `n${at}`, cluster: this.#name, credentials: this.credentials, launcher };
     if (!isEmbedded) return new Funknode({ ...node, args, main, nodeArgs: hasProbe ? ['--import', PROBE] : [] });
+    if (isForFailover) args.push('--serves', host);
     return new Funknode({ ...node, args: [...args, '--program', main ?? ''], main: EMBEDDED });
   }
 }
