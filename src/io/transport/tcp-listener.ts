@@ -7,7 +7,6 @@ import { type AddressInfo, createServer, type Server, type ServerOpts, type Sock
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { matchesPreface } from '../grpc/http2/protocol.ts';
-import { deprioritizeHelperThreads } from '../pacing/helper-threads.ts';
 import { ReadThrottle } from '../pacing/read-throttle.ts';
 import { noteInput } from '../pacing/time-budget.ts';
 import { SecureAccept, type SecureAcceptOptions } from '../tls/secure-accept.ts';
@@ -15,8 +14,6 @@ import { type BindErrorCode, EndpointUnusableError } from './bind-error.ts';
 
 /** The number of connections that may wait to be accepted. The system may have a lower limit. */
 const ACCEPT_BACKLOG = 4_096;
-/** With this many connections, the heap is large enough for garbage collections to endanger the leader's lease. */
-const MANY_CONNECTIONS = 1_000;
 
 export interface TcpListenerOptions {
   /** Called for each new connection. */
@@ -152,7 +149,7 @@ export class TcpListener {
   }
 
   #onConnection(socket: Socket): void {
-    if (this.#sockets.add(socket).size >= MANY_CONNECTIONS) deprioritizeHelperThreads();
+    this.#sockets.add(socket);
     socket.once('close', () => {
       this.#sockets.delete(socket);
       this.#silent.delete(socket);

@@ -8,8 +8,6 @@ import type { ServerInterceptingCall, ServerInterceptingCallInterface, ServerInt
 import { BusyError } from '../../api/kv/kv-errors.ts';
 import { CLUSTER_ID_KEY } from '../../api/management/grpc-options.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
-import { ClosedSessions } from '../../io/pacing/closed-sessions.ts';
-import { deprioritizeHelperThreads } from '../../io/pacing/helper-threads.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { exemptFromThrottle, markProbing } from '../../io/pacing/read-throttle.ts';
 import { noteInput } from '../../io/pacing/time-budget.ts';
@@ -48,7 +46,6 @@ export class PacedCalls {
   readonly #counts: CallCounts;
   readonly #reportFailure: ReportFailure;
   readonly #connections: WeakMap<object, Connection> = new WeakMap();
-  readonly #closed: ClosedSessions = new ClosedSessions();
   readonly #calls: Queues = { requests: new JobQueues(), responses: new JobQueues() };
   readonly #probes: Queues = { requests: new JobQueues(), responses: new JobQueues() };
   /** A stream has only one waiting response at a time, and those do not count toward the backlog. */
@@ -78,7 +75,6 @@ export class PacedCalls {
       connection = { session, authContext: retainedAuthContext(call), peer: call.getPeer(), isProbing: false };
       this.#connections.set(session ?? call, connection);
       session?.on('ping', noteInput).on('goaway', noteInput);
-      if (session !== undefined) this.#closed.track(session);
     }
     return connection;
   }
@@ -98,7 +94,6 @@ export class PacedCalls {
     const receive = (deliver: () => void): void => {
       noteInput();
       if (!requestStream && isFull(queues, connection)) {
-        deprioritizeHelperThreads();
         this.#counts.add(path.slice(1), 'RESOURCE_EXHAUSTED');
         return call.sendStatus(statusResponse(BUSY));
       }
