@@ -29,7 +29,7 @@ const SESSIONS = 300;
 const STARTUP_TIMEOUT_MS = 60_000;
 const EXIT_TIMEOUT_MS = 20_000;
 /** Requests within this time after an event are considered affected by it. */
-const IMPACT_WINDOW_MS = 3_000;
+const IMPACT_WINDOW_MS = 5_000;
 
 class Service {
   readonly child: ChildProcess;

@@ -8,7 +8,7 @@ import { KV_REQUEST_BYTES_MAX } from '../wire/kv/limits.ts';
 import { effectiveRequestBytesMax } from './options/client.ts';
 import type { NodeConfig } from './node-config.ts';
 import { ConfigError } from './config-error.ts';
-import { RAFT_PROFILES } from '../core/raft/config.ts';
+import { toRaftConfig } from './options/shards.ts';
 import type { ClusterId, NodeId, DataId } from '../model/ids.ts';
 import type { Yielded } from '../model/yielded-cluster.ts';
 import { serfConfig } from '../core/serf/config.ts';
@@ -99,7 +99,7 @@ export function toClusterConfig(
       },
       config.tuning.profile,
     ),
-    raft: { ...RAFT_PROFILES[config.raftProfile], clockDrift: config.clockDrift },
+    raft: toRaftConfig(config),
     isTimingAdaptive: config.isTimingAdaptive === true,
     etcd: config.etcd && { ...config.etcd, where: config.etcd.endpoints.join(', ') },
     shardHash: config.shardHash,

@@ -1,6 +1,6 @@
 /** Validates a node's options and resolves them into its full configuration (`NodeConfig`). */
 import { checkCall, fields } from '../base/arguments.ts';
-import { RAFT_PROFILES } from '../core/raft/config.ts';
+import { DEFAULT_TIMING } from '../model/timing-steps.ts';
 import { validateShardingConfig, warnShardingConfig } from '../core/sharding/config.ts';
 import type { AgentTiming } from '../model/agent-event.ts';
 import type { HandlerSpec } from '../model/handler-spec.ts';
@@ -44,7 +44,7 @@ import { type GossipTuning, gossipTuning, type GossipTuningValues, tuningProblem
 import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
 import { exposureWarning, gossipKeyWarning, gossipProblems, securityProblems } from './options/security.ts';
 import { type SerfRpcConfig, toSerfRpcConfig, serfRpcProblems } from './options/serf-agent.ts';
-import { LEASE_MS, RELEASE_TIMEOUT_MS, releaseTimeWarning, toShardingConfig } from './options/shards.ts';
+import { LEASE_MS, RELEASE_TIMEOUT_MS, releaseTimeWarning, toRaftConfig, toShardingConfig } from './options/shards.ts';
 import { storageProblems } from './options/storage.ts';
 import { tagProblems } from './options/tags.ts';
 import { etcdTlsProblems } from './options/etcd-tls.ts';
@@ -166,6 +166,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   const config = {
     ...complete({ ...values, releaseTimeout }, on, { host, kind: kindOf(values, options) }),
     isTimingAdaptive,
+    ...(isTimingAdaptive && { leaseMs: DEFAULT_TIMING.leaseMs }),
     ...(releaseTimeout !== values.releaseTimeout && { isReleaseTimeoutImplied: true }),
   };
   problems.push(...crossOptionProblems(config, values, placeOf, nameOf));
@@ -182,7 +183,7 @@ export function configWarnings(
   { isSecured = false }: { readonly isSecured?: boolean } = {},
 ): string[] {
   const exposed = isSecured ? undefined : exposureWarning(config);
-  const shardingWarnings = warnShardingConfig(toShardingConfig(config), RAFT_PROFILES[config.raftProfile].electionMs);
+  const shardingWarnings = warnShardingConfig(toShardingConfig(config), toRaftConfig(config).electionMs);
   const others = [
     exposed,
     gossipKeyWarning(config),

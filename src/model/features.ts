@@ -19,6 +19,7 @@ import type { NodeId } from './ids.ts';
  * `resize` covers the commit that gives every shard a new epoch at the end of a resize (O-40).
  * `pipelining` covers forwarded writes that name earlier writes (raft.md 6.4). It adds nothing to the log, so it is
  * never enabled.
+ * `default-timing` is never enabled either. A leader without it would make an adaptive cluster faster than the default.
  */
 export type FeatureName =
   | 'store'
@@ -31,7 +32,8 @@ export type FeatureName =
   | 'murmur3'
   | 'long-selectors'
   | 'resize'
-  | 'pipelining';
+  | 'pipelining'
+  | 'default-timing';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -52,6 +54,7 @@ export const FEATURES: readonly Feature[] = [
   { name: 'long-selectors', number: 9, since: '0.6.0' },
   { name: 'resize', number: 10, since: '0.6.0' },
   { name: 'pipelining', number: 11, since: '0.7.0' },
+  { name: 'default-timing', number: 12, since: '0.8.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */

@@ -2,7 +2,8 @@
  * Derives how often a node outside the Raft group contacts its voter (ownership.md O-16). Each contact renews the
  * node's lease and requests new log entries, so this interval determines the idle cost of a large cluster.
  */
-import type { Timing } from './timing.ts';
+import { type Timing, worstElectionMs } from './timing.ts';
+import { DEFAULT_TIMING } from './timing-steps.ts';
 
 export interface FollowPace {
   /** The interval between contacts while they get responses. */
@@ -37,8 +38,12 @@ export function followLagMs(pace: FollowPace): number {
 
 /** Returns the slowest pace at which a lease still outlasts an election with a split vote. */
 export function followPace({ leaseMs, clockDrift, electionMs }: Timing): FollowPace {
-  const worstElectionMs = (2 * electionMs) / (1 - clockDrift) + electionMs;
-  const spareMs = leaseMs / (1 + clockDrift) - worstElectionMs - MARGIN_MS;
+  // Other timings keep the pace that leaders before 0.8.0 expect, whose elections take up to three timeouts.
+  const isDefault = leaseMs === DEFAULT_TIMING.leaseMs && electionMs === DEFAULT_TIMING.electionMs;
+  const worstMs = isDefault
+    ? worstElectionMs({ electionMs, clockDrift })
+    : (2 * electionMs) / (1 - clockDrift) + electionMs;
+  const spareMs = leaseMs / (1 + clockDrift) - worstMs - MARGIN_MS;
   const affordableMs = spareMs / (1 + RETRY_SHARE + RELAY_DELAY_SHARE);
   const intervalMs = Math.floor(Math.min(leaseMs * LEASE_SHARE, affordableMs, INTERVAL_MAX_MS));
   if (intervalMs < INTERVAL_MIN_MS) return FAST_PACE;

@@ -33,7 +33,8 @@ export const TIMING_PROFILES: Readonly<Record<'fast' | 'steady', Durations>> = {
 
 /**
  * Why the timing was changed: an `operator` requested it, leases or leaders were lost repeatedly or round trips are
- * long (`instability`), the cluster grew (`size`), or it has been stable for a while (`recovery`).
+ * long (`instability`), it was faster than an adaptive cluster may be (`size`), or the cluster has been stable
+ * for a while (`recovery`).
  */
 export type TimingCause = 'operator' | 'instability' | 'size' | 'recovery';
 
@@ -116,6 +117,24 @@ export function timingProblem({ leaseMs, heartbeatMs, electionMs }: Durations, h
 }
 
 /**
+ * Returns the width of the random delay that voters add to the election timeout. It only has to exceed the time that a
+ * campaign takes to reach the other voters, which does not grow with the timeout (raft.md 4.1).
+ */
+export function electionSpreadMs(electionMs: number): number {
+  return Math.max(Math.min(electionMs, 250), electionMs / 4);
+}
+
+/** Returns the longest wait before an election is repeated after a split vote. */
+export function electionRetryMs(electionMs: number): number {
+  return Math.min(electionMs, 2 * electionSpreadMs(electionMs));
+}
+
+/** Returns the longest time from a leader's last heartbeat to the start of the election that follows a split vote. */
+export function worstElectionMs({ electionMs, clockDrift }: Pick<Timing, 'electionMs' | 'clockDrift'>): number {
+  return (electionMs + electionSpreadMs(electionMs)) / (1 - clockDrift) + electionRetryMs(electionMs);
+}
+
+/**
  * Returns a warning if the lease time that remains when the leader dies does not cover a worst-case first election and
  * one retry. Such a timing is safe, but shards are not served throughout an election (ownership.md section 6).
  */
@@ -123,7 +142,7 @@ export function electionWarning(
   { leaseMs, electionMs, clockDrift: d }: Omit<Timing, 'heartbeatMs'>,
   renewalGapMs = 105,
 ): string | undefined {
-  const needed = (2 * electionMs) / (1 - d) + electionMs + 10;
+  const needed = worstElectionMs({ electionMs, clockDrift: d }) + 10;
   if ((leaseMs - LEASE_MARGIN_MS) / (1 + d) - renewalGapMs >= needed) return undefined;
   const enough = Math.ceil((needed + renewalGapMs) * (1 + d) + LEASE_MARGIN_MS);
   return (

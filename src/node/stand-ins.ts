@@ -10,7 +10,7 @@
 import { isOnMachine } from '../config/host-interface.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { mayRunStandIns, standInConfig } from '../config/stand-in-config.ts';
-import { RAFT_PROFILES } from '../core/raft/config.ts';
+import { toRaftConfig } from '../config/options/shards.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { isBorrowed } from '../io/storage/borrowed-directory.ts';
 import { peekDirectory } from '../io/storage/data-directory.ts';
@@ -29,7 +29,7 @@ import type { NodeRunner, NodeRunnerHooks } from './node-runner.ts';
 const POLL_MS = 100;
 /** The time allowed for an election, or for a process manager to restart a worker, before stand-ins are started. */
 const LEADERLESS_MS = 1_500;
-const LEADERLESS_ELECTIONS = 3;
+const LEADERLESS_ELECTIONS = 1.5;
 /**
  * The bounds on the interval between directory searches. The interval is a quarter of the time that the outage has
  * lasted so far.
@@ -154,7 +154,7 @@ class StandIns {
 
   #searchIfDue(view: NodeView, now: number): void {
     const outageMs = now - this.#since;
-    const { electionMs } = view.timing ?? RAFT_PROFILES[this.#host.config().raftProfile];
+    const { electionMs } = view.timing ?? toRaftConfig(this.#host.config());
     if (outageMs < Math.max(LEADERLESS_MS, LEADERLESS_ELECTIONS * electionMs)) return;
     if (this.#search !== undefined || now < this.#searchAt || !lacksVoters(view)) return;
     this.#searchAt = now + Math.min(SEARCH_MS_MAX, Math.max(SEARCH_MS_MIN, outageMs / 4));

@@ -22,6 +22,8 @@ import { WriteGroups } from './store/write-groups.ts';
 
 /** The lease is renewed when this fraction of its TTL has passed. */
 const RENEW_AFTER = 1 / 3;
+/** A short lease is renewed earlier, so that what is left of it outlasts an election in the store. */
+const ELECTION_MS = 1_800;
 /** The delay between attempts for operations that are retried until the lease expires. */
 const RETRY_MS = 250;
 /** The maximum number of attempts per write. Each attempt may take the lease's whole remaining time. */
@@ -308,7 +310,9 @@ export class Session {
    * may have taken most of the TTL.
    */
   #untilRenewal(ttlSeconds: number): number {
-    return Math.max(0, this.#clock.remainingMs() - ttlSeconds * 1_000 * (1 - RENEW_AFTER));
+    const ttlMs = ttlSeconds * 1_000;
+    const leftMs = Math.max(ttlMs * (1 - RENEW_AFTER), Math.min(ELECTION_MS, ttlMs - RETRY_MS));
+    return Math.max(0, this.#clock.remainingMs() - leftMs);
   }
 
   #renewLater(ms: number): void {

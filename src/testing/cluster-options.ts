@@ -50,8 +50,8 @@ const SUPPORTED = [
 ] as const;
 
 /**
- * The options that a node in a test cluster supports. Two defaults differ from production: `nodeId` is `node-0`,
- * `node-1` and so on, and `flapHold` is 0.
+ * The options that a node in a test cluster supports. Three defaults differ from production: `nodeId` is `node-0`,
+ * `node-1` and so on, `flapHold` is 0, and `raftProfile` is `fast`.
  */
 export type TestNodeOptions = Pick<NodeOptions, (typeof SUPPORTED)[number]>;
 
@@ -129,8 +129,8 @@ const HOST: Host = { interfaces: { lo: [LOOPBACK] }, routes: '', stateHome: '' }
 const FIXED = { interface: '127.0.0.1', thread: 'caller', gossipCompression: false } as const;
 
 export function resolveTestNodeConfig(options: TestNodeOptions, index: number): NodeConfig {
-  const { nodeId = `node-${index}`, flapHold = 0 } = options;
-  return resolveNodeConfig({ ...options, nodeId, flapHold, ...FIXED }, { host: HOST });
+  const { nodeId = `node-${index}`, flapHold = 0, raftProfile = 'fast' } = options;
+  return resolveNodeConfig({ ...options, nodeId, flapHold, raftProfile, ...FIXED }, { host: HOST });
 }
 
 function isSupported(key: string): boolean {

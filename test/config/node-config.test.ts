@@ -102,7 +102,7 @@ describe('settings', () => {
     const config = resolve({});
     assert.deepEqual(
       [config.clusterName, config.kind, config.voters, config.shards, config.leaseMs, config.clockDrift],
-      ['clusterfunk', 'voter', 5, 10_000, 900, 0.02],
+      ['clusterfunk', 'voter', 5, 10_000, 2_700, 0.02],
     );
     assert.deepEqual([config.ackTimeoutMs, config.livenessIntervalMs, config.livenessRetries], [500, 150, 3]);
     assert.deepEqual(

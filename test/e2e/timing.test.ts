@@ -28,8 +28,8 @@ describe('funkctl timing', () => {
       n2.lines.some(({ fields }) => /an operator: lease 7s/.test(String(fields['msg']))),
     );
     assert.match((await funkctlAsAdmin(scratch, n2, 'events')).out, /timing was set by an operator: lease 7s/);
-    const short = await funkctlAsAdmin(scratch, n2, 'timing', '--lease', '2s');
-    assert.match(short.out, /^Warning: lease 2s is too short for an election timeout of 1s/m);
+    const short = await funkctlAsAdmin(scratch, n2, 'timing', '--lease', '1s');
+    assert.match(short.out, /^Warning: lease 1s is too short for an election timeout of 1s/m);
 
     const invalid = await funkctlAsAdmin(scratch, n2, 'timing', '--heartbeat', '1s');
     assert.equal(invalid.code, 1);
@@ -43,7 +43,7 @@ describe('funkctl timing', () => {
     const { leaseMs, isAdaptive, cause } = JSON.parse(
       (await funkctlAsAdmin(scratch, n1, 'timing', '--json')).out,
     ) as ClusterTiming;
-    assert.deepEqual({ leaseMs, isAdaptive, cause }, { leaseMs: 2_000, isAdaptive: false, cause: 'operator' });
+    assert.deepEqual({ leaseMs, isAdaptive, cause }, { leaseMs: 1_000, isAdaptive: false, cause: 'operator' });
   });
 
   it('reports a fixed timing for a cluster that was created with a profile', { timeout: E2E_TIMEOUT_MS }, async () => {

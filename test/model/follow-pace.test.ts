@@ -6,7 +6,7 @@ import { TIMING_STEPS } from '../../src/model/timing-steps.ts';
 describe('the pace of non-voters', () => {
   it('slows down with the steps of an adaptive cluster', () => {
     const intervals = TIMING_STEPS.map((step) => followPace({ ...step, clockDrift: 0.02 }).intervalMs);
-    assert.deepEqual(intervals, [100, 300, 600, 750, 750]);
+    assert.deepEqual(intervals, [503, 750, 750]);
   });
 
   it('stays fast if the election needs the whole lease', () => {

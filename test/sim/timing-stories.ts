@@ -3,8 +3,10 @@ import assert from 'node:assert/strict';
 import type { ClusterOutcome } from '../../src/core/cluster/messages.ts';
 import { RAFT_PROFILES } from '../../src/core/raft/config.ts';
 import { shardingConfig } from '../../src/core/sharding/config.ts';
+import { featureNumber } from '../../src/model/features.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { TimingChange, TimingView } from '../../src/model/timing.ts';
+import { DEFAULT_TIMING } from '../../src/model/timing-steps.ts';
 import { missing } from './health.ts';
 import { followerOf, form, leaderOf, type Scenario, split, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';
@@ -12,6 +14,16 @@ import { mustBecome } from './swarm.ts';
 
 const SLOW = { leaseMs: 6_000, heartbeatMs: 150, electionMs: 1_500 };
 const FAST = { leaseMs: 900, heartbeatMs: 50, electionMs: 250 };
+
+/** Forms an adaptive cluster with the default timing. Simulated nodes otherwise start with `fast`. */
+export function formAdaptive(simulation: Simulation): void {
+  const { leaseMs, ...elections } = DEFAULT_TIMING;
+  for (const machine of simulation.machines) {
+    machine.ownLeaseMs = leaseMs;
+    machine.settings = { ...machine.settings, raft: { ...RAFT_PROFILES.fast, ...elections } };
+  }
+  form(simulation);
+}
 
 /** Returns the reason if the leader rejects the change, and otherwise `done`. */
 function setTiming(simulation: Simulation, change: TimingChange): string {
@@ -175,10 +187,10 @@ export const TIMING_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'a quiet leader that is cut off or paused is replaced, and the other nodes keep their leases',
+    name: 'an idle leader that is cut off or paused is replaced, and the other nodes keep their leases',
     options: { nonVoters: 1, isTimingAdaptive: true },
     play: (simulation) => {
-      form(simulation);
+      formAdaptive(simulation);
       let took = 0;
       for (const fault of ['cut', 'pause']) {
         simulation.run(12_000);
@@ -188,8 +200,8 @@ export const TIMING_STORIES: readonly Scenario[] = [
           if (event.kind === 'leaseLost' && process !== leader.process) losers.push(process.cluster.self);
         });
         if (fault === 'cut') split(simulation, [leader]);
-        else leader.process?.pause(1_500, 'stopped');
-        took = mustReplace(simulation, [leader], 1_400);
+        else leader.process?.pause(2_500, 'stopped');
+        took = mustReplace(simulation, [leader], 2_000);
         simulation.run(1_000);
         assert.deepEqual(losers, []);
         simulation.network.heal();
@@ -202,7 +214,7 @@ export const TIMING_STORIES: readonly Scenario[] = [
     name: 'with a standalone etcd, only the lease changes',
     options: { hasEtcd: true, isTimingAdaptive: true },
     play: (simulation) => {
-      form(simulation);
+      formAdaptive(simulation);
       assert.equal(timingOf(simulation)?.isAdaptive, true);
       assert.match(setTiming(simulation, SLOW), /stores its log in etcd.*only the lease can be changed/);
       assert.equal(setTiming(simulation, { leaseMs: 4_000 }), 'done');
@@ -221,7 +233,7 @@ export const TIMING_STORIES: readonly Scenario[] = [
       for (const machine of simulation.machines) machine.settings = { raft: RAFT_PROFILES.steady };
       form(simulation);
       assert.equal(setTiming(simulation, { isAdaptive: true }), 'done');
-      const took = mustUseLease(simulation, 900, 370_000);
+      const took = mustUseLease(simulation, 2_700, 130_000);
       const { changedMs } = timingOf(simulation) ?? {};
       simulation.run(130_000);
       assert.equal(timingOf(simulation)?.changedMs, changedMs, 'the fastest step is not written again');
@@ -232,15 +244,15 @@ export const TIMING_STORIES: readonly Scenario[] = [
     name: 'an overloaded adaptive cluster settles within a minute, and speeds up again after the overload',
     options: { isTimingAdaptive: true },
     play: (simulation) => {
-      form(simulation);
-      // The second slow step tolerates even two of these stalls in a row, but the first one does not tolerate one.
-      overload(simulation, simulation.machines, 600, 200_000);
+      formAdaptive(simulation);
+      // The next step tolerates these stalls, but the default does not.
+      overload(simulation, simulation.machines, 1_200, 200_000);
       simulation.run(60_000);
       const disturbances = [collect(simulation, 'leaseLost'), collect(simulation, 'shardMapChanged')];
       assert.equal(timingOf(simulation)?.cause, 'instability');
       simulation.run(140_000);
       assert.deepEqual(disturbances.flat(), []);
-      const took = mustUseLease(simulation, 900, 520_000);
+      const took = mustUseLease(simulation, 2_700, 520_000);
       assert.equal(timingOf(simulation)?.cause, 'recovery');
       return took;
     },
@@ -254,11 +266,12 @@ export const TIMING_STORIES: readonly Scenario[] = [
       form(simulation);
       const warnings = collect(simulation, 'warning');
       const worker = followerOf(simulation);
+      const other = simulation.machines.find((one) => one !== worker && one !== leaderOf(simulation));
       for (let stalls = 0; stalls < 3; stalls++) {
         const isHeld = warnings.some((event) => /will not be assigned shards/.test(JSON.stringify(event)));
         assert.equal(isHeld, stalls === 2);
-        worker.process?.pause(1_500, 'stopped');
-        simulation.run(4_000);
+        (stalls < 2 ? worker : other)?.process?.pause(3_500, 'stopped');
+        simulation.run(6_000);
       }
       return whole(simulation, 'the end of the hold', 1_000);
     },
@@ -267,7 +280,7 @@ export const TIMING_STORIES: readonly Scenario[] = [
     name: 'an adaptive cluster slows down if it keeps losing leaders, even though the leases survive',
     options: { isTimingAdaptive: true },
     play: (simulation) => {
-      form(simulation);
+      formAdaptive(simulation);
       for (let i = 0; i < 3; i++) {
         assert.equal(timingOf(simulation)?.cause, undefined);
         const { term } = simulation.view(leaderOf(simulation)) ?? {};
@@ -276,55 +289,50 @@ export const TIMING_STORIES: readonly Scenario[] = [
         simulation.network.heal();
         simulation.run(5_000);
       }
-      return mustUseLease(simulation, 3_000, 0);
+      return mustUseLease(simulation, 6_000, 0);
     },
   },
   {
-    name: 'a leader whose link keeps dropping briefly slows the cluster by one step, and then hands over',
+    name: 'a leader whose link keeps dropping briefly hands over, and does not slow the cluster down',
     options: { isTimingAdaptive: true },
     play: (simulation) => {
-      form(simulation);
-      assert.equal(
-        setTiming(simulation, { leaseMs: 3_000, heartbeatMs: 100, electionMs: 500, isAdaptive: true }),
-        'done',
-      );
+      formAdaptive(simulation);
       const leader = leaderOf(simulation);
       for (let drops = 0; drops < 30; drops++) {
         split(simulation, [leader]);
-        simulation.run(simulation.chance.between(250, 400));
+        simulation.run(simulation.chance.between(750, 900));
         simulation.network.heal();
         simulation.run(2_500);
       }
       assert.notEqual(leaderOf(simulation).nodeId, leader.nodeId);
-      return mustUseLease(simulation, 3_000, 0);
+      return mustUseLease(simulation, 2_700, 0);
     },
   },
   {
-    name: 'a leader with a long link slows the cluster by one step, and then hands over',
+    name: 'a leader with a long link hands over, and does not slow the cluster down',
     options: { isTimingAdaptive: true },
     play: (simulation) => {
-      form(simulation);
+      formAdaptive(simulation);
       const leader = leaderOf(simulation);
       for (let step = 1; step <= 8; step++) {
-        simulation.network.detours.set(leader.number, 10 * step);
+        simulation.network.detours.set(leader.number, 20 * step);
         simulation.run(1_000);
       }
       simulation.run(30_000);
       assert.notEqual(leaderOf(simulation).nodeId, leader.nodeId);
-      return mustUseLease(simulation, 3_000, 0);
+      return mustUseLease(simulation, 2_700, 0);
     },
   },
   {
     name: 'a preferred leader whose link keeps dropping briefly stays the leader, and the cluster slows down',
     options: { isTimingAdaptive: true, priorities: [10] },
     play: (simulation) => {
-      form(simulation);
-      setTiming(simulation, { leaseMs: 3_000, heartbeatMs: 100, electionMs: 500, isAdaptive: true });
+      formAdaptive(simulation);
       simulation.run(15_000);
       const warnings = collect(simulation, 'warning');
       for (let drops = 0; drops < 30; drops++) {
         split(simulation, simulation.machines.slice(0, 1));
-        simulation.run(simulation.chance.between(250, 400));
+        simulation.run(simulation.chance.between(750, 900));
         simulation.network.heal();
         simulation.run(2_500);
       }
@@ -342,15 +350,14 @@ export const TIMING_STORIES: readonly Scenario[] = [
       whole(simulation, 'the recovery', 20_000);
       assert.deepEqual([timingOf(simulation)?.cause, timingOf(simulation)?.isAdaptive], [undefined, false]);
       assert.equal(setTiming(simulation, { isAdaptive: true }), 'done');
-      overload(simulation, simulation.machines, 1_200, 30_000);
-      return mustUseLease(simulation, 3_000, 30_000);
+      return mustUseLease(simulation, 2_700, 1_000);
     },
   },
   {
     name: 'crashes, restarts and leadership transfers do not slow an adaptive cluster down',
     options: { nonVoters: 2, isTimingAdaptive: true },
     play: (simulation) => {
-      form(simulation);
+      formAdaptive(simulation);
       const { chance } = simulation;
       const voters = simulation.machines.filter(({ kind }) => kind === 'voter');
       const groups = [
@@ -375,27 +382,46 @@ export const TIMING_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'O-27: when many owners stall at once, no shard moves, but when they die, they are replaced after three leases',
+    name: 'O-27: when many owners of a slowed cluster stall at once, no shard moves, but when they die, they are replaced after three leases',
     options: { nonVoters: 4, isTimingAdaptive: true },
     play: (simulation) => {
-      form(simulation);
+      formAdaptive(simulation);
+      assert.equal(setTiming(simulation, { ...SLOW, isAdaptive: true }), 'done');
+      simulation.run(1_000);
       const maps = collect(simulation, 'shardMapProposed');
-      for (const [i, machine] of nonVoters(simulation).entries()) machine.process?.pause(1_200 + 300 * i, 'stopped');
-      simulation.run(5_000);
+      for (const [i, machine] of nonVoters(simulation).entries()) machine.process?.pause(8_000 + 2_000 * i, 'stopped');
+      simulation.run(20_000);
       assert.deepEqual(maps, []);
+      for (const machine of nonVoters(simulation)) simulation.crash(machine, 'killed');
+      return mustReplace(simulation, nonVoters(simulation), 19_000);
+    },
+  },
+  {
+    name: 'with the default timing, many owners that die at once are replaced after one lease',
+    options: { nonVoters: 4, isTimingAdaptive: true },
+    play: (simulation) => {
+      formAdaptive(simulation);
       for (const machine of nonVoters(simulation)) simulation.crash(machine, 'killed');
       return mustReplace(simulation, nonVoters(simulation), 3_000);
     },
   },
   {
-    name: 'an adaptive cluster slows down when it grows to 24 nodes',
-    options: { nonVoters: 20, votersWanted: 3, isTimingAdaptive: true },
+    name: 'an adaptive cluster of an older version moves to the default timing when its last node is upgraded',
+    options: { nonVoters: 1, isTimingAdaptive: true },
     play: (simulation) => {
+      const [old] = nonVoters(simulation) as [Machine];
+      old.reads = featureNumber('default-timing') - 1;
       form(simulation);
-      assert.equal(timingOf(simulation)?.cause, undefined);
-      simulation.start(simulation.addMachine('non-voter'));
-      const took = mustUseLease(simulation, 1_500, 5_000);
-      assert.equal(timingOf(simulation)?.cause, 'size');
+      simulation.run(10_000);
+      mustUseLease(simulation, 900, 0);
+      const disturbances = [collect(simulation, 'leaseLost'), collect(simulation, 'leaderLost')];
+      simulation.crash(old, 'killed');
+      old.reads += 1;
+      simulation.start(old);
+      const took = mustUseLease(simulation, 2_700, 10_000);
+      simulation.run(130_000);
+      assert.deepEqual(disturbances.flat(), []);
+      assert.deepEqual([timingOf(simulation)?.cause, timingOf(simulation)?.electionMs], ['size', 1_000]);
       return took;
     },
   },

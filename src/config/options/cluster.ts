@@ -49,8 +49,8 @@ export interface ClusterOptions {
    */
   readonly leaderPriority?: number | undefined;
   /**
-   * Gives a new cluster a fixed timing. `fast` elects a leader within half a second. `steady` is intended for busy
-   * hosts and geographically distant sites. Default: the cluster starts with `fast`, and adapts its timing.
+   * Gives a new cluster a fixed timing. `fast` elects a leader within half a second, but tolerates pauses of only
+   * 0.2 s. `steady` is close to the default. Default: the cluster adapts its timing, or uses `fast` if `lease` is set.
    */
   readonly raftProfile?: 'fast' | 'steady' | undefined;
   /**
@@ -165,10 +165,10 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   }),
   raftProfile: option(choice(['fast', 'steady']).default('fast'), {
     group: 'Cluster',
-    text: 'Raft timing profile: "fast" elects a new leader within half a second, and "steady" is intended for busy or shared hosts and for high-latency links. Setting it gives a new cluster a fixed timing, which otherwise adapts; change it later with `funkctl timing`',
+    text: 'Raft timing profile: "fast" elects a new leader within half a second but tolerates pauses of only 0.2 s, and "steady" is close to the default. Setting it gives a new cluster a fixed timing, which otherwise adapts; change it later with `funkctl timing`',
     expected: 'fast or steady',
     valueName: 'profile',
-    fallback: 'fast',
+    fallback: 'adaptive, or fast with --lease',
   }),
   leaseReads: switchOption(false, {
     group: 'Cluster',

@@ -1,8 +1,9 @@
 /** The options that determine how many shards a node gets, and when it gives them up. */
-import type { RaftProfile } from '../../core/raft/config.ts';
+import { RAFT_PROFILES, type RaftConfig, type RaftProfile } from '../../core/raft/config.ts';
 import { RELEASE_SHARE, type ShardingConfig, shardingConfig } from '../../core/sharding/config.ts';
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shard-settings.ts';
 import { TIMING_PROFILES } from '../../model/timing.ts';
+import { DEFAULT_TIMING } from '../../model/timing-steps.ts';
 import type { NodeConfig } from '../node-config.ts';
 import { choice, decimal, duration, ratio } from '../option-values.ts';
 import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
@@ -21,8 +22,8 @@ export interface ShardOptions {
   readonly shardWeight?: number | undefined;
   /**
    * How long a node keeps serving its shards without contact with the leader. It applies to a new cluster, and turns
-   * adaptive timing off. Accepts milliseconds or a duration string, from 300 ms to 1 min. Default: 900 ms, or 3300 ms
-   * with the `steady` profile.
+   * adaptive timing off. Accepts milliseconds or a duration string, from 300 ms to 1 min. Default: 2700 ms, or 900 ms
+   * with the `fast` profile and 3300 ms with `steady`.
    */
   readonly lease?: DurationOption | undefined;
   /**
@@ -107,10 +108,10 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
   lease: option(duration(300, 60_000).optional(), {
     group: 'Shards',
-    text: 'how long a node keeps serving its shards without contact with the leader. Setting it gives a new cluster a fixed timing; change it later with `funkctl timing`',
+    text: 'how long a node keeps serving its shards without contact with the leader. Setting it gives a new cluster a fixed timing, with the elections of --raft-profile fast unless you set that too; change it later with `funkctl timing`',
     expected: 'a duration from 300ms to 60s',
     valueName: 'duration',
-    fallback: `${LEASE_MS.fast}ms, or ${LEASE_MS.steady}ms with --raft-profile steady`,
+    fallback: `${DEFAULT_TIMING.leaseMs}ms, or ${LEASE_MS.fast}ms with --raft-profile fast and ${LEASE_MS.steady}ms with steady`,
   }),
   clockDrift: option(ratio(0, 0.2).default(0.02), {
     group: 'Shards',
@@ -147,6 +148,11 @@ export function releaseTimeWarning(config: NodeConfig): string | undefined {
   if (config.isReleaseTimeoutImplied !== true || !config.wantsShards || releaseMs >= RELEASE_TIMEOUT_MS)
     return undefined;
   return `ack-timeout is set without release-timeout, so the application has ${releaseMs} ms instead of ${RELEASE_TIMEOUT_MS / 1_000} s to release its shards: set release-timeout (releaseTimeout) as well`;
+}
+
+export function toRaftConfig({ raftProfile, isTimingAdaptive, clockDrift }: NodeConfig): RaftConfig {
+  const { heartbeatMs, electionMs } = isTimingAdaptive === true ? DEFAULT_TIMING : RAFT_PROFILES[raftProfile];
+  return { ...RAFT_PROFILES[raftProfile], heartbeatMs, electionMs, clockDrift };
 }
 
 export function toShardingConfig(config: NodeConfig): ShardingConfig {

@@ -4,6 +4,7 @@
  */
 import { randomBetween } from '../../base/random.ts';
 import type { MemberId, Term } from '../../model/ids.ts';
+import { electionRetryMs } from '../../model/timing.ts';
 import { becomeFollower } from './follower.ts';
 import { becomeLeader } from './leader.ts';
 import type { RaftMessage } from './messages.ts';
@@ -116,8 +117,8 @@ function tallyVotes(state: RaftState): void {
 }
 
 function randomizeRetryTimeout(state: RaftState): void {
-  const { electionMs } = state.config;
-  state.timer.restart(randomBetween(state.random, RETRY_FROM * electionMs, electionMs));
+  const retryMs = electionRetryMs(state.config.electionMs);
+  state.timer.restart(randomBetween(state.random, RETRY_FROM * retryMs, retryMs));
 }
 
 function otherVoters(state: RaftState): MemberId[] {

@@ -4,7 +4,7 @@ export interface RaftConfig {
   /** The heartbeat interval, H. It must be at least 20 ms. */
   readonly heartbeatMs: number;
   /**
-   * The election timeout, E. Actual timeouts are chosen at random from [E, 2E). It must be at least 150 ms and at least
+   * The election timeout, E. Each voter adds a random delay to it (raft.md 4.1). It must be at least 150 ms and at least
    * five heartbeat intervals.
    */
   readonly electionMs: number;

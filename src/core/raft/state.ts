@@ -8,6 +8,7 @@ import { randomBetween } from '../../base/random.ts';
 import type { LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
 import type { Entry, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
+import { electionSpreadMs } from '../../model/timing.ts';
 import type { RaftConfig } from './config.ts';
 import { ElectionTimer } from './election-timer.ts';
 import { HealthyClock } from './healthy-clock.ts';
@@ -131,6 +132,7 @@ export class RaftState {
   #announcedLeader: MemberId | undefined;
   #announcedTerm: Term;
   readonly #commitHint: LogIndex;
+  readonly #isNewMember: boolean;
 
   constructor(config: RaftConfig, self: MemberId, recovered: RecoveredLog, random: Random, now: number) {
     this.config = config;
@@ -143,6 +145,7 @@ export class RaftState {
     this.vote = recovered.hardState.vote;
     this.#announcedTerm = this.term;
     this.#commitHint = recovered.commitHint;
+    this.#isNewMember = this.term === 0 && this.log.lastIndex === 0;
     assert(
       this.log.lastLog.term <= this.term,
       'I-10: the last term in a recovered log must not exceed the current term',
@@ -167,11 +170,12 @@ export class RaftState {
   }
 
   /**
-   * Returns a timeout that is uniformly distributed in [E, 2E). It is chosen again each time, so that split votes do
+   * Returns the election timeout plus a random delay. The delay is chosen again each time, so that split votes do
    * not repeat (Raft §9.3; P-38).
    */
   randomElectionTimeout(): number {
-    return randomBetween(this.random, this.config.electionMs, 2 * this.config.electionMs);
+    const { electionMs } = this.config;
+    return randomBetween(this.random, electionMs, electionMs + electionSpreadMs(electionMs));
   }
 
   append(entry: Entry): void {
@@ -205,10 +209,11 @@ export class RaftState {
 
   /**
    * Whether less than one election timeout has passed since startup. During this time, not even a transfer overrides
-   * stickiness, because the node does not remember messages from before the restart.
+   * stickiness, because the node does not remember messages from before the restart. A member that started with
+   * an empty log has never been a voter, so no lease relies on what it has forgotten.
    */
   get isFreshlyStarted(): boolean {
-    return this.clock.healthyMs < this.config.electionMs;
+    return !this.#isNewMember && this.clock.healthyMs < this.config.electionMs;
   }
 
   /**

@@ -11,6 +11,8 @@ import type { Progress } from './progress.ts';
 import type { RaftState } from './state.ts';
 
 const TRANSFER_TIMEOUTS = 2;
+/** A target that has just restarted ignores `timeoutNow`, and the leader has no lease until it is repeated. */
+const RESEND_MS = 250;
 /** The limit on the extra time for a target with a slow disk. The leader rejects proposals in the meantime. */
 const SLOW_TARGET_MS_MAX = 8_000;
 
@@ -90,7 +92,7 @@ export class Transfer {
     this.advance();
   }
 
-  /** Sends `timeoutNow` once the target has the whole log, and again after each election timeout. */
+  /** Sends `timeoutNow` once the target has the whole log, and repeats it. */
   advance(): void {
     const attempt = this.#attempt;
     if (attempt === undefined) return;
@@ -98,7 +100,8 @@ export class Transfer {
     const { healthyMs } = state.clock;
     if (healthyMs >= attempt.giveUpAt) return this.#cancel('TIMED_OUT', `${attempt.target} did not take over in time`);
     if (this.#leadership.progressOf(attempt.target)?.match !== state.log.lastIndex) return;
-    if (attempt.sentAt !== undefined && healthyMs - attempt.sentAt < state.config.electionMs) return;
+    if (attempt.sentAt !== undefined && healthyMs - attempt.sentAt < Math.min(RESEND_MS, state.config.electionMs))
+      return;
     attempt.sentAt = healthyMs;
     // The leader has no lease from now on, so the extra time for a slow disk ends here.
     attempt.giveUpAt = Math.min(attempt.giveUpAt, healthyMs + TRANSFER_TIMEOUTS * state.config.electionMs);

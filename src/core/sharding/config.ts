@@ -2,6 +2,7 @@
 import { followLagMs, followPace } from '../../model/follow-pace.ts';
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { electionWarning, type Timing, type TimingRecord } from '../../model/timing.ts';
+import { DEFAULT_TIMING } from '../../model/timing-steps.ts';
 
 export { LEASE_MARGIN_MS } from '../../model/timing.ts';
 
@@ -125,6 +126,9 @@ function leaseTiming(
   };
 }
 
+/** The voters of an adaptive cluster renew their leases with every other heartbeat, which saves an idle node CPU time. */
+const ADAPTIVE_RENEW_MS_MAX = 2 * DEFAULT_TIMING.heartbeatMs;
+
 /** The limit for extending the acknowledgement timeout, which also determines how long a graceful stop can take. */
 const EXTENDED_ACK_MS_MAX = 3_000;
 
@@ -145,15 +149,18 @@ export function withClusterTiming(
   const timing = record?.timing ?? initial;
   const { leaseMs, clockDrift } = timing;
   const longestLeaseMs = record?.longestLeaseMs ?? leaseMs;
+  // A cluster that has moved to the default timing behaves like one that was created with it.
+  const usualLeaseMs = isAdaptive ? DEFAULT_TIMING.leaseMs : initial.leaseMs;
   return {
     ...own,
     ...(leaseMs !== own.leaseMs && leaseTiming(leaseMs)),
+    ...(isAdaptive && { renewIntervalMs: Math.min(ADAPTIVE_RENEW_MS_MAX, Math.floor(leaseMs / 9)) }),
     clockDrift,
     longestLeaseMs,
     initialLeaseMs: initial.leaseMs,
     hasTimingChanged: record !== undefined,
-    delaysMassFailover: isAdaptive,
-    ackTimeoutMs: extendAckTimeout(own.ackTimeoutMs, leaseMs, initial.leaseMs),
+    delaysMassFailover: isAdaptive && leaseMs > usualLeaseMs,
+    ackTimeoutMs: extendAckTimeout(own.ackTimeoutMs, leaseMs, Math.max(usualLeaseMs, initial.leaseMs)),
     followLagMs: followLagMs(followPace({ ...timing, leaseMs: longestLeaseMs })),
   };
 }

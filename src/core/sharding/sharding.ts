@@ -270,9 +270,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   /** On the leader, returns the evidence for adapting the timing. The gaps cover the time since the last call. */
-  takeObservations(now: MonotonicMs): StrainEvidence & { readonly holders: number } {
-    const holders = (this.#leader.current?.grants.holderCount ?? 0) + 1;
-    return { holders, ...this.#strain.takeEvidence(now) };
+  takeObservations(now: MonotonicMs): StrainEvidence {
+    return this.#strain.takeEvidence(now);
   }
 
   activeMap(): ShardMap | undefined {

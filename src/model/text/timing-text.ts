@@ -5,7 +5,7 @@ import { formatExactDuration } from './durations.ts';
 export const TIMING_CAUSE_TEXTS: Readonly<Record<TimingCause, string>> = {
   operator: 'set by an operator',
   instability: 'slowed down because the cluster was unstable (the leader at that time logged the cause)',
-  size: 'slowed down because the cluster has grown',
+  size: 'slowed down to the fastest timing that this adaptive cluster may use',
   recovery: 'sped up because the cluster has been stable',
 };
 

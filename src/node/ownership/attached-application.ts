@@ -41,6 +41,8 @@ const RENEW_MS_MIN = 25;
 const PROPOSAL_MS = 300;
 /** A renewal that is this late is reported to the leader, which adapts the cluster's timing. */
 const STALL_MS_MIN = 250;
+/** A timer that is this late shows that the process was paused. */
+const PAUSED_MS = 25;
 /** An application that attaches this soon after one has fallen silent is taken to be the same, after a pause. */
 const STALL_MS_MAX = 30_000;
 
@@ -497,11 +499,16 @@ class Attachment implements ApplicationListener {
     this.#release = undefined;
   }
 
-  #watchLease(): void {
+  #watchLease(mayExtend = true): void {
     const { handle, loop } = this.#options;
     const check = (): void => {
       if (loop.isStopped) return this.#finish();
       if (handle.now() <= this.#expiresAt) return this.#watchLease();
+      // This process was paused, and the application may have been paused with it (O-42).
+      if (mayExtend && this.isOpen && handle.now() - this.#expiresAt > PAUSED_MS) {
+        this.#expiresAt = handle.now() + loop.cluster.leaseWaitMs / 3;
+        return this.#watchLease(false);
+      }
       if (this.isOpen) this.silentSince = this.#renewal?.at;
       const silence = formatExactDuration(Math.ceil(loop.cluster.leaseWaitMs));
       this.end(new RefusedError(`it has not renewed its lease for ${silence}`));

@@ -44,7 +44,7 @@ export interface ShardRouterOptions {
   readonly service: string;
   /**
    * How long a request may wait for its shard to have a reachable owner, in milliseconds. A request's own deadline
-   * takes precedence if it is earlier. Default: 5,000.
+   * takes precedence if it is earlier. Default: 8,000, or 5,000 in a test cluster.
    */
   readonly waitMsMax?: number;
   /** The maximum number of waiting requests. Additional requests are rejected. Default: 10,000. */
@@ -111,7 +111,10 @@ interface Attachment {
   readonly overdue: OverdueRequests;
 }
 
-const WAIT_MS_MAX = 5_000;
+/** This leaves the next owner about 4 s to load a shard, even if the leader has failed together with its owner. */
+const WAIT_MS_MAX = 8_000;
+/** A test cluster fails over sooner. */
+const TEST_WAIT_MS_MAX = 5_000;
 /**
  * How often a request for one of this node's own shards is checked again. `owns` reads the clock, so a lease can lapse
  * and be renewed between two turns of the node's loop, which then emits no event.
@@ -135,7 +138,7 @@ export class ShardRouter implements Disposable {
   readonly #queue: RequestQueue;
   readonly #served: ServedRequests = new ServedRequests();
   readonly #goneListeners: Map<unknown, (address: string, hasFailed: () => boolean) => void> = new Map();
-  readonly #waitMsMax: number;
+  readonly #waitMsMax: number | undefined;
   /**
    * Whether the node is stopping. Requests that would have to wait are then rejected, but requests for other owners are
    * still forwarded.
@@ -150,7 +153,7 @@ export class ShardRouter implements Disposable {
     this.#node = node;
     this.service = options.service.replace(/^ep\./, '');
     this.tls = options.tls;
-    this.#waitMsMax = options.waitMsMax ?? WAIT_MS_MAX;
+    this.#waitMsMax = options.waitMsMax;
     this.counts = new RouteCounts(this.service, (report) => this.#attachment?.handle.routed(report));
     this.failures = new RouteFailures(this.service, this.counts, options.onError, (reason) =>
       this.#findTlsMismatch(reason),
@@ -239,7 +242,8 @@ export class ShardRouter implements Disposable {
 
   /** Returns the deadline for finding an owner, for a request that arrives now. */
   waitUntil(): number {
-    return this.now() + this.#waitMsMax;
+    const defaultMs = this.#attachment?.handle.timers === undefined ? WAIT_MS_MAX : TEST_WAIT_MS_MAX;
+    return this.now() + (this.#waitMsMax ?? defaultMs);
   }
 
   /**

@@ -300,7 +300,7 @@ describe('sharding: settings', () => {
 
   it('section 6: a lease that is shorter than an election causes a warning that suggests a sufficient value', () => {
     const [warning] = warnShardingConfig(shardingConfig(), 1_000);
-    assert.match(warning ?? '', /lease 900ms .* 1s.*--lease to 32\d\dms/);
+    assert.match(warning ?? '', /lease 900ms .* 1s.*--lease to 19\d\dms/);
     assert.deepEqual(warnShardingConfig(shardingConfig({ leaseMs: 3_230 }), 1_000), []);
     assert.equal(warnShardingConfig(shardingConfig({ leaseMs: 892 }), 250).length, 1);
   });

@@ -192,10 +192,13 @@ export class Peers {
 
   /** Returns the member with the highest priority above `floor`. If there is a tie, the first one wins. */
   mostPreferred(members: readonly MemberId[], floor: number = Number.NEGATIVE_INFINITY): MemberId | undefined {
-    let best: { readonly member?: MemberId; readonly priority: number } = { priority: floor };
+    let best: { member?: MemberId; priority: number; since?: MonotonicMs } = { priority: floor };
     for (const member of members) {
       const priority = this.peer(nodeIdOf(member))?.priority ?? 0;
-      if (priority > best.priority) best = { member, priority };
+      // A voter that has just restarted cannot take over for an election timeout (raft.md 4.4).
+      const since = this.#serf.knownSince(nodeIdOf(member)) ?? Number.POSITIVE_INFINITY;
+      const isOlder = priority === best.priority && since < (best.since ?? since);
+      if (priority > best.priority || isOlder) best = { member, priority, since };
     }
     return best.member;
   }

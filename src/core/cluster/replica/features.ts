@@ -229,8 +229,8 @@ export class Features {
       isOn: state.features.has(number),
       lagging: this.#laggards(number).map(({ node }) => node),
     }));
-    // `pipelining` works without being enabled, so it is listed only while older nodes hold it back.
-    return states.filter(({ name, lagging }) => name !== 'pipelining' || lagging.length > 0);
+    // These two work without being enabled, so they are listed only while older nodes hold them back.
+    return states.filter(({ name, lagging }) => !['pipelining', 'default-timing'].includes(name) || lagging.length > 0);
   }
 
   #firstVersionWith(number: number): string {

@@ -287,11 +287,7 @@ export class Replica {
     }
     this.preloaded = undefined;
     const { config, random, ownMember } = this.#context;
-    ownMember.timing.adopt(
-      now,
-      effects,
-      this.state.creation === undefined ? findCreationRecord(recovered)?.timing : undefined,
-    );
+    ownMember.timing.adopt(now, effects, this.state.creation === undefined ? findCreationRecord(recovered) : undefined);
     const { raftInput } = ownMember.timing;
     const { clockDrift, heartbeatMs, electionMs } = raftInput.timing;
     const raft = new Raft({ ...config.raft, clockDrift, heartbeatMs, electionMs }, self, recovered, random, now);

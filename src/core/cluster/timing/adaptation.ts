@@ -6,7 +6,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import { followPace } from '../../../model/follow-pace.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { Durations, Timing, TimingCause } from '../../../model/timing.ts';
-import { fasterStep, slowerStep, stepForSize, TIMING_STEPS, type TimingStep } from '../../../model/timing-steps.ts';
+import { DEFAULT_TIMING, fasterStep, slowerStep } from '../../../model/timing-steps.ts';
 
 /** The number of incidents in a series that slows the cluster down. */
 const INCIDENTS_TO_SLOW = 3;
@@ -16,8 +16,6 @@ const INCIDENTS_TO_SLOW_AGAIN = 2;
 const STABLE_MS = 120_000;
 /** That time doubles, up to this limit, whenever speeding up leads to new incidents. */
 const STABLE_MS_MAX = 16 * STABLE_MS;
-/** A cluster leaves the step for its size only once it has shrunk to this fraction of the step's threshold. */
-const SHRUNK_FRACTION = 0.75;
 /** The cluster is stable only while its delays stay below this fraction of what the faster step tolerates. */
 const HEADROOM = 0.8;
 /** An election timeout must cover this many round trips, because bulk data can briefly triple a round trip. */
@@ -39,7 +37,8 @@ export interface Observation {
   readonly timing: Timing;
   /** The cause of the last change, or undefined if there has been none. */
   readonly cause: TimingCause | undefined;
-  readonly nodes: number;
+  /** Returns true if a node runs a version that would make the timing faster than the default again. */
+  readonly hasOlderNodes: () => boolean;
   /** The length of the current series of incidents. */
   readonly incidents: number;
   /** The node that has suffered all of these incidents, if no other node has suffered any. */
@@ -55,11 +54,11 @@ export interface Observation {
 }
 
 export interface Decision {
-  readonly step: TimingStep;
+  readonly step: Durations;
   readonly cause: TimingCause;
   /** The kind of instability. The log entry cannot carry it, because older nodes reject an unknown cause. */
   readonly reason?: string;
-  /** Set if only long round trips, which may be the leader's own, call for a step that one node must not cause. */
+  /** Set if only long round trips, which may be the leader's own, call for the step. */
   readonly suspectsLeader?: true;
 }
 
@@ -95,17 +94,17 @@ export class Adaptation {
 
   /** Returns the change to make, if one is due. */
   decide(observed: Observation, now: MonotonicMs): Decision | undefined {
-    const { timing, nodes, roundTripMs = 0 } = observed;
+    const { timing, roundTripMs = 0 } = observed;
     this.#distantSince =
       ROUND_TRIPS_PER_ELECTION * roundTripMs > timing.electionMs ? (this.#distantSince ?? now) : undefined;
-    const forSize = stepForSize(nodes);
-    if (forSize !== TIMING_STEPS[0] && forSize.leaseMs > timing.leaseMs) return { step: forSize, cause: 'size' };
+    const isTooFast = timing.leaseMs < DEFAULT_TIMING.leaseMs || timing.electionMs < DEFAULT_TIMING.electionMs;
+    if (isTooFast && (!observed.hasOlderNodes() || hasManyIncidents(observed)))
+      return { step: { ...DEFAULT_TIMING, leaseMs: Math.max(timing.leaseMs, DEFAULT_TIMING.leaseMs) }, cause: 'size' };
     const slower = slowerStep(timing);
-    const isOneNodeEnough = !isAtLimitForOneNode(timing, nodes);
-    const isUnstable = hasManyIncidents(observed) && (isOneNodeEnough || observed.onlySufferer === undefined);
+    const isUnstable = hasManyIncidents(observed) && observed.onlySufferer === undefined;
     const isDistant = now - (this.#distantSince ?? now) >= DISTANT_MS;
     this.#recordLate(observed, now);
-    const isLossy = this.#late.length >= LATE_TO_SLOW && (isOneNodeEnough || !isMostlyOneNode(this.#late));
+    const isLossy = this.#late.length >= LATE_TO_SLOW && !isMostlyOneNode(this.#late);
     if (slower !== undefined) {
       const slowDown = (reason: string): Decision => ({ step: slower, cause: 'instability', reason });
       if (isUnstable) return slowDown('running nodes repeatedly lost their leases or the leadership');
@@ -113,13 +112,12 @@ export class Adaptation {
       if (isDistant)
         return {
           ...slowDown(`a round trip to a majority of the voters takes ${Math.round(roundTripMs)} ms`),
-          ...(!isOneNodeEnough && { suspectsLeader: true }),
+          suspectsLeader: true,
         };
     }
     const faster = fasterStep(timing);
     if (faster === undefined) return undefined;
-    const relevant = isAtLimitForOneNode(faster, nodes) ? this.#withoutOneNode(faster, observed, now) : observed;
-    if (!wouldTolerate(faster, relevant)) this.#stableSince = now;
+    if (!wouldTolerate(faster, this.#withoutOneNode(faster, observed, now))) this.#stableSince = now;
     return now - this.#stableSince >= this.#stableMs ? { step: faster, cause: 'recovery' } : undefined;
   }
 
@@ -132,7 +130,7 @@ export class Adaptation {
   }
 
   /** Removes one node's delays from the observation. If another node is delayed too, the stable period starts again. */
-  #withoutOneNode(step: TimingStep, observed: Observation, now: MonotonicMs): Observation {
+  #withoutOneNode(step: Durations, observed: Observation, now: MonotonicMs): Observation {
     const { onlySufferer, renewalNode, incidents, renewalMs } = observed;
     const node = onlySufferer ?? (toleratesRenewals(step, observed) ? undefined : renewalNode);
     if (node === undefined) return observed;
@@ -151,30 +149,24 @@ export function hasManyIncidents({ incidents, cause }: Pick<Observation, 'incide
   return incidents >= (cause === 'instability' ? INCIDENTS_TO_SLOW_AGAIN : INCIDENTS_TO_SLOW);
 }
 
-/** One node can slow the cluster down by one step from the step for its size. Returns true if that step is reached. */
-function isAtLimitForOneNode({ leaseMs }: Durations, nodes: number): boolean {
-  return leaseMs >= (slowerStep(stepForSize(nodes))?.leaseMs ?? 0);
-}
-
 function isMostlyOneNode(late: readonly LateRenewal[]): boolean {
   return late.some(
     ({ node }) => node !== undefined && late.filter((other) => other.node !== node).length < LATE_FROM_OTHERS,
   );
 }
 
-function toleratesRenewals(step: TimingStep, { timing, renewalMs }: Observation): boolean {
+function toleratesRenewals(step: Durations, { timing, renewalMs }: Observation): boolean {
   // Holders renew less often under a longer lease. Only the part of a gap beyond the usual interval is a delay.
   const delayMs = renewalMs - followPace(timing).intervalMs;
   return delayMs + followPace({ ...timing, ...step }).intervalMs <= LATE_FRACTION * step.leaseMs;
 }
 
 /** Returns true if the cluster would have been stable with the faster step since the last observation. */
-function wouldTolerate(step: TimingStep, observed: Observation): boolean {
-  const { timing, nodes, incidents, roundMs, roundTripMs = 0 } = observed;
+function wouldTolerate(step: Durations, observed: Observation): boolean {
+  const { timing, incidents, roundMs, roundTripMs = 0 } = observed;
   return (
     incidents === 0 &&
     ROUND_TRIPS_PER_ELECTION * roundTripMs < HEADROOM * step.electionMs &&
-    stepForSize(nodes / SHRUNK_FRACTION).leaseMs <= step.leaseMs &&
     toleratesRenewals(step, observed) &&
     roundMs - timing.heartbeatMs < HEADROOM * (step.electionMs - step.heartbeatMs)
   );

@@ -9,6 +9,7 @@ import {
   type AppliedTiming,
   describeTiming,
   isSameTiming,
+  TIMING_PROFILES,
   type Timing,
   type TimingView,
 } from '../../../model/timing.ts';
@@ -34,6 +35,8 @@ interface ClusterTimingContext extends Pick<BaseContext, 'config'> {
 export class ClusterTiming {
   readonly #context: ClusterTimingContext;
   readonly #own: Timing;
+  /** What this node's options meant before 0.8.0. The other nodes assume it if the log records no timing. */
+  readonly #formerOwn: Timing;
   /** The timing that the cluster was created with. Until that is known, it is the timing in this node's options. */
   #initial: Timing;
   #record: AppliedTiming | undefined;
@@ -44,6 +47,7 @@ export class ClusterTiming {
   constructor(context: ClusterTimingContext) {
     this.#context = context;
     this.#own = ownTiming(context.config);
+    this.#formerOwn = { ...this.#own, ...(context.config.isTimingAdaptive === true && TIMING_PROFILES.fast) };
     this.#initial = this.#own;
   }
 
@@ -79,12 +83,13 @@ export class ClusterTiming {
 
   /**
    * Passes the timing in the replicated state to the cores. It must be called in the step that changed the state,
-   * because a leader must know the timing before it becomes ready (O-25). `created` is the timing in a creation record
+   * because a leader must know the timing before it becomes ready (O-25). `created` is a creation record
    * that is in the log but has not been applied yet.
    */
-  adopt(now: MonotonicMs, effects: ClusterEffect[], created?: Timing): void {
+  adopt(now: MonotonicMs, effects: ClusterEffect[], created?: { readonly timing?: Timing }): void {
     const { replica, shardingDriver } = this.#context.ownMember;
-    this.#initial = replica.state.creation?.timing ?? created ?? this.#initial;
+    const creation = replica.state.creation ?? created;
+    if (creation !== undefined) this.#initial = creation.timing ?? this.#formerOwn;
     this.#record = replica.state.timing;
     replica.pace = followPace(this.current);
     replica.step(this.raftInput, now, effects);
@@ -112,7 +117,7 @@ export class ClusterTiming {
     const { current } = this;
     const hasChanged = this.#record !== undefined;
     const isExpected = hasChanged && config.isTimingAdaptive === true && current.clockDrift === this.#own.clockDrift;
-    if (isExpected || isSameTiming(current, this.#own)) return;
+    if (isExpected || isSameTiming(current, this.#own) || isSameTiming(current, this.#formerOwn)) return;
     warn(
       `this node uses the timing ${hasChanged ? 'of its cluster' : 'that its cluster was created with'} ` +
         `(${describeTiming(current)}), not the timing in its options (${describeTiming(this.#own)})`,

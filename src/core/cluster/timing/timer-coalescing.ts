@@ -6,8 +6,9 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
-import { QUIET_HEARTBEAT_MS } from './quiet-heartbeats.ts';
 
+/** Timers do not wait for heartbeats that are further apart than this. */
+const HEARTBEAT_MS_MAX = 150;
 /** Timers are exact for this long after a change, because the components are probably still reacting to it. */
 const EXACT_MS = 1_000;
 /** A timer that is due this soon is exact, because it usually continues work that is in progress. */
@@ -41,7 +42,7 @@ export class TimerCoalescing {
   onUpdated(isSteady: boolean, now: MonotonicMs): void {
     const { ownMember, timing } = this.#context;
     const { replica } = ownMember;
-    const hasHeartbeats = replica.hasVoters && timing.heartbeatMs <= QUIET_HEARTBEAT_MS;
+    const hasHeartbeats = replica.hasVoters && timing.heartbeatMs <= HEARTBEAT_MS_MAX;
     if (!isSteady || !hasHeartbeats) this.suspend();
     else this.#exactUntil = Math.min(this.#exactUntil, now + EXACT_MS);
   }
@@ -51,7 +52,7 @@ export class TimerCoalescing {
     if (now < this.#exactUntil || dueAt <= now + SOON_MS) return dueAt;
     const { replica, shardingDriver } = this.#context.ownMember;
     const heartbeatAt = replica.isLeader ? now : replica.leaderHeardAt;
-    if (now - heartbeatAt > QUIET_HEARTBEAT_MS + OVERDUE_MS) return dueAt;
+    if (now - heartbeatAt > this.#context.timing.heartbeatMs + OVERDUE_MS) return dueAt;
     // The end of the lease must be reported on time, and other nodes' leases depend on the relay.
     const { sharding, relay } = shardingDriver;
     return Math.max(dueAt, Math.min(heartbeatAt + SILENCE_MS, sharding.leaseUntil, relay.nextDeadline()));

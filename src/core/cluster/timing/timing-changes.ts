@@ -9,12 +9,12 @@ import {
   completedRecord,
   type Durations,
   isSameTiming,
-  TIMING_PROFILES,
   type TimingCause,
   type TimingChange,
   type TimingRecord,
   timingProblem,
 } from '../../../model/timing.ts';
+import { DEFAULT_TIMING } from '../../../model/timing-steps.ts';
 import { leaderLeaseMs } from '../../raft/config.ts';
 import type { BaseContext } from '../base-context.ts';
 import { type Done, refusal, warn } from '../effects.ts';
@@ -45,7 +45,7 @@ const NO_ELECTIONS =
 interface TimingChangesContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'wallMs'> {
   readonly clusterJoin: Pick<ClusterJoin, 'createdMs'>;
   readonly ownMember: {
-    readonly features: Pick<Features, 'enable'>;
+    readonly features: Pick<Features, 'enable' | 'isSupported'>;
     readonly proposals: Pick<Proposals, 'submit'>;
     readonly records: Pick<NumberRecords, 'isWriting' | 'write'>;
     readonly replica: Pick<
@@ -56,7 +56,7 @@ interface TimingChangesContext extends Pick<BaseContext, 'config' | 'nextRequest
     readonly shardingDriver: Pick<ShardingDriver, 'sharding' | 'step'>;
     readonly timing: Pick<ClusterTiming, 'current' | 'isAdaptive' | 'record'>;
   };
-  readonly peers: Pick<Peers, 'peer' | 'shardCandidates' | 'unfit'>;
+  readonly peers: Pick<Peers, 'peer' | 'unfit'>;
 }
 
 export class TimingChanges {
@@ -142,8 +142,7 @@ export class TimingChanges {
     const leading = this.#leading;
     if (record !== undefined && record.changedMs !== leading.changedMs) leading.adaptation.onChanged(record.cause, now);
     leading.changedMs = record?.changedMs;
-    const { holders, roundMs, leaseLeftMs, ...evidence } = shardingDriver.sharding.takeObservations(now);
-    const nodes = Math.max(holders, this.#context.peers.shardCandidates(replica.clusterId).length);
+    const { roundMs, leaseLeftMs, ...evidence } = shardingDriver.sharding.takeObservations(now);
     // With a standalone etcd, the leader lease is renewed at etcd's pace, and only the shard lease adapts.
     const roundTripMs =
       replica.hasVoters && Number.isFinite(leaseLeftMs) ? leaderLeaseMs(current) - leaseLeftMs : undefined;
@@ -153,13 +152,13 @@ export class TimingChanges {
       ...evidence,
       // The incidents of a leader that no other voter can replace are the whole cluster's problem.
       onlySufferer: isOwnProblem && !this.#isReplaceable() ? undefined : evidence.onlySufferer,
-      nodes,
+      hasOlderNodes: () => !features.isSupported('default-timing'),
       cause: record?.cause,
       roundTripMs,
       roundMs: replica.hasVoters ? roundMs : 0,
     };
     // The unused election timeout never changes there, so it must not influence the choice of a step.
-    const compared = replica.hasVoters ? current : { ...current, electionMs: TIMING_PROFILES.fast.electionMs };
+    const compared = replica.hasVoters ? current : { ...current, electionMs: DEFAULT_TIMING.electionMs };
     const decision = leading.adaptation.decide({ ...observed, timing: compared }, now);
     if (decision === undefined && successor !== undefined && hasManyIncidents(observed))
       this.#handOver(successor, 'keeps losing contact with', now, effects);

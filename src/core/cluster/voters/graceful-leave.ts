@@ -21,6 +21,8 @@ import { type LeavePhase, type LeaveStep, LeaveSteps } from './leave-steps.ts';
 const REMOVAL_REPLICATION_MS = 1_500;
 /** A stopping node waits this many election timeouts for a leader. */
 const LEADERLESS_ELECTIONS = 3;
+/** The limit on that wait if too few voters are running to elect one, as when the whole cluster is being stopped. */
+const NO_QUORUM_MS = 750;
 /** The time that a new leader needs to learn which nodes can accept shards, in lease renewal intervals. */
 const RENEWAL_INTERVALS = 2.5;
 const NO_DECISION =
@@ -451,8 +453,9 @@ export class GracefulLeave {
     // A removed member no longer receives messages from the leader, so a separate timeout applies to it.
     const isLed = this.#removedAt !== undefined || hasLeader || awaitsSpare;
     this.#leaderlessSince = isLed ? undefined : (this.#leaderlessSince ?? now);
-    const { electionMs } = this.#context.timing;
-    return this.#leaderlessSince === undefined ? undefined : this.#leaderlessSince + LEADERLESS_ELECTIONS * electionMs;
+    if (this.#leaderlessSince === undefined) return undefined;
+    const waitMs = LEADERLESS_ELECTIONS * this.#context.timing.electionMs;
+    return this.#leaderlessSince + (this.#hasQuorumWithout(undefined) ? waitMs : Math.min(waitMs, NO_QUORUM_MS));
   }
 
   /** Returns true if every node that may vote runs on this machine, and so can stand in for this one (raft.md 9.7). */

@@ -78,6 +78,10 @@ export class Grants {
   #predecessorLostAt: number = Number.POSITIVE_INFINITY;
   #isReady = false;
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
+  /** The last time at which the leader lease was extended. */
+  #extendedAt: number = Number.POSITIVE_INFINITY;
+  /** The times of the extensions before and after the leader lease last expired (O-42). */
+  #lapse: { readonly from: number; readonly until: number } | undefined;
   #isSuspended = false;
   #voters: ReadonlySet<NodeId> = new Set();
   #activeVersion: LogIndex = 0 as LogIndex;
@@ -134,11 +138,6 @@ export class Grants {
     return this.#hasChanged;
   }
 
-  /** The number of processes that renew their leases with this leader. */
-  get holderCount(): number {
-    return this.#holders.size;
-  }
-
   /** Called when the lease has become longer. Failures under the shorter lease no longer count against a node. */
   onLongerLease(): void {
     this.#flapping.clear();
@@ -162,6 +161,13 @@ export class Grants {
   }
 
   onLeaderLease(until: number, now: number, effects: ShardingEffect[]): void {
+    if (until > Math.max(now, this.#leaseUntil)) {
+      if (now >= this.#leaseUntil) {
+        this.#lapse = { from: this.#extendedAt, until: now };
+        this.#hasChanged = true;
+      }
+      this.#extendedAt = now;
+    }
     this.#leaseUntil = until;
     this.#respondToDeferred(now, effects);
   }
@@ -222,7 +228,7 @@ export class Grants {
 
   /** Stops refusing the owners that were left out and are gone, because no node can take their shards (O-12). */
   readmitGone(now: number): void {
-    for (const [key, pair] of this.#leftOut) if (now > this.#replacedAt(pair)) this.#leftOut.delete(key);
+    for (const [key, pair] of this.#leftOut) if (now > this.#replacedAt(pair, now)) this.#leftOut.delete(key);
   }
 
   onRenew(renew: LeaseRenew, now: number, effects: ShardingEffect[]): void {
@@ -348,7 +354,7 @@ export class Grants {
     const watch = (pair: OwnerPair): void => {
       for (const at of [
         this.#silentAt(pair),
-        this.#replacedAt(pair) + STRICTLY_LATER_MS,
+        this.#replacedAt(pair, now) + STRICTLY_LATER_MS,
         this.#exemptAt(pair) + STRICTLY_LATER_MS,
       ]) {
         if (at > now && at < nextChangeAt) nextChangeAt = at;
@@ -521,9 +527,14 @@ export class Grants {
     return this.#rules.lastGrantAt({ electedAt: this.#election.electedAt, recordedAt }) + leaderWaitMs(this.#config);
   }
 
-  /** Returns the time after which plans take the shards of a process that has stopped renewing (O-27). */
-  #replacedAt(pair: OwnerPair): number {
-    return this.#goneAt(pair) + (this.#massSilence.affects(pair) ? MASS_SILENCE_LEASES * this.#config.leaseMs : 0);
+  /** Returns the time after which plans take the shards of a process that has stopped renewing (O-27, O-42). */
+  #replacedAt(pair: OwnerPair, now: number): number {
+    const { leaseMs, silentAfterMs } = this.#config;
+    const at = this.#goneAt(pair) + (this.#massSilence.affects(pair) ? MASS_SILENCE_LEASES * leaseMs : 0);
+    // A leader that was paused could not hear the others, which may have been paused with it, as on a sleeping laptop.
+    const lapse = now >= this.#leaseUntil ? { from: this.#extendedAt, until: Number.POSITIVE_INFINITY } : this.#lapse;
+    const heardAt = this.#holders.find(pair)?.heardAt ?? this.#election.electedAt;
+    return lapse !== undefined && heardAt + silentAfterMs > lapse.from ? Math.max(at, lapse.until + silentAfterMs) : at;
   }
 
   /**
@@ -582,7 +593,7 @@ export class Grants {
     if (this.#isSelf(owner)) return this.#ownStatus(now);
     if (this.#isAwaited(owner, now)) return 'frozen';
     if (this.#hasEnded(owner)) return 'gone';
-    const isTimedOut = now > this.#replacedAt(owner);
+    const isTimedOut = now > this.#replacedAt(owner, now);
     if (isTimedOut) return 'gone';
     if (this.#leftOut.has(keyOf(owner))) return 'frozen';
     if (this.#isSilent(owner, now)) return now > this.#exemptAt(owner) ? 'gone' : 'frozen';

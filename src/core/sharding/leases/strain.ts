@@ -102,12 +102,11 @@ export class Strain {
   }
 
   /**
-   * Called when this node has lost the leadership without giving it up. Once the cluster has slowed down, a series
-   * that only this node has suffered is reported as one incident, so a longer one means that several have suffered.
+   * Called when this node has lost the leadership without giving it up. A series that only this node has suffered
+   * is reported as one incident, so a longer one means that several have suffered.
    */
   onDeposed(now: number): void {
-    const { leaseMs, initialLeaseMs } = this.#config;
-    const earlier = leaseMs > initialLeaseMs && this.#sufferer(now) === this.#self ? 0 : this.incidents(now);
+    const earlier = this.#sufferer(now) === this.#self ? 0 : this.incidents(now);
     this.#deposed = { incidents: Math.min(INCIDENTS_MAX, earlier + 1), at: now };
   }
 

@@ -5,7 +5,7 @@ import { Adaptation, type Observation } from '../../../../src/core/cluster/timin
 import { RAFT_PROFILES } from '../../../../src/core/raft/config.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { type Durations, electionWarning, TIMING_PROFILES, timingProblem } from '../../../../src/model/timing.ts';
-import { TIMING_STEPS } from '../../../../src/model/timing-steps.ts';
+import { DEFAULT_TIMING, TIMING_STEPS } from '../../../../src/model/timing-steps.ts';
 
 const A = 'a' as NodeId;
 const B = 'b' as NodeId;
@@ -16,7 +16,7 @@ class AdaptiveCluster {
   #now = 0;
   #state: Pick<Observation, 'timing' | 'cause'>;
 
-  constructor(timing: Durations = TIMING_PROFILES.fast) {
+  constructor(timing: Durations = DEFAULT_TIMING) {
     this.#state = { timing: { ...timing, clockDrift: 0.02 }, cause: undefined };
   }
 
@@ -25,7 +25,12 @@ class AdaptiveCluster {
     const changes: string[] = [];
     for (let second = 1; second <= seconds; second++) {
       this.#now += 1_000;
-      const quiet = { nodes: 3, incidents: 0, renewalMs: 100, roundMs: this.#state.timing.heartbeatMs };
+      const quiet = {
+        hasOlderNodes: () => false,
+        incidents: 0,
+        renewalMs: 100,
+        roundMs: this.#state.timing.heartbeatMs,
+      };
       const decision = this.#adaptation.decide({ ...quiet, ...this.#state, ...observed }, this.#now);
       if (decision === undefined) continue;
       this.#state = { timing: { ...decision.step, clockDrift: 0.02 }, cause: decision.cause };
@@ -50,45 +55,43 @@ describe('adaptive timing', () => {
 
   it('uses the step that fits the round trip, and ignores a brief delay', () => {
     const cluster = new AdaptiveCluster();
-    assert.deepEqual([...cluster.observe(2, { roundTripMs: 150 }), ...cluster.observe(60, { roundTripMs: 45 })], []);
-    assert.deepEqual(cluster.observe(600, { roundTripMs: 150 }), ['3: 3000 instability', '6: 6000 instability']);
-    assert.deepEqual(cluster.observe(600, { roundTripMs: 60 }), ['120: 3000 recovery']);
+    assert.deepEqual([...cluster.observe(2, { roundTripMs: 350 }), ...cluster.observe(60, { roundTripMs: 190 })], []);
+    assert.deepEqual(cluster.observe(600, { roundTripMs: 350 }), ['3: 6000 instability', '6: 12000 instability']);
+    assert.deepEqual(cluster.observe(600, { roundTripMs: 200 }), ['120: 6000 recovery']);
   });
 
   it('names the one cause of slowing down that applies', () => {
     const reasonFor = (observed: Partial<Observation>): string => {
       const adaptation = new Adaptation(0);
-      const timing = { ...TIMING_PROFILES.fast, clockDrift: 0.02 };
-      const quiet = { timing, cause: undefined, nodes: 3, incidents: 0, renewalMs: 100, roundMs: 50 };
-      const decisions = [1, 2, 3, 4, 5].map((second) => adaptation.decide({ ...quiet, ...observed }, second * 1_000));
+      const timing = { ...DEFAULT_TIMING, clockDrift: 0.02 };
+      const quiet = { timing, cause: undefined, hasOlderNodes: () => false, incidents: 0, renewalMs: 100, roundMs: 50 };
+      const decisions = [1, 2, 3, 4, 5].map((second) => adaptation.decide({ ...quiet, ...observed }, second * 3_000));
       return decisions.at(-1)?.reason ?? '';
     };
     assert.match(reasonFor({ incidents: 3 }), /lost their leases/);
-    assert.match(reasonFor({ renewalMs: 600 }), /arrived late/);
-    assert.match(reasonFor({ roundTripMs: 150 }), /takes 150 ms/);
+    assert.match(reasonFor({ renewalMs: 1_500 }), /arrived late/);
+    assert.match(reasonFor({ roundTripMs: 250 }), /takes 250 ms/);
   });
 
   it('slows down after three incidents and then after two, up to the slowest step', () => {
     const cluster = new AdaptiveCluster();
     assert.deepEqual(cluster.observe(5, { incidents: 2 }), []);
-    assert.deepEqual(cluster.observe(1, { incidents: 3 }), ['1: 3000 instability']);
+    assert.deepEqual(cluster.observe(1, { incidents: 3 }), ['1: 6000 instability']);
     assert.deepEqual(cluster.observe(5, { incidents: 1 }), []);
-    assert.deepEqual(cluster.observe(5, { incidents: 2 }), ['1: 6000 instability', '2: 12000 instability']);
+    assert.deepEqual(cluster.observe(5, { incidents: 2 }), ['1: 12000 instability']);
   });
 
-  it('slows down by only one step from the step for its size if only one node suffers', () => {
+  it('slows down only if more than one node suffers', () => {
     for (const observed of [
       { incidents: 5, onlySufferer: A },
       { renewalMs: 20_000, renewalNode: A },
     ]) {
-      const leases = (nodes: number): unknown =>
-        new AdaptiveCluster().observe(600, { ...observed, nodes }).map((change) => change.split(' ')[1]);
-      assert.deepEqual([3, 24, 80].map(leases), [['3000'], ['1500', '3000'], ['3000', '6000']]);
+      assert.deepEqual(new AdaptiveCluster().observe(600, observed), []);
     }
   });
 
-  it('slows down further if the renewals of several nodes are late', () => {
-    const cluster = new AdaptiveCluster(TIMING_STEPS[2]);
+  it('slows down if the renewals of several nodes are late', () => {
+    const cluster = new AdaptiveCluster();
     const changes = [A, A, B, A, B].flatMap((renewalNode) => [
       ...cluster.observe(1, { renewalMs: 2_000, renewalNode }),
       ...cluster.observe(4),
@@ -96,11 +99,11 @@ describe('adaptive timing', () => {
     assert.deepEqual(changes, ['1: 6000 instability']);
   });
 
-  it('speeds up to that step although one node keeps suffering, but not if two take turns', () => {
+  it('speeds up although one node keeps suffering, but not if two take turns', () => {
     const suffering = (node: NodeId) => ({ incidents: 1, onlySufferer: node, renewalMs: 5_000, renewalNode: node });
-    const one = new AdaptiveCluster(TIMING_STEPS[4]);
-    assert.deepEqual(one.observe(600, suffering(A)), ['120: 6000 recovery', '240: 3000 recovery']);
-    const two = new AdaptiveCluster(TIMING_STEPS[4]);
+    const one = new AdaptiveCluster(TIMING_STEPS[2]);
+    assert.deepEqual(one.observe(600, suffering(A)), ['120: 6000 recovery', '240: 2700 recovery']);
+    const two = new AdaptiveCluster(TIMING_STEPS[2]);
     assert.deepEqual(
       [A, B, A, B].flatMap((node) => two.observe(100, suffering(node))),
       [],
@@ -110,35 +113,38 @@ describe('adaptive timing', () => {
   it('slows down before a lease is lost if renewals are often late, but not if they rarely are', () => {
     const cluster = new AdaptiveCluster();
     for (let count = 0; count < 20; count++)
-      assert.deepEqual([...cluster.observe(1, { renewalMs: 600 }), ...cluster.observe(19)], []);
-    assert.deepEqual(new AdaptiveCluster().observe(60, { renewalMs: 600 }), ['5: 3000 instability']);
+      assert.deepEqual([...cluster.observe(1, { renewalMs: 1_500 }), ...cluster.observe(19)], []);
+    assert.deepEqual(new AdaptiveCluster().observe(60, { renewalMs: 1_500 }), ['13: 6000 instability']);
   });
 
   it('speeds up by one step every two minutes, and waits twice as long after a relapse', () => {
     const cluster = new AdaptiveCluster();
+    cluster.observe(2, { incidents: 3 });
+    assert.deepEqual(cluster.observe(300), ['120: 6000 recovery', '240: 2700 recovery']);
     cluster.observe(1, { incidents: 3 });
-    assert.deepEqual(cluster.observe(300), ['120: 1500 recovery', '240: 900 recovery']);
-    cluster.observe(1, { incidents: 3 });
-    assert.deepEqual(cluster.observe(300), ['240: 1500 recovery']);
+    assert.deepEqual(cluster.observe(300), ['240: 2700 recovery']);
   });
 
   it('does not speed up while the faster step would not tolerate the delays', () => {
-    for (const delays of [{ roundMs: 300 }, { renewalMs: 1_200 }, { incidents: 1 }])
-      assert.deepEqual(new AdaptiveCluster(TIMING_STEPS[2]).observe(600, delays), []);
+    for (const delays of [{ roundMs: 900 }, { renewalMs: 2_000 }, { incidents: 1 }])
+      assert.deepEqual(new AdaptiveCluster(TIMING_STEPS[1]).observe(600, delays), []);
   });
 
-  it('follows the size up immediately, and down only after shrinking by a quarter', () => {
-    const cluster = new AdaptiveCluster();
-    assert.deepEqual(cluster.observe(5, { nodes: 23 }), []);
-    assert.deepEqual(cluster.observe(5, { nodes: 24 }), ['1: 1500 size']);
-    assert.deepEqual(cluster.observe(600, { nodes: 5_000 }), ['1: 3000 size']);
-    assert.deepEqual(cluster.observe(600, { nodes: 60 }), []);
-    assert.deepEqual(cluster.observe(600, { nodes: 59 }), ['120: 1500 recovery']);
+  it('leaves a faster timing once no older leader would return to it, or if it proves too fast', () => {
+    const mixed = { hasOlderNodes: () => true };
+    const cluster = new AdaptiveCluster(TIMING_PROFILES.fast);
+    assert.deepEqual(cluster.observe(600, mixed), []);
+    assert.deepEqual(cluster.observe(600), ['1: 2700 size']);
+    const suffering = { ...mixed, incidents: 3, onlySufferer: A };
+    assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.fast).observe(600, suffering), ['1: 2700 size']);
   });
 
   it('continues from a timing that an operator chose', () => {
     assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.steady).observe(1, { incidents: 3 }), ['1: 6000 instability']);
-    assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.steady).observe(130), ['120: 3000 recovery']);
-    assert.deepEqual(new AdaptiveCluster({ ...TIMING_PROFILES.fast, leaseMs: 500 }).observe(600), []);
+    assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.steady).observe(130), ['120: 2700 recovery']);
+    assert.deepEqual(new AdaptiveCluster({ ...TIMING_PROFILES.fast, leaseMs: 5_000 }).observe(600), [
+      '1: 5000 size',
+      '121: 2700 recovery',
+    ]);
   });
 });
