@@ -1,7 +1,7 @@
 /** Drains or stops the node. It executes {@link LeaveSteps} and responds to drain requests. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { followPace } from '../../../model/follow-pace.ts';
-import { type MemberId, nodeIdOf, type RequestId } from '../../../model/ids.ts';
+import { type MemberId, type NodeId, nodeIdOf, type RequestId } from '../../../model/ids.ts';
 import type { BaseContext } from '../base-context.ts';
 import { REPLACEMENT_TIMEOUT_MS } from '../config.ts';
 import { refusal, reply, warn } from '../effects.ts';
@@ -356,7 +356,7 @@ export class GracefulLeave {
     if (this.#isRetired) return false;
     if (this.#removedAt !== undefined) return !this.#keepsVote;
     if (!replica.isInGroup(self)) return false;
-    if (replica.isLeader) return !autopilot.isLast(now);
+    if (replica.isLeader) return !autopilot.isLast(now) && !this.#hasQuorumLeft();
     if (!config.isAutoJoin || this.#keepsVote || this.#mustKeepVote()) return false;
     const { voters } = replica.configuration;
     const alive = voters.filter((voter) => peers.peer(voter)?.isAlive === true);
@@ -441,15 +441,22 @@ export class GracefulLeave {
     return this.#removedAt !== undefined && replica.configuration.voters.includes(self);
   }
 
-  #leaderlessUntil(now: MonotonicMs, awaitsSpare: boolean): MonotonicMs | undefined {
+  #leftVoters(): NodeId[] {
     const { peers, ownMember } = this.#context;
-    const { replica, self } = ownMember;
+    const { voters } = ownMember.replica.configuration;
+    return voters.filter((voter) => peers.isLeaving(nodeIdOf(voter)) || peers.hasLeft(voter)).map(nodeIdOf);
+  }
+
+  /** Returns true if so many voters have stopped that the others cannot elect a leader. */
+  #hasQuorumLeft(): boolean {
+    return this.#leftVoters().length > Math.max(0, this.#context.ownMember.replica.configuration.voters.length - 1) / 2;
+  }
+
+  #leaderlessUntil(now: MonotonicMs, awaitsSpare: boolean): MonotonicMs | undefined {
+    const { replica, self } = this.#context.ownMember;
     const { leader } = replica.knownLeader(self, now);
     // Gossip reports a stop sooner than Raft detects a silent leader.
-    const { voters } = replica.configuration;
-    const left = voters.filter((voter) => peers.isLeaving(nodeIdOf(voter)) || peers.hasLeft(voter)).map(nodeIdOf);
-    const hasLeader =
-      leader !== undefined && !left.includes(leader) && left.length <= Math.max(0, voters.length - 1) / 2;
+    const hasLeader = leader !== undefined && !this.#leftVoters().includes(leader) && !this.#hasQuorumLeft();
     // A removed member no longer receives messages from the leader, so a separate timeout applies to it.
     const isLed = this.#removedAt !== undefined || hasLeader || awaitsSpare;
     this.#leaderlessSince = isLed ? undefined : (this.#leaderlessSince ?? now);
