@@ -640,7 +640,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The leader changes frequently'
-          description: 'The usual cause is voters with too little CPU time or slow disks. --raft-profile steady suits busy machines and distant sites.'
+          description: 'The usual cause is voters with too little CPU time or slow disks. If the timing is fixed, run funkctl timing --adaptive.'
 
       - alert: FunknodeStoreGrowing
         expr: >-

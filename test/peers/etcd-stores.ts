@@ -136,7 +136,7 @@ export class StoreCluster implements AsyncDisposable {
     if (this.kind === 'funknode' && snapshot !== undefined) await this.#setSteadyTiming();
   }
 
-  /** A restored cluster starts with the fast timing, because `--raft-profile` applies only to a new cluster. */
+  /** A restored cluster starts with the default timing, because `--raft-profile` applies only to a new cluster. */
   async #setSteadyTiming(): Promise<void> {
     const login = this.user === undefined ? [] : ['--user', this.user];
     const trySet = async (): Promise<true | string> => {

@@ -204,7 +204,7 @@ const COMPUTED: readonly Alert[] = [
     severity: 'warning',
     summary: 'The leader changes frequently',
     advice:
-      'The usual cause is voters with too little CPU time or slow disks. --raft-profile steady suits busy machines and distant sites.',
+      'The usual cause is voters with too little CPU time or slow disks. If the timing is fixed, run funkctl timing --adaptive.',
   },
   {
     name: 'StoreGrowing',
