@@ -29,8 +29,8 @@ const WRITE_EVERY_MS = 400;
 const WRITE_AGE_MS = 10_000;
 const STOPS_MAX = 2;
 const LINK_DROPS = 10;
-/** The leases that an unstable cluster of fewer than 24 nodes goes through (timing.md). */
-const LEASE_STEPS_MS = [900, 3_000, 6_000, 12_000];
+/** The leases that an unstable cluster goes through (timing.md). */
+const LEASE_STEPS_MS = [900, 2_700, 6_000, 12_000];
 
 export class ProgressCheck {
   readonly #simulation: Simulation;
