@@ -81,7 +81,8 @@ describe('applications that check ownership while shards move', {
   it('never see two owners of a shard, even when they are busy, paused or stopping', async (t) => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
-    const daemon = scratch.start({ id: 'n1', cluster });
+    // The pauses below must outlast the lease.
+    const daemon = scratch.start({ id: 'n1', cluster, args: ['--zeroconf', '--raft-profile', 'fast'] });
     await settled([daemon]);
     await using a = new Application('a', cluster);
     await using b = new Application('b', cluster);

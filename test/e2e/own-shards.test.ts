@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, type ClientDuplexStream, credentials, type StatusObject, status } from '@grpc/grpc-js';
 import { loadProtos } from '../../src/api/management/protos.ts';
 import { type ConnectOptions, logIn, type OwnedShards, type OwnShardsHooks, ownShards } from '../../src/client.ts';
@@ -178,6 +179,21 @@ describe('an application beside the program', () => {
     await untilOwned([application, SHARDS]);
     assert.equal(events.at(-1), 'released');
     assert.ok((application.owns(0)?.epoch ?? 0) > (before?.epoch ?? Number.POSITIVE_INFINITY));
+  });
+
+  it('stays attached if it is paused together with its node, and resumes last (O-42)', SOAK_ONLY, async () => {
+    await using site = new Site();
+    const node = site.start('n1', '--bootstrap', '--wait-for-app');
+    using application = new RawApplication(await addressOf(node));
+    await application.received('acquire');
+    application.renews = false;
+    await sleep(300);
+    node.signal('SIGSTOP');
+    await sleep(3_500);
+    node.signal('SIGCONT');
+    await sleep(200);
+    application.stream.write({ renew: {} });
+    assert.equal(await Promise.race([application.ended, sleep(1_500)]), undefined);
   });
 
   it('is detached with the reason if it hangs, misses a release, or breaks the protocol', async () => {
