@@ -16,6 +16,11 @@ export interface ClusterClaim {
   readonly learners: number;
   /** Whether the cluster has keys or shard settings that would be lost if its data were discarded. */
   readonly hasKeys: boolean;
+  /**
+   * Whether the cluster was created recently and has no data. It is undefined if any of its nodes runs a version before
+   * 0.8.0, which would compare the claims without it and might reach the opposite result.
+   */
+  readonly isNew?: boolean | undefined;
   /** The highest fencing token that the cluster has issued. */
   readonly highestEpoch: number;
   /** The lowest fencing token that any of the cluster's shards has now or can have in the future. */

@@ -92,6 +92,11 @@ export const TAG_MIN_VOTERS = 'fn.min';
 /** The largest quota, in bytes, that a voter has the memory for. It is absent if memory does not limit the quota. */
 export const TAG_CAPACITY = 'fn.capacity';
 
+/** The host name of the node's machine, for messages. It is absent if it equals the node ID, or space is short. */
+export const TAG_HOST = 'fn.host';
+/** The last locations of the voters that a restarted node is waiting for, separated by commas (node-location.ts). */
+export const TAG_AWAITS = 'fn.awaits';
+
 /** Marks a stand-in (node/stand-ins.ts). The value is the ID of the node that runs it. */
 export const TAG_STAND_IN = 'fn.standin';
 

@@ -1,4 +1,5 @@
 /** Creates a node's core from its settings and from the state saved in its data directory. */
+import { hostname } from 'node:os';
 import type { Random } from '../base/random.ts';
 import { toClusterConfig } from '../config/cluster-config.ts';
 import type { NodeConfig } from '../config/node-config.ts';
@@ -7,7 +8,7 @@ import { readPreviousLockHolder } from '../io/storage/lock-holder.ts';
 import type { NodeStorage } from '../io/storage/node-storage.ts';
 import type { SystemClock } from '../io/system-clock.ts';
 import type { Endpoint } from '../model/endpoint.ts';
-import { readFollowed, readYielded } from './effect-runner.ts';
+import { readFollowed, readLocations, readYielded } from './effect-runner.ts';
 import type { NodeRunnerHooks } from './node-runner.ts';
 
 export interface CoreOptions {
@@ -26,6 +27,7 @@ export interface CoreOptions {
 export async function createCore(config: NodeConfig, options: CoreOptions): Promise<Cluster> {
   const { storage, dataDir, gossip, gossipKeys, remembersPeers, hooks, clock, random } = options;
   const exitedBoot = dataDir === undefined ? undefined : await readPreviousLockHolder(dataDir);
+  const machine = { exitedBoot, hostName: hostname(), locations: await readLocations(dataDir) };
   const clusterConfig = toClusterConfig(config, storage, gossip, {
     followed: await readFollowed(dataDir),
     yielded: await readYielded(dataDir),
@@ -38,5 +40,5 @@ export async function createCore(config: NodeConfig, options: CoreOptions): Prom
     hasAcquireHook: hooks.onAcquire !== undefined,
     startsLoading: hooks.onAcquire !== undefined && hooks.servesBeforeAcquired !== true,
   });
-  return new Cluster({ ...clusterConfig, exitedBoot }, storage.log.recovered, storage.log.clusterId, random);
+  return new Cluster({ ...clusterConfig, ...machine }, storage.log.recovered, storage.log.clusterId, random);
 }

@@ -6,6 +6,7 @@ import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { AbandonedCluster } from '../model/abandoned-cluster.ts';
 import { type ClusterId, isClusterId, isNodeId, type LogIndex, type DataId } from '../model/ids.ts';
+import { formatLocation, type NodeLocation, parseLocation } from '../model/node-location.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { Yielded } from '../model/yielded-cluster.ts';
 import type { LogStore } from '../model/ports/log-store.ts';
@@ -22,7 +23,7 @@ import { EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../model/e
 
 /**
  * The file that stores the other nodes' gossip addresses, so that this node can find them again after a restart. It has
- * one `host:port` per line.
+ * one `host:port` per line, followed by one line for each {@link NodeLocation}, which older versions skip.
  */
 const PEERS_FILE = 'PEERS';
 const FOLLOWED_FILE = 'FOLLOWED';
@@ -30,9 +31,17 @@ const YIELDED_FILE = 'YIELDED';
 
 /** Returns the gossip addresses that a previous run saved, or an empty list if there are none. */
 export async function readPeers(directory: string | undefined): Promise<Endpoint[]> {
+  return (await readPeerLines(directory)).flatMap((line) => parseEndpoint(line) ?? []);
+}
+
+/** Returns where the other nodes were during a previous run. */
+export async function readLocations(directory: string | undefined): Promise<NodeLocation[]> {
+  return (await readPeerLines(directory)).flatMap((line) => parseLocation(line) ?? []);
+}
+
+async function readPeerLines(directory: string | undefined): Promise<string[]> {
   if (directory === undefined) return [];
-  const text = await readFile(join(directory, PEERS_FILE), 'utf8').catch(() => '');
-  return text.split('\n').flatMap((line) => parseEndpoint(line) ?? []);
+  return (await readFile(join(directory, PEERS_FILE), 'utf8').catch(() => '')).split('\n');
 }
 
 /** Returns the cluster that a previous run belonged to, if it is known. */
@@ -132,7 +141,10 @@ export class EffectRunner implements Performer {
         this.#useStorage(effect);
         return;
       case 'rememberPeers':
-        this.#remember(PEERS_FILE, `${effect.gossip.map(formatEndpoint).join('\n')}\n`);
+        this.#remember(
+          PEERS_FILE,
+          [...effect.gossip.map(formatEndpoint), ...effect.locations.map(formatLocation), ''].join('\n'),
+        );
         return;
       case 'rememberCluster':
         this.#remember(FOLLOWED_FILE, `${effect.clusterId}\n`);

@@ -215,7 +215,7 @@ describe("the node's log", () => {
     assert.deepEqual(log.lines, [
       'info waiting waiting (3s); do this',
       'info waiting waiting for etcd (3s); do this',
-      'info waiting another cluster has the same name, which requires manual intervention (3s); do this',
+      'info waiting another cluster has the same name (3s); do this',
     ]);
   });
 

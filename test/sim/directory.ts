@@ -8,6 +8,7 @@ import type { Endpoint } from '../../src/model/endpoint.ts';
 import type { ClusterId, LogIndex, NodeId, DataId, Term } from '../../src/model/ids.ts';
 import type { Entry, HardState, RecoveredLog, SnapshotMeta } from '../../src/model/log.ts';
 import type { DiskSpace } from '../../src/model/disk-space.ts';
+import type { NodeLocation } from '../../src/model/node-location.ts';
 import type { Yielded } from '../../src/model/yielded-cluster.ts';
 import type { Chance } from './chance.ts';
 
@@ -119,6 +120,7 @@ export interface Directory {
   /** Whether the directory belongs to a cluster or has followed one. */
   readonly hasCluster: boolean;
   peers: readonly Endpoint[];
+  locations: readonly NodeLocation[];
   followed: ClusterId | undefined;
   yielded: Yielded | undefined;
   /** Opens the directory as a starting node does, and returns the recovered log or the reason for the failure. */

@@ -8,6 +8,7 @@ import type { Endpoint } from '../../src/model/endpoint.ts';
 import { type ClusterId, type MemberId, memberId, type DataId, dataIdOf } from '../../src/model/ids.ts';
 import { EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../src/model/log.ts';
 import type { DiskSpace } from '../../src/model/disk-space.ts';
+import type { NodeLocation } from '../../src/model/node-location.ts';
 import type { Yielded } from '../../src/model/yielded-cluster.ts';
 import { finishMovingAside } from '../../src/io/storage/quarantine.ts';
 import {
@@ -84,6 +85,7 @@ export class DiskDirectory implements Directory {
   written: LogImage;
   durable: LogImage;
   peers: readonly Endpoint[] = [];
+  locations: readonly NodeLocation[] = [];
   followed: ClusterId | undefined;
   yielded: Yielded | undefined;
 
@@ -151,6 +153,7 @@ export class DiskDirectory implements Directory {
   wipe(): void {
     this.#disk = emptyDisk();
     this.peers = [];
+    this.locations = [];
     this.followed = undefined;
     this.yielded = undefined;
     this.#forgetData();

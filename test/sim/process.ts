@@ -422,6 +422,7 @@ export class SimulatedProcess {
         throw new Error(`${this.name} has no keyring file`);
       case 'rememberPeers':
         this.directory.peers = effect.gossip;
+        this.directory.locations = effect.locations;
         return;
       case 'rememberCluster':
         this.directory.followed = effect.clusterId;

@@ -8,6 +8,7 @@ import type { Endpoint } from '../../src/model/endpoint.ts';
 import type { ClusterId, DataId } from '../../src/model/ids.ts';
 import type { LogId, RecoveredLog } from '../../src/model/log.ts';
 import type { DiskSpace } from '../../src/model/disk-space.ts';
+import type { NodeLocation } from '../../src/model/node-location.ts';
 import type { Yielded } from '../../src/model/yielded-cluster.ts';
 import {
   respondTo,
@@ -41,6 +42,7 @@ export class SimulatedDirectory implements Directory {
   written: LogImage;
   durable: LogImage;
   peers: readonly Endpoint[] = [];
+  locations: readonly NodeLocation[] = [];
   followed: ClusterId | undefined;
   yielded: Yielded | undefined;
 
@@ -130,6 +132,7 @@ export class SimulatedDirectory implements Directory {
     this.durable = new LogImage(this.#mintDataId());
     this.written = this.durable.copy();
     this.peers = [];
+    this.locations = [];
     this.followed = undefined;
     this.yielded = undefined;
     this.#tornTail = undefined;

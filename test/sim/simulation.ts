@@ -419,6 +419,7 @@ export class Simulation implements ProcessHost {
       dataId: machine.directory.written.dataId,
       abandoned: machine.directory.written.abandonedClusters,
       followed: machine.directory.followed,
+      locations: machine.directory.locations,
       yielded: machine.directory.yielded,
       clusterName: CLUSTER_NAME,
       kind: machine.kind,

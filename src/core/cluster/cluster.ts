@@ -568,6 +568,7 @@ export class Cluster {
     peers.endpoints = input.endpoints;
     peers.setTags(input.tags);
     peers.setTags(peers.tagsWith(ownMember.tags()));
+    peers.setTags(this.#context.locations.tagsWithHostName());
     const { times } = input;
     gossip.step({ kind: 'start', tags: new Map(peers.tags), ...(times && { times }) }, now, effects);
     if (config.etcd !== undefined || (clusterIdentity.isBound && config.kind === 'voter')) startCheck.begin(now);
@@ -587,6 +588,7 @@ export class Cluster {
       startCheck.evaluate(now, effects);
       if (clusterJoin.mayDecide) clusterJoin.evaluate(now, effects);
       this.#context.boundary.evaluate(now, effects);
+      this.#context.locations.evaluate(now, effects);
     }
     this.#context.diskSpace.evaluate(now, effects);
     if (gracefulLeave.phase === undefined) this.#context.leaderHealth.evaluate(now, effects);

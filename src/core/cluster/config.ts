@@ -5,6 +5,7 @@ import type { AutoCompaction } from '../../model/kv.ts';
 import type { NodeKind } from '../../model/node-state.ts';
 import type { ShardHash } from '../../model/shard-map.ts';
 import type { Timing } from '../../model/timing.ts';
+import type { NodeLocation } from '../../model/node-location.ts';
 import type { Yielded } from '../../model/yielded-cluster.ts';
 import type { RaftConfig } from '../raft/config.ts';
 import type { LivenessConfig } from '../liveness/config.ts';
@@ -38,6 +39,10 @@ export interface ClusterConfig {
    * voter.
    */
   readonly abandoned?: readonly AbandonedCluster[];
+  /** The host name of this node's machine. */
+  readonly hostName?: string | undefined;
+  /** Where the other nodes were when this node last ran (`rememberPeers`). */
+  readonly locations?: readonly NodeLocation[] | undefined;
   /** The cluster that this node followed when it last ran (`rememberCluster`). */
   readonly followed?: ClusterId | undefined;
   /** Set if this node's cluster had yielded to another one when the node last ran (`rememberYielded`). */

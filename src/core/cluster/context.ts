@@ -24,6 +24,7 @@ import { StartCheck } from './identity/start-check.ts';
 import { OwnMember } from './own-member.ts';
 import { EarlyBroadcasts } from './peers/early-broadcasts.ts';
 import { Gossip } from './peers/gossip.ts';
+import { NodeLocations } from './peers/node-locations.ts';
 import { PeerRouter } from './peers/peer-router.ts';
 import { mergeFilterFor, Peers } from './peers/peers.ts';
 import { Requests } from './requests.ts';
@@ -45,6 +46,7 @@ export class ClusterContext implements BaseContext {
    * discover more.
    */
   readonly peers: Peers;
+  readonly locations: NodeLocations;
   readonly router: PeerRouter;
   readonly startCheck: StartCheck;
   readonly boundary: ClusterBoundary;
@@ -86,6 +88,7 @@ export class ClusterContext implements BaseContext {
       hasFoundCluster: () => this.hasFoundCluster,
     });
     this.peers = new Peers(this);
+    this.locations = new NodeLocations(this);
     this.gossip = new Gossip(this);
     this.earlyBroadcasts = new EarlyBroadcasts(this);
     this.router = new PeerRouter(this);

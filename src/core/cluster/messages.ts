@@ -24,6 +24,7 @@ import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../mo
 import type { ShardSettings } from '../../model/shard-settings.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { StoreResponse, StoreRequest, WatchRequest } from '../../model/store-request.ts';
+import type { NodeLocation } from '../../model/node-location.ts';
 import type { Yielded } from '../../model/yielded-cluster.ts';
 import type { TimingChange } from '../../model/timing.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
@@ -253,7 +254,11 @@ export type ClusterEffect =
    */
   | { readonly kind: 'resetLog'; readonly abandoned: AbandonedCluster | undefined }
   /** Stores these gossip addresses on a best-effort basis, so that the node can find its peers after a restart. */
-  | { readonly kind: 'rememberPeers'; readonly gossip: readonly Endpoint[] }
+  | {
+      readonly kind: 'rememberPeers';
+      readonly gossip: readonly Endpoint[];
+      readonly locations: readonly NodeLocation[];
+    }
   /**
    * Records, on a best-effort basis, that this node follows the cluster, so that it does not create another one after a
    * restart.

@@ -20,7 +20,7 @@ function describeReason(reason: string, nodes: readonly string[]): string {
   const nodeList = nodes.length === 0 ? '' : `: ${nodes.join(', ')}`;
   switch (reason) {
     case 'conflict':
-      return 'another cluster has the same name, which requires manual intervention';
+      return 'another cluster has the same name';
     case 'quorum':
       // Missing voters are always named, so an empty list means that the node is waiting for etcd.
       return nodes.length === 0 ? 'waiting for etcd' : `waiting for a quorum of voters${nodeList}`;

@@ -15,6 +15,7 @@ export function writeClaim(out: ByteWriter, claim: ClusterClaim): void {
   out.varint(replaces.length);
   for (const clusterId of replaces) out.text(clusterId);
   out.text(claim.yieldsTo ?? '');
+  if (claim.isNew !== undefined) out.bool(claim.isNew);
 }
 
 /** Reads a claim. Throws {@link DecodeError} if the data is malformed. */
@@ -30,5 +31,6 @@ export function readClaim(reader: ByteReader): ClusterClaim {
   if (count > REPLACED_MAX) throw new DecodeError(`a cluster claim lists too many replaced clusters: ${count}`);
   const replaces = Array.from({ length: count }, () => readId(reader, isClusterId));
   const yieldsTo = readOptionalId(reader, isClusterId);
-  return { clusterId, isLed, voters, learners, hasKeys, highestEpoch, lowestEpoch, replaces, yieldsTo };
+  const claim = { clusterId, isLed, voters, learners, hasKeys, highestEpoch, lowestEpoch, replaces, yieldsTo };
+  return reader.left === 0 ? claim : { ...claim, isNew: reader.bool() };
 }

@@ -8,7 +8,7 @@
  */
 import { createHash } from 'node:crypto';
 import { compareBytes, equalBytes, utf8 } from '../../base/bytes.ts';
-import { ESSENTIAL_TAGS, META_ORDER, TAG_HEALTH, TAG_SET } from '../../model/tags.ts';
+import { ESSENTIAL_TAGS, META_ORDER, TAG_AWAITS, TAG_HEALTH, TAG_HOST, TAG_SET } from '../../model/tags.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';
@@ -126,8 +126,8 @@ function compareTagPriority(a: string, b: string): number {
 function rankOf(name: string): number {
   const rank = META_ORDER.indexOf(name);
   if (rank !== -1) return rank;
-  // A long health report must not displace the application's tags.
-  if (name === TAG_HEALTH) return META_ORDER.length + 2;
+  // Diagnostics must not displace the application's tags.
+  if (name === TAG_HEALTH || name === TAG_HOST || name === TAG_AWAITS) return META_ORDER.length + 2;
   return META_ORDER.length + (name.startsWith('ep.') ? 0 : 1);
 }
 

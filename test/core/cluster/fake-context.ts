@@ -2,6 +2,7 @@
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { PeerSender } from '../../../src/core/cluster/base-context.ts';
 import type { ClusterContext } from '../../../src/core/cluster/context.ts';
+import type { NodeStateInput } from '../../../src/core/cluster/health/node-state.ts';
 import type { OwnMember } from '../../../src/core/cluster/own-member.ts';
 import { Replica } from '../../../src/core/cluster/replica/replica.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../../src/core/raft/config.ts';
@@ -28,6 +29,13 @@ export const FIXED_TIMING: Stub<OwnMember['timing']> = {
   raftInput: { kind: 'timing', timing: TIMING, index: NO_INDEX },
 };
 
+/** The locations of a node that knows nothing but the other nodes' IDs. */
+export const NO_LOCATIONS: NodeStateInput['locations'] = {
+  awaitedBy: () => [],
+  describe: (node) => node,
+  hostNameOf: () => undefined,
+};
+
 /** A router that sends nothing. */
 export const SILENT_ROUTER: PeerSender = {
   send: () => undefined,
@@ -48,6 +56,7 @@ export function fakeContext(parts: Stub<ClusterContext>): ClusterContext {
     timing: TIMING,
     startCheck: { isReplaying: false },
     boundary: { status: { mode: 'ranked', origin: '' } },
+    locations: NO_LOCATIONS,
     ...parts,
   });
 }

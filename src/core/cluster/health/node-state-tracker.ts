@@ -17,6 +17,8 @@ import { deriveWaiting } from './waiting.ts';
 const LOST_MS = 1_000;
 
 export class NodeStateTracker {
+  /** Whether the node has known a leader at any time since it started. */
+  hasSeenLeader = false;
   #state: NodeState = 'Starting';
   #stateSince: MonotonicMs;
   #role: NodeRole = 'Unknown';
@@ -65,6 +67,7 @@ export class NodeStateTracker {
     if (leader === this.#leader) return;
     const before = this.#leader;
     this.#leader = leader;
+    this.hasSeenLeader = true;
     this.#leaderChangedAt = now;
     if (leader !== undefined) notify({ kind: 'leaderChanged', leader, term }, effects);
     else if (before !== undefined) notify({ kind: 'leaderLost', leader: before, term }, effects);

@@ -9,6 +9,7 @@ import { applicationState, TAG_ATTACHMENT } from '../../../model/tags.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterCreation } from '../identity/cluster-creation.ts';
 import type { ClusterIdentity, Conflict } from '../identity/cluster-identity.ts';
+import type { NodeLocations } from '../peers/node-locations.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { CatchUpProgress } from '../replica/catch-up.ts';
 import type { Features } from '../replica/features.ts';
@@ -87,6 +88,9 @@ export interface NodeStateInput {
   readonly conflict: Conflict | undefined;
   /** The data directory, for use in messages, or undefined if the node keeps its data in memory. */
   readonly dataDir: string | undefined;
+  readonly locations: Pick<NodeLocations, 'awaitedBy' | 'describe' | 'hostNameOf'>;
+  /** Whether this node has not seen a leader since it started, and the cluster may have shrunk while it was down. */
+  readonly mayHaveShrunk?: boolean;
   readonly leaderLostAt: MonotonicMs;
   /** The cluster's election timeout. */
   readonly electionMs?: number;
@@ -114,7 +118,8 @@ interface NodeStateContext extends Pick<BaseContext, 'config'> {
   readonly clusterCreation: Pick<ClusterCreation, 'expect' | 'founders' | 'mayCreate'>;
   readonly clusterIdentity: Pick<ClusterIdentity, 'awaited' | 'conflict'>;
   readonly gracefulLeave: Pick<GracefulLeave, 'isDraining' | 'phase'>;
-  readonly nodeState: Pick<NodeStateTracker, 'leader' | 'leaderChangedAt' | 'stateSince'>;
+  readonly locations: NodeStateInput['locations'];
+  readonly nodeState: Pick<NodeStateTracker, 'hasSeenLeader' | 'leader' | 'leaderChangedAt' | 'stateSince'>;
   readonly ownMember: {
     readonly features: Pick<Features, 'requiredUpgrade'>;
     readonly pauses: Pick<Pauses, 'active'>;
@@ -146,6 +151,7 @@ export function buildNodeStateInput(
     gracefulLeave,
     clusterIdentity,
     clusterCreation,
+    locations,
     peers,
     shardHolds,
   }: NodeStateContext,
@@ -195,6 +201,8 @@ export function buildNodeStateInput(
     catchUp: replica.isShortOfDiskSpace ? undefined : replica.catchUp.progress(now),
     conflict: clusterIdentity.conflict,
     dataDir: config.dataDir,
+    locations,
+    mayHaveShrunk: !nodeState.hasSeenLeader && (config.votersMin ?? 0) < replica.configuration.voters.length,
     leaderLostAt: nodeState.leaderChangedAt,
     electionMs: ownMember.timing.current.electionMs,
     syncMs: replica.raft?.latestSyncMs,

@@ -2,6 +2,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
+import { formatNodesToStart } from '../../../model/node-location.ts';
 import type { Waiting } from '../../../model/node-view.ts';
 import { removedText } from '../../../model/removal.ts';
 import { conflictAdvice } from '../identity/conflict-advice.ts';
@@ -53,7 +54,7 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
   const isDown = (member: MemberId): boolean =>
     member !== input.self && !(alive.has(member) && input.isResponsive(nodeIdOf(member)));
   const missing = voters.filter(isDown);
-  if (voters.length === 0) return waitingWithoutVoters(input);
+  if (voters.length === 0) return waitingWithoutVoters(input, input.clusterId);
   const nodes = missing.map(nodeIdOf);
   // Do not advise starting nodes that are already running as members of another cluster.
   const isElsewhere = (node: NodeId): boolean =>
@@ -84,14 +85,14 @@ function waitingForElection(input: NodeStateInput, isDown: (member: MemberId) =>
   const down = [...new Set([...voters, ...votersOutgoing, ...learners].filter(isDown).map(nodeIdOf))];
   if (down.length > 0) {
     const advice =
-      `${alive} are alive, but no leader has been elected; start ${formatNodesToStart(down, down.length)} data, ` +
+      `${alive} are alive, but no leader has been elected; start ${formatNodesToStart(describeAll(input, down))} data, ` +
       'because the nodes that stopped last may have become the only voters; if that does not help, ' +
       'open the Raft port (TCP, 7947 by default) between the voters';
     return { reason: 'leader', nodes, since, advice };
   }
   if (nodes.length === 1) {
     const advice =
-      `${nodes[0]}, the only voter, is alive but is not the leader; if this lasts over 10 ` +
+      `${describeAll(input, nodes)[0]}, the only voter, is alive but is not the leader; if this lasts over 10 ` +
       's, check its log, and open its Raft port (TCP, 7947 by default)';
     return { reason: 'leader', nodes, since, advice };
   }
@@ -130,12 +131,18 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
         `in five minutes: the leader ${leader} will not assign it shards for another ` +
         `${formatExactDuration(Math.ceil((hold.until - now) / 1_000) * 1_000)} (--flap-hold)`
       : `the leader ${leader} has not assigned shards to this node ` +
-        `yet${input.holdsLease ? '' : ', because it has no lease'}: check the log of ${leader} for the cause`;
+        `yet${input.holdsLease ? '' : ', because it has no lease'}: check the log of ${input.locations.describe(leader)} for the cause`;
   return { reason: 'shards', nodes: [leader], since, advice };
 }
 
 /** Handles the case where the node knows its cluster's ID, but not its voters. */
-function waitingWithoutVoters({ aliveOthers, leaderLostAt: since, clusterId, refusals }: NodeStateInput): Waiting {
+function waitingWithoutVoters(input: NodeStateInput, clusterId: ClusterId): Waiting {
+  const { aliveOthers, leaderLostAt: since, refusals } = input;
+  const awaited = input.locations.awaitedBy(clusterId);
+  if (awaited.length > 0) {
+    const advice = `the cluster is waiting for its voters: start ${formatNodesToStart(describeAll(input, awaited))} data`;
+    return { reason: 'leader', nodes: awaited, since, advice };
+  }
   const others = aliveOthers().filter((other) => other.clusterId === clusterId);
   const nodes = others.map(({ node }) => node);
   if (others.length > 0 && others.every(({ kind }) => kind === 'non-voter' || kind === 'non-member')) {
@@ -216,17 +223,19 @@ function quorumAdvice(input: NodeStateInput, missing: readonly NodeId[], needed:
   const refusals = input.refusals();
   // A node is already running at that address, so starting it again would not help.
   if (refusals.length > 0) return `${more}, and other nodes refuse to gossip with this one${causes(refusals)}`;
-  const advice =
-    `start ${formatNodesToStart(missing, needed)} data: ${more}; if ` +
-    `${formatFatalLosses(missing, needed)} permanently lost, see funknode recover --help`;
-  if (input.mayCreate || input.aliveOthers().length > 0) return advice;
-  return `${advice}; if they are running at new addresses, specify one with --join or use --zeroconf`;
+  const needsLast = input.mayHaveShrunk === true && needed < missing.length;
+  const start = formatNodesToStart(describeAll(input, missing), needsLast ? missing.length : needed);
+  const why = needsLast ? `${more}, and the one that stopped last may have become the only voter` : more;
+  const isAlone = !input.mayCreate && input.aliveOthers().length === 0;
+  const moved = isAlone ? '; if they are running at new addresses, specify one with --join or use --zeroconf' : '';
+  return (
+    `start ${start} data: ${why}${moved}; only if ${formatFatalLosses(missing, needed)} permanently lost, ` +
+    'see funknode recover --help (a recovery can lose the latest writes)'
+  );
 }
 
-/** Returns a phrase such as `n2 with its`, `n2 or n3 with its` or `2 of n2, n3, n4 with their`. */
-function formatNodesToStart(missing: readonly NodeId[], needed: number): string {
-  if (needed === 1) return `${missing.join(' or ')} with its`;
-  return `${needed === missing.length ? missing.join(' and ') : `${needed} of ${missing.join(', ')}`} with their`;
+function describeAll({ locations }: NodeStateInput, nodes: readonly NodeId[]): string[] {
+  return nodes.map((node) => locations.describe(node));
 }
 
 /**
@@ -244,10 +253,10 @@ function isOther(theirs: ClusterId | undefined, ours: ClusterId | undefined): bo
   return theirs !== undefined && theirs !== ours;
 }
 
-function waitingOnConflict({ conflict, clusterId, dataDir }: NodeStateInput): Waiting | undefined {
+function waitingOnConflict({ conflict, clusterId, dataDir, locations }: NodeStateInput): Waiting | undefined {
   if (conflict === undefined || clusterId === undefined) return undefined;
   const { node, since } = conflict;
-  const advice = conflictAdvice(conflict, { ours: clusterId, dataDir });
+  const advice = conflictAdvice(conflict, { ours: clusterId, dataDir, locations });
   return { reason: 'conflict', nodes: [node], since, advice };
 }
 

@@ -31,7 +31,7 @@ import type { ClusterSize } from '../voters/cluster-size.ts';
 import type { ClusterIdentity, Conflict } from './cluster-identity.ts';
 import type { ClusterJoin } from './cluster-join.ts';
 import { strangerAdvice } from './conflict-advice.ts';
-import { isSuccessor, prevails } from './other-clusters.ts';
+import { prevails } from './other-clusters.ts';
 import type { StartCheck } from './start-check.ts';
 
 type Tags = ReadonlyMap<string, string>;
@@ -42,8 +42,15 @@ const REPORT_INTERVAL_MS = 60_000;
 const INTRODUCED_MAX = 16;
 /** In every version, a restored or forced cluster starts above this log index. */
 const RESTORED_INDEX_MIN = 1_000_000;
+/**
+ * How long a cluster without data counts as new, and yields to an older one of any size. Machines that start before the
+ * one with the data create such a cluster. Later, applications may depend on its shards, and an old laptop must not
+ * take it over. Three machines are unlikely to be a cluster by accident, so their time is shorter.
+ */
+const NEW_WITH_ONE_VOTER_MS = 3_600_000;
+const NEW_WITH_MORE_VOTERS_MS = 300_000;
 
-interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered'> {
+interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered' | 'wallMs'> {
   readonly clusterIdentity: Pick<ClusterIdentity, 'clusterId' | 'hasLeft' | 'isBound' | 'mayCreate' | 'onReplaced'>;
   readonly clusterJoin: Pick<ClusterJoin, 'isCreating'>;
   readonly gossip: Pick<Gossip, 'changeTags' | 'publishUrgently' | 'step'>;
@@ -55,8 +62,11 @@ interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered
     readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
     readonly size: Pick<ClusterSize, 'votersMin'>;
   };
-  readonly peers: Pick<Peers, 'isFirstJoinPending' | 'isJoinAddress' | 'peer' | 'synchronizeSoon' | 'withVoterRole'>;
-  readonly startCheck: Pick<StartCheck, 'isOver'>;
+  readonly peers: Pick<
+    Peers,
+    'hasOtherCluster' | 'isFirstJoinPending' | 'isJoinAddress' | 'peer' | 'synchronizeSoon' | 'withVoterRole'
+  >;
+  readonly startCheck: Pick<StartCheck, 'isOver' | 'isReplaying'>;
 }
 
 export class ClusterBoundary implements ClusterRelations {
@@ -69,6 +79,8 @@ export class ClusterBoundary implements ClusterRelations {
   #clusterId: ClusterId | undefined;
   #startedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #now: MonotonicMs = 0;
+  /** The last time without a rival. A cluster does not age while it waits for its rival to elect a leader. */
+  #unrivaledAt: MonotonicMs = 0;
   #unreported: Pick<Conflict, 'theirs' | 'node' | 'gossip'> | undefined;
   /** Whether members may have refused this node's name because a process outside the cluster responds to it. */
   #hasNamesake = false;
@@ -84,6 +96,18 @@ export class ClusterBoundary implements ClusterRelations {
     return this.#status;
   }
 
+  /** See {@link ClusterClaim.isNew}. */
+  get isNew(): boolean | undefined {
+    const { ownMember, peers, startCheck } = this.#context;
+    const { clusterId, configuration } = ownMember.replica;
+    const members = peers.withVoterRole().filter((peer) => peer.isAlive && peer.clusterId === clusterId);
+    if (members.some(({ merge }) => merge?.comparesAge !== true)) return undefined;
+    if (this.#hasAppliedData() || (startCheck.isReplaying && this.#recovered?.hasKeys === true)) return false;
+    const { origin } = this.#status;
+    const ageMs = origin === '' ? 0 : this.#context.wallMs(this.#unrivaledAt) - Number.parseInt(origin, 36);
+    return ageMs < (configuration.voters.length > 1 ? NEW_WITH_MORE_VOTERS_MS : NEW_WITH_ONE_VOTER_MS);
+  }
+
   /** The description of this cluster for a process that has the same node name. */
   get ownClaim(): NameClaim['cluster'] {
     const claim = this.#context.ownMember.claim(this.#now);
@@ -95,6 +119,7 @@ export class ClusterBoundary implements ClusterRelations {
     const ours = ownMember.replica.clusterId;
     this.#now = now;
     this.#startedAt = Math.min(this.#startedAt, now);
+    if (!this.#hasRival(ours)) this.#unrivaledAt = now;
     const status = this.#currentStatus();
     const hasChanged = status.mode !== this.#status.mode || status.origin !== this.#status.origin;
     const mustReview = hasChanged || ours !== this.#clusterId;
@@ -167,9 +192,9 @@ export class ClusterBoundary implements ClusterRelations {
       return this.#introduced.size > 0 ? this.#introduced.has(theirs) : !this.#isUninvited(theirs);
     if (ours.clusterId === theirs) return true;
     // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
-    const isReplaced = areRelated(this.#status, cluster) && isSuccessor(claim, ours) && prevails(claim, ours);
-    const hasActiveSuccessor = isReplaced && claim.isLed && claim.yieldsTo === undefined;
-    if (hasActiveSuccessor && ours.voters > 0)
+    const hasLost = areRelated(this.#status, cluster) && prevails(claim, ours);
+    const mustYield = hasLost && claim.isLed && claim.yieldsTo === undefined;
+    if (mustYield && ours.voters > 0)
       clusterIdentity.onReplaced({ ours: ours.clusterId, to: theirs, node: config.nodeId, gossip }, this.#now);
     else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined)
       this.#unreported = { theirs, node: config.nodeId, gossip };
@@ -210,12 +235,24 @@ export class ClusterBoundary implements ClusterRelations {
     return { mode: this.#modeFromLog(), origin };
   }
 
+  #hasRival(ours: ClusterId | undefined): boolean {
+    const { peers } = this.#context;
+    if (ours === undefined || !peers.hasOtherCluster(ours)) return false;
+    return peers
+      .withVoterRole()
+      .some(({ isAlive, clusterId = ours, yieldsTo }) => isAlive && clusterId !== ours && yieldsTo === undefined);
+  }
+
+  #hasAppliedData(): boolean {
+    const { replica, shardingDriver } = this.#context.ownMember;
+    return !replica.state.isStoreUnused || shardingDriver.sharding.settings.version > 0;
+  }
+
   #modeFromLog(): MergeMode {
     const { config, ownMember, startCheck } = this.#context;
-    const { replica, size, shardingDriver } = ownMember;
+    const { replica, size } = ownMember;
     if (!startCheck.isOver) return 'ranked';
-    const hasKeys = this.#recovered?.hasKeys === true || !replica.state.isStoreUnused;
-    const hasData = hasKeys || shardingDriver.sharding.settings.version > 0;
+    const hasData = this.#recovered?.hasKeys === true || this.#hasAppliedData();
     const { votersMin } = size;
     // A first start can split. With mDNS, all nodes on the network that share a name are meant to be one cluster.
     const mayBeSplit = config.creation.isZeroconf || replica.configuration.voters.length < Math.max(2, votersMin);

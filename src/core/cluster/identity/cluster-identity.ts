@@ -42,6 +42,8 @@ const FORMER_VOTER_QUERY_INTERVAL_MS = 500;
 const UNREACHABLE_QUERY_INTERVAL_MS = 5_000;
 /** The time needed to decide which of two clusters prevails, provided that both run a version that supports this. */
 const DECISION_MS = 5_000;
+/** An empty cluster that has not joined the other one this long after yielding needs an operator. */
+const MERGE_TIMEOUT_MS = 2 * EPOCH_TIMEOUT_MS;
 const CONFLICT_REPORT_INTERVAL_MS = 60_000;
 const EVALUATE_MS = 100;
 
@@ -71,6 +73,10 @@ export interface Conflict {
   readonly since: MonotonicMs;
   /** Which of the two clusters prevails, or undefined while that is undecided. */
   readonly goesOn: 'ours' | 'theirs' | undefined;
+  /** Whether the cluster that has yielded has no data, and is expected to join the other one without an operator. */
+  readonly isMerging?: boolean;
+  /** A cluster that has no leader, which can keep the conflict from being decided. */
+  readonly leaderless?: ClusterId | undefined;
 }
 
 interface ClusterIdentityContext extends Pick<BaseContext, 'config'> {
@@ -201,6 +207,7 @@ export class ClusterIdentity {
       gossip: yielded.gossip,
       since: now,
       goesOn: 'theirs',
+      isMerging: isEmpty(this.#context.ownMember.claim(now)),
     };
     this.#reportConflictAt = now;
     this.evaluateSoon(now);
@@ -233,7 +240,7 @@ export class ClusterIdentity {
     this.evaluateSoon(now);
   }
 
-  /** Called when this node has met its successor in a cluster that replaces this one. */
+  /** Called when this node has met its namesake in a related cluster that prevails over this one. */
   onReplaced(yielded: Yielded, now: MonotonicMs): void {
     this.#others.onReplaced(yielded);
     this.evaluateSoon(now);
@@ -255,6 +262,7 @@ export class ClusterIdentity {
     if (foreignPeers.length === 0 && !haveVotersMoved) {
       this.#conflictSince = undefined;
       if (this.#others.yielded === undefined) this.#conflict = undefined;
+      else this.#conflict &&= { ...this.#conflict, isMerging: false };
       // There is nothing to monitor. The next membership change triggers an earlier evaluation.
       this.#nextAt = this.#isBound || config.kind === 'non-member' ? Number.POSITIVE_INFINITY : now + 1_000;
       return this.#isBound ? this.#queryUnreachable(now) : undefined;
@@ -421,20 +429,30 @@ export class ClusterIdentity {
   /** Reports the conflict, and repeats the report every minute. */
   #reportConflict(theirs: ClusterId, node: NodeId, now: MonotonicMs): ClusterIdentityStep | undefined {
     const gossip = this.#context.peers.gossipOf(node);
+    const claim = this.#others.claimOf(theirs);
     if (this.#others.yielded === undefined) {
-      const hasStopped = this.#others.claimOf(theirs)?.yieldsTo !== undefined;
+      const hasStopped = claim?.yieldsTo !== undefined;
       // Do not report the conflict yet, because the other cluster may still stop or be abandoned.
       if (!hasStopped && now - (this.#conflictSince ?? now) < DECISION_MS) return undefined;
       const goesOn = hasStopped ? 'ours' : undefined;
+      const before = goesOn === this.#conflict?.goesOn ? this.#conflict : undefined;
       if (goesOn !== this.#conflict?.goesOn) this.#reportConflictAt = now;
-      this.#conflict = { theirs, node, gossip, since: this.#conflict?.since ?? now, goesOn };
+      const leaderless = [this.#claim, claim].find((one) => one?.isLed === false)?.clusterId;
+      this.#conflict = { theirs, node, gossip, since: before?.since ?? now, goesOn, leaderless };
     }
-    if (this.#others.yielded?.to === theirs && this.#conflict !== undefined)
-      this.#conflict = { ...this.#conflict, node, gossip };
-    if (now < this.#reportConflictAt || this.#conflict === undefined) return undefined;
+    if (this.#conflict === undefined) return undefined;
+    const { goesOn, since } = this.#conflict;
+    const loser = goesOn && (goesOn === 'ours' ? claim : this.#claim);
+    const isMerging = isEmpty(loser) && now - since < MERGE_TIMEOUT_MS;
+    this.#conflict = { ...this.#conflict, isMerging, ...(this.#others.yielded?.to === theirs && { node, gossip }) };
+    if (now < this.#reportConflictAt || isMerging) return undefined;
     this.#reportConflictAt = now + CONFLICT_REPORT_INTERVAL_MS;
     return { kind: 'conflict', conflict: this.#conflict };
   }
+}
+
+function isEmpty(claim: ClusterClaim | undefined): boolean {
+  return claim !== undefined && (claim.isNew === true || !claim.hasKeys);
 }
 
 function hasVoter(clusterId: ClusterId | undefined, peers: readonly Peer[]): boolean {

@@ -69,7 +69,7 @@ export class ClusterJoin {
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#pending !== undefined || this.#isResetting) return;
     this.#epochLift.evaluate(now, effects);
-    const { config, clusterIdentity, ownMember, router } = this.#context;
+    const { config, clusterIdentity, locations, ownMember, router } = this.#context;
     const step = clusterIdentity.evaluate(now);
     if (step === undefined) return;
     switch (step.kind) {
@@ -101,7 +101,7 @@ export class ClusterJoin {
       case 'conflict': {
         const ours = present(ownMember.replica.clusterId, 'a node in a cluster conflict must belong to a cluster');
         const { theirs, node, goesOn } = step.conflict;
-        const advice = conflictAdvice(step.conflict, { ours, dataDir: config.dataDir });
+        const advice = conflictAdvice(step.conflict, { ours, dataDir: config.dataDir, locations });
         notify({ kind: 'clusterConflict', ours, theirs, node, goesOn, advice }, effects);
         return;
       }

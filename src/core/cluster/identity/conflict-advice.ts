@@ -2,8 +2,10 @@
  * Formats the advice that an operator sees when another cluster has the same name, including how to move all nodes to
  * the cluster that prevails.
  */
-import { type Endpoint, formatEndpoint } from '../../../model/endpoint.ts';
+import { formatEndpoint } from '../../../model/endpoint.ts';
 import type { ClusterId } from '../../../model/ids.ts';
+import { describeNode, formatNodesToStart } from '../../../model/node-location.ts';
+import type { NodeLocations } from '../peers/node-locations.ts';
 import type { Conflict } from './cluster-identity.ts';
 import { shellWord } from '../../../model/text/printed-text.ts';
 
@@ -11,40 +13,51 @@ interface OwnCluster {
   readonly ours: ClusterId;
   /** This node's data directory, or undefined if it keeps its data in memory. */
   readonly dataDir: string | undefined;
+  readonly locations: Pick<NodeLocations, 'awaitedBy' | 'hostNameOf' | 'describe'>;
 }
 
-export function conflictAdvice({ theirs, node, gossip, goesOn }: Conflict, { ours, dataDir }: OwnCluster): string {
-  const joining =
-    gossip === undefined ? '--join and the address of one of its nodes' : `--join ${shellWord(formatEndpoint(gossip))}`;
+const SAVE_KEYS = "`funkctl --json kv get '' --prefix --stale > keys.json`";
+
+export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }: OwnCluster): string {
+  const { theirs, node, gossip, goesOn, isMerging, leaderless } = conflict;
+  const address = gossip && formatEndpoint(gossip);
+  const who = `node ${describeNode(node, address, locations.hostNameOf(node, gossip))}`;
   if (goesOn === 'theirs') {
-    const what =
-      `cluster ${theirs} has the same name and takes precedence (node ` +
-      `${node}${formatLocation(gossip)}), so this cluster, ${ours}, has stopped: ` +
-      'it serves no shards and accepts no writes, but its data can still be read';
+    const what = `cluster ${theirs} has the same name and takes precedence (${who}), so this cluster, ${ours}, has stopped`;
+    if (isMerging) return `${what}. It has no data, so this node will join the other cluster automatically`;
+    const joining = `--join ${address === undefined ? 'and the address of one of its nodes' : shellWord(address)}`;
     const aside = dataDir === undefined ? '' : `, run \`funknode recover rejoin ${shellWord(dataDir)} --yes\``;
-    return `${what}. To move this node to the other cluster, stop it${aside} and restart it with ${joining}`;
-  }
-  if (goesOn === 'ours')
     return (
-      `node ${node}${formatLocation(gossip)} belongs to another cluster with the same name, ` +
-      `${theirs}, which has yielded to this one and stopped serving. To move its nodes to this ` +
-      'cluster, stop each one, run `funknode recover rejoin DATA_DIR --yes` on it, and restart ' +
-      'it with --join and the address of a node of this cluster'
+      `${what}: it serves no shards and accepts no writes, but its data can still be read. Keys that only this ` +
+      `cluster has are lost when its nodes move, so first save them on this machine with ${SAVE_KEYS}. ` +
+      `To move this node to the other cluster, stop it${aside} and restart it with ${joining}`
     );
+  }
+  const what = `${who} belongs to another cluster with the same name, ${theirs}`;
+  if (goesOn === 'ours') {
+    const next = isMerging
+      ? 'It has no data, so its nodes will join this cluster automatically'
+      : "Change nothing on this node. That node's log says how to save its keys and move it to this cluster";
+    return `${what}, which has yielded to this one and stopped serving. ${next}`;
+  }
+  if (leaderless === undefined)
+    return (
+      `${what}, and neither cluster has yielded: both may be serving the same shards. If this lasts, open the Raft ` +
+      "port (TCP, 7947 by default) between them so that they can decide, or stop one cluster's nodes"
+    );
+  const awaited = locations.awaitedBy(leaderless).map((voter) => locations.describe(voter));
   return (
-    `node ${node}${formatLocation(gossip)} belongs to another cluster with the same name, ` +
-    `${theirs}, and neither cluster has yielded: both may be serving the same shards. ` +
-    'Stop the nodes of one cluster, run `funknode recover rejoin DATA_DIR --yes` on each ' +
-    'and restart them, or give one cluster a different --cluster-name'
+    `${what}. They cannot decide which one continues while ${leaderless === ours ? 'this' : 'that'} one has no ` +
+    `leader: start ${awaited.length === 0 ? 'its voters with their' : formatNodesToStart(awaited)} data`
   );
 }
 
 export function strangerAdvice({ theirs, node, gossip }: Pick<Conflict, 'theirs' | 'node' | 'gossip'>): string {
   return (
-    `node ${node}${formatLocation(gossip)} belongs to another cluster with the same name, ${theirs}. ` +
+    `node ${describeNode(node, gossip && formatEndpoint(gossip), undefined)} belongs to another cluster with the same name, ${theirs}. ` +
     'The two clusters ignore each other, and both keep serving. If they are meant to be separate, this is harmless: ' +
-    'an address was probably reused. Otherwise, stop the nodes of one cluster, run ' +
-    '`funknode recover rejoin DATA_DIR --yes` on each, and restart them'
+    `an address was probably reused. Otherwise, one cluster has to give up its keys: save them with ${SAVE_KEYS}, ` +
+    'stop its nodes, run `funknode recover rejoin DATA_DIR --yes` on each, and restart them'
   );
 }
 
@@ -54,8 +67,4 @@ export function yieldedMessage(clusterId: ClusterId): string {
     'this cluster has stopped and accepts no changes: ' +
     `it was superseded by cluster ${clusterId}, which has the same name`
   );
-}
-
-function formatLocation(gossip: Endpoint | undefined): string {
-  return gossip === undefined ? '' : ` at ${formatEndpoint(gossip)}`;
 }

@@ -51,19 +51,12 @@ export interface ClusterDescription {
 export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
   const isReplaced = one.replaces.includes(other.clusterId);
   if (isReplaced !== other.replaces.includes(one.clusterId)) return isReplaced;
+  if (one.isNew !== undefined && other.isNew !== undefined && one.isNew !== other.isNew) return other.isNew;
   if (one.voters !== other.voters) return one.voters > other.voters;
   if (one.learners !== other.learners) return one.learners > other.learners;
   if (one.hasKeys !== other.hasKeys) return one.hasKeys;
   if (one.highestEpoch !== other.highestEpoch) return one.highestEpoch > other.highestEpoch;
   return one.clusterId < other.clusterId;
-}
-
-/**
- * Returns true if `one` was restored or forced later than `other`, given that they have the same origin. Both
- * operations raise all fencing tokens.
- */
-export function isSuccessor(one: ClusterClaim, other: ClusterClaim): boolean {
-  return one.replaces.includes(other.clusterId) || one.lowestEpoch > other.highestEpoch;
 }
 
 export class OtherClusters {
@@ -179,7 +172,7 @@ export class OtherClusters {
       if (other === undefined || claim === undefined || now - other.heardAt > CLAIM_MAX_AGE_MS) continue;
       if (!claim.isLed || claim.yieldsTo !== undefined) continue;
       const isRelated = claim.replaces.includes(ours.clusterId) || (merge !== undefined && areRelated(own, merge));
-      if (own.mode === 'closed' && !(isRelated && isSuccessor(claim, ours))) continue;
+      if (own.mode === 'closed' && !isRelated) continue;
       // A cluster that has yielded stays stopped, even if it has gained voters since.
       const hasLost = this.#yielded !== undefined || (own.mode === 'open' && merge?.mode === 'closed' && !isRelated);
       const beatsOurs = hasLost || prevails(claim, ours);

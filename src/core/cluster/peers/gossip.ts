@@ -17,6 +17,7 @@ import type { Autopilot } from '../voters/autopilot.ts';
 import type { GracefulLeave } from '../voters/graceful-leave.ts';
 import { EndpointChanges } from './endpoint-changes.ts';
 import { MemberViews, type MemberViewsContext } from './member-views.ts';
+import type { NodeLocations } from './node-locations.ts';
 import type { JoinFailure, Peers } from './peers.ts';
 import { RemovedMembers, type RemovedMembersContext } from './removed-members.ts';
 
@@ -35,6 +36,7 @@ type GossipContext = Pick<BaseContext, 'hasChanged' | 'nextRequestId' | 'serf'> 
     readonly clusterIdentity: Pick<ClusterIdentity, 'evaluateSoon'>;
     readonly gracefulLeave: Pick<GracefulLeave, 'onLeftGossip'>;
     readonly livenessWatch: Pick<LivenessWatch, 'refreshSoon'>;
+    readonly locations: Pick<NodeLocations, 'remember'>;
     readonly ownMember: {
       readonly autopilot: Pick<Autopilot, 'evaluateSoon'>;
       readonly replica: { readonly isLeader: boolean };
@@ -184,13 +186,13 @@ export class Gossip {
   rememberPeers(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (now < this.#rememberAt) return;
     this.#rememberAt = Number.POSITIVE_INFINITY;
-    const { peers, ownMember } = this.#context;
+    const { peers, ownMember, locations } = this.#context;
     const alive = peers.addressesToRemember();
     // The saved addresses may be the only way back to a quorum.
     if (alive.length === 0 && !ownMember.replica.isLeader) return;
     if (alive.length > 0) this.#nodeAddresses = alive;
     const gossip = [...this.#nodeAddresses, ...peers.serviceAddresses()];
-    if (gossip.length > 0) effects.push({ kind: 'rememberPeers', gossip });
+    if (gossip.length > 0) effects.push({ kind: 'rememberPeers', gossip, locations: locations.remember() });
   }
 
   #perform(out: readonly SerfEffect[], now: MonotonicMs, effects: ClusterEffect[]): void {

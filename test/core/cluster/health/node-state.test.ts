@@ -12,6 +12,7 @@ import { deriveWaiting } from '../../../../src/core/cluster/health/waiting.ts';
 import type { ClusterId, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
 import { EMPTY_CONFIGURATION } from '../../../../src/model/log.ts';
 import type { NodeEvent } from '../../../../src/model/node-event.ts';
+import { NO_LOCATIONS } from '../fake-context.ts';
 
 const SELF = 'a@0000000000000000' as MemberId;
 const OTHER = 'b@0000000000000000' as MemberId;
@@ -45,6 +46,7 @@ function nodeState(changes: Partial<NodeStateInput> = {}): NodeStateInput {
     conflict: undefined,
     dataDir: undefined,
     etcd: undefined,
+    locations: NO_LOCATIONS,
     leaderLostAt: 0,
     startedAt: 0,
     stateSince: 0,
@@ -105,7 +107,7 @@ describe('the waiting status', () => {
     assert.deepEqual(waiting?.nodes, ['b']);
     assert.equal(
       waiting?.advice,
-      'start b with its data: one more voter is needed; if it is permanently lost, see funknode recover --help',
+      'start b with its data: one more voter is needed; only if it is permanently lost, see funknode recover --help (a recovery can lose the latest writes)',
     );
   });
 
@@ -139,7 +141,7 @@ describe('the waiting status', () => {
     const waiting = deriveWaiting(nodeState({ ...lost, aliveOthers: () => [] }));
     assert.match(
       waiting?.advice ?? '',
-      /recover --help; if they are running at new addresses.*--join or .*--zeroconf$/,
+      /if they are running at new addresses.*--join or .*--zeroconf; only if .*recover --help/,
     );
     const one = [{ node: 'c' as NodeId, member: 'c@1' as MemberId, clusterId: OURS }];
     assert.match(deriveWaiting(nodeState({ ...lost, aliveOthers: () => one }))?.advice ?? '', /recover --help$/);

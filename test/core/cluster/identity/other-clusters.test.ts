@@ -11,6 +11,7 @@ import { prevails } from '../../../../src/core/cluster/identity/other-clusters.t
 import type { ClusterClaim } from '../../../../src/model/cluster-claim.ts';
 import type { ClusterId, LogIndex, NodeId, Term } from '../../../../src/model/ids.ts';
 import { encodeCommand } from '../../../../src/wire/command/command.ts';
+import { NO_LOCATIONS } from '../fake-context.ts';
 
 const [A, B, C] = ['A', 'B', 'C'].map((letter) => letter.repeat(22) as ClusterId) as [ClusterId, ClusterId, ClusterId];
 
@@ -25,6 +26,7 @@ describe('the rule that decides which of two clusters continues', () => {
       voters: fc.nat({ max: 3 }),
       learners: fc.nat({ max: 1 }),
       hasKeys: fc.boolean(),
+      isNew: fc.constantFrom(true, false, undefined),
       highestEpoch: fc.nat({ max: 3 }),
       replaces: fc.subarray([A, B, C]),
     });
@@ -35,6 +37,13 @@ describe('the rule that decides which of two clusters continues', () => {
         (one, other) => prevails(claim(A, one), claim(B, other)) !== prevails(claim(B, other), claim(A, one)),
       ),
     );
+  });
+
+  it('puts a new cluster last, unless either cluster has a node of an older version', () => {
+    const large = { voters: 3, hasKeys: false };
+    assert.ok(prevails(claim(A, { isNew: false }), claim(B, { ...large, isNew: true })));
+    assert.ok(prevails(claim(B, { ...large, isNew: true }), claim(A)));
+    assert.ok(prevails(claim(B, large), claim(A, { isNew: false })));
   });
 
   it('compares, in order: forced replacement, voters, learners, keys, fencing tokens and ID', () => {
@@ -78,7 +87,10 @@ describe('the advice when two clusters meet', () => {
   const conflict = { theirs: B, node: 'n2' as NodeId, gossip: { host: '10.0.0.2', port: 7946 }, since: 0 };
 
   it('is a command that can be pasted into a shell, with the data directory and a join address', () => {
-    const advice = conflictAdvice({ ...conflict, goesOn: 'theirs' }, { ours: A, dataDir: "/srv/Node's data" });
+    const advice = conflictAdvice(
+      { ...conflict, goesOn: 'theirs' },
+      { ours: A, dataDir: "/srv/Node's data", locations: NO_LOCATIONS },
+    );
     assert.match(advice, /`funknode recover rejoin "\/srv\/Node's data" --yes`/);
     assert.match(advice, /--join 10\.0\.0\.2:7946$/);
   });
@@ -86,7 +98,7 @@ describe('the advice when two clusters meet', () => {
   it('is simply to restart the node if it keeps its data in memory', () => {
     const advice = conflictAdvice(
       { ...conflict, gossip: undefined, goesOn: 'theirs' },
-      { ours: A, dataDir: undefined },
+      { ours: A, dataDir: undefined, locations: NO_LOCATIONS },
     );
     assert.doesNotMatch(advice, /recover rejoin/);
     assert.match(advice, /restart it with --join/);

@@ -209,6 +209,39 @@ describe('when two clusters with the same name meet', () => {
   });
 });
 
+describe('a machine with a key that returns to an empty cluster', () => {
+  function returnAfter(ageMs: number, machines: number): [Simulation, Machine, Machine[]] {
+    const simulation = new Simulation(quietOptions(1, { shards: SHARDS }), new Trace());
+    const old = simulation.addMachine('voter');
+    form(simulation);
+    put(simulation, old, 'k');
+    simulation.crash(old, 'poweredOff');
+    const added = Array.from({ length: machines }, () => simulation.addMachine('voter'));
+    for (const machine of added) simulation.start(machine);
+    simulation.run(ageMs);
+    return [simulation, old, added];
+  }
+
+  for (const machines of [2, 3])
+    it(`absorbs ${machines} new machines`, () => {
+      const [simulation, old] = returnAfter(20_000, machines);
+      simulation.start(old);
+      mustBecome(simulation, 'becoming one', () => missing(simulation), 60_000);
+      for (const machine of simulation.machines) assert.equal(read(simulation, machine, 'k'), 1);
+    });
+
+  it('does not take over an established cluster, and is told to save its keys', () => {
+    const [simulation, old, added] = returnAfter(320_000, 3);
+    const before = added.map(clusterOf);
+    simulation.start(old);
+    simulation.run(15_000);
+    assert.deepEqual(added.map(clusterOf), before);
+    assert.ok(added.every(serves) && !serves(old));
+    assert.match(simulation.view(old)?.waiting?.advice ?? '', /first save them .* restart it/);
+    for (const machine of added) assert.match(simulation.view(machine)?.waiting?.advice ?? '', /Change nothing/);
+  });
+});
+
 /** Applies `funknode recover rejoin` to the simulated disk. */
 function setAside({ directory }: Machine): void {
   directory.durable.apply({ kind: 'resetLog', abandoned: undefined }, 'e'.repeat(16) as DataId);
@@ -322,6 +355,23 @@ describe('a cluster with a declared size', () => {
     simulation.network.heal();
     mustBecome(simulation, 'becoming one', () => missing(simulation), 60_000);
     for (const machine of simulation.machines) assert.equal(read(simulation, machine, 'k'), 1);
+  });
+
+  it('stops a member that was restored from a backup while the others kept running', () => {
+    const simulation = new Simulation(quietOptions(3, { votersWanted: 3, votersMin: 3 }), new Trace());
+    const [broken, ...rest] = Array.from({ length: 3 }, () => simulation.addMachine('voter')) as [
+      Machine,
+      ...Machine[],
+    ];
+    form(simulation);
+    put(simulation, broken, 'k');
+    simulation.crash(broken, 'killed');
+    simulation.run(15_000);
+    forceNewCluster(broken, true);
+    simulation.start(broken);
+    simulation.run(6_000);
+    assertSingleOwner(simulation, 10_000);
+    assert.ok(rest.every(serves) && !serves(broken));
   });
 
   for (const kind of ['forced', 'restored'] as const)

@@ -1,0 +1,36 @@
+/** Where a node last ran, so that a message can name the machine that an operator has to go to. */
+import { type Endpoint, formatEndpoint, parseEndpoint } from './endpoint.ts';
+import { isNodeId, type NodeId } from './ids.ts';
+
+export interface NodeLocation {
+  readonly node: NodeId;
+  readonly gossip: Endpoint;
+  readonly hostName: string | undefined;
+}
+
+/** Returns the text if it is a plain host name. Any member can publish one, and it appears in advice. */
+export function parseHostName(text: string | undefined): string | undefined {
+  return /^\w[\w.-]{0,62}$/.test(text ?? '') ? text : undefined;
+}
+
+/** Returns `n1 on kitchen (10.0.0.3:7946)`, `n1 at 10.0.0.3:7946` or `n1`, depending on what is known. */
+export function describeNode(node: string, address: string | undefined, hostName: string | undefined): string {
+  if (address === undefined) return node;
+  return hostName === undefined ? `${node} at ${address}` : `${node} on ${hostName} (${address})`;
+}
+
+export function formatLocation({ node, gossip, hostName = '' }: NodeLocation): string {
+  return `${node} ${formatEndpoint(gossip)} ${hostName}`.trimEnd();
+}
+
+export function parseLocation(text: string): NodeLocation | undefined {
+  const [node = '', address = '', hostName] = text.split(' ');
+  const gossip = /^[\w.:%[\]-]{1,260}$/.test(address) ? parseEndpoint(address) : undefined;
+  return gossip && isNodeId(node) ? { node, gossip, hostName: parseHostName(hostName) } : undefined;
+}
+
+/** Returns a phrase such as `n2 with its`, `n2 or n3 with its` or `2 of n2, n3, n4 with their`. */
+export function formatNodesToStart(missing: readonly string[], needed: number = missing.length): string {
+  if (needed === 1) return `${missing.join(' or ')} with its`;
+  return `${needed === missing.length ? missing.join(' and ') : `${needed} of ${missing.join(', ')}`} with their`;
+}
