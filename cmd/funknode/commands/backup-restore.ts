@@ -128,6 +128,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
       if (snapshot !== undefined && outcome.kind === 'begun')
         for (const line of storeLines(snapshot.etcd)) printLine(line);
       for (const line of outcomeLines(outcome, dataDir)) printLine(line);
+      if (snapshot === undefined) printLine(RESTORE_WARNING);
       onCode(EXIT_DONE);
     });
 }
@@ -159,6 +160,9 @@ function parseTokenFloor(text: string | undefined): Date | undefined {
     throw new ConfigError([`--token-floor: ${JSON.stringify(text)} is not ${meta.expected}`]);
   return new Date(text);
 }
+
+const RESTORE_WARNING =
+  'if the old cluster still has a leader, do not start from this data, which lacks every write since the backup: start the node with an empty data directory, and it copies the current data';
 
 const SINGLE_NODE_WARNING =
   'This node will be the only voter of a NEW cluster with this state, including entries that may not be committed. Do this on one node only: the one whose last entry has the highest term (break ties by the highest index). Stop every other node of the old cluster first, and start it again only after `funknode recover rejoin`: a node that keeps running may still serve shards.';

@@ -43,14 +43,20 @@ const DATA_SHOWN = 24;
 
 /** A summary of the recovery procedures R-1, R-2 and R-4 in recovery.md. */
 const PROCEDURES = `
+If voters are only stopped, start them with their data. "funkctl status" names their machines.
+
 If one node's data is lost or damaged, and the other nodes have a leader:
   Run "funknode recover rejoin DATA_DIR --yes" and start the node. It rejoins as a new member.
+  Nothing is lost. Do not restore a backup, which would create a second cluster.
 
-If the data of a majority of the voters is permanently lost:
+If the data of a majority of the voters is permanently lost (so are writes that only they had):
   1. Stop all remaining nodes, and run "funknode recover inspect DATA_DIR" on each.
   2. Choose the node whose last entry has the highest term; break ties by the highest index. On that
      node only, run "funknode recover force-new-cluster DATA_DIR --yes" and start it.
   3. On each other node, run "funknode recover rejoin DATA_DIR --yes" and start it with --join.
+
+If no node has usable data (every write since the backup is lost):
+  Stop all nodes, and run "funknode restore FILE --data-dir EMPTY_DIR" on one.
 
 If all credentials for a secured cluster are lost:
   Run "funknode recover admin DATA_DIR" as the user that runs a voter, or as root.

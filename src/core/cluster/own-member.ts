@@ -17,6 +17,7 @@ import {
   TAG_REMOVED,
   TAG_YIELDS,
 } from '../../model/tags.ts';
+import { REJOIN_ADVICE } from '../../model/text/recovery-advice.ts';
 import type { RaftEvent, RaftOutcome } from '../raft/messages.ts';
 import { Sharding } from '../sharding/sharding.ts';
 import type { ClusterContext } from './context.ts';
@@ -40,9 +41,7 @@ import { Pauses } from './voters/pauses.ts';
 import { RestartPermits } from './voters/restart-permits.ts';
 import { ClusterHash } from './shards/cluster-hash.ts';
 
-const DATA_LOST =
-  'this node may have lost votes and entries that it acknowledged. ' +
-  'Set its data aside with "funknode recover rejoin" and restart it as a new member';
+const DATA_LOST = `this node may have lost votes and entries that it acknowledged. ${REJOIN_ADVICE}`;
 
 export class OwnMember {
   readonly self: MemberId;

@@ -282,7 +282,9 @@ function requireNoData(directory: string): void {
   const found = existsSync(directory) ? readdirSync(directory).filter(isData) : [];
   // An identity file without a log means that the data was set aside.
   if (found.every((name) => name === 'IDENTITY')) return;
-  const advice = 'use an empty directory, or set the data aside first (funknode recover rejoin)';
+  const advice =
+    'use an empty directory, or set the data aside first (funknode recover rejoin). A restore loses every write since ' +
+    'the backup, and is not needed while the other nodes have a leader';
   throw new DirectoryUnusableError(
     directory,
     `it contains ${found.join(', ')}, and a restore never overwrites data: ${advice}`,

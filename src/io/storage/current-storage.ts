@@ -2,6 +2,7 @@
  * The storage for a running node, either in a data directory or in memory. It is replaced when the node starts over as
  * a new member.
  */
+import { access } from 'node:fs/promises';
 import { assert } from '../../base/assert.ts';
 import { creationIn } from '../../core/cluster/cluster.ts';
 import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
@@ -11,9 +12,12 @@ import type { DiskSpace } from '../../model/disk-space.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { openDefaultDataDirectory } from './data-slots.ts';
 import type { DirectoryLock } from './directory-lock.ts';
-import { IdentityMismatchError } from './disk-errors.ts';
+import { DiskFailedError, IdentityMismatchError } from './disk-errors.ts';
 import { openMemoryStorage } from './memory-log.ts';
 import type { NodeStorage } from './node-storage.ts';
+
+/** A sync detects a deleted log at once. An idle node, which does not sync, looks for its directory this often. */
+const DIRECTORY_CHECK_MS = 5_000;
 
 export interface StorageSettings {
   readonly inMemory: boolean;
@@ -39,6 +43,7 @@ export interface LogWatcher {
 export class CurrentStorage {
   #storage: NodeStorage | undefined;
   #directory: DataDirectory | undefined;
+  #directoryCheck: NodeJS.Timeout | undefined;
   #watcher: LogWatcher = { onDiskSpace: () => undefined, onFailure: () => undefined };
 
   private constructor(storage: NodeStorage, directory: DataDirectory | undefined) {
@@ -95,9 +100,20 @@ export class CurrentStorage {
     this.#watcher = watcher;
     this.current.log.onDiskSpace(watcher.onDiskSpace);
     this.current.log.onFailure(watcher.onFailure);
+    const { path } = this;
+    if (path !== undefined)
+      this.#directoryCheck ??= setInterval(() => this.#checkDirectory(path), DIRECTORY_CHECK_MS).unref();
+  }
+
+  #checkDirectory(path: string): void {
+    access(path).catch(({ code }: NodeJS.ErrnoException) => {
+      if (code === 'ENOENT' && this.#storage !== undefined)
+        this.#watcher.onFailure(new DiskFailedError('lookup', path, code));
+    });
   }
 
   async release(): Promise<void> {
+    clearInterval(this.#directoryCheck);
     await this.#storage?.release();
     this.#storage = undefined;
   }

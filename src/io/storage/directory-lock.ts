@@ -7,7 +7,7 @@ import { checkCall, text } from '../../base/arguments.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { fileLockHolder, lastLockHolder, tryFileLock } from '../platform/file-lock.ts';
 import { type FileLock, LockingUnavailableError } from '../platform/lock-file.ts';
-import { DirectoryUnusableError, FlockUnusableError } from './disk-errors.ts';
+import { DirectoryUnusableError, FlockUnusableError, permissionAdvice } from './disk-errors.ts';
 
 const RETRY_MS = 100;
 
@@ -24,7 +24,8 @@ export class DirectoryLock {
     for (;;) {
       const lock = await tryFileLock(path).catch((cause: unknown) => {
         if (cause instanceof LockingUnavailableError) throw toFlockUnusable(cause);
-        throw new DirectoryUnusableError(path, `its lock file cannot be opened: ${errorMessage(cause)}`, {
+        const advice = (cause as NodeJS.ErrnoException).code === 'EACCES' ? `; ${permissionAdvice(path)}` : '';
+        throw new DirectoryUnusableError(path, `its lock file cannot be opened: ${errorMessage(cause)}${advice}`, {
           cause,
         });
       });

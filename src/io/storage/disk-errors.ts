@@ -1,6 +1,8 @@
 /** Data directory errors and their exit codes (sysexits). See raft.md 11.6, and "Exit codes" in process.md. */
 import { FunkError } from '../../base/errors.ts';
 import { isOutOfDescriptors } from '../../model/exit-codes.ts';
+import { shellWord } from '../../model/text/printed-text.ts';
+import { REJOIN_ADVICE } from '../../model/text/recovery-advice.ts';
 
 /** 65 means damaged or lost data, 70 a bug, 74 a disk failure, and 78 invalid settings or a locked directory. */
 export type StorageExitCode = 65 | 70 | 74 | 78;
@@ -20,11 +22,7 @@ export class DamagedLogError extends StorageError {
   constructor(file: string, offset: number, what: string, options?: ErrorOptions) {
     // Offset 0 also stands for problems with the whole file, such as a missing one.
     const problem = offset === 0 ? `cannot use ${file}` : `${file} is damaged at byte ${offset}`;
-    super(
-      `${problem}: ${what}. The data was left in place. To rejoin as a new member ` +
-        'with the same name, set the data aside (funknode recover rejoin) and start the node again.',
-      options,
-    );
+    super(`${problem}: ${what}. The data was left in place. ${REJOIN_ADVICE}.`, options);
     this.file = file;
     this.offset = offset;
     this.what = what;
@@ -39,9 +37,8 @@ export class DataLostError extends StorageError {
 
   constructor(directory: string) {
     super(
-      `${directory} belongs to a cluster member, but contains neither a log nor a snapshot: ` +
-        'its votes and acknowledged entries have been lost. Set the data aside (funknode recover rejoin) ' +
-        'and start the node again: it rejoins as a new member with the same name.',
+      `${directory} belongs to a cluster member, but contains neither a log nor a snapshot. If the log is on another ` +
+        `disk (--wal-dir), mount it. Otherwise, its votes and acknowledged entries have been lost. ${REJOIN_ADVICE}.`,
     );
     this.directory = directory;
   }
@@ -50,7 +47,18 @@ export class DataLostError extends StorageError {
 /** The error codes for a full device and for an exceeded user quota. */
 const FULL: readonly string[] = ['ENOSPC', 'EDQUOT'];
 
-function explainErrno(errno: string): string {
+/** Returns the remedy for a file in a data directory that belongs to another user. */
+export function permissionAdvice(path: string): string {
+  const directory = /^(.+)\/(?:(?:wal|snap)(?:\/[^/]+)?|IDENTITY|CLUSTER|LOCK)$/.exec(path)?.[1];
+  return (
+    "run this as the node's usual user; if the node was once started with sudo, give its files back to that user: " +
+    `sudo chown -R USER ${directory === undefined ? 'DATA_DIR' : shellWord(directory)}`
+  );
+}
+
+function explainErrno(errno: string, path: string): string {
+  if (errno === 'EACCES') return `${errno}: permission denied; ${permissionAdvice(path)}`;
+  if (errno === 'ENOENT') return `${errno}: it does not exist, or has been deleted`;
   if (FULL.includes(errno)) return `${errno}: no space left; free disk space`;
   if (!isOutOfDescriptors(errno)) return errno;
   const remedy =
@@ -70,7 +78,7 @@ export class DiskFailedError extends StorageError {
   readonly errno: string;
 
   constructor(operation: string, path: string, errno: string, options?: ErrorOptions) {
-    super(`${operation} of ${path} failed: ${explainErrno(errno)}`, options);
+    super(`${operation} of ${path} failed: ${explainErrno(errno, path)}`, options);
     this.operation = operation;
     this.path = path;
     this.errno = errno;

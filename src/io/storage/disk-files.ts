@@ -5,6 +5,8 @@
 import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
 import { DamagedLogError, DiskFailedError } from './disk-errors.ts';
 
+const MEDIUM_ERRORS: readonly string[] = ['EIO', 'EBADMSG', 'EISDIR'];
+
 type Allocate = (size: number) => Uint8Array;
 
 export function readWholeFile(disk: DiskPort, path: string, allocate?: Allocate): Uint8Array {
@@ -18,14 +20,22 @@ export function readWholeFile(disk: DiskPort, path: string, allocate?: Allocate)
   }
 }
 
-/** Reads a file at startup. A read error is treated as damage, because it would occur again (raft.md 11.6). */
+/** Reads a file at startup. See {@link toDamage}. */
 export function readOrDamage(disk: DiskPort, path: string, allocate?: Allocate): Uint8Array | DamagedLogError {
   try {
     return readWholeFile(disk, path, allocate);
   } catch (cause) {
-    if (!(cause instanceof DiskFailedError)) throw cause;
-    return new DamagedLogError(path, 0, `it cannot be read (${cause.errno})`, { cause });
+    return toDamage(path, cause);
   }
+}
+
+/**
+ * Treats a read error from the medium as damage, because it would occur again (raft.md 11.6). Rethrows any other error,
+ * such as a missing permission, because the data is intact and must not be set aside.
+ */
+export function toDamage(path: string, cause: unknown): DamagedLogError {
+  if (!(cause instanceof DiskFailedError && MEDIUM_ERRORS.includes(cause.errno))) throw cause;
+  return new DamagedLogError(path, 0, `it cannot be read (${cause.errno})`, { cause });
 }
 
 /** Writes to the log. A short write is an error, because it leaves the disk in an unknown state. */

@@ -14,14 +14,8 @@ import {
   snapshotFileName,
 } from '../../wire/raft/snapshot-file.ts';
 import type { SnapshotFile } from '../../wire/raft/snapshot-file.ts';
-import {
-  DamagedLogError,
-  DiskFailedError,
-  IdentityMismatchError,
-  isDiskFull,
-  StorageFullError,
-} from './disk-errors.ts';
-import { writeDraft } from './disk-files.ts';
+import { DamagedLogError, IdentityMismatchError, isDiskFull, StorageFullError } from './disk-errors.ts';
+import { toDamage, writeDraft } from './disk-files.ts';
 
 /** Syncing periodically keeps the final sync short, which matters because a batch may be waiting. */
 const SYNC_BYTES: number = 1024 * 1024;
@@ -239,9 +233,7 @@ function readSnapshot(
   try {
     file = readFile(disk, path, inParts);
   } catch (cause) {
-    // A read error is treated as damage, because it would occur again (raft.md 11.6).
-    if (!(cause instanceof DiskFailedError)) throw cause;
-    return new DamagedLogError(path, 0, `it cannot be read (${cause.errno})`, { cause });
+    return toDamage(path, cause);
   }
   if (file instanceof FormatFault) return new DamagedLogError(path, file.offset, file.reason);
   const { term, index } = file.meta.lastLog;

@@ -15,7 +15,8 @@ export class SystemDisk implements DiskPort {
   }
 
   exists(path: string): boolean {
-    return fs.existsSync(path);
+    // `existsSync` would report the files in another user's directory as missing, which looks like lost data.
+    return attempt('lookup', path, () => fs.statSync(path, { throwIfNoEntry: false }) !== undefined);
   }
 
   makeDirectory(path: string): void {
@@ -121,7 +122,11 @@ class SystemFile implements DiskFile {
   }
 
   sync(): void {
-    attempt('syncing', this.path, () => fs.fdatasyncSync(this.#fd));
+    attempt('syncing', this.path, () => {
+      fs.fdatasyncSync(this.#fd);
+      // A deleted file still syncs, but its data is not durable. Some file systems always report no links.
+      if (fs.fstatSync(this.#fd).nlink === 0) fs.accessSync(this.path);
+    });
   }
 
   close(): void {

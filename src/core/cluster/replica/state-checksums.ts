@@ -181,6 +181,7 @@ export class ChecksumExchange {
 function stopReason(index: LogIndex): string {
   return (
     `the state after entry ${index} differs from that of the majority of voters, because of a memory, disk ` +
-    'or software fault on this node: set its data aside with "funknode recover rejoin" and restart it'
+    'or software fault on this node: set its data aside with "funknode recover rejoin" and restart it. ' +
+    "It copies the other voters' data, so nothing is lost"
   );
 }
