@@ -15,8 +15,11 @@ export function parseHostName(text: string | undefined): string | undefined {
 
 /** Returns `n1 on kitchen (10.0.0.3:7946)`, `n1 at 10.0.0.3:7946` or `n1`, depending on what is known. */
 export function describeNode(node: string, address: string | undefined, hostName: string | undefined): string {
-  if (address === undefined) return node;
-  return hostName === undefined ? `${node} at ${address}` : `${node} on ${hostName} (${address})`;
+  return address === undefined ? node : `${node} ${formatWhere(address, hostName)}`;
+}
+
+export function formatWhere(address: string, hostName: string | undefined): string {
+  return hostName === undefined ? `at ${address}` : `on ${hostName} (${address})`;
 }
 
 export function formatLocation({ node, gossip, hostName = '' }: NodeLocation): string {

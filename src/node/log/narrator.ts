@@ -2,8 +2,9 @@
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
+import { formatWhere, parseHostName } from '../../model/node-location.ts';
 import type { NodeView } from '../../model/node-view.ts';
-import { TAG_EP_SERF } from '../../model/tags.ts';
+import { TAG_EP_SERF, TAG_HOST } from '../../model/tags.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { ShardMoves } from '../../model/shard-moves.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
@@ -268,8 +269,13 @@ const DROP_MESSAGES: Readonly<Record<string, string>> = {
   'malformed frame': 'dropped a malformed message on the Raft port',
 };
 
-/** Drop reasons that are normal while members are still discovering each other. */
-const HARMLESS: readonly string[] = ['indirectPingForStranger', 'before joining'];
+/** Drop reasons that are normal while members are discovering each other, or after a restart or a pause. */
+const HARMLESS: readonly string[] = [
+  'indirectPingForStranger',
+  'before joining',
+  'an echo from an unknown address',
+  'an echo that does not match any probe',
+];
 
 /** Explains why the node cannot serve shards. Returns undefined if the view does not show a cause. */
 function describeOutage({
@@ -329,7 +335,7 @@ export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | '
     case 'memberFailed':
       return {
         level: 'warn',
-        text: `member ${event.member.name} has failed: it is not responding. The leader will move its shards to other nodes and readmit it when it responds again`,
+        text: `member ${event.member.name} has failed: it is not responding ${formatWhere(formatEndpoint(event.member.address), parseHostName(event.member.tags.get(TAG_HOST)))}. The leader will move its shards to other nodes and readmit it when it responds again`,
       };
     case 'memberReaped':
       return info(`member ${event.member.name} removed from gossip`);

@@ -4,7 +4,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Endpoint, formatEndpoint } from '../../../model/endpoint.ts';
-import { type ClusterId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
+import { type ClusterId, type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import {
   describeNode,
   formatLocation,
@@ -15,7 +15,9 @@ import {
 import { TAG_AWAITS, TAG_HOST } from '../../../model/tags.ts';
 import { encodeTags, META_SIZE_MAX } from '../../../wire/serf/tags.ts';
 import type { BaseContext } from '../base-context.ts';
+import { warn } from '../effects.ts';
 import type { NodeStateTracker } from '../health/node-state-tracker.ts';
+import { isOnlyVoter } from '../identity/cluster-identity.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Gossip } from './gossip.ts';
@@ -30,7 +32,7 @@ const CLUSTER_TAGS_BYTES = 64;
 interface NodeLocationsContext extends Pick<BaseContext, 'config' | 'serf'> {
   readonly gossip: Pick<Gossip, 'changeTags'>;
   readonly nodeState: Pick<NodeStateTracker, 'isLost'>;
-  readonly ownMember: { readonly replica: Pick<Replica, 'configuration'> };
+  readonly ownMember: { readonly replica: Pick<Replica, 'configuration' | 'yieldsTo'>; readonly self: MemberId };
   readonly peers: Pick<Peers, 'peer' | 'tags' | 'tagsWith' | 'withVoterRole'>;
 }
 
@@ -39,6 +41,7 @@ export class NodeLocations {
   #remembered: readonly NodeLocation[];
   /** The last value of {@link TAG_AWAITS}. */
   #awaited = '';
+  #hasStopped = false;
 
   constructor(context: NodeLocationsContext) {
     this.#context = context;
@@ -89,6 +92,19 @@ export class NodeLocations {
     const awaited = nodeState.isLost ? this.#unseenVoters().map(formatLocation).join(',') : '';
     if (awaited !== this.#awaited) gossip.changeTags(new Map([[TAG_AWAITS, awaited || undefined]]), now, effects);
     this.#awaited = awaited;
+  }
+
+  /** Warns once if the only voter is stopping, unless the others are on its machine and can stand in (raft.md 9.7). */
+  onStopped(effects: ClusterEffect[]): void {
+    if (this.#hasStopped) return;
+    this.#hasStopped = true;
+    const { config, ownMember } = this.#context;
+    if (ownMember.replica.yieldsTo !== undefined || !isOnlyVoter(ownMember.replica.configuration, ownMember.self))
+      return;
+    const host = this.#find(config.nodeId)?.gossip.host;
+    if (this.remember().every(({ gossip }) => config.hasStandIns === true && gossip.host === host)) return;
+    const node = this.describe(config.nodeId);
+    warn(`this node is the only voter, so the cluster cannot start without it: next time, start ${node} too`, effects);
   }
 
   #unseenVoters(): NodeLocation[] {

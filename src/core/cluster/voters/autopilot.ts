@@ -14,7 +14,7 @@ import type { BaseContext } from '../base-context.ts';
 import { type Done, notify, refusal, warn } from '../effects.ts';
 import type { ClusterCreation } from '../identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from '../messages.ts';
-import type { Peers } from '../peers/peers.ts';
+import type { Peer, Peers } from '../peers/peers.ts';
 import type { Features } from '../replica/features.ts';
 import type { NumberRecords } from '../replica/number-records.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -76,7 +76,10 @@ type AutopilotContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'serf' | 
         'declaredSize' | 'recordShrink' | 'refreshRecords' | 'updateRecords' | 'votersMin'
       >;
     };
-    readonly peers: Pick<Peers, 'alive' | 'hasLeft' | 'isLeaving' | 'mostPreferred' | 'peer' | 'unfit'>;
+    readonly peers: Pick<
+      Peers,
+      'withVoterRole' | 'alive' | 'hasLeft' | 'isLeaving' | 'mostPreferred' | 'peer' | 'unfit'
+    >;
   };
 
 export class Autopilot {
@@ -479,6 +482,8 @@ export class Autopilot {
     // Before version 0.6.0, which introduced this feature, a running node lost its lease when it left the group.
     const isOlder = (member: MemberId): boolean =>
       (peers.peer(member)?.reads ?? LAST_FEATURE) < featureNumber('long-selectors');
+    const hasZones = peers.withVoterRole().some(({ isAlive, zone }) => isAlive && zone);
+    const zoneOf = (peer: Peer | undefined): string | undefined => (hasZones ? peer?.zone : peer?.raft.host);
     const hasLeftGossip = (member: MemberId): boolean => peers.hasLeft(member) || serf.hasLeftUnseen(nodeIdOf(member));
     return {
       self,
@@ -491,7 +496,7 @@ export class Autopilot {
       isPaused: ownMember.pauses.active(now).length > 0,
       isRestarting: replica.state.permit !== undefined || membersOf(replica.configuration).some(isOlder),
       candidates,
-      zoneOf: (member) => peers.peer(nodeIdOf(member))?.zone ?? '',
+      zoneOf: (member) => zoneOf(peers.peer(nodeIdOf(member))) ?? '',
       priorityOf: (member) => peers.peer(member)?.priority ?? 0,
       isUnfit: (member) => peers.peer(member)?.isUnfit === true,
       isCaughtUp: (member) => replica.raft?.isCaughtUp?.(member) === true,

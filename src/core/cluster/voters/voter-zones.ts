@@ -1,11 +1,11 @@
 /**
  * Ranks members by their effect on the spread of voters over zones (raft.md 9.4). Ties keep the given order, so the
- * ranking has no effect if all nodes are in one zone or have none.
+ * ranking has no effect if all nodes are in one zone.
  */
 import type { MemberId } from '../../../model/ids.ts';
 
 export interface Zones {
-  /** Returns the member's `zone` tag, or an empty string if it has none. */
+  /** Returns the member's `zone` tag, or an empty string if it has none. Without any zones, returns its host. */
   readonly zoneOf: (member: MemberId) => string;
 }
 
