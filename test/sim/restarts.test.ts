@@ -298,3 +298,16 @@ it('a rolling update of ten nodes that starts each replacement first moves each 
     7,
   );
 });
+
+describe('a node whose application is broken', () => {
+  it('gets the restart permit, which a healthy node does not', () => {
+    play('a rollback', 3, (simulation) => {
+      const [leader, broken] = [leaderOf(simulation), followerOf(simulation)];
+      ask(simulation, broken, { kind: 'setTags', tags: new Map([['fn.app', 'down']]) });
+      mustBecome(simulation, 'the move', () => (owned(simulation, broken) === 0 ? undefined : 'not yet'), 20_000);
+      simulation.run(2_000);
+      assert.match(ask(simulation, leader, take(leader)), /the application on node \S+ is unhealthy/);
+      assert.equal(ask(simulation, leader, take(broken)), 'done');
+    });
+  });
+});

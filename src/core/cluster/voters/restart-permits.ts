@@ -15,6 +15,7 @@ import {
   PERMIT_LEASE_MS_MIN,
   type RestartPermit,
 } from '../../../model/restart-permit.ts';
+import { awaitsAdmission, TAG_DRAINED } from '../../../model/tags.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { type Done, notify, refusal } from '../effects.ts';
@@ -51,7 +52,7 @@ interface RestartPermitsContext {
     readonly replica: Pick<Replica, 'isLeader' | 'propose' | 'raft' | 'state'>;
     readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
   };
-  readonly peers: Pick<Peers, 'peer'>;
+  readonly peers: Pick<Peers, 'peer' | 'traits'>;
 }
 
 export class RestartPermits {
@@ -86,7 +87,7 @@ export class RestartPermits {
     effects: ClusterEffect[],
   ): void {
     const { holder, node, leaseMs } = request;
-    const problem = validateRequest(request) ?? this.#rejectionReason(holder, now);
+    const problem = validateRequest(request) ?? this.#rejectionReason(holder, node, now);
     if (problem !== undefined) {
       done(refusal('REFUSED', problem), now, effects);
       return;
@@ -180,10 +181,10 @@ export class RestartPermits {
     const isNew = isAttachedBoot(boot)
       ? isAttachedBoot(currentBoot) && currentBoot !== boot
       : !isSameProcess(currentBoot, boot);
-    return isNew && this.#unsettled(now) === undefined;
+    return isNew && this.#unsettled(now) === undefined && !this.#unhealthyApplications().includes(node);
   }
 
-  #rejectionReason(holder: string, now: MonotonicMs): string | undefined {
+  #rejectionReason(holder: string, node: NodeId, now: MonotonicMs): string | undefined {
     const { permit } = this.#context.ownMember.replica.state;
     if (permit !== undefined && permit.holder !== holder) {
       const leftMs = Math.max(0, this.#see(permit, now).expiresAt - now);
@@ -191,7 +192,21 @@ export class RestartPermits {
     }
     if (this.#pendingRequests.length >= PENDING_REQUESTS_MAX) return 'too many concurrent requests';
     // A holder may always extend its permit, because its node may currently be down.
-    return permit === undefined ? this.#unsettled(now) : undefined;
+    if (permit !== undefined) return undefined;
+    // Restarting a broken application costs no capacity, and may be the rollback that fixes it.
+    const unhealthy = this.#unhealthyApplications();
+    const blocker = unhealthy.includes(node) ? undefined : unhealthy[0];
+    return this.#unsettled(now) ?? (blocker && `the application on node ${blocker} is unhealthy`);
+  }
+
+  /** Returns the nodes that would take shards if their applications were healthy. */
+  #unhealthyApplications(): NodeId[] {
+    const { peers, ownMember } = this.#context;
+    return [...peers.traits()].flatMap(([node, { application, tags = new Map<string, string>() }]) => {
+      if (application !== 'down' && application !== 'starting') return [];
+      const hasLease = peers.peer(node)?.isAlive && ownMember.shardingDriver.sharding.holderBoot(node) !== undefined;
+      return hasLease && !tags.has(TAG_DRAINED) && !awaitsAdmission(tags) ? [node] : [];
+    });
   }
 
   /** Returns the reason that a restart is not allowed right now, or undefined if it is allowed. */

@@ -188,8 +188,6 @@ export class Coordinator {
   /** Returns a human-readable reason why shards may move soon, or undefined if none is known. */
   unsettled(now: number): string | undefined {
     if (this.#maps.pending !== undefined || this.#phase.kind === 'appending') return 'shards are moving';
-    const { failing } = this.#applications;
-    if (failing !== undefined) return `the application on node ${failing} is unhealthy`;
     const silent = this.#grants.silentOwner(this.#maps.active?.owners ?? [], now);
     if (silent !== undefined) return `node ${silent} owns shards but is not renewing its lease`;
     return this.#phase.kind === 'idle' && !this.#grants.hasChanged ? undefined : 'shards are about to move';

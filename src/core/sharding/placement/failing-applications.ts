@@ -23,12 +23,6 @@ export interface FailingApplications {
 export class ApplicationHealth {
   #sparedUntil: number = Number.NEGATIVE_INFINITY;
   #spared: FailingApplications | undefined;
-  #failing: NodeId | undefined;
-
-  /** A node whose application is unhealthy, if there is one. */
-  get failing(): NodeId | undefined {
-    return this.#failing;
-  }
 
   /** Set while most applications are failing and their shards are being left in place. */
   get spared(): FailingApplications | undefined {
@@ -45,7 +39,6 @@ export class ApplicationHealth {
     const { eligible, statuses, nextChangeAt } = candidates;
     const stateOf = (node: NodeId): NodeTraits['application'] => traits.get(node)?.application;
     const absent = eligible.filter(({ node }) => stateOf(node) === 'down' || stateOf(node) === 'starting');
-    this.#failing = absent[0]?.node;
     const owned = new Set(owners.map(keyOf));
     // An application that has never been healthy and does not own any shards does not indicate a common failure, so do
     // not count it.
