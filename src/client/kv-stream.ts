@@ -1,15 +1,10 @@
 /**
  * Sends key-value requests over one gRPC `Exchange` stream to one of several nodes. Requests made in the same event
  * loop turn share a message. If the stream breaks or the node does not respond, the client moves on to the next node.
- * Pending requests then fail, although their writes may have taken effect.
+ * Pending requests then fail, although their writes may have taken effect. The client also leaves a node that has no
+ * leader, but keeps that stream open until its pending requests have their responses.
  */
-import {
-  type Client,
-  type ClientDuplexStream,
-  connectivityState,
-  type StatusObject,
-  status as Status,
-} from '@grpc/grpc-js';
+import { type Client, type ClientDuplexStream, type StatusObject, status as Status } from '@grpc/grpc-js';
 import { checkCall, optional } from '../base/arguments.ts';
 import type { KvAsk as KvRequestMessage } from '../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest } from '../gen/funk/v1/KvExchangeRequest.ts';
@@ -84,6 +79,8 @@ class KvStream implements Disposable {
   #at = 0;
   #lastId = 0;
   #connection: Connection | undefined;
+  /** The current connection, and earlier ones that still have pending requests. */
+  readonly #open: Set<Connection> = new Set();
   #isClosed = false;
 
   readonly #credentials: CurrentCredentials;
@@ -141,11 +138,10 @@ class KvStream implements Disposable {
 
   #onReplaced(): void {
     this.#sessions.clear();
-    if (this.#connection === undefined) return;
     const why = 'the cluster was replaced';
     // Requests that are still waiting for their connection have not been sent, so they can be retried.
-    const isUnsent = this.#connection.client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING;
-    this.#abandon(this.#connection, why, isUnsent ? new BusyError(why) : undefined);
+    for (const connection of this.#open)
+      this.#abandon(connection, why, hasNeverConnected(connection.client) ? new BusyError(why) : undefined);
   }
 
   #send(request: KvRequest, { timeoutMs, leaderWaitMs, signal }: KvTryOptions): Promise<KvDone> {
@@ -168,6 +164,7 @@ class KvStream implements Disposable {
       return () => {
         clearTimeout(timer);
         connection.waiting.delete(id);
+        this.#closeIfUnused(connection);
       };
     });
   }
@@ -176,7 +173,7 @@ class KvStream implements Disposable {
     this.#isClosed = true;
     this.#home.close();
     this.#credentials.close();
-    if (this.#connection !== undefined) this.#abandon(this.#connection, 'the client is closed');
+    for (const connection of this.#open) this.#abandon(connection, 'the client is closed');
   }
 
   #connected(): Connection {
@@ -202,12 +199,15 @@ class KvStream implements Disposable {
       keepsOrder: false,
     };
     this.#connection = connection;
+    this.#open.add(connection);
     stream.on('data', (message: KvExchangeResponse__Output) => {
       this.#credentials.onUse();
       connection.keepsOrder ||= message.keepsOrder;
       for (const response of message.answers)
         if (response.error?.code === 'FUNK_STOPPED') this.#abandon(connection, 'the node is stopping');
         else onResponse(connection, response);
+      if (message.answers.some(({ error }) => error?.code === 'FUNK_NO_LEADER')) this.#moveOn(connection);
+      this.#closeIfUnused(connection);
     });
     stream.on('error', (error) => void this.#onError(connection, error));
     // The `end` event is also emitted after an error.
@@ -230,12 +230,22 @@ class KvStream implements Disposable {
     this.#abandon(connection, error.message, problem ?? refusal);
   }
 
-  /** Abandons the connection, so that the next request goes to the next node. */
+  /** Sends the next request to the next node. */
+  #moveOn(connection: Connection): void {
+    if (this.#connection !== connection) return;
+    this.#connection = undefined;
+    this.#at += 1;
+  }
+
+  #closeIfUnused(connection: Connection): void {
+    if (connection !== this.#connection && connection.waiting.size === 0 && this.#open.has(connection))
+      this.#abandon(connection, 'the node has no leader');
+  }
+
+  /** Closes the connection, and fails its pending requests. */
   #abandon(connection: Connection, why: string, refusal?: Error): void {
-    if (this.#connection === connection) {
-      this.#connection = undefined;
-      this.#at += 1;
-    }
+    this.#moveOn(connection);
+    this.#open.delete(connection);
     const { address, client, stream, waiting } = connection;
     connection.requests = [];
     for (const [id, { reject, timer }] of waiting) {
@@ -311,7 +321,7 @@ function toRequestError(code: string, message: string): Error {
 /**
  * Creates a key-value client for programs that are not nodes. `endpoints` are management endpoints in the form
  * `host:port`. If the port is omitted, it defaults to 7948. The client uses the first endpoint until it stops
- * responding, and then fails over to the next. It connects on the first call.
+ * responding or has no leader, and then fails over to the next. It connects on the first call.
  * @throws {InvalidEndpointError} if an endpoint is invalid. The message identifies the endpoint.
  */
 export function connectKv(

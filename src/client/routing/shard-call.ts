@@ -121,6 +121,8 @@ export class ShardCall implements Call {
   #redirects = 0;
   #waitsUntil: number | undefined;
   #why = '';
+  /** Whether an owner may have received an earlier attempt of this idempotent call. */
+  #mayHaveArrived = false;
   #endWait: () => void = () => undefined;
   #trace: RequestTrace | undefined;
   /** Marks the current attempt as finished. */
@@ -303,7 +305,8 @@ export class ShardCall implements Call {
   #failWithTimeout(): void {
     const isDeadline = this.#leftMs() <= 0;
     const code = isDeadline ? Status.DEADLINE_EXCEEDED : Status.UNAVAILABLE;
-    this.#end({ code, details: `never sent: ${this.#why}`, metadata: new this.#host.grpc.Metadata() });
+    const outcome = this.#mayHaveArrived ? 'an earlier attempt may have taken effect' : 'never sent';
+    this.#end({ code, details: `${outcome}: ${this.#why}`, metadata: new this.#host.grpc.Metadata() });
   }
 
   #leftMs(): number {
@@ -417,6 +420,7 @@ export class ShardCall implements Call {
   }
 
   #retry(why: RouteReason, hasNewOwner: boolean): void {
+    this.#mayHaveArrived ||= why === 'broken';
     const { retries } = this.#host.counts;
     retries.set(why, (retries.get(why) ?? 0) + 1);
     this.#inner = undefined;

@@ -21,11 +21,14 @@ import {
   IMMEDIATE_REDIRECTS_MAX,
 } from './retry-rules.ts';
 import type { RequestQueue } from '../../api/routing/request-queue.ts';
-import { connect } from 'node:net';
+import { connect, isIPv4 } from 'node:net';
 import { nextPoll, SERVER_IDLE_MS_MIN } from '../../io/next-poll.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
-/** No owner could be reached in time, or too many requests were waiting. No application has seen the request. */
+/**
+ * No owner could be reached in time, or too many requests were waiting. No application has seen the request, unless it
+ * is idempotent and the message says that an earlier attempt may have taken effect.
+ */
 export class NoOwnerError extends FunkError {
   readonly code = 'FUNK_NO_OWNER';
 }
@@ -74,21 +77,15 @@ interface Failure {
   readonly reason: WaitCause;
   /** Whether the response identified a different owner, in which case the request can be retried immediately. */
   readonly isNews: boolean;
+  readonly mayHaveArrived?: boolean;
 }
 
 /** The idempotent methods according to RFC 9110 §9.2.2. */
 const IDEMPOTENT: readonly string[] = ['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE'];
-/** The error codes that indicate a failed connection attempt. */
-const NEVER_SENT: readonly string[] = [
-  'ECONNREFUSED',
-  'EHOSTUNREACH',
-  'ENETUNREACH',
-  'EHOSTDOWN',
-  'ENOTFOUND',
-  'EAI_AGAIN',
-  'ETIMEDOUT',
-  'UND_ERR_CONNECT_TIMEOUT',
-];
+/** The system calls that precede a connection. */
+const CONNECT_CALLS: readonly string[] = ['connect', 'getaddrinfo'];
+/** The codes that prove a failed connection attempt, for errors that do not name a system call. */
+const CONNECT_ERRORS: readonly string[] = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT'];
 /** The error codes for invalid requests and responses, which `fetch` would reject for any node. */
 const INVALID: readonly string[] = [
   'UND_ERR_INVALID_ARG',
@@ -143,6 +140,7 @@ export class ShardFetch {
     const giveUpAt =
       performance.now() + (this.#options.waitTimeoutMs ?? this.#options.patienceMs ?? OWNER_WAIT_TIMEOUT_MS);
     let redirects = 0;
+    let caveat = '';
     for (let failures = 1; ; failures++) {
       signal?.throwIfAborted();
       const target = this.#owners.choose(shardOf);
@@ -157,13 +155,15 @@ export class ShardFetch {
             });
       // Avoid `instanceof`, because a third-party `fetch` has its own Response class.
       if (!('why' in outcome)) return outcome;
+      if (outcome.mayHaveArrived) caveat = '; an earlier attempt may have taken effect';
+      const why = `${outcome.why}${caveat}`;
       redirects = outcome.isNews ? redirects + 1 : 0;
       if (outcome.isNews && redirects <= IMMEDIATE_REDIRECTS_MAX) continue;
       redirects = 0;
       const leftMs = giveUpAt - performance.now();
-      if (leftMs <= 0) throw new NoOwnerError(`no response: ${outcome.why}`);
+      if (leftMs <= 0) throw new NoOwnerError(`no response: ${why}`);
       trace?.waits(outcome.reason);
-      await this.#wait(Math.min(leftMs, retryBackoffMs(failures, this.#options.random.next())), outcome.why, signal);
+      await this.#wait(Math.min(leftMs, retryBackoffMs(failures, this.#options.random.next())), why, signal);
     }
   }
 
@@ -200,11 +200,12 @@ export class ShardFetch {
       response = await (trace === undefined ? send() : trace.send(send));
     } catch (error) {
       init.signal?.throwIfAborted();
-      const isUnsent = NEVER_SENT.includes(systemErrorCode(error));
+      const cause = systemErrorOf(error);
+      const isUnsent = isConnectError(cause) && !isAboutOtherServer(cause, target.endpoint);
       if (!how.canRepeat || !(isUnsent || how.isIdempotent)) throw error;
-      if (!isUnsent && (INVALID.includes(systemErrorCode(error)) || isInvalid(url, init))) throw error;
+      if (!isUnsent && (INVALID.includes(cause.code ?? '') || isInvalid(url, init))) throw error;
       trace?.recordRefusal('unreachable', { owner: target.node });
-      return this.#markUnreachable(target);
+      return { ...this.#markUnreachable(target), mayHaveArrived: !isUnsent };
     } finally {
       end();
     }
@@ -224,7 +225,7 @@ export class ShardFetch {
     // Discard the body, because an unread body would block the connection. Ignore errors, so that a truncated body does
     // not fail the request.
     await response.body?.cancel().catch(() => undefined);
-    return { why: `the target node refused the request: ${reason}`, reason, isNews };
+    return { why: `the target node refused the request: ${reason}`, reason, isNews, mayHaveArrived: isLost };
   }
 
   #markUnreachable(target: Target): Failure {
@@ -300,14 +301,35 @@ function isInvalid(url: URL, init: RequestInit): boolean {
   }
 }
 
+interface SystemError {
+  readonly cause?: SystemError;
+  readonly errors?: readonly SystemError[];
+  readonly code?: string;
+  readonly syscall?: string;
+  readonly hostname?: string;
+  readonly address?: string;
+  readonly port?: number;
+}
+
 /**
- * Returns the code of the system error that `fetch` wrapped. It avoids `instanceof`, because under Jest these errors
- * come from another realm.
+ * Returns the system error that `fetch` wrapped. It avoids `instanceof`, because under Jest these errors come from
+ * another realm.
  */
-function systemErrorCode(error: unknown): string {
-  type Thrown = { readonly cause?: Thrown; readonly errors?: readonly Thrown[]; readonly code?: unknown } | undefined;
-  const cause = (error as Thrown)?.cause ?? (error as Thrown);
-  return String((cause?.errors?.[0] ?? cause)?.code ?? '');
+function systemErrorOf(error: unknown): SystemError {
+  const thrown = error as SystemError | undefined;
+  const cause = thrown?.cause ?? thrown;
+  return cause?.errors?.[0] ?? cause ?? {};
+}
+
+/** A code such as `ETIMEDOUT` is not enough, because an established connection reports it when the host vanishes. */
+function isConnectError({ code = '', syscall }: SystemError): boolean {
+  return syscall === undefined ? CONNECT_ERRORS.includes(code) : CONNECT_CALLS.includes(syscall);
+}
+
+/** Returns true if the error is about another server, to which the application may have redirected the request. */
+function isAboutOtherServer(error: SystemError, { host, port }: Endpoint): boolean {
+  const failedHost = error.hostname ?? (isIPv4(host) ? error.address : undefined) ?? host;
+  return failedHost.toLowerCase() !== host.toLowerCase() || (error.port ?? port) !== port;
 }
 
 function readRouteHeaders(response: Response): RouteResponse {
