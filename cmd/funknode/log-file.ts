@@ -46,6 +46,18 @@ export class LogFile extends Writable {
     done(error);
   }
 
+  /** Opens the path again, because a tool such as logrotate may have renamed the file. */
+  reopen(): void {
+    try {
+      const previous = this.#fd;
+      this.#fd = openSync(this.#path, 'a');
+      this.#bytes = fstatSync(this.#fd).size;
+      closeSync(previous);
+    } catch {
+      // The previous file stays in use, so no lines are lost.
+    }
+  }
+
   #rotate(): void {
     try {
       renameSync(this.#path, `${this.#path}.1`);
@@ -54,9 +66,6 @@ export class LogFile extends Writable {
       // succeeds.
       return;
     }
-    const fd = openSync(this.#path, 'a');
-    closeSync(this.#fd);
-    this.#fd = fd;
-    this.#bytes = 0;
+    this.reopen();
   }
 }

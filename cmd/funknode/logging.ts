@@ -1,13 +1,14 @@
 /** Writes the program's log to stderr, as JSON or text. */
-import { type DestinationStream, destination, type Logger as Pino, pino } from 'pino';
+import { type DestinationStream, type Logger as Pino, pino } from 'pino';
 import type { PrettyOptions } from 'pino-pretty';
-import type { Writable } from 'node:stream';
 import type { LogFormat } from '../../src/config/options/monitoring.ts';
 import type { Logger, LogLevel } from '../../src/model/ports/logger.ts';
 import { formatLine, formatMessage } from '../../src/model/text/log-text.ts';
 import { printable, printableJson } from '../../src/model/text/printed-text.ts';
 import type { EventLog } from '../../src/node/log/narrator.ts';
 import { logsToJournal, withPriority } from './journal.ts';
+import type { LogFile } from './log-file.ts';
+import { StderrWriter } from './stderr-writer.ts';
 
 export interface LogSettings {
   readonly level: LogLevel;
@@ -29,7 +30,13 @@ export interface Log extends Logger, EventLog {
 
 export async function openLog(settings: LogSettings): Promise<Log> {
   const isText = settings.format === 'text' || (settings.format === 'auto' && settings.isTerminal);
-  const sink = await openSink(isText, settings.isTerminal);
+  const { directory } = settings;
+  const file = directory === undefined ? undefined : new (await import('./log-file.ts')).LogFile(directory);
+  if (file !== undefined) process.on('SIGHUP', () => file.reopen());
+  const stderr = new StderrWriter((count) => {
+    const text = `${count} log lines were dropped because stderr did not accept them: check the program that reads it`;
+    log.say('error', 'logDropped', text, { count });
+  });
   const shared: SharedLogState = { node: undefined, level: settings.level };
   const root = pino(
     {
@@ -41,16 +48,28 @@ export async function openLog(settings: LogSettings): Promise<Log> {
       hooks: { streamWrite: printableJson },
       mixin: () => (isText || shared.node === undefined ? {} : { node: shared.node }),
     },
-    settings.directory === undefined ? sink : await withFile(sink, settings.directory, isText),
+    await openSink(stderr, file, isText, settings.isTerminal),
   );
-  return new PinoLog(root, isText, shared);
+  const log: Log = new PinoLog(root, isText, shared);
+  return log;
 }
 
-async function openSink(isText: boolean, isTerminal: boolean): Promise<DestinationStream> {
-  if (!logsToJournal()) return isText ? await prettyStream(isTerminal) : openStderr();
-  const format = isText ? (await import('pino-pretty')).default.prettyFactory(prettyOptions(false)) : String;
-  const stderr = openStderr();
-  return { write: (line) => stderr.write(withPriority(/^\{"level":"(\w+)"/.exec(line)?.[1] ?? '', format(line))) };
+async function openSink(
+  stderr: StderrWriter,
+  file: LogFile | undefined,
+  isText: boolean,
+  isTerminal: boolean,
+): Promise<DestinationStream> {
+  const isJournal = logsToJournal();
+  const forStderr = await formatter(isText, isTerminal);
+  const forFile = await formatter(isText, false);
+  return {
+    write: (line) => {
+      file?.write(forFile(line));
+      const text = forStderr(line);
+      stderr.write(isJournal ? withPriority(/^\{"level":"(\w+)"/.exec(line)?.[1] ?? '', text) : text);
+    },
+  };
 }
 
 /** The state that a logger shares with all its children. */
@@ -110,37 +129,9 @@ function printableStack(stack: string): string {
     .join('\n');
 }
 
-/** Copies the log to a file as well. The log file module is loaded only if a log directory is set. */
-async function withFile(sink: DestinationStream, directory: string, isText: boolean): Promise<DestinationStream> {
-  const { LogFile } = await import('./log-file.ts');
-  const file = new LogFile(directory);
-  const lines = isText ? await prettyStream(false, file) : file;
-  return {
-    write: (line) => {
-      sink.write(line);
-      lines.write(line);
-    },
-  };
-}
-
-/** The maximum amount of output to buffer while stderr is not writable. Any further lines are dropped. */
-const UNWRITTEN_BYTES_MAX = 4 * 1024 * 1024;
-
-/**
- * Opens stderr in such a way that write errors, such as a full disk, do not stop the node. Buffered lines are retried
- * whenever a new line is written.
- */
-function openStderr(): DestinationStream {
-  return destination({ fd: 2, sync: true, maxLength: UNWRITTEN_BYTES_MAX }).on('error', () => undefined);
-}
-
-/** Loads pino-pretty on demand, because only text output needs it. */
-async function prettyStream(
-  isTerminal: boolean,
-  to: DestinationStream | Writable = openStderr(),
-): Promise<DestinationStream> {
-  const { default: pretty } = await import('pino-pretty');
-  return pretty({ destination: to, sync: true, ...prettyOptions(isTerminal) });
+/** Returns the function that turns a JSON line into output. Only text output loads pino-pretty. */
+async function formatter(isText: boolean, isTerminal: boolean): Promise<(line: string) => string> {
+  return isText ? (await import('pino-pretty')).default.prettyFactory(prettyOptions(isTerminal)) : String;
 }
 
 function prettyOptions(isTerminal: boolean): PrettyOptions {
