@@ -26,6 +26,8 @@ function bannerRows({ config, view, dataDir, isSecured }: StartFacts): [string, 
     const endpoint = view.endpoints.get(tag);
     if (endpoint !== undefined) rows.push([label, endpointText(label, endpoint, isSecured)]);
   }
+  const http = view.endpoints.get('ep.http');
+  if (http !== undefined) rows.push(['console', urlOf(http, isSecured)]);
   if (isSecured) rows.push(['security', 'TLS on every port']);
   rows.push(['data', dataDir ?? 'in memory']);
   const management = view.endpoints.get(TAG_EP_MANAGEMENT);
@@ -42,7 +44,9 @@ export function bannerText(facts: StartFacts): string {
 }
 
 function endpointText(label: string, endpoint: Endpoint, isSecured: boolean): string {
-  return label === 'http'
-    ? `${isSecured ? 'https' : 'http'}://${formatEndpoint(endpoint)}/metrics`
-    : formatEndpoint(endpoint);
+  return label === 'http' ? `${urlOf(endpoint, isSecured)}metrics` : formatEndpoint(endpoint);
+}
+
+function urlOf(endpoint: Endpoint, isSecured: boolean): string {
+  return `${isSecured ? 'https' : 'http'}://${formatEndpoint(endpoint)}/`;
 }

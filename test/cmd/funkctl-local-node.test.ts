@@ -69,7 +69,8 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
     };
     await start('lab', 8001);
     await until('funkctl finds lab', async () => /^lab1 /m.test((await askIn(netns, 'members')).out));
-    assert.match((await askIn(netns, 'members')).err, /using cluster "lab"/);
+    for (const command of ['members', 'status', 'leader'])
+      assert.match((await askIn(netns, command)).err, /using cluster "lab"/);
     assert.equal((await askIn(netns, '-n', 'shop', 'members')).code, 3);
     for (const command of ['check', 'step-down']) {
       const { code, out, err } = await askIn(netns, command);

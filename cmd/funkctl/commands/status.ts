@@ -3,7 +3,7 @@ import type { NodeStatus } from '../../../src/client.ts';
 import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
 import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { lacksClusterState, requireContact, warnIfStale } from '../any-node.ts';
-import { withNode } from '../connection.ts';
+import { withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs } from '../output.ts';
@@ -11,7 +11,7 @@ import { pausesText, timingText } from './operations.ts';
 
 /** `funkctl status`: shows the state of a node and its cluster. */
 export async function showStatus(options: GlobalOptions): Promise<void> {
-  const { status, yourAddress } = await withNode(options, (client) => client.status());
+  const { status, yourAddress } = await withNodeOrOnlyCluster(options, (client) => client.status());
   warnIfStale(status);
   if (options.json) return printJson({ ...status, yourAddress });
   printPairs([...statusPairs(status), ['Your IP', yourAddress]]);
@@ -152,7 +152,7 @@ function waitingReasonText(waiting: NonNullable<NodeStatus['waiting']>): string 
 
 /** `funkctl leader`: prints the ID of the leader, for scripts. */
 export async function showLeader(options: GlobalOptions): Promise<void> {
-  const { status } = await withNode(options, (client) => client.status());
+  const { status } = await withNodeOrOnlyCluster(options, (client) => client.status());
   requireContact(status);
   const { nodeId, leaderId, term } = status;
   if (leaderId === '')
