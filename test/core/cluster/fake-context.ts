@@ -33,6 +33,7 @@ export const FIXED_TIMING: Stub<OwnMember['timing']> = {
 export const NO_LOCATIONS: NodeStateInput['locations'] = {
   awaitedBy: () => [],
   describe: (node) => node,
+  management: undefined,
   hostNameOf: () => undefined,
 };
 

@@ -88,7 +88,7 @@ export interface NodeStateInput {
   readonly conflict: Conflict | undefined;
   /** The data directory, for use in messages, or undefined if the node keeps its data in memory. */
   readonly dataDir: string | undefined;
-  readonly locations: Pick<NodeLocations, 'awaitedBy' | 'describe' | 'hostNameOf'>;
+  readonly locations: Pick<NodeLocations, 'awaitedBy' | 'describe' | 'hostNameOf' | 'management'>;
   /** Whether this node has not seen a leader since it started, and the cluster may have shrunk while it was down. */
   readonly mayHaveShrunk?: boolean;
   readonly leaderLostAt: MonotonicMs;

@@ -70,6 +70,8 @@ interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered
 }
 
 export class ClusterBoundary implements ClusterRelations {
+  /** The last other cluster in which a node with this node's ID was found. */
+  namesakeCluster: ClusterId | undefined;
   readonly #context: ClusterBoundaryContext;
   /** What the log on disk shows before it has been applied, which requires a leader. */
   #recovered: { readonly createdMs: number | undefined; readonly hasKeys: boolean } | undefined;
@@ -191,12 +193,15 @@ export class ClusterBoundary implements ClusterRelations {
     if (ours === undefined)
       return this.#introduced.size > 0 ? this.#introduced.has(theirs) : !this.#isUninvited(theirs);
     if (ours.clusterId === theirs) return true;
+    this.namesakeCluster = theirs;
     // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
     const hasLost = areRelated(this.#status, cluster) && prevails(claim, ours);
     const mustYield = hasLost && claim.isLed && claim.yieldsTo === undefined;
+    // An older version, whose claims lack `isNew`, yields only to a successor.
+    const willDecide = areRelated(this.#status, cluster) && claim.isNew !== undefined;
     if (mustYield && ours.voters > 0)
       clusterIdentity.onReplaced({ ours: ours.clusterId, to: theirs, node: config.nodeId, gossip }, this.#now);
-    else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined)
+    else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined && !willDecide)
       this.#unreported = { theirs, node: config.nodeId, gossip };
     return false;
   }

@@ -75,12 +75,15 @@ export interface Conflict {
   readonly goesOn: 'ours' | 'theirs' | undefined;
   /** Whether the cluster that has yielded has no data, and is expected to join the other one without an operator. */
   readonly isMerging?: boolean;
+  /** Whether the cluster that prevails has a node with this node's ID. */
+  readonly isIdInUse?: boolean;
   /** A cluster that has no leader, which can keep the conflict from being decided. */
   readonly leaderless?: ClusterId | undefined;
 }
 
 interface ClusterIdentityContext extends Pick<BaseContext, 'config'> {
   readonly boundary: {
+    readonly namesakeCluster: ClusterId | undefined;
     readonly status: MergeStatus;
   };
   readonly clusterCreation: Pick<ClusterCreation, 'evaluate' | 'isBootstrap' | 'mayCreate'>;
@@ -207,6 +210,7 @@ export class ClusterIdentity {
       gossip: yielded.gossip,
       since: now,
       goesOn: 'theirs',
+      isIdInUse: yielded.node === this.#context.config.nodeId || this.#context.boundary.namesakeCluster === yielded.to,
       isMerging: isEmpty(this.#context.ownMember.claim(now)),
     };
     this.#reportConflictAt = now;

@@ -13,10 +13,12 @@ interface OwnCluster {
   readonly ours: ClusterId;
   /** This node's data directory, or undefined if it keeps its data in memory. */
   readonly dataDir: string | undefined;
-  readonly locations: Pick<NodeLocations, 'awaitedBy' | 'hostNameOf' | 'describe'>;
+  readonly locations: Pick<NodeLocations, 'awaitedBy' | 'hostNameOf' | 'describe' | 'management'>;
 }
 
-const SAVE_KEYS = "`funkctl --json kv get '' --prefix --stale > keys.json`";
+function saveKeysCommand(endpoint = 'ADDRESS'): string {
+  return `\`funkctl --endpoint ${shellWord(endpoint)} --json kv get '' --prefix --stale > keys.json\``;
+}
 
 export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }: OwnCluster): string {
   const { theirs, node, gossip, goesOn, isMerging, leaderless } = conflict;
@@ -27,10 +29,14 @@ export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }:
     if (isMerging) return `${what}. It has no data, so this node will join the other cluster automatically`;
     const joining = `--join ${address === undefined ? 'and the address of one of its nodes' : shellWord(address)}`;
     const aside = dataDir === undefined ? '' : `, run \`funknode recover rejoin ${shellWord(dataDir)} --yes\``;
+    // A restore takes the ID of the node that made the backup by default, and `recover rejoin` would keep that ID.
+    const restart = conflict.isIdInUse
+      ? ' and, because its ID is in use there, restart it as a new node with a new, empty --data-dir and'
+      : `${aside} and restart it with`;
     return (
       `${what}: it serves no shards and accepts no writes, but its data can still be read. Keys that only this ` +
-      `cluster has are lost when its nodes move, so first save them on this machine with ${SAVE_KEYS}. ` +
-      `To move this node to the other cluster, stop it${aside} and restart it with ${joining}`
+      `cluster has are lost when its nodes move, so first save them with ${saveKeysCommand(locations.management)}. ` +
+      `To move this node to the other cluster, stop it${restart} ${joining}`
     );
   }
   const what = `${who} belongs to another cluster with the same name, ${theirs}`;
@@ -56,7 +62,7 @@ export function strangerAdvice({ theirs, node, gossip }: Pick<Conflict, 'theirs'
   return (
     `node ${describeNode(node, gossip && formatEndpoint(gossip), undefined)} belongs to another cluster with the same name, ${theirs}. ` +
     'The two clusters ignore each other, and both keep serving. If they are meant to be separate, this is harmless: ' +
-    `an address was probably reused. Otherwise, one cluster has to give up its keys: save them with ${SAVE_KEYS}, ` +
+    `an address was probably reused. Otherwise, one cluster has to give up its keys: save them with ${saveKeysCommand()}, ` +
     'stop its nodes, run `funknode recover rejoin DATA_DIR --yes` on each, and restart them'
   );
 }
