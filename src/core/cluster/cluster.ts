@@ -605,7 +605,6 @@ export class Cluster {
     if (replica.stopReason !== undefined)
       effects.push({ kind: 'stop', reason: replica.stopReason, exitCode: replica.stopCode });
     gracefulLeave.evaluate(now, effects);
-    if (gracefulLeave.hasReleased) this.#context.locations.onStopped(effects);
     livenessWatch.refresh(now, effects);
     gossip.rememberPeers(now, effects);
     const known = replica.knownLeader(self, now);

@@ -112,9 +112,12 @@ async function httpKind(at: Endpoint): Promise<PortKind | undefined> {
   return response.includes('"ready":') && response.includes('"state":') ? 'http' : 'HTTP';
 }
 
-/** Returns true if a connection's first bytes are one of the plaintext requests of {@link portKindAt}. */
-export function isPortProbe(bytes: Buffer): boolean {
-  return bytes.equals(PING) || /^(?:PRI \*|GET \/readyz) HTTP\//.test(bytes.toString('latin1', 0, 20));
+/**
+ * Returns true if a connection's first bytes are one of the plaintext requests of {@link portKindAt} that gossip would
+ * reject. It responds to the ping, unless it `isSealed` with a key or a label.
+ */
+export function isRejectedProbe(bytes: Buffer, isSealed: boolean): boolean {
+  return (isSealed && bytes.equals(PING)) || /^(?:PRI \*|GET \/readyz) HTTP\//.test(bytes.toString('latin1', 0, 20));
 }
 
 /** Like {@link portKindAt}, but recognizes only unencrypted gossip. */

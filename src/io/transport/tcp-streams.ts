@@ -6,7 +6,7 @@ import { type Endpoint, isLoopback } from '../../model/endpoint.ts';
 import type { StreamId } from '../../model/ids.ts';
 import { peekFirstBytes, isHandshake } from '../tls/secure-accept.ts';
 import { TcpListener } from './tcp-listener.ts';
-import { gossipKind, isPortProbe, PORT_NAMES, portKindAt } from './port-kind.ts';
+import { gossipKind, isRejectedProbe, PORT_NAMES, portKindAt } from './port-kind.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** memberlist's TCP timeout (LAN profile). An exchange that makes no progress for this long is aborted. */
@@ -200,8 +200,8 @@ export class TcpStreams implements AsyncDisposable {
     });
     socket.on('data', (bytes) => {
       const isFirst = socket.bytesRead === bytes.length;
-      const isIncomingProbe = to === undefined && isFirst && isPortProbe(bytes);
-      if (isIncomingProbe && this.#ignoresProbes?.() === true) this.#onClosed(stream, socket, undefined);
+      const isIncomingProbe = to === undefined && isFirst && isRejectedProbe(bytes, this.#ignoresProbes?.() === true);
+      if (isIncomingProbe) this.#onClosed(stream, socket, undefined);
       isHttp ||= to !== undefined && isFirst && bytes.toString('latin1', 0, 5) === 'HTTP/';
       if (!isHttp && this.#sockets.get(stream) === socket) this.#events.bytes(stream, plainBytes(bytes));
     });

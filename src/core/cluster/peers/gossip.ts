@@ -36,7 +36,7 @@ type GossipContext = Pick<BaseContext, 'hasChanged' | 'nextRequestId' | 'serf'> 
     readonly clusterIdentity: Pick<ClusterIdentity, 'evaluateSoon'>;
     readonly gracefulLeave: Pick<GracefulLeave, 'onLeftGossip'>;
     readonly livenessWatch: Pick<LivenessWatch, 'refreshSoon'>;
-    readonly locations: Pick<NodeLocations, 'remember'>;
+    readonly locations: Pick<NodeLocations, 'onLeaving' | 'remember'>;
     readonly ownMember: {
       readonly autopilot: Pick<Autopilot, 'evaluateSoon'>;
       readonly replica: { readonly isLeader: boolean };
@@ -178,6 +178,7 @@ export class Gossip {
   }
 
   leave(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#context.locations.onLeaving(effects);
     this.#leaving = this.#context.nextRequestId();
     this.step({ kind: 'leave', requestId: this.#leaving }, now, effects);
   }

@@ -12,7 +12,7 @@ import {
   parseHostName,
   parseLocation,
 } from '../../../model/node-location.ts';
-import { TAG_AWAITS, TAG_HOST } from '../../../model/tags.ts';
+import { TAG_AWAITS, TAG_EP_MANAGEMENT, TAG_HOST } from '../../../model/tags.ts';
 import { encodeTags, META_SIZE_MAX } from '../../../wire/serf/tags.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
@@ -41,11 +41,15 @@ export class NodeLocations {
   #remembered: readonly NodeLocation[];
   /** The last value of {@link TAG_AWAITS}. */
   #awaited = '';
-  #hasStopped = false;
 
   constructor(context: NodeLocationsContext) {
     this.#context = context;
     this.#remembered = context.config.locations ?? [];
+  }
+
+  /** The address at which `funkctl` reaches this node. */
+  get management(): string | undefined {
+    return this.#context.peers.tags.get(TAG_EP_MANAGEMENT);
   }
 
   /** Returns this node's tags with its host name, unless that would push other tags out of gossip messages. */
@@ -94,10 +98,8 @@ export class NodeLocations {
     this.#awaited = awaited;
   }
 
-  /** Warns once if the only voter is stopping, unless the others are on its machine and can stand in (raft.md 9.7). */
-  onStopped(effects: ClusterEffect[]): void {
-    if (this.#hasStopped) return;
-    this.#hasStopped = true;
+  /** Warns if the only voter is stopping, unless the others are on its machine and can stand in (raft.md 9.7). */
+  onLeaving(effects: ClusterEffect[]): void {
     const { config, ownMember } = this.#context;
     if (ownMember.replica.yieldsTo !== undefined || !isOnlyVoter(ownMember.replica.configuration, ownMember.self))
       return;
