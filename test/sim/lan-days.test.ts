@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
 import type { KvRequest, KvResponse } from '../../src/model/kv.ts';
+import { toLogLine } from '../../src/node/log/narrator.ts';
 import { budget, TEST_SEED } from '../budget.ts';
 import { machineStatusLines, missing } from './health.ts';
 import { quietOptions } from './options.ts';
@@ -112,4 +113,21 @@ describe('a LAN cluster on the next morning', () => {
       }
       assert.equal(failures.length, 0, `${failures.length} days failed:\n${failures.slice(0, 3).join('\n')}`);
     });
+});
+
+it('a LAN cluster that is stopped gracefully and started again loses no lease, and warns only about its size', () => {
+  for (const [seed, day] of allDays(0).entries()) {
+    if (day.stops.some(({ isGraceful }) => !isGraceful) || day.starts.length < 3 || (seed + TEST_SEED) % 5 !== 0)
+      continue;
+    const simulation = new Simulation(quietOptions(seed + 1, { shards: 47 }), new Trace());
+    const warnings: string[] = [];
+    simulation.watchers.push(({ machine }, event) => {
+      const isOwnRelease = event.kind === 'leaseLost' && simulation.machines[machine]?.hasLeft;
+      const line = isOwnRelease ? undefined : toLogLine(event);
+      if (line !== undefined && line.level !== 'info') warnings.push(line.text);
+    });
+    play(simulation, day);
+    const last = warnings.filter((text) => !text.startsWith('the cluster shrank'));
+    assert.match(last.join('\n'), /^this node is the only voter, .* start \S+ on pc-\d .*$/, `day ${seed}: ${last}`);
+  }
 });

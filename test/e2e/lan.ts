@@ -1,0 +1,85 @@
+/** Machines on one LAN, each with its own host name and home directory, on which a user types commands. */
+import assert from 'node:assert/strict';
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Build, openBuild } from '../compat/build.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
+import { tempDir } from '../support/temp-dir.ts';
+import { until } from '../support/until.ts';
+import { ROOT } from '../tools/source-tree.ts';
+import { Namespaces, namespaceOf } from './network-namespaces.ts';
+
+/** Set this variable to test a release or an installed package instead of the checkout. */
+export const BUILD: Build = openBuild(process.env['TESTED_BUILD'] ?? ROOT);
+const TIMEOUT_MS = 90_000;
+
+export class Lan implements AsyncDisposable {
+  readonly namespaces: Namespaces;
+  readonly #directory: string = tempDir('lan');
+  readonly #processes: SpawnedProcess[] = [];
+
+  constructor(machines: number) {
+    this.namespaces = new Namespaces(machines);
+  }
+
+  home(at: number): string {
+    return join(this.#directory, `pc${at}`);
+  }
+
+  /** Runs a Node.js program on a machine, whose host name is `pc1`, `pc2` and so on. */
+  spawn(at: number, args: readonly string[]): SpawnedProcess {
+    const cwd = this.home(at);
+    mkdirSync(cwd, { recursive: true });
+    const named = ['unshare', '--uts', 'sh', '-ec', `hostname pc${at}; exec "$@"`, 'sh', process.execPath, ...args];
+    const command = ['netns', 'exec', namespaceOf(this.namespaces.prefix, at), ...named];
+    const spawned = new SpawnedProcess('ip', command, {
+      name: `pc${at}`,
+      cwd,
+      env: { PATH: process.env['PATH'], HOME: cwd },
+    });
+    this.#processes.push(spawned);
+    return spawned;
+  }
+
+  start(at: number, args: readonly string[] = [], build: Build = BUILD): SpawnedProcess {
+    return this.spawn(at, [build.funknode, '--zeroconf', '--log-format', 'text', ...args]);
+  }
+
+  /** Starts a node, and waits until it serves. */
+  async serve(at: number, args: readonly string[] = [], build: Build = BUILD): Promise<SpawnedProcess> {
+    const node = this.start(at, args, build);
+    await logs(node, /state Operational/);
+    return node;
+  }
+
+  async run(at: number, program: 'funknode' | 'funkctl', ...args: string[]): Promise<string> {
+    const command = this.spawn(at, [BUILD[program], ...args]);
+    await command.endedOrKilled(TIMEOUT_MS);
+    return command.output;
+  }
+
+  /** Repeats a `funkctl` command until its output matches. */
+  async expect(at: number, command: string, expected: RegExp): Promise<void> {
+    const matches = async (): Promise<true | string> => {
+      const output = await this.run(at, 'funkctl', ...command.split(' '));
+      return expected.test(output) || output;
+    };
+    await until(`funkctl ${command} on pc${at} prints ${expected}`, matches, TIMEOUT_MS);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#processes.map((each) => each[Symbol.asyncDispose]()));
+    this.namespaces[Symbol.dispose]();
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+}
+
+/** Waits until the output matches, starting at the offset `from`. */
+export function logs(node: SpawnedProcess, expected: RegExp, from = 0): Promise<RegExpExecArray> {
+  return node.waitUntil(String(expected), () => expected.exec(node.output.slice(from)) ?? undefined, TIMEOUT_MS);
+}
+
+export async function pressCtrlC(node: SpawnedProcess): Promise<void> {
+  node.signal('SIGINT');
+  assert.equal(await node.exitCode(TIMEOUT_MS), 0, node.output);
+}
