@@ -1,7 +1,6 @@
 /** Writes the log to stderr without blocking, so that a stalled reader or a full disk cannot freeze the node. */
 import { constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import { backoffMs } from '../../src/base/backoff.ts';
 
 const STDERR = 2;
 /** Beyond this backlog, its older half is dropped. The newest lines are kept because they explain a crash. */
@@ -19,7 +18,7 @@ export class StderrWriter {
   readonly #backlog: Buffer[] = [];
   #bytes = 0;
   #dropped = 0;
-  #retries = 0;
+  #retryMs: number = RETRY_MS_MIN;
   #timer: NodeJS.Timeout | undefined;
 
   /** `onDropped` is called when stderr accepts lines again after some were dropped. */
@@ -44,12 +43,13 @@ export class StderrWriter {
       for (let line = this.#backlog[0]; line !== undefined; line = this.#backlog[0]) {
         const count = writeSync(this.#fd, line);
         this.#bytes -= count;
-        this.#retries = 0;
+        this.#retryMs = RETRY_MS_MIN;
         if (count < line.length) this.#backlog[0] = line.subarray(count);
         else this.#backlog.shift();
       }
     } catch (error) {
-      this.#timer = setTimeout(() => this.#flush(), backoffMs(this.#retries++, RETRY_MS_MIN, RETRY_MS_MAX)).unref();
+      this.#timer = setTimeout(() => this.#flush(), this.#retryMs).unref();
+      this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
       return (error as NodeJS.ErrnoException).code === 'EAGAIN';
     }
     const dropped = this.#dropped;
