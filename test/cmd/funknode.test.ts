@@ -192,8 +192,12 @@ describe("the node's log", () => {
       /^error .* disk containing \/srv\/n1 is full: .* free/,
     );
     assert.match(lineFor({ kind: 'ailmentChanged', ailment: 'disk' }), /^error .* disk containing \/srv\/n1 .*stalled/);
-    const member = { name: 'n3', address: { host: '10.0.0.3', port: 7946 } } as Member;
-    assert.match(lineFor({ kind: 'memberFailed', member }), /^warn memberFailed member n3 has failed: .* shards/);
+    const tags: Member['tags'] = new Map([['fn.host', 'kitchen']]);
+    const member = { name: 'n3', address: { host: '10.0.0.3', port: 7946 }, tags } as Member;
+    assert.match(
+      lineFor({ kind: 'memberFailed', member }),
+      /^warn memberFailed member n3 has failed: .* on kitchen .* shards/,
+    );
     assert.match(lineFor({ kind: 'dropped', where: 'gossip', reason: 'noKeyFits' }), /funkctl keys list$/);
     assert.match(
       lineFor({ kind: 'dropped', where: 'peer', reason: 'of another cluster' }),

@@ -16,11 +16,9 @@ import { TAG_AWAITS, TAG_EP_MANAGEMENT, TAG_HOST } from '../../../model/tags.ts'
 import { encodeTags, META_SIZE_MAX } from '../../../wire/serf/tags.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
-import type { NodeStateTracker } from '../health/node-state-tracker.ts';
 import { isOnlyVoter } from '../identity/cluster-identity.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { Gossip } from './gossip.ts';
 import type { Peers } from './peers.ts';
 
 /** Beyond this number, only the members of the Raft group are certain to be remembered. */
@@ -30,8 +28,10 @@ const AWAITED_MAX = 7;
 const CLUSTER_TAGS_BYTES = 64;
 
 interface NodeLocationsContext extends Pick<BaseContext, 'config' | 'serf'> {
-  readonly gossip: Pick<Gossip, 'changeTags'>;
-  readonly nodeState: Pick<NodeStateTracker, 'isLost'>;
+  readonly gossip: {
+    changeTags(changes: ReadonlyMap<string, string | undefined>, now: MonotonicMs, effects: ClusterEffect[]): void;
+  };
+  readonly nodeState: { readonly isLost: boolean };
   readonly ownMember: { readonly replica: Pick<Replica, 'configuration' | 'yieldsTo'>; readonly self: MemberId };
   readonly peers: Pick<Peers, 'peer' | 'tags' | 'tagsWith' | 'withVoterRole'>;
 }

@@ -144,7 +144,10 @@ describe('the waiting status', () => {
       /if they are running at new addresses.*--join or .*--zeroconf; only if .*recover --help/,
     );
     const one = [{ node: 'c' as NodeId, member: 'c@1' as MemberId, clusterId: OURS }];
-    assert.match(deriveWaiting(nodeState({ ...lost, aliveOthers: () => one }))?.advice ?? '', /recover --help$/);
+    assert.match(
+      deriveWaiting(nodeState({ ...lost, aliveOthers: () => one }))?.advice ?? '',
+      /is needed; only if .* recover --help/,
+    );
   });
 
   it('names the required version if a voter has refused to send the log', () => {

@@ -218,7 +218,14 @@ describe('a machine with a key that returns to an empty cluster', () => {
     simulation.crash(old, 'poweredOff');
     const added = Array.from({ length: machines }, () => simulation.addMachine('voter'));
     for (const machine of added) simulation.start(machine);
-    simulation.run(ageMs);
+    mustBecome(simulation, 'creation', () => missing(simulation) ?? missingVoters(simulation), 60_000);
+    simulation.run(1_000);
+    for (const machine of added) {
+      machine.settings = { startedWallMs: (machine.process?.clock.wall() ?? 0) + ageMs };
+      simulation.crash(machine, 'killed');
+    }
+    for (const machine of added) simulation.start(machine);
+    mustBecome(simulation, 'the restart', () => missing(simulation), 60_000);
     return [simulation, old, added];
   }
 
@@ -234,7 +241,7 @@ describe('a machine with a key that returns to an empty cluster', () => {
     const [simulation, old, added] = returnAfter(320_000, 3);
     const before = added.map(clusterOf);
     simulation.start(old);
-    simulation.run(15_000);
+    simulation.run(8_000);
     assert.deepEqual(added.map(clusterOf), before);
     assert.ok(added.every(serves) && !serves(old));
     assert.match(simulation.view(old)?.waiting?.advice ?? '', /first save them .* restart it/);
