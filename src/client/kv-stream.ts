@@ -226,7 +226,9 @@ class KvStream implements Disposable {
     if (isNodeFull(error)) return this.#abandon(connection, error.message, new BusyError(status.details));
     const refusal = toAuthError(status);
     const isTlsError = refusal?.status === 'UNAUTHENTICATED' || /certificate|issuer/i.test(status.details);
-    const problem = isTlsError ? await credentialProblem(connection.at, this.#credentials.value) : undefined;
+    const problem = isTlsError
+      ? await credentialProblem(connection.at, this.#credentials.value, status.details)
+      : undefined;
     this.#abandon(connection, error.message, problem ?? refusal);
   }
 

@@ -71,7 +71,12 @@ function statusPairs(status: NodeStatus): [string, string][] {
   ];
 }
 
-function certificateText({ certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue }: NodeStatus): string {
+function certificateText({
+  certificateEndsInMs: leftMs,
+  certificateIsOverdue: isOverdue,
+  expiringCa,
+}: NodeStatus): string {
+  if (expiringCa) return `its CA must be renewed: ${printable(expiringCa)}`;
   if (leftMs <= 0)
     return `expired ${formatLongDuration(-leftMs)} ago, so other nodes reject this node; its log shows why renewal failed`;
   const left = `expires in ${formatDuration(leftMs)}`;

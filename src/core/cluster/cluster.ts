@@ -330,8 +330,8 @@ export class Cluster {
    */
   isRemoved(node: NodeId): boolean {
     const { state } = this.#context.ownMember.replica;
-    const peer = this.#context.peers.peer(node);
-    return peer === undefined ? state.hasExcluded(node) : state.isExcluded(peer.member);
+    const member = this.#context.peers.memberIdOf(node);
+    return member === undefined ? state.hasExcluded(node) : state.isExcluded(member);
   }
 
   contactWith(node: NodeId): PeerContact {

@@ -54,7 +54,7 @@ export interface ClusterConfig {
   readonly creation: CreationMode;
   /** The discovery mechanisms that will run. Default: none. */
   readonly seekers?: DiscoveryMethods;
-  /** Whether the node has no Raft port, like a service node or a seed. Other nodes cannot respond to its requests. */
+  /** Whether the node has no Raft port, like a service node or a seed. It can read only the security state. */
   readonly isServiceNode?: boolean;
   /** Whether nodes are promoted to voters automatically, and spare nodes replace voters that stop. */
   readonly isAutoJoin: boolean;

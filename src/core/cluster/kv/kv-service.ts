@@ -449,8 +449,11 @@ export class KvService {
     const refuse = (reason: string): void => this.#pending.respond(open.caller, refused('NOT_A_MEMBER', reason));
     if (open.request.kind !== 'readAuth') return refuse(NO_PEER_PORT);
     const voters = clusterId === undefined ? [] : peers.votersOf(clusterId, []).possible;
-    const to = voters[randomBelow(random, Math.max(1, voters.length))];
-    if (to === undefined) return refuse(`it knows no voter of the cluster "${config.clusterName}"`);
+    if (voters.length === 0) return refuse(`it knows no voter of the cluster "${config.clusterName}"`);
+    // Voters respond to a node without a Raft port since the version that introduced this feature.
+    const able = voters.filter((voter) => ownMember.features.refusalBy(voter, 'default-timing') === undefined);
+    const to = able[randomBelow(random, Math.max(1, able.length))];
+    if (to === undefined) return refuse('the voters run a version before 0.8.0');
     this.#forwarding.forward(open, to, now, effects);
   }
 

@@ -296,7 +296,7 @@ export class Gossip {
         );
         return;
       case 'keyringNotSaved':
-        warn(`the keyring changed, but the keyring file could not be written: ${event.reason}`, effects);
+        warn(`the keyring was not changed, because the keyring file could not be written: ${event.reason}`, effects);
         return;
       case 'keysChanged':
       case 'userEvent':

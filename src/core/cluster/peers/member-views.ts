@@ -17,7 +17,7 @@ export interface MemberViewsContext extends Pick<BaseContext, 'serf'> {
   readonly ownMember: {
     readonly replica: Pick<Replica, 'configuration'>;
   };
-  readonly peers: Pick<Peers, 'peer'>;
+  readonly peers: Pick<Peers, 'memberIdOf'>;
 }
 
 export class MemberViews {
@@ -69,12 +69,12 @@ export class MemberViews {
 
   #build(member: Member, lastHeard: MonotonicMs | undefined, now: MonotonicMs): MemberView {
     const { serf, peers, gossip, ownMember } = this.#context;
-    const peer = peers.peer(member.name as NodeId);
+    const memberId = peers.memberIdOf(member.name as NodeId);
     return {
       ...member,
       ...(gossip.removed.has(member) && { status: 'left', isRemoved: true }),
-      raft: peer === undefined ? '' : raftStateOf(peer.member, ownMember.replica.configuration),
-      memberId: peer?.member,
+      raft: memberId === undefined ? '' : raftStateOf(memberId, ownMember.replica.configuration),
+      memberId,
       knownSince: serf.knownSince(member.name) ?? lastHeard ?? now,
       lastHeard,
     };

@@ -55,7 +55,7 @@ interface PeerRouterContext extends Pick<BaseContext, 'hasChanged' | 'hasOnlySto
     readonly self: MemberId;
     readonly shardingDriver: Pick<ShardingDriver, 'onLeaseFrame' | 'onRaftFrame' | 'onStateAck' | 'onStateMessage'>;
   };
-  readonly peers: Pick<Peers, 'gossipOf' | 'onHeardFrom' | 'peer' | 'raftEndpoint'>;
+  readonly peers: Pick<Peers, 'memberIdOf' | 'onHeardFrom' | 'peer' | 'raftEndpoint'>;
   readonly shardHolds: Pick<ShardHolds, 'respondTo' | 'onResponse'>;
   readonly startCheck: Pick<StartCheck, 'isWaiting'>;
 }
@@ -86,10 +86,8 @@ export class PeerRouter {
 
   /** A service node or a seed is not a peer, and receives only the responses to its reads of the security state. */
   #serviceEndpoint(to: MemberId, { kind }: PeerMessage): Endpoint | undefined {
-    const { peers } = this.#context;
-    const node = nodeIdOf(to);
-    if (kind !== 'kvResponses' && kind !== 'kvResponsePart') return undefined;
-    return peers.peer(node) === undefined && peers.gossipOf(node) !== undefined ? NO_RAFT_ENDPOINT : undefined;
+    const isResponse = kind === 'kvResponses' || kind === 'kvResponsePart';
+    return isResponse && this.#context.peers.memberIdOf(nodeIdOf(to)) === to ? NO_RAFT_ENDPOINT : undefined;
   }
 
   /** Records that a peer has responded to a heartbeat or to a lease renewal. */

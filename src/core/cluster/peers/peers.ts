@@ -158,6 +158,16 @@ export class Peers {
     return this.#table.get(id);
   }
 
+  /** Returns the member ID of a peer, a service node or a seed, all of which an operator can remove. */
+  memberIdOf(node: NodeId): MemberId | undefined {
+    const peer = this.peer(node);
+    if (peer !== undefined) return peer.member;
+    const tags = this.#serf.member(node)?.tags;
+    const dataId = tags?.get(TAG_DATA_ID) ?? '';
+    const isServiceNode = tags?.get(TAG_ROLE) === 'non-member' && !tags.has(TAG_EP_RAFT);
+    return isServiceNode && isNodeId(node) && isDataId(dataId) ? memberId(node, dataId) : undefined;
+  }
+
   /** Returns true if the node is alive and not suspect. */
   isResponsive(node: NodeId): boolean {
     return this.peer(node)?.isAlive === true && !this.#serf.isSuspect(node);

@@ -16,7 +16,7 @@ export interface RemovedMembersContext extends Pick<BaseContext, 'config' | 'ser
   readonly ownMember: {
     readonly replica: Pick<Replica, 'state'>;
   };
-  readonly peers: Pick<Peers, 'peer'>;
+  readonly peers: Pick<Peers, 'memberIdOf'>;
 }
 
 export class RemovedMembers {
@@ -36,8 +36,8 @@ export class RemovedMembers {
     if (config.kind === 'non-member') return tags.has(TAG_REMOVED);
     const { state } = ownMember.replica;
     // Looking up a member among thousands is slow, and few clusters have any exclusions.
-    const peer = state.hasExclusions ? peers.peer(name as NodeId) : undefined;
-    return peer !== undefined && state.hasRemoved(peer.member);
+    const member = state.hasExclusions ? peers.memberIdOf(name as NodeId) : undefined;
+    return member !== undefined && state.hasRemoved(member);
   }
 
   /** Translates a gossip event into the event to report. Returns undefined if nothing should be reported. */

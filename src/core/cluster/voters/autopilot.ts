@@ -78,7 +78,7 @@ type AutopilotContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'serf' | 
     };
     readonly peers: Pick<
       Peers,
-      'withVoterRole' | 'alive' | 'hasLeft' | 'isLeaving' | 'mostPreferred' | 'peer' | 'unfit'
+      'withVoterRole' | 'alive' | 'hasLeft' | 'isLeaving' | 'memberIdOf' | 'mostPreferred' | 'peer' | 'unfit'
     >;
   };
 
@@ -145,6 +145,8 @@ export class Autopilot {
   addNode(node: NodeId, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, features } = this.#context.ownMember;
     const peer = this.#context.peers.peer(node);
+    const service = peer === undefined ? this.#context.peers.memberIdOf(node) : undefined;
+    if (service !== undefined && replica.state.isExcluded(service)) return this.#readmit(service, done, now, effects);
     if (!replica.hasVoters) {
       if (peer !== undefined && replica.state.isExcluded(peer.member)) this.#readmit(peer.member, done, now, effects);
       else done(refusal('REFUSED', 'this cluster keeps its log in etcd, and has no voters'), now, effects);
@@ -184,7 +186,7 @@ export class Autopilot {
   removeNode(node: NodeId, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, self } = this.#context.ownMember;
     const configured = membersOf(replica.configuration).find((member) => nodeIdOf(member) === node);
-    const member = configured ?? this.#context.peers.peer(node)?.member;
+    const member = configured ?? this.#context.peers.memberIdOf(node);
     const isGone = member !== undefined && configured === undefined && replica.state.isExcluded(member);
     if (member === undefined || isGone) {
       const why = isGone ? 'it has already been removed' : 'no gossip member or Raft member has that id';
