@@ -439,8 +439,8 @@ groups:
         for: 2m
         labels: { severity: warning, problem: CertificateOverdue, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The certificate for {{ $labels.subject }} has not been renewed'
-          description: 'See this node''s log for the cause.'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The certificate for {{ $labels.subject }}, or its CA, has not been renewed'
+          description: 'Renew the certificate that funkctl check names. With the built-in CA, see the node''s log for the cause.'
 
       - alert: FunknodeCertificateOverdue
         expr: >-
@@ -450,8 +450,8 @@ groups:
         for: 90s
         labels: { severity: critical, problem: CertificateExpired, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The certificate for {{ $labels.subject }} has expired'
-          description: 'See this node''s log for the cause.'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The certificate for {{ $labels.subject }}, or its CA, has expired'
+          description: 'Renew the certificate that funkctl check names. With the built-in CA, see the node''s log for the cause.'
 
       - alert: FunknodeQueueStalled
         expr: >-

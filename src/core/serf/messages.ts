@@ -139,7 +139,7 @@ export type SerfEvent =
    * contains.
    */
   | { readonly kind: 'keysChanged'; readonly operation: 'install' | 'use' | 'remove'; readonly keys: number }
-  /** The keyring was changed but not written to disk, so a restart would lose the change. */
+  /** A change of the keyring was rejected, because it could not be written to disk. */
   | { readonly kind: 'keyringNotSaved'; readonly reason: string }
   /**
    * A member's complete tags could not be fetched. This is reported at most once every 30 s, and `unwarned` is the
