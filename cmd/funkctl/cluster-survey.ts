@@ -17,7 +17,7 @@ export class ClusterSurvey {
   readonly #client: ManagementClient;
   /** The addresses that have timed out. Waiting for them again could exceed a monitoring system's own timeout. */
   readonly #timedOut: Set<string> = new Set();
-  /** The service nodes that do not know the user, as before version 0.8.0. They cannot be checked. */
+  /** The service nodes that have responded, but do not know the users. They cannot be checked. */
   readonly #unchecked: Set<string> = new Set();
 
   constructor(client: ManagementClient) {
@@ -74,7 +74,8 @@ export class ClusterSurvey {
       });
       return await read(node);
     } catch (error) {
-      const isUnknownUser = error instanceof CallRefusedError && error.status === 'UNAUTHENTICATED';
+      const isUnknownUser =
+        error instanceof CallRefusedError && (error.status === 'UNAUTHENTICATED' || error.reason === 'FUNK_NO_LEADER');
       if (isUnknownUser && member.kind === 'non-member' && !(TAG_EP_RAFT in member.tags))
         this.#unchecked.add(member.name);
       if (performance.now() - startedAt > 0.9 * REQUEST_TIMEOUT_MS) this.#timedOut.add(address);

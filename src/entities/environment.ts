@@ -7,6 +7,8 @@ import type { Timers } from '../model/ports/timers.ts';
 export interface Channel {
   /** Whether the peer has a non-member's certificate, which lets it call methods but not read or delete saved state. */
   readonly isLimited?: boolean;
+  /** Returns true while this node does not know yet whether the peer has been removed from the cluster. */
+  readonly isUnverified?: () => boolean;
   send(line: string): void;
   /** Writes the lines that have been sent, without waiting for the end of the tick. */
   flush?(): void;

@@ -103,7 +103,10 @@ async function checkWithoutLeader(cluster: EveryKind, rows: Rows): Promise<void>
         ...Object.values(rows).map(([credentials]) => wrongOutcomes(node, [credentials, 'nothing'])),
       ]);
       assert.deepEqual(wrong.flat(), []);
-      assert.match(reason, /^503 .*cannot check credentials yet, because it (has had no leader|knows no voter)/);
+      assert.match(
+        reason,
+        /^503 .*cannot check credentials, because it (has had no leader|knows no voter|cannot reach)/,
+      );
     });
   await Promise.all(checks);
 }
@@ -158,6 +161,14 @@ describe('every kind of node enforces the same permissions', { skip: skipWithout
         }, DENIED);
       });
       await t.test('with authentication', () => checkTable(cluster, rows));
+      await t.test('a removed service node makes no changes for users that it still knows', async () => {
+        const credentials = await cluster.addUser('kim', 'admin');
+        using client = await connectManagement(cluster.node('service').management, { credentials });
+        await client.keys('list');
+        await cluster.funkctl('n1', 'node', 'rm', 'service');
+        await cluster.funkctl('n1', 'user', 'delete', 'kim');
+        await assert.rejects(client.keys('list'), /cannot check credentials/);
+      });
       await t.test('after a start without a leader', () => checkWithoutLeader(cluster, rows));
     });
 });

@@ -14,7 +14,7 @@ export interface AccessControl {
    * Fetches the cluster's latest users and roles and verifies the caller's password. It is called after a request has
    * been denied, never rejects, and takes at most a few seconds.
    */
-  settle(caller: Caller): Promise<void>;
+  settle(caller: Caller, needs?: readonly AccessRequirement[]): Promise<void>;
   /**
    * Returns the user that the caller is authenticated as, or undefined if the caller is unauthenticated or is a node.
    */
@@ -118,6 +118,6 @@ export async function decide(
 ): Promise<Refusal | undefined> {
   const isOutdated = needs.some((need) => access.isOutdated?.(need));
   if (!isOutdated && firstRefusal(access, caller, needs) === undefined) return undefined;
-  await access.settle(caller);
+  await access.settle(caller, needs);
   return firstRefusal(access, caller, needs);
 }

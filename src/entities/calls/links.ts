@@ -117,7 +117,8 @@ export class Links {
         channel.send(encodeReply(id, reply, isOld));
       });
       jobs.set(id, job);
-      host.receive(job, channel.isLimited === true);
+      if (channel.isUnverified?.() !== true) host.receive(job, channel.isLimited === true);
+      else job.reply({ kind: 'retry', payload: `node ${placement.self} has had no leader since it started` });
     };
     return {
       onLine: (line) => {

@@ -6,6 +6,7 @@ import { identityOf } from '../../api/entity-services.ts';
 import { HandshakeTimeouts } from '../../io/handshake-timeouts.ts';
 import { SecureAccept } from '../../io/tls/secure-accept.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
+import type { Peer } from '../../model/access.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import { bindAny } from '../../io/transport/bind.ts';
 import { type Endpoint, formatEndpoint, type ServiceEndpoint } from '../../model/endpoint.ts';
@@ -39,12 +40,16 @@ export class TcpNetwork implements EntityNetwork {
     const serve = (socket: Socket): void => {
       const { identity: peer, lostAccess, mayBeRemoved } = peerOf(socket, identity);
       // Plaintext connections get here only while the node allows them.
-      if (socket instanceof TLSSocket && (peer?.kind !== 'node' || mayBeRemoved === true))
-        return void this.#track(socket).destroy();
+      if (socket instanceof TLSSocket && peer?.kind !== 'node') return void this.#track(socket).destroy();
       // This listener runs before the one that reads the lines.
       socket.on('data', () => lostAccess?.() !== undefined && socket.destroy());
       const isLimited = peer?.kind === 'node' && peer.role === 'non-member';
-      this.#read(socket, accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited }), () => true);
+      let isVerified = mayBeRemoved !== true || identity?.plain !== 'refused';
+      const isUnverified = (): boolean => {
+        isVerified ||= isVerifiedNode(peerOf(socket, identity));
+        return !isVerified;
+      };
+      this.#read(socket, accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited, isUnverified }), () => true);
       socket.resume();
     };
     const acceptPlain = (socket: Socket): void => {
@@ -137,4 +142,8 @@ function writer(socket: Socket, unreadLengthMax: number): Channel {
     flush,
     close: () => void socket.destroy(),
   };
+}
+
+function isVerifiedNode({ identity, mayBeRemoved }: Peer): boolean {
+  return identity?.kind === 'node' && mayBeRemoved !== true;
 }

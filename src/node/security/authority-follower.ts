@@ -16,6 +16,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_AUTHORITY } from '../../model/tags.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { requestCertificateFromVoter } from './certificate-by-voter.ts';
 import type { CertificateRenewal } from './certificate-renewal.ts';
 import { findRejectionCause } from './rejection-cause.ts';
@@ -24,6 +25,8 @@ import type { NodeSecurity } from './open-security.ts';
 
 const RETRY_MIN_MS = 250;
 const RETRY_MAX_MS = 10_000;
+/** A non-member has no other sign of a lasting failure. This many retries outlast a start or an election. */
+const RETRIES_BEFORE_WARNING = 8;
 /** The time that a node normally needs to find a leader at startup. */
 const LEADER_GRACE_MS = 2_000;
 /** The polling interval for nodes that do not receive log entries, which are non-members and nodes without a leader. */
@@ -236,6 +239,12 @@ export class AuthorityFollower implements Disposable {
 
   #report(error: unknown): void {
     if (this.#stop.signal.aborted || error instanceof RenewalRefusedError) return;
+    if (this.#retries === RETRIES_BEFORE_WARNING && this.#deps.config().kind === 'non-member')
+      this.#deps.logger.log('warn', 'security', {
+        text:
+          `this node cannot read the cluster's users (${errorMessage(error)}), and may reject valid credentials: check ` +
+          "that the cluster has a leader, and that this node has its --cluster-name and can reach the voters' Raft port",
+      });
     const text = `this node cannot take part in the CA rotation yet: ${String(error)}`;
     if (text !== this.#logged && this.#seen.exchange !== undefined) this.#deps.logger.log('warn', 'security', { text });
     this.#logged = text;

@@ -7,10 +7,10 @@ import type { AuthView } from '../../model/auth.ts';
  * substitute: it is empty on a non-member, and lacks the changes that were made while the node was down.
  */
 export type SecurityState =
-  | { readonly kind: 'unknown'; readonly cause: string }
+  | { readonly kind: 'unknown' }
   | { readonly kind: 'confirmed'; readonly view: AuthView; readonly clusterId: string | undefined };
 
-const NO_LEADER_YET: SecurityState = { kind: 'unknown', cause: 'it has had no leader since it started' };
+const UNKNOWN: SecurityState = { kind: 'unknown' };
 
 export interface SecurityStateOptions {
   readonly store: StoreAccess;
@@ -29,11 +29,12 @@ export interface SecurityStateOptions {
 export class SecurityStateTracker {
   readonly #options: SecurityStateOptions;
   readonly #onChange: () => void;
-  #state: SecurityState = NO_LEADER_YET;
+  #state: SecurityState = UNKNOWN;
   #refreshing: Promise<void> | undefined;
   /** The wall clock advances while the machine is suspended, and the monotonic clock cannot be set back. */
   #readAt: { readonly wall: number; readonly monotonic: number } | undefined;
   #hasReadFailed = false;
+  #refusalReason: string | undefined;
 
   constructor(options: SecurityStateOptions, onChange: () => void) {
     this.#options = options;
@@ -50,7 +51,7 @@ export class SecurityStateTracker {
 
   get state(): SecurityState {
     const state = this.#state;
-    return state.kind === 'confirmed' && state.clusterId !== this.#options.clusterId?.() ? NO_LEADER_YET : state;
+    return state.kind === 'confirmed' && state.clusterId !== this.#options.clusterId?.() ? UNKNOWN : state;
   }
 
   /** The time since the last read ended, whether or not it succeeded. */
@@ -64,6 +65,12 @@ export class SecurityStateTracker {
     return this.#hasReadFailed;
   }
 
+  /** Why the state is unknown, or why the last read has failed. */
+  get failureCause(): string {
+    if (this.#options.followsStore) return 'it has had no leader since it started';
+    return this.#refusalReason ?? "it cannot reach a leader through the voters' Raft port";
+  }
+
   /** Reads the state through a leader. Concurrent callers share one request. */
   refresh(): Promise<void> {
     const { store } = this.#options;
@@ -71,8 +78,7 @@ export class SecurityStateTracker {
       store.submit({ kind: 'readAuth' }, (response) => {
         this.#refreshing = undefined;
         const refusal = response.kind === 'refused' ? response : undefined;
-        if (this.state.kind === 'unknown')
-          this.#state = refusal?.code === 'NOT_A_MEMBER' ? { kind: 'unknown', cause: refusal.reason } : NO_LEADER_YET;
+        this.#refusalReason = refusal?.code === 'NOT_A_MEMBER' ? refusal.reason : undefined;
         if (response.kind === 'done' && response.result.kind === 'auth') this.onRead(response.result.auth);
         // If the leader's version does not support users, the cluster cannot have any.
         else this.onRead(refusal?.code === 'OLD_MEMBER' && !this.#options.isSecured ? store.auth : undefined);

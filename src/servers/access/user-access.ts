@@ -1,4 +1,5 @@
 /** Access control based on the users, roles and tokens in the store. All of a node's servers share one instance. */
+import { settledWithin } from '../../io/with-timeout.ts';
 import { whenBudgetAllows } from '../../io/pacing/job-queues.ts';
 import type { AccessControl, AuditRecord, Logins } from '../../api/access/access-control.ts';
 import { ANONYMOUS } from '../../api/access/access-control.ts';
@@ -59,6 +60,8 @@ export interface UserAccessOptions extends SecurityStateOptions {
 
 /** On a node that does not replicate the store, a request waits for a refresh if the last one is older than this. */
 const OUTDATED_MS = 10_000;
+/** How long a management call waits for a refresh during an outage. Operators need a prompt response then. */
+const OUTAGE_WAIT_MS = 250;
 
 export class UserAccess implements AccessControl, Logins {
   readonly #options: UserAccessOptions;
@@ -112,6 +115,7 @@ export class UserAccess implements AccessControl, Logins {
     // A token or a password is valid on any connection.
     const lostAccess = caller.token === undefined || isTrusted ? caller.lostAccess?.() : undefined;
     if (lostAccess !== undefined) return { kind: 'unknown', reason: lostAccess };
+    if (this.#isTooStale(caller, need, isTrusted)) return unverified(this.#tracker.failureCause);
     if (isTrusted) return undefined;
     // In an unsecured cluster, anyone can get this information through gossip. Nodes that fetch the shard map from
     // other nodes also have no credential to present.
@@ -119,8 +123,19 @@ export class UserAccess implements AccessControl, Logins {
     const credential = this.#credentialOf(caller);
     if (credential !== undefined) return this.#missingPermission(credential, need);
     if (state.kind === 'confirmed') return { kind: 'unknown', reason: describeAuthFailure(caller, state.view) };
-    if (caller.token !== undefined || caller.identity !== undefined) return unverified(state.cause);
+    if (caller.token !== undefined || caller.identity !== undefined) return unverified(this.#tracker.failureCause);
     return { kind: 'unknown', reason: caller.removed === undefined ? NO_CREDENTIAL : removedText(caller.removed) };
+  }
+
+  /**
+   * A non-member that cannot read the state any more may still reach gossip and the voters' management ports. It must
+   * not act there for a caller whose access has been revoked since, or vouch for such a caller's certificate.
+   */
+  #isTooStale(caller: Caller, need: AccessRequirement, isTrusted: boolean): boolean {
+    const view = this.#view;
+    if (this.#options.followsStore || !this.#tracker.hasReadFailed || view === undefined) return false;
+    const isPrivileged = need.kind === 'manage' ? need.right !== 'read' : isTrusted;
+    return isPrivileged && this.#options.isSecured && irrevocableCredential(caller, view) === undefined;
   }
 
   #credentialOf(caller: Caller): Credential | undefined {
@@ -148,8 +163,9 @@ export class UserAccess implements AccessControl, Logins {
     return need.kind === 'manage' || readAgeMs > AUTH_CACHE_MS;
   }
 
-  async settle(caller: Caller): Promise<void> {
-    await this.#tracker.refresh();
+  async settle(caller: Caller, needs?: readonly AccessRequirement[]): Promise<void> {
+    const isBrief = this.#tracker.hasReadFailed && needs?.every(({ kind }) => kind === 'manage') === true;
+    await (isBrief ? settledWithin(this.#tracker.refresh(), OUTAGE_WAIT_MS) : this.#tracker.refresh());
     const view = this.#view;
     if (view !== undefined) await this.#credentials.checkPassword(caller, view);
   }
@@ -210,7 +226,7 @@ export class UserAccess implements AccessControl, Logins {
     await this.#tracker.refresh();
     await whenBudgetAllows();
     const { state } = this.#tracker;
-    if (state.kind === 'unknown') throw toAccessError(unverified(state.cause));
+    if (state.kind === 'unknown') throw toAccessError(unverified(this.#tracker.failureCause));
     const user = state.view.users.find((one) => one.name === name);
     const isCorrect = await this.#passwords.verify(password, user?.passwordHash ?? '');
     if (!isCorrect || user === undefined) return undefined;
@@ -283,8 +299,8 @@ const UNREADY: Refusal = {
 };
 
 function unverified(cause: string): Refusal {
-  const advice = "use another node, or connect directly with root's certificate";
-  return { kind: 'unverified', reason: `this node cannot check credentials yet, because ${cause}: ${advice}` };
+  const advice = "use another node, or connect directly with root's certificate or the node's own";
+  return { kind: 'unverified', reason: `this node cannot check credentials, because ${cause}: ${advice}` };
 }
 
 /**

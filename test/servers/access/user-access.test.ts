@@ -233,3 +233,26 @@ test('a node that does not follow the store checks every change against the late
   await users.change({ kind: 'deleteUser', user: 'ann' });
   assert.equal(await outcome(access, certified('ann'), OPERATE), 'unknown');
 });
+
+test('a non-member that can no longer read the users allows changes only for root', async () => {
+  for (const isEnabled of [false, true]) {
+    const users = new Users();
+    await users.add('ann', '@root');
+    if (isEnabled) await users.enforce();
+    const access = users.node({ followsStore: false, isSecured: true, trustsCertificates: true });
+    assert.equal(await outcome(access, certified('ann'), OPERATE), 'allowed');
+    users.loseLeader();
+    assert.equal(await outcome(access, certified('ann'), OPERATE), 'unverified');
+    assert.equal(await outcome(access, certified('ann'), { kind: 'known' }), isEnabled ? 'allowed' : 'unverified');
+    assert.equal(await outcome(access, certified('ann'), { kind: 'manage', right: 'read' }), 'allowed');
+    assert.equal(await outcome(access, certified('root'), OPERATE), 'allowed');
+  }
+});
+
+test('during an outage, a management call does not wait for a leader', async () => {
+  const users = new Users();
+  users.store.submit = () => undefined;
+  const access = users.node({ isSecured: true });
+  access.onRead(undefined);
+  assert.equal(await outcome(access, certified('ann'), OPERATE), 'unverified');
+});

@@ -97,6 +97,8 @@ const NO_PEER_PORT =
 export class KvService {
   readonly #context: KvServiceContext;
   readonly #leaderTimeoutMs: number;
+  /** The voter from which a service node reads the security state. */
+  #authSource: MemberId | undefined;
   readonly #pending: PendingRequests;
   readonly #proposals: KvProposals;
   readonly #leases: LeaseClock;
@@ -452,7 +454,10 @@ export class KvService {
     if (voters.length === 0) return refuse(`it knows no voter of the cluster "${config.clusterName}"`);
     // Voters respond to a node without a Raft port since the version that introduced this feature.
     const able = voters.filter((voter) => ownMember.features.refusalBy(voter, 'default-timing') === undefined);
-    const to = able[randomBelow(random, Math.max(1, able.length))];
+    // Staying with one voter saves a TLS handshake for each read.
+    const current = open.isRetried === true ? undefined : able.find((voter) => voter === this.#authSource);
+    const to = current ?? able[randomBelow(random, Math.max(1, able.length))];
+    this.#authSource = to;
     if (to === undefined) return refuse('the voters run a version before 0.8.0');
     this.#forwarding.forward(open, to, now, effects);
   }

@@ -35,7 +35,7 @@ export async function whoAmI(
   const { user = '', node = '', shown, endsAt, rights, roles, permissions } = access.principalOf(caller);
   // A valid user must not be reported as unknown. A starting node needs `plainConnections` even without a leader.
   const mayBeNode = caller.token === undefined && caller.lostAccess !== undefined;
-  const refusal = mayBeNode ? undefined : access.refusal(caller, { kind: 'known' });
+  const refusal = mayBeNode || identity === undefined ? undefined : access.refusal(caller, { kind: 'known' });
   if (refusal?.kind === 'unverified') throw toAccessError(refusal);
   return {
     isEnforced: access.isEnforced,
