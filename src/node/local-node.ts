@@ -414,10 +414,7 @@ export class LocalNode implements NodeRunner {
     clock.onFired = (latenessMs) => stalls.sample(latenessMs);
     loop.onTurn(() => stalls.expectWork());
     this.#closers.push(async () => stalls[Symbol.dispose]());
-    const unsubscribeBacklog = onBacklog(() => {
-      stalls.expectWork();
-      loop.post({ kind: 'clientBacklog' });
-    });
+    const unsubscribeBacklog = onBacklog(() => stalls.expectWork());
     this.#closers.push(async () => unsubscribeBacklog());
     return { handle, loop };
   }

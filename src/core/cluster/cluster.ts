@@ -134,9 +134,9 @@ export class Cluster {
    * on the next heartbeat, where no client is waiting for it (raft.md 12.7).
    */
   #mayRunOnlyStore(): boolean {
-    const { hasOnlyStoreTraffic, hasChanged, ownMember } = this.#context;
+    const { hasOnlyStoreTraffic, hasChanged } = this.#context;
     const wasSteady = this.#steadyUntil !== Number.NEGATIVE_INFINITY;
-    return hasOnlyStoreTraffic && wasSteady && !hasChanged && !ownMember.quietHeartbeats.isQuiet;
+    return hasOnlyStoreTraffic && wasSteady && !hasChanged;
   }
 
   /**
@@ -144,12 +144,9 @@ export class Cluster {
    * does not even run the store.
    */
   #runOnlyStore(appliedBefore: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): MonotonicMs {
-    const { kv, watches, replica, quietHeartbeats } = this.#context.ownMember;
+    const { kv, watches, replica } = this.#context.ownMember;
     const hasRequests = !kv.isIdle;
-    if (hasRequests) {
-      quietHeartbeats.onRequests(now);
-      kv.flush(now, effects);
-    }
+    if (hasRequests) kv.flush(now, effects);
     replica.tickLog(now, effects);
     if (hasRequests || replica.state.appliedIndex !== appliedBefore) {
       kv.flushResponses(now, effects);
@@ -167,8 +164,7 @@ export class Cluster {
     gossip.tick(now, effects);
     livenessWatch.tick(now, effects);
     if (livenessWatch.liveness.suspectedAt === now) this.#coalescing.suspend();
-    const { kv, watches, replica, shardingDriver, quietHeartbeats } = this.#context.ownMember;
-    quietHeartbeats.evaluate(now, effects);
+    const { kv, watches, replica, shardingDriver } = this.#context.ownMember;
     kv.tick(now, effects);
     kv.flush(now, effects);
     replica.tick(now, effects);
@@ -430,9 +426,6 @@ export class Cluster {
         // Update the shard leases first, because they may have expired. Raft then shortens the remaining leader lease.
         shardingDriver.step({ kind: 'clockJumped', byMs: input.byMs }, now, effects);
         replica.step({ kind: 'clockJumped', byMs: input.byMs }, now, effects);
-        return;
-      case 'clientBacklog':
-        this.#context.ownMember.quietHeartbeats.onClientBacklog(now, effects);
         return;
       case 'discovered':
         peers.onDiscovered(input, now);

@@ -63,8 +63,6 @@ export type ClusterInput =
    * stepped. This input precedes the other inputs of the turn.
    */
   | { readonly kind: 'clockJumped'; readonly byMs: number }
-  /** Clients have more work for the node than it can do at once. It is repeated every second while that lasts. */
-  | { readonly kind: 'clientBacklog' }
   /** The event loop delay over the last ten seconds. */
   | { readonly kind: 'loopDelay'; readonly p99Ms: number }
   | {

@@ -33,7 +33,6 @@ import type { Applied } from './replica/replicated-state.ts';
 import { LoadReports } from './shards/load-reports.ts';
 import { ShardingDriver } from './shards/sharding-driver.ts';
 import { ClusterTiming } from './timing/cluster-timing.ts';
-import { QuietHeartbeats } from './timing/quiet-heartbeats.ts';
 import { TimingChanges } from './timing/timing-changes.ts';
 import { Autopilot } from './voters/autopilot.ts';
 import { ClusterSize } from './voters/cluster-size.ts';
@@ -56,7 +55,6 @@ export class OwnMember {
   readonly pauses: Pauses;
   readonly timing: ClusterTiming;
   readonly timingChanges: TimingChanges;
-  readonly quietHeartbeats: QuietHeartbeats;
   readonly kv: KvService;
   readonly watches: KvWatches;
   readonly loadReports: LoadReports;
@@ -77,7 +75,6 @@ export class OwnMember {
     this.pauses = new Pauses(context);
     this.timing = new ClusterTiming(context);
     this.timingChanges = new TimingChanges(context);
-    this.quietHeartbeats = new QuietHeartbeats(context);
     this.kv = new KvService(context);
     this.watches = new KvWatches(context);
     this.loadReports = new LoadReports(context);

@@ -72,8 +72,6 @@ export class Leadership {
   readonly noopIndex: LogIndex;
   readonly rounds: Rounds = new Rounds();
   readonly transfer: Transfer;
-  /** The heartbeat interval that overrides the configured one while the leader is idle or busy (raft.md 12.6). */
-  intervalOverrideMs: number | undefined;
   readonly #state: RaftState;
   readonly #reads: ReadBarriers;
   readonly #stall: CommitStall;
@@ -121,7 +119,7 @@ export class Leadership {
   }
 
   #nextHeartbeatAt(): MonotonicMs {
-    return this.#heartbeatAt + (this.intervalOverrideMs ?? this.#state.config.heartbeatMs);
+    return this.#heartbeatAt + this.#state.config.heartbeatMs;
   }
 
   get peers(): readonly Progress[] {

@@ -63,8 +63,6 @@ export type RaftInput =
    * 12.3).
    */
   | { readonly kind: 'loopDelay'; readonly p99Ms: number }
-  /** Overrides the heartbeat interval of an idle or busy leader, or restores it if undefined (raft.md 12.6). */
-  | { readonly kind: 'heartbeatInterval'; readonly intervalMs: number | undefined }
   /**
    * The timing in the applied state, which the core cannot read from a snapshot or a creation record. `index` is the
    * index of its entry, or 0 for the timing that the cluster was created with.

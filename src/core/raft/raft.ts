@@ -327,9 +327,6 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
       case 'loopDelay':
         state.timer.lagFactor = Math.min(TIMEOUT_FACTOR_MAX, Math.max(1, (5 * input.p99Ms) / state.config.electionMs));
         return;
-      case 'heartbeatInterval':
-        if (role.kind === 'leader') role.intervalOverrideMs = input.intervalMs;
-        return;
       case 'timing':
         state.timing.adopt({ ...input.timing, index: input.index });
         return state.followTiming();

@@ -80,7 +80,6 @@ export function createReplica(
       renewThrough: () => undefined,
     },
     timing: FIXED_TIMING,
-    quietHeartbeats: { sendGrant: () => undefined },
     kv: { wantedResults: () => 'none' },
     features: { readsFor: () => 0, mayFollow: () => true, isWithheld: () => false },
     ...ownMember,

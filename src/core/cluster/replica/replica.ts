@@ -80,9 +80,6 @@ type ReplicaContext = Pick<
       onRaftEvent(event: RaftEvent, now: MonotonicMs, effects: ClusterEffect[]): void;
       onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): void;
       onSnapshot(index: LogIndex, shardImage: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void;
-      readonly quietHeartbeats: {
-        sendGrant(to: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void;
-      };
       readonly shardingDriver: {
         readonly relay: Pick<LeaseRelay, 'onPoll'>;
         renewThrough(voter: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void;
@@ -536,9 +533,8 @@ export class Replica {
         this.messagesSent += 1;
         const { router, pool } = this.#context;
         const { to, message } = effect;
-        if (message.kind === 'heartbeat') ownMember.quietHeartbeats.sendGrant(to, now, effects);
         // The leader lease ends with this message, which the sharding core must learn in the same turn.
-        else if (message.kind === 'timeoutNow') this.#context.hasOnlyStoreTraffic = false;
+        if (message.kind === 'timeoutNow') this.#context.hasOnlyStoreTraffic = false;
         const when = effect.when ?? router.periodicMode(to, now);
         router.send(to, { kind: 'raft', bytes: encodeRaftMessage(message, pool) }, effects, when);
         return;

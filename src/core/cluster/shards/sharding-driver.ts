@@ -37,7 +37,6 @@ import type { Peers } from '../peers/peers.ts';
 import type { Features } from '../replica/features.ts';
 import type { Replica } from '../replica/replica.ts';
 import { unreadableEntry } from '../replica/unreadable-state.ts';
-import type { QuietHeartbeats } from '../timing/quiet-heartbeats.ts';
 import { LeaseRelay, type LeaseRelayContext } from './lease-relay.ts';
 import type { ShardHolds } from './shard-holds.ts';
 import {
@@ -74,7 +73,6 @@ type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router
       readonly features: Pick<Features, 'enable' | 'needed'>;
       readonly hash: Pick<ClusterHash, 'addTo'>;
       readonly kv: Pick<KvService, 'isLogSettled'>;
-      readonly quietHeartbeats: Pick<QuietHeartbeats, 'holdGrant'>;
       readonly replica: Pick<
         Replica,
         | 'clusterId'
@@ -478,8 +476,7 @@ export class ShardingDriver {
         if (to === undefined) return;
         const bytes = encodeLeaseMessage(effect.message);
         if (nodeIdOf(to) !== effect.node) router.send(to, { kind: 'lease', bytes, relayFor: effect.node }, effects);
-        else if (effect.message.kind !== 'grant' || !ownMember.quietHeartbeats.holdGrant(to, bytes))
-          this.relay.toHolder(to, bytes, now, effects);
+        else this.relay.toHolder(to, bytes, now, effects);
         return;
       }
       case 'append':

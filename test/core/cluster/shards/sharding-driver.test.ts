@@ -50,7 +50,6 @@ function rig(): {
     self: SELF,
     features: { isWithheld: () => false },
     timing: FIXED_TIMING,
-    quietHeartbeats: { sendGrant: () => undefined, holdGrant: () => false },
     kv: { wantedResults: () => 'none', isLogSettled: false },
     onRaftEvent: (...event: Parameters<OwnMember['onRaftEvent']>) => shardingDriver.onRaftEvent(...event),
     onRaftReply: () => undefined,
