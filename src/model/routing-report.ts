@@ -32,6 +32,6 @@ export interface RoutingReport {
 
 /**
  * The buckets' upper bounds, in seconds. A shard handover takes hundredths of a second, and waiting for a lease to
- * expire takes about one second.
+ * expire takes about three seconds.
  */
 export const ROUTING_WAIT_BOUNDS: readonly number[] = [0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 5, 10];

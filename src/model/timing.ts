@@ -158,8 +158,7 @@ function rangeProblem(name: string, ms: number, low: number, high: number): stri
 }
 
 /**
- * Returns how long a node may go without hearing from the leader before it considers itself leaderless. This is longer
- * than an election normally takes.
+ * Returns how long a node may go without hearing from the leader before it considers itself leaderless.
  */
 export function leaderSilentMs({ heartbeatMs, leaseMs }: Durations): number {
   return Math.max(1_000, 5 * heartbeatMs, leaseMs / 3);

@@ -104,7 +104,8 @@ async function ask(client: ManagementClient, shard: number, isOver: () => boolea
 async function run(thread: 'own' | 'caller', ms: number): Promise<TrialResult> {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
-  const peers = ['n1', 'n2'].map((id) => scratch.start({ id, cluster }));
+  // The limits below are for a lease of 900 ms.
+  const peers = ['n1', 'n2'].map((id) => scratch.start({ id, cluster, args: ['--zeroconf', '--raft-profile=fast'] }));
   await settled(peers);
   const settings: NodeOptions = {
     clusterName: cluster,

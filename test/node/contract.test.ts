@@ -142,17 +142,20 @@ for (const isAttached of [false, true])
         await site.settle();
       }));
 
-    it('lengthens the lease with its pauses, and keeps it long while they continue', () =>
+    it('lengthens the lease if it and another keep pausing, and keeps it long while they do', () =>
       run({ isAttached, node: { flapHold: 5_000 } }, async (site, hosts) => {
         const { clock } = site.world;
+        await site.leader.handle.ask('setTiming', { change: { isAdaptive: true } });
+        await clock.sleep(2_000);
         let proposals = 0;
         site.hasFailure = true;
         for (let pause = 0; pause < budget({ quick: 6, full: 16 }); pause++) {
           if (pause === 4) proposals = site.proposals.size;
-          hosts[4].applicationClock.pause();
-          await clock.sleep(1_200);
-          hosts[4].applicationClock.resume();
-          await clock.sleep(budget({ quick: 4_000, full: 13_800 }));
+          const { applicationClock } = pause % 2 === 0 ? hosts[4] : hosts[3];
+          applicationClock.pause();
+          await clock.sleep(3_500);
+          applicationClock.resume();
+          await clock.sleep(budget({ quick: 4_000, full: 11_500 }));
         }
         await site.settle();
         assert.deepEqual([site.proposals.size, hosts[4].counters.jobs.size], [proposals, 6]);

@@ -24,11 +24,11 @@ export class FakeWorld implements AsyncDisposable {
     mock.timers.enable({ apis: ['setTimeout', 'Date'], now: Date.UTC(2030, 0, 1) });
   }
 
-  start(aheadMs = 0): FakeProcess {
+  start(aheadMs = 0, ttlMs: number = TTL_MS): FakeProcess {
     const clock = { aheadMs };
     const clocks = { monotonic: (): number => Date.now(), wall: (): number => Date.now() + clock.aheadMs };
     const connection = this.store.connect();
-    const context = new Context({ store: connection, clocks, namespace: 'test', ttlSeconds: TTL_MS / 1_000 });
+    const context = new Context({ store: connection, clocks, namespace: 'test', ttlSeconds: ttlMs / 1_000 });
     const started = { shared: new Coordination(context), connection, clock };
     this.#processes.push(started);
     return started;

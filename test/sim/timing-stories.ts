@@ -397,6 +397,61 @@ export const TIMING_STORIES: readonly Scenario[] = [
     },
   },
   {
+    name: 'with the default timing, no graceful stop waits for an election timeout',
+    options: { voters: 3, votersMin: 3, isTimingAdaptive: true },
+    play: (simulation) => {
+      formAdaptive(simulation);
+      const stop = (machine: Machine, withinMs: number): number => {
+        simulation.leave(machine);
+        return mustBecome(simulation, 'the stop', () => machine.process && 'the node is running', withinMs);
+      };
+      const restarted = followerOf(simulation);
+      stop(restarted, 500);
+      simulation.start(restarted);
+      whole(simulation, 'the restart', 1_000);
+      stop(leaderOf(simulation), 800);
+      stop(followerOf(simulation), 500);
+      return stop(leaderOf(simulation), 500);
+    },
+  },
+  {
+    name: 'a request for values that do not fit the default elections gets those of the fast profile',
+    options: { isTimingAdaptive: true },
+    play: (simulation) => {
+      formAdaptive(simulation);
+      for (const [change, expected] of [
+        [{ leaseMs: 900 }, [900, 50, 250]],
+        [{ leaseMs: 1_500 }, [1_500, 50, 250]],
+        [{ electionMs: 500 }, [2_700, 50, 500]],
+        [{ leaseMs: 5_000 }, [5_000, 140, 1_000]],
+      ] as const) {
+        assert.equal(setTiming(simulation, { ...DEFAULT_TIMING, isAdaptive: true }), 'done');
+        assert.equal(setTiming(simulation, change), 'done');
+        const { leaseMs, heartbeatMs, electionMs } = timingOf(simulation) ?? {};
+        assert.deepEqual([leaseMs, heartbeatMs, electionMs], expected);
+      }
+      return 0;
+    },
+  },
+  {
+    name: 'with the default timing, a node that stops just after the leader has died still hands over its shards',
+    options: { releaseMsMax: 2_500, nonVoters: 1, isTimingAdaptive: true },
+    play: (simulation) => {
+      formAdaptive(simulation);
+      simulation.run(3_000);
+      const [stopping] = nonVoters(simulation) as [Machine];
+      const { cluster } = stopping.process ?? {};
+      simulation.crash(leaderOf(simulation), 'killed');
+      simulation.leave(stopping);
+      const took = mustBecome(simulation, 'the stop', () => stopping.process && 'the node is running', 10_000);
+      assert.equal(
+        cluster?.activeMap?.owners.some(({ node }) => node === stopping.nodeId),
+        false,
+      );
+      return took;
+    },
+  },
+  {
     name: 'with the default timing, many owners that die at once are replaced after one lease',
     options: { nonVoters: 4, isTimingAdaptive: true },
     play: (simulation) => {

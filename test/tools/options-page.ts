@@ -48,7 +48,7 @@ cluster-name: shop
 role: voter
 interface: eth0
 join: [db1:7946, db2:7946]
-lease: 900ms
+flap-hold: 10s
 tag:
   zone: a
 \`\`\`

@@ -325,7 +325,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
         if (role.kind === 'leader') role.onSnapshotStatus(input.peer, input.ok);
         return;
       case 'loopDelay':
-        state.timer.lagFactor = Math.min(TIMEOUT_FACTOR_MAX, Math.max(1, (5 * input.p99Ms) / state.config.electionMs));
+        state.timer.lagFactor = Math.min(TIMEOUT_FACTOR_MAX, Math.max(1, input.p99Ms / state.config.heartbeatMs));
         return;
       case 'timing':
         state.timing.adopt({ ...input.timing, index: input.index });

@@ -159,9 +159,11 @@ export function withClusterTiming(
     longestLeaseMs,
     initialLeaseMs: initial.leaseMs,
     hasTimingChanged: record !== undefined,
-    delaysMassFailover: isAdaptive && leaseMs > usualLeaseMs,
+    delaysMassFailover: isAdaptive,
     ackTimeoutMs: extendAckTimeout(own.ackTimeoutMs, leaseMs, Math.max(usualLeaseMs, initial.leaseMs)),
-    followLagMs: followLagMs(followPace({ ...timing, leaseMs: longestLeaseMs })),
+    followLagMs: Math.max(
+      ...[leaseMs, longestLeaseMs].map((ms) => followLagMs(followPace({ ...timing, leaseMs: ms }))),
+    ),
   };
 }
 

@@ -2,7 +2,7 @@
  * Fails calls that require a leader (`hasleader` in their metadata) while the node has none, so that their clients can
  * try another node.
  *
- * A funknode notices a lost leader sooner than etcd does, and accepts calls while it is still starting. It therefore
+ * A funknode may notice a lost leader sooner than etcd, and accepts calls while it is still starting. It therefore
  * tolerates a short gap. Otherwise, a Go client that reconnects during an ordinary election would close its watches.
  */
 import { METHODS, type Methods } from '../../gen/etcd-messages.ts';

@@ -47,6 +47,20 @@ function recipeKeys({ store }: FakeWorld): string[] {
 }
 
 describe('during an outage', () => {
+  it('the shortest lease outlasts an election, whenever that begins', async () => {
+    for (let phaseMs = 0; phaseMs < 700; phaseMs += 50) {
+      await using world = new FakeWorld();
+      const { shared, connection } = world.start(0, 2_000);
+      const { signal } = await shared.lock('a');
+      await world.pass(phaseMs);
+      connection.isCut = true;
+      await world.pass(1_400);
+      connection.isCut = false;
+      await world.pass(2_000);
+      assert.equal(signal.aborted, false, `after ${phaseMs} ms`);
+    }
+  });
+
   for (const hasLease of [false, true]) {
     const start = async (world: FakeWorld) => {
       const started = world.start();

@@ -8,7 +8,10 @@ import {
   changedRecord,
   completedRecord,
   type Durations,
+  electionWarning,
   isSameTiming,
+  TIMING_PROFILES,
+  type Timing,
   type TimingCause,
   type TimingChange,
   type TimingRecord,
@@ -85,11 +88,18 @@ export class TimingChanges {
       return;
     }
     const { current } = timing;
-    const { leaseMs = current.leaseMs, heartbeatMs = current.heartbeatMs, electionMs = current.electionMs } = change;
     const setsElections = change.heartbeatMs !== undefined || change.electionMs !== undefined;
     const setsDurations = setsElections || change.leaseMs !== undefined;
     if (setsElections && !replica.hasVoters) return refuse(NO_ELECTIONS);
-    const next = { ...current, leaseMs, heartbeatMs, electionMs };
+    const fill = (base: Durations): Timing => {
+      const { leaseMs = current.leaseMs, heartbeatMs = base.heartbeatMs, electionMs = base.electionMs } = change;
+      return { ...current, leaseMs, heartbeatMs, electionMs };
+    };
+    // Requests such as `--lease 900ms` were written when adaptive clusters had the elections of `fast`.
+    const isUnfit = (timingProblem(fill(current), true) ?? electionWarning(fill(current))) !== undefined;
+    const next = fill(
+      setsDurations && isUnfit && timing.isAdaptive && replica.hasVoters ? TIMING_PROFILES.fast : current,
+    );
     const isAdaptive = change.isAdaptive ?? false;
     if (isSameTiming(next, current) && isAdaptive === timing.isAdaptive && replica.state.creation?.timing !== undefined)
       return done({ kind: 'done', count: 1 }, now, effects);

@@ -106,7 +106,9 @@ export class LeaveSteps {
         this.#mustDrain = input.hasOthers && input.mustDrain;
         if (this.#mustDrain) steps.push('drain');
       }
-      if (input.isMoving === true) this.#handover.onMoving(now);
+      // An election can take longer than the hand-over may, and has its own deadline.
+      const awaitsElection = input.leaderlessUntil !== undefined && input.isHurried !== true;
+      if (input.isMoving === true || awaitsElection) this.#handover.onMoving(now);
       this.#until = this.#handover.until;
       this.#retiresEarly = input.mustRetireEarly === true;
       if (this.#retiresEarly) this.#requestIfDue(input, now, steps);

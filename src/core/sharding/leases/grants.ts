@@ -11,7 +11,7 @@ import type { LeaseRefusalReason, LeaseRelease, LeaseRenew } from '../../../wire
 import { leaderWaitMs, type ShardingConfig } from '../config.ts';
 import { Flapping } from './flapping.ts';
 import { type Holder, Holders, keyOf } from './holders.ts';
-import { MASS_SILENCE_LEASES, MassSilence } from './mass-silence.ts';
+import { delaysFailover, MASS_SILENCE_LEASES, MassSilence } from './mass-silence.ts';
 import type { PriorLeaseHolder, ShardingEffect } from '../messages.ts';
 import type { LockHolder, OwnerPair, OwnershipRules } from '../rules.ts';
 import type { Strain } from './strain.ts';
@@ -345,7 +345,7 @@ export class Grants {
    */
   candidates(owners: readonly Owner[], now: number, effects: ShardingEffect[]): Candidates {
     this.#settleClaims(now, effects);
-    const silent = this.#config.delaysMassFailover
+    const silent = delaysFailover(this.#config, owners.length)
       ? owners.filter((one) => this.#isSilent(one, now) && !this.#hasEnded(one))
       : [];
     this.#massSilence.update(silent, owners.length);

@@ -3,6 +3,8 @@
  * network, and moving all of their shards away and back would add to the load. Owners that are really dead are replaced
  * after the delay.
  */
+import { DEFAULT_TIMING } from '../../../model/timing-steps.ts';
+import type { ShardingConfig } from '../config.ts';
 import type { OwnerPair } from '../rules.ts';
 import { keyOf } from './holders.ts';
 
@@ -10,6 +12,13 @@ import { keyOf } from './holders.ts';
 const OWNERS_MIN = 3;
 /** The additional wait, in lease durations. */
 export const MASS_SILENCE_LEASES = 2;
+
+/** With the default timing, the delay outlasts a router's wait, which is worthwhile only for this many owners. */
+const LARGE_CLUSTER = 80;
+
+export function delaysFailover({ delaysMassFailover, leaseMs }: ShardingConfig, ownerCount: number): boolean {
+  return delaysMassFailover && (leaseMs !== DEFAULT_TIMING.leaseMs || ownerCount >= LARGE_CLUSTER);
+}
 
 export class MassSilence {
   /** The owners that were part of a widespread silence, and have not renewed since. */
