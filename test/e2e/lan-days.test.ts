@@ -50,7 +50,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
 
   for (const older of ['the data', 'one new machine'])
     it(`stops only one of two clusters if ${older} has an older version`, async (t) => {
-      const released = releasedBuildOrSkip(t, '0.6.0');
+      const released = releasedBuildOrSkip(t, '0.7.0');
       if (released === undefined) return;
       const [withData, added] = older === 'the data' ? [released, BUILD] : [BUILD, released];
       await using lan = new Lan(3);

@@ -31,7 +31,7 @@ import type { ClusterSize } from '../voters/cluster-size.ts';
 import type { ClusterIdentity, Conflict } from './cluster-identity.ts';
 import type { ClusterJoin } from './cluster-join.ts';
 import { strangerAdvice } from './conflict-advice.ts';
-import { prevails } from './other-clusters.ts';
+import { hasSuperseded, type OwnCluster, prevails } from './other-clusters.ts';
 import type { StartCheck } from './start-check.ts';
 
 type Tags = ReadonlyMap<string, string>;
@@ -57,7 +57,7 @@ interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered
   readonly nodeState: Pick<NodeStateTracker, 'leader' | 'state'>;
   readonly ownMember: {
     claim(now: MonotonicMs): ClusterClaim | undefined;
-    readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'state' | 'yieldsTo'>;
+    readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'raft' | 'state' | 'yieldsTo'>;
     readonly self: MemberId;
     readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
     readonly size: Pick<ClusterSize, 'votersMin'>;
@@ -69,7 +69,7 @@ interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered
   readonly startCheck: Pick<StartCheck, 'isOver' | 'isReplaying'>;
 }
 
-export class ClusterBoundary implements ClusterRelations {
+export class ClusterBoundary implements ClusterRelations, OwnCluster {
   /** The last other cluster in which a node with this node's ID was found. */
   namesakeCluster: ClusterId | undefined;
   readonly #context: ClusterBoundaryContext;
@@ -98,6 +98,19 @@ export class ClusterBoundary implements ClusterRelations {
     return this.#status;
   }
 
+  get lastIndex(): number {
+    const { ownMember, recovered, startCheck } = this.#context;
+    const { raft, state } = ownMember.replica;
+    const onDisk = startCheck.isReplaying ? (recovered.entries.at(-1) ?? recovered.snapshot?.meta.lastLog) : undefined;
+    return Math.max(raft?.lastIndex ?? 0, state.appliedIndex, onDisk?.index ?? 0);
+  }
+
+  get isComplete(): boolean {
+    const { config, ownMember } = this.#context;
+    const votersMin = config.votersMin ?? ownMember.size.votersMin;
+    return this.#status.mode !== 'open' && votersMin > 0 && ownMember.replica.configuration.voters.length >= votersMin;
+  }
+
   /** See {@link ClusterClaim.isNew}. */
   get isNew(): boolean | undefined {
     const { ownMember, peers, startCheck } = this.#context;
@@ -107,7 +120,8 @@ export class ClusterBoundary implements ClusterRelations {
     if (this.#hasAppliedData() || (startCheck.isReplaying && this.#recovered?.hasKeys === true)) return false;
     const { origin } = this.#status;
     const ageMs = origin === '' ? 0 : this.#context.wallMs(this.#unrivaledAt) - Number.parseInt(origin, 36);
-    return ageMs < (configuration.voters.length > 1 ? NEW_WITH_MORE_VOTERS_MS : NEW_WITH_ONE_VOTER_MS);
+    // A clock that was reset to 1970 must not make the cluster new forever.
+    return Math.abs(ageMs) < (configuration.voters.length > 1 ? NEW_WITH_MORE_VOTERS_MS : NEW_WITH_ONE_VOTER_MS);
   }
 
   /** The description of this cluster for a process that has the same node name. */
@@ -195,7 +209,7 @@ export class ClusterBoundary implements ClusterRelations {
     if (ours.clusterId === theirs) return true;
     this.namesakeCluster = theirs;
     // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
-    const hasLost = areRelated(this.#status, cluster) && prevails(claim, ours);
+    const hasLost = areRelated(this.#status, cluster) && prevails(claim, ours) && !hasSuperseded(this, ours, claim);
     const mustYield = hasLost && claim.isLed && claim.yieldsTo === undefined;
     // An older version, whose claims lack `isNew`, yields only to a successor.
     const willDecide = areRelated(this.#status, cluster) && claim.isNew !== undefined;

@@ -11,13 +11,12 @@ import type { Endpoint } from '../../../model/endpoint.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
-import type { MergeStatus } from '../../../model/merge-status.ts';
 import type { Yielded } from '../../../model/yielded-cluster.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { Peers, Peer } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { ClusterCreation } from './cluster-creation.ts';
-import { type ClaimRequest, type ClusterDescription, OtherClusters } from './other-clusters.ts';
+import { type ClaimRequest, type ClusterDescription, OtherClusters, type OwnCluster } from './other-clusters.ts';
 
 /**
  * How long a second cluster must be visible before any decision is made. When a node switches clusters, its updated
@@ -82,9 +81,8 @@ export interface Conflict {
 }
 
 interface ClusterIdentityContext extends Pick<BaseContext, 'config'> {
-  readonly boundary: {
+  readonly boundary: OwnCluster & {
     readonly namesakeCluster: ClusterId | undefined;
-    readonly status: MergeStatus;
   };
   readonly clusterCreation: Pick<ClusterCreation, 'evaluate' | 'isBootstrap' | 'mayCreate'>;
   readonly ownMember: {
@@ -357,8 +355,7 @@ export class ClusterIdentity {
     const { voters, votersOutgoing } = replica.configuration;
     // A newly added member that has not received a configuration yet cannot make a claim on behalf of its cluster.
     this.#claim = voters.length === 0 ? undefined : ownMember.claim(now);
-    const winner =
-      this.#claim && this.#others.winnerOver(this.#claim, this.#context.boundary.status, foreignPeers, now);
+    const winner = this.#claim && this.#others.winnerOver(this.#claim, this.#context.boundary, foreignPeers, now);
     const isReplaced = winner !== undefined && this.#claim !== undefined && replaces(winner, this.#claim);
     if (seenMs < CONFLICT_DELAY_MS && !isReplaced) return this.#requestClaim(foreignPeers, now);
     const foreignPeer =

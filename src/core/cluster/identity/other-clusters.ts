@@ -59,6 +59,27 @@ export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
   return one.clusterId < other.clusterId;
 }
 
+/** What a node knows about its own cluster, apart from its claim. */
+export interface OwnCluster {
+  readonly status: MergeStatus;
+  /** The end of the log. A restore or a forced start raises it, and all fencing tokens, far above the old cluster's. */
+  readonly lastIndex: number;
+  /** Whether the cluster has reached its declared size. */
+  readonly isComplete: boolean;
+}
+
+/**
+ * Returns true if this cluster was restored later than a related one, and has reached its declared size. It may have
+ * taken writes for weeks, so it must not stop when the old machines are powered on again, however many they are.
+ */
+export function hasSuperseded(
+  { isComplete, lastIndex }: OwnCluster,
+  ours: ClusterClaim,
+  related: ClusterClaim,
+): boolean {
+  return isComplete && lastIndex > related.highestEpoch && !related.replaces.includes(ours.clusterId);
+}
+
 export class OtherClusters {
   readonly #others: Map<ClusterId, OtherClusterState> = new Map();
   #yielded: Yielded | undefined;
@@ -161,21 +182,25 @@ export class OtherClusters {
   /** Returns the claim of the cluster that prevails over this one, or undefined if no such cluster is known. */
   winnerOver(
     ours: ClusterClaim,
-    own: MergeStatus,
+    cluster: OwnCluster,
     foreignPeers: readonly Peer[],
     now: MonotonicMs,
   ): ClusterClaim | undefined {
+    const own = cluster.status;
     let best: ClusterClaim | undefined;
-    for (const { clusterId, merge } of foreignPeers) {
+    for (const { clusterId, merge, votersMin } of foreignPeers) {
       const other = clusterId === undefined ? undefined : this.#others.get(clusterId);
       const claim = other?.claim;
       if (other === undefined || claim === undefined || now - other.heardAt > CLAIM_MAX_AGE_MS) continue;
       if (!claim.isLed || claim.yieldsTo !== undefined) continue;
       const isRelated = claim.replaces.includes(ours.clusterId) || (merge !== undefined && areRelated(own, merge));
-      if (own.mode === 'closed' && !isRelated) continue;
+      if (isRelated ? hasSuperseded(cluster, ours, claim) : own.mode === 'closed') continue;
+      const isComplete = merge?.mode === 'closed' && votersMin > 0 && claim.voters >= votersMin;
+      const isSuperseded =
+        isRelated && isComplete && claim.lowestEpoch > cluster.lastIndex && !ours.replaces.includes(claim.clusterId);
       // A cluster that has yielded stays stopped, even if it has gained voters since.
       const hasLost = this.#yielded !== undefined || (own.mode === 'open' && merge?.mode === 'closed' && !isRelated);
-      const beatsOurs = hasLost || prevails(claim, ours);
+      const beatsOurs = hasLost || isSuperseded || prevails(claim, ours);
       if (beatsOurs && (best === undefined || prevails(claim, best))) best = claim;
     }
     return best;

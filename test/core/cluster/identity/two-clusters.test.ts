@@ -237,16 +237,20 @@ describe('a machine with a key that returns to an empty cluster', () => {
       for (const machine of simulation.machines) assert.equal(read(simulation, machine, 'k'), 1);
     });
 
-  it('does not take over an established cluster, and is told to save its keys', () => {
-    const [simulation, old, added] = returnAfter(320_000, 3);
-    const before = added.map(clusterOf);
-    simulation.start(old);
-    simulation.run(8_000);
-    assert.deepEqual(added.map(clusterOf), before);
-    assert.ok(added.every(serves) && !serves(old));
-    assert.match(simulation.view(old)?.waiting?.advice ?? '', /first save them .* restart it/);
-    for (const machine of added) assert.match(simulation.view(machine)?.waiting?.advice ?? '', /Change nothing/);
-  });
+  for (const [clock, ageMs] of [
+    ['right', 320_000],
+    ['years behind', -1e11],
+  ] as const)
+    it(`does not take over an established cluster whose clock is ${clock}, and is told to save its keys`, () => {
+      const [simulation, old, added] = returnAfter(ageMs, 3);
+      const before = added.map(clusterOf);
+      simulation.start(old);
+      simulation.run(8_000);
+      assert.deepEqual(added.map(clusterOf), before);
+      assert.ok(added.every(serves) && !serves(old));
+      assert.match(simulation.view(old)?.waiting?.advice ?? '', /first save them .* restart it/);
+      for (const machine of added) assert.match(simulation.view(machine)?.waiting?.advice ?? '', /Change nothing/);
+    });
 });
 
 /** Applies `funknode recover rejoin` to the simulated disk. */
@@ -379,6 +383,21 @@ describe('a cluster with a declared size', () => {
     simulation.run(6_000);
     assertSingleOwner(simulation, 10_000);
     assert.ok(rest.every(serves) && !serves(broken));
+  });
+
+  it('keeps serving after a complete restore when the more numerous old voters return', () => {
+    const simulation = new Simulation(quietOptions(3, { votersMin: 3 }), new Trace());
+    const [first, ...lost] = Array.from({ length: 5 }, () => simulation.addMachine('voter')) as [Machine, ...Machine[]];
+    form(simulation);
+    put(simulation, first, 'k');
+    for (const machine of simulation.machines) simulation.crash(machine, 'killed');
+    forceNewCluster(first, true);
+    const restored = [first, simulation.addMachine('voter'), simulation.addMachine('voter')];
+    for (const machine of restored) simulation.start(machine);
+    mustBecome(simulation, 'the successor', () => missing(simulation) ?? missingVoters(simulation), 60_000);
+    for (const machine of lost) simulation.start(machine);
+    simulation.run(10_000);
+    assert.ok(restored.every(serves) && !lost.some(serves));
   });
 
   for (const kind of ['forced', 'restored'] as const)
