@@ -211,11 +211,14 @@ function checkVoters(
   const sentences: (string | Finding)[] = [];
   if (missing.length > 0) sentences.push(rules.noQuorumText(missing, voterCount));
   else {
-    if (!hasLeader) sentences.push(rules.NO_LEADER_TEXT);
+    if (!hasLeader) sentences.push(first.waiting ? 'No leader.' : rules.NO_LEADER_TEXT);
     if (votersDown > 0)
       sentences.push(...rules.downVoterFindings(down, spare, { leader: first.leaderId, members }), ...redundancy);
     else if (spare === 0) sentences.push(rules.noToleranceText(voterCount));
   }
+  const machines = rules.onMachines(down, members);
+  if (!hasLeader && first.waiting) sentences.push(rules.sentence(first.waiting.advice));
+  else if (machines !== '') sentences.push(`Restart ${down.length === 1 ? 'the voter' : 'the voters'}${machines}.`);
   const text = joinSentences(sentences) || `${Math.max(0, spare)} of ${voterCount} voters can fail`;
   // An older leader does not report that it is the last voter.
   const hasShrunk = redundancy.length > 0 || (first.shrunkFrom > 2 && first.minVoters !== 1);

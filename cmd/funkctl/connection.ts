@@ -50,8 +50,8 @@ export async function withNode<T>(options: GlobalOptions, work: Work<T>): Promis
 }
 
 /**
- * Like `withNode`, but falls back to the only cluster on this machine. It is only for commands that list a cluster's
- * nodes, because a change or a health check must never reach a cluster that the user did not mean.
+ * Like `withNode`, but falls back to the only cluster on this machine. It is only for commands that describe a
+ * cluster, because a change or a health check must never reach a cluster that the user did not mean.
  */
 export async function withNodeOrOnlyCluster<T>(options: GlobalOptions, work: Work<T>): Promise<T> {
   return await runAndClose(await connect(options, { mayGuess: true }), work);

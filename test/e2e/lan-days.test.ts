@@ -76,7 +76,8 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
       await logs(first, /start \w+ on pc\d \S+ and \w+ on pc\d \S+ with their data/);
       const morning = [first, lan.start(2)];
       for (const node of morning) await logs(node, START_PC3);
-      for (const command of ['status']) await lan.expect(1, command, START_PC3);
+      for (const command of ['status', 'check']) await lan.expect(1, command, START_PC3);
+      assert.doesNotMatch(await lan.run(1, 'funkctl', 'check'), /election is in progress|node rm/);
       morning.push(await lan.serve(3));
       await lan.expect(1, 'kv get color', /green/);
       await lan.expect(1, 'check', THREE_VOTERS);

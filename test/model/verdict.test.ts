@@ -63,6 +63,12 @@ describe('the cluster health verdict', () => {
     assert.match(diagnoseCluster(facts({ members }))[0].advice, /^Restart it on 10\.0\.0\.3\. /);
   });
 
+  it('does not advise removing a voter while there is no leader', () => {
+    const down = member('n3', { status: 'left', host: '10.0.0.3', hostName: 'kitchen' });
+    const found = diagnoseCluster(facts({ members: [member('n1'), member('n2'), down], leader: '' }));
+    assert.equal(found.find(({ problem }) => problem === 'NodeDown')?.advice, 'Restart it on kitchen (10.0.0.3).');
+  });
+
   it('quotes a member’s name in the suggested command', () => {
     const advice = (name: string): string | undefined =>
       diagnoseCluster(facts({ members: [member('n1'), member(name, { status: 'failed', isVoter: false })] }))

@@ -3,6 +3,7 @@ import { parseEndpoint } from '../endpoint.ts';
 import { type HealthReport, parseHealthReport } from './health-report.ts';
 import { nodeIdOf } from '../ids.ts';
 import type { MemberStatus } from '../member.ts';
+import { parseHostName } from '../node-location.ts';
 import type { NodeView } from '../node-view.ts';
 import {
   applicationState,
@@ -13,11 +14,13 @@ import {
   TAG_EP_RAFT,
   TAG_HEALTH,
   TAG_HEALTH_PROBLEM,
+  TAG_HOST,
   TAG_MIN_VOTERS,
   TAG_ROLE,
   TAG_STORAGE,
   TAG_ZONE,
 } from '../tags.ts';
+import { printable } from '../text/printed-text.ts';
 
 export interface MemberFacts {
   readonly name: string;
@@ -34,6 +37,7 @@ export interface MemberFacts {
   readonly isOwner?: boolean;
   /** The host at which the member was last seen. */
   readonly host?: string;
+  readonly hostName?: string;
   readonly zone?: string;
   /** The value of the `fn.storage` tag: `low`, `full` or empty. */
   readonly diskSpace: string;
@@ -98,12 +102,14 @@ export function factsFromTags(
   const isOurs = !clusterId || (tag(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
   const report = isOurs ? tag(TAG_HEALTH) : undefined;
   const host = parseEndpoint(tag(TAG_EP_RAFT) ?? '')?.host;
+  const hostName = parseHostName(tag(TAG_HOST));
   const zone = tag(TAG_ZONE);
   const votersMin = Number(tag(TAG_MIN_VOTERS));
   return {
     ...(isOurs && tag(TAG_ROLE) === 'voter' && { mayVote: true }),
     ...(votersMin > 0 && { votersMin }),
     ...(host !== undefined && { host }),
+    ...(hostName !== undefined && { hostName }),
     ...(zone !== undefined && { zone }),
     diskSpace: tag(TAG_STORAGE) ?? '',
     unfitReason: tag(TAG_HEALTH_PROBLEM) ?? '',
@@ -183,6 +189,11 @@ export function memberFactsOf({ id, leader, clusterId, members, configuration }:
     }),
   );
   return buildMemberFacts(listed, { node: id, leader: leader ?? '', clusterId, voters });
+}
+
+/** Returns `kitchen (10.0.0.3)` or `10.0.0.3`, or undefined if the member's machine is unknown. */
+export function machineOf({ host, hostName }: Pick<MemberFacts, 'host' | 'hostName'>): string | undefined {
+  return host && printable(hostName === undefined ? host : `${hostName} (${host})`);
 }
 
 /** Returns true if the member has failed, and someone has to restart or remove it. */

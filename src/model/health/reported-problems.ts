@@ -11,7 +11,7 @@ import {
   type JobList,
   type UnmetRule,
 } from './health-report.ts';
-import { isRunning, type MemberFacts } from './member-facts.ts';
+import { isRunning, type MemberFacts, machineOf } from './member-facts.ts';
 import { selectorText } from '../node-selector.ts';
 import { printable, shellOperand, shellWord } from '../text/printed-text.ts';
 import { type JobName, recipePrefix } from '../recipe-keys.ts';
@@ -59,8 +59,10 @@ export const NODE_PROBLEMS: readonly NodeProblem[] = [
   {
     field: 'sameZone',
     problem: 'ZoneLossStopsCluster',
-    text: (nodes, _isOne, { zone = '' }) =>
-      `The loss of zone ${printable(zone)} would stop the cluster, because too many voters are in it: ${nodes}.`,
+    text: (nodes, _isOne, member) =>
+      member.zone
+        ? `The loss of zone ${printable(member.zone)} would stop the cluster, because too many voters are in it: ${nodes}.`
+        : `The loss of host ${machineOf(member) ?? 'unknown'} would stop the cluster, because too many voters run on it: ${nodes}.`,
     metric: {
       name: 'funknode_health_voter_in_critical_zone',
       help: 'A voter in a zone whose loss would break the quorum, although there are three or more zones; always 1. Only on the leader.',

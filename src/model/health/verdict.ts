@@ -3,7 +3,7 @@
  * the result, and `/metrics` exports it for the alerts.
  */
 import { type Finding, findingFor, list, type Severity } from './finding.ts';
-import { isMissing, isReplicating, isRunning, lacksApplication, type MemberFacts } from './member-facts.ts';
+import { isMissing, isReplicating, isRunning, lacksApplication, machineOf, type MemberFacts } from './member-facts.ts';
 import { reportedFindings } from './reported-problems.ts';
 import { formatDuration } from '../text/durations.ts';
 import { shellOperand } from '../text/printed-text.ts';
@@ -234,8 +234,9 @@ export function downVoterFindings(
   if (down.length === 0 || spare < 0) return [];
   const left = toleranceText(spare);
   const [again, they] = down.length === 1 ? ['it', 'it'] : ['them', 'one'];
-  const hosts = new Set(facts.members.flatMap(({ name, host }) => (down.includes(name) && host) || []));
-  const where = hosts.size === 0 ? '' : ` on ${list([...hosts])}`;
+  // A removal needs a leader, and without one, this voter may have the only current data.
+  const removal =
+    facts.leader === '' ? '' : ` If ${they} will not return: funkctl node rm ${shellOperand(down[0] ?? '')}`;
   const successor = facts.leader === '' ? '' : `: ${facts.leader} is now the leader`;
   const who =
     down.length === 1 && down[0] === facts.formerLeader
@@ -244,9 +245,16 @@ export function downVoterFindings(
   return [
     {
       ...findingFor('NodeDown', `${who}. ${left}.`, down),
-      advice: `Restart ${again}${where}. If ${they} will not return: funkctl node rm ${shellOperand(down[0] ?? '')}`,
+      advice: `Restart ${again}${onMachines(down, facts.members)}.${removal}`,
     },
   ];
+}
+
+/** Returns a phrase such as ` on kitchen (10.0.0.3)`, or an empty string if the nodes' machines are unknown. */
+export function onMachines(nodes: readonly string[], members: readonly MemberFacts[]): string {
+  const wanted = new Set(nodes);
+  const machines = new Set(members.flatMap((member) => (wanted.has(member.name) && machineOf(member)) || []));
+  return machines.size === 0 ? '' : ` on ${list([...machines])}`;
 }
 
 function memberFindings({ members }: ClusterFacts): Finding[] {
@@ -264,7 +272,7 @@ export function failedMemberFindings(members: readonly MemberFacts[]): Finding[]
   if (failed.length === 0) return [];
   const text = `${failed.length === 1 ? 'A member is' : `${failed.length} members are`} not responding: ${list(failed)}.`;
   const advice =
-    `Restart or replace ${failed.length === 1 ? 'it' : 'them'}. To remove a member that will not ` +
+    `Restart or replace ${failed.length === 1 ? 'it' : 'them'}${onMachines(failed, members)}. To remove a member that will not ` +
     `return: funkctl force-leave ${shellOperand(failed[0] ?? '')}`;
   return [{ ...findingFor('MemberDown', text, failed), advice }];
 }
@@ -428,7 +436,7 @@ function count(amount: number): string {
 }
 
 /** Turns advice into a sentence. Advice starts in lowercase because other messages embed it. */
-function sentence(text: string): string {
+export function sentence(text: string): string {
   if (text === '') return '';
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;
 }

@@ -269,13 +269,14 @@ function smallNodes({ view, stats: { kv } }: HealthSample): string[] {
   return view.members.filter(isSmall).map(({ name }) => name);
 }
 
-/** Returns the voters in a zone that the quorum depends on, if there are enough zones to avoid that. */
+/** Returns the voters in a zone that the quorum depends on, if that is avoidable. Without zones, hosts count. */
 function votersInCriticalZone({ members, clusterId, configuration }: NodeView): string[] {
   const { voters } = configuration;
-  const zoneOf = ({ tags }: MemberView): string => tags.get(TAG_ZONE) ?? '';
-  const zoned = members.filter((member) => zoneOf(member) !== '');
   const mayVote = ({ status, tags }: MemberView): boolean =>
     status === 'alive' && tags.get(TAG_ROLE) === 'voter' && (tags.get(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
+  const hasZones = members.some((member) => mayVote(member) && member.tags.get(TAG_ZONE));
+  const zoneOf = ({ tags, address }: MemberView): string => (hasZones ? (tags.get(TAG_ZONE) ?? '') : address.host);
+  const zoned = members.filter((member) => zoneOf(member) !== '');
   if (voters.length < ZONES_MIN || new Set(zoned.filter(mayVote).map(zoneOf)).size < ZONES_MIN) return [];
   const voting = zoned.filter(({ memberId }) => memberId !== undefined && voters.includes(memberId));
   const groups = voting.map((voter) => voting.filter((other) => zoneOf(other) === zoneOf(voter)));

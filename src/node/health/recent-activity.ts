@@ -44,10 +44,10 @@ export class RecentActivity {
     const { sum = 0, count = 0 } = kv.commitSeconds ?? {};
     const areWritesSlow = this.#commits.observe(sum * 1_000, count, now);
     const undelivered = total(routing.refusals.filter(({ reason }) => IS_FAILURE[reason]));
-    const isRoutingFailing = this.#routed.observe(undelivered, total(routing.requests), now);
+    const isRoutingFailing = this.#routed.observe(undelivered, total(routing.requests), now, leader !== undefined);
     // Stale reads are left out, because monitoring makes many of them.
     const handled = kv.proposed + kv.forwarded + kv.quorumReads + kv.leaseReads;
-    const isStoreFailing = this.#stored.observe((kv.unavailable ?? 0) + kv.unknown, handled, now);
+    const isStoreFailing = this.#stored.observe((kv.unavailable ?? 0) + kv.unknown, handled, now, leader !== undefined);
     // A node that cannot reach a leader is not ready for requests, and is reported for that.
     const isCutOff = !holdsLease && unreachable.some(({ node, service }) => node === leader && service === 'raft');
     const reachesLeader = leader !== undefined && !isCutOff;
@@ -98,13 +98,16 @@ class ErrorRate {
   #handled = 0;
   #steps: { readonly at: number; readonly failed: number; readonly handled: number }[] = [];
 
-  /** Takes the totals so far, which drop when a row is deleted, and returns whether requests keep failing. */
-  observe(failed: number, handled: number, now: number): boolean {
+  /**
+   * Takes the totals so far, which drop when a row is deleted, and returns whether requests keep failing. Failures
+   * without a leader do not count, or they would be reported as a new problem once the cluster has recovered.
+   */
+  observe(failed: number, handled: number, now: number, hasLeader: boolean): boolean {
     const step = { at: now, failed: Math.max(0, failed - this.#failed), handled: Math.max(0, handled - this.#handled) };
     this.#failed = failed;
     this.#handled = handled;
     this.#steps = this.#steps.filter(({ at }) => now - at < ERRORS_WINDOW_MS);
-    if (step.failed + step.handled > 0) this.#steps.push(step);
+    if (hasLeader && step.failed + step.handled > 0) this.#steps.push(step);
     const failing = this.#steps.filter((one) => one.failed > 0);
     if (failing.reduce((sum, one) => sum + one.failed, 0) < ERRORS_MIN) return false;
     const firstAt = failing[0]?.at ?? now;

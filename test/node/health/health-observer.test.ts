@@ -132,6 +132,20 @@ describe('the health report', () => {
     assert.equal(await report('---', ''), '');
   });
 
+  it('treats hosts as zones if there are no zones', async () => {
+    const report = (hosts: string): Promise<string> => {
+      const listed = [...hosts].map(
+        (_, at): FakeMember => ({ name: `n${at + 1}`, raft: at < 3 ? 'Voter' : '', tags: { 'fn.role': 'voter' } }),
+      );
+      const view = fakeView({ id: 'n1', leader: 'n1', members: listed });
+      const members = view.members.map((one, at) => ({ ...one, address: { host: `127.0.0.${hosts[at]}`, port: at } }));
+      return Object.assign(new Leader(), { view: { ...view, members } }).after(1);
+    };
+    assert.equal(await report('1123'), 'sameZone=n1,n2');
+    assert.equal(await report('1231'), '');
+    assert.equal(await report('1111'), '');
+  });
+
   it('names this node if it keeps its shards although its entities have no database', async () => {
     const leader = new Leader();
     leader.view = fakeView({ id: 'n1', leader: 'n1', members: [{ name: 'n1', tags: { 'fn.entities': 'down' } }] });

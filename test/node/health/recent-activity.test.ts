@@ -47,6 +47,15 @@ describe('recent activity', () => {
       assert.deepEqual(observe(30, 400_000), []);
     });
 
+  it('does not report the requests that failed before a leader was elected', () => {
+    const activity = new RecentActivity();
+    for (let at = 1; at <= 40; at++) {
+      const stats = { ...ZERO, kv: { ...ZERO.kv, unavailable: Math.min(at, 31) } };
+      const view = at <= 30 ? { ...VIEW, leader: undefined } : VIEW;
+      assert.deepEqual(activity.observe(view, stats, at * 1_000).storeErrors, []);
+    }
+  });
+
   it('leaves failing requests to the report of a blocked port, only if that is the Raft port of the leader', () => {
     const reportWithBlocked = (node: string, service: Service, holdsLease = false): readonly string[] | undefined => {
       const follower = { ...fakeView({ id: 'n3', leader: 'n1' }), holdsLease };

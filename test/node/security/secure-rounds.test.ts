@@ -72,7 +72,7 @@ describe('securing a running cluster', () => {
     const first = cluster.rounds.get('a') ?? assert.fail();
     const unready = [
       'without a certificate: b (restart with a --token from "funkctl token create")',
-      'down, and without a certificate: c (start with --token, or remove with "funkctl node rm")',
+      'down, and without a certificate: c (start with --token, or remove with "funkctl node rm" if permanently lost)',
     ];
     assert.deepEqual(first.notReady, unready);
     await assert.rejects(first.finish(signal), /not all nodes are ready: without a certificate: b .*: c /);
