@@ -17,10 +17,11 @@ export interface ClusterClaim {
   /** Whether the cluster has keys or shard settings that would be lost if its data were discarded. */
   readonly hasKeys: boolean;
   /**
-   * Whether the cluster was created recently and has no data. It is undefined if any of its nodes runs a version before
-   * 0.8.0, which would compare the claims without it and might reach the opposite result.
+   * What the cluster has to lose: its `data`, only the service of its `shards`, or nothing because it is empty and
+   * `new`. It is undefined if any of its nodes runs a version before 0.8.0, which would compare the claims without it
+   * and might reach the opposite result.
    */
-  readonly isNew?: boolean | undefined;
+  readonly contents?: (typeof CLUSTER_CONTENTS)[number] | undefined;
   /** The highest fencing token that the cluster has issued. */
   readonly highestEpoch: number;
   /** The lowest fencing token that any of the cluster's shards has now or can have in the future. */
@@ -33,3 +34,6 @@ export interface ClusterClaim {
 
 /** The maximum length of `replaces`. The oldest entries are dropped. */
 export const REPLACED_MAX = 16;
+
+/** The order is part of the wire format. */
+export const CLUSTER_CONTENTS = ['new', 'shards', 'data'] as const;

@@ -18,7 +18,7 @@ export interface MergeStatus {
   readonly mode: MergeMode;
   /** The cluster's creation time in base 36, which a restored or forced cluster inherits. It is empty if unknown. */
   readonly origin: string;
-  /** Whether the node's version uses `isNew` when it compares claims. */
+  /** Whether the node's version uses `contents` when it compares claims. */
   readonly comparesAge?: boolean;
 }
 

@@ -45,7 +45,7 @@ const DATA_SHOWN = 24;
 const PROCEDURES = `
 If voters are only stopped, start them with their data. "funkctl status" names their machines.
 
-If one node's data is lost or damaged, and the other nodes have a leader:
+If one node's data is lost or damaged, and the rest of its cluster has a leader:
   Run "funknode recover rejoin DATA_DIR --yes" and start the node. It rejoins as a new member.
   Nothing is lost. Do not restore a backup, which would create a second cluster.
 
@@ -54,6 +54,9 @@ If the data of a majority of the voters is permanently lost (so are writes that 
   2. Choose the node whose last entry has the highest term; break ties by the highest index. On that
      node only, run "funknode recover force-new-cluster DATA_DIR --yes" and start it.
   3. On each other node, run "funknode recover rejoin DATA_DIR --yes" and start it with --join.
+
+If the cluster with the right data has stopped for another one (whose data is then lost):
+  Follow the same steps with the nodes of both, and choose a node of the stopped cluster in step 2.
 
 If no node has usable data (every write since the backup is lost):
   Stop all nodes, and run "funknode restore FILE --data-dir EMPTY_DIR" on one.

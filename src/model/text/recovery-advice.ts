@@ -1,5 +1,5 @@
 /** The advice for a node that cannot use its data. It states when the command is safe, and what it costs. */
 export const REJOIN_ADVICE: string =
-  'If the other nodes have a leader, set the data aside (funknode recover rejoin) and start the node again: it ' +
-  'copies their data, and nothing is lost. If not, this may be the only copy of some writes: start the other nodes ' +
+  'If the rest of this cluster has a leader, set the data aside (funknode recover rejoin) and start the node again: it ' +
+  'copies the data, and nothing is lost. If not, this may be the only copy of some writes: start the other nodes ' +
   'first, or see funknode recover --help';

@@ -4,7 +4,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { type ClusterClaim, REPLACED_MAX } from '../../model/cluster-claim.ts';
+import { CLUSTER_CONTENTS, type ClusterClaim, REPLACED_MAX } from '../../model/cluster-claim.ts';
 import { isClusterId } from '../../model/ids.ts';
 import { readId, readOptionalId } from '../decoded.ts';
 
@@ -15,7 +15,7 @@ export function writeClaim(out: ByteWriter, claim: ClusterClaim): void {
   out.varint(replaces.length);
   for (const clusterId of replaces) out.text(clusterId);
   out.text(claim.yieldsTo ?? '');
-  if (claim.isNew !== undefined) out.bool(claim.isNew);
+  if (claim.contents !== undefined) out.u8(CLUSTER_CONTENTS.indexOf(claim.contents));
 }
 
 /** Reads a claim. Throws {@link DecodeError} if the data is malformed. */
@@ -32,5 +32,6 @@ export function readClaim(reader: ByteReader): ClusterClaim {
   const replaces = Array.from({ length: count }, () => readId(reader, isClusterId));
   const yieldsTo = readOptionalId(reader, isClusterId);
   const claim = { clusterId, isLed, voters, learners, hasKeys, highestEpoch, lowestEpoch, replaces, yieldsTo };
-  return reader.left === 0 ? claim : { ...claim, isNew: reader.bool() };
+  const contents = reader.left === 0 ? undefined : CLUSTER_CONTENTS[reader.u8()];
+  return contents === undefined ? claim : { ...claim, contents };
 }

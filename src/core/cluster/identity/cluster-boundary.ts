@@ -28,10 +28,10 @@ import type { Replica } from '../replica/replica.ts';
 import { findCreationRecord } from '../replica/replicated-state.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
 import type { ClusterSize } from '../voters/cluster-size.ts';
-import type { ClusterIdentity, Conflict } from './cluster-identity.ts';
+import { type ClusterIdentity, type Conflict, isOnlyVoter } from './cluster-identity.ts';
 import type { ClusterJoin } from './cluster-join.ts';
 import { strangerAdvice } from './conflict-advice.ts';
-import { hasSuperseded, type OwnCluster, prevails } from './other-clusters.ts';
+import { losesToRelated, type OwnCluster } from './other-clusters.ts';
 import type { StartCheck } from './start-check.ts';
 
 type Tags = ReadonlyMap<string, string>;
@@ -43,11 +43,11 @@ const INTRODUCED_MAX = 16;
 /** In every version, a restored or forced cluster starts above this log index. */
 const RESTORED_INDEX_MIN = 1_000_000;
 /**
- * How long a cluster without data counts as new, and yields to an older one of any size. Machines that start before the
+ * How long a cluster without data counts as new, and yields to a smaller one with data. Machines that start before the
  * one with the data create such a cluster. Later, applications may depend on its shards, and an old laptop must not
  * take it over. Three machines are unlikely to be a cluster by accident, so their time is shorter.
  */
-const NEW_WITH_ONE_VOTER_MS = 3_600_000;
+const NEW_WITH_ONE_VOTER_MS = 24 * 3_600_000;
 const NEW_WITH_MORE_VOTERS_MS = 300_000;
 
 interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered' | 'wallMs'> {
@@ -105,23 +105,18 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
     return Math.max(raft?.lastIndex ?? 0, state.appliedIndex, onDisk?.index ?? 0);
   }
 
-  get isComplete(): boolean {
-    const { config, ownMember } = this.#context;
-    const votersMin = config.votersMin ?? ownMember.size.votersMin;
-    return this.#status.mode !== 'open' && votersMin > 0 && ownMember.replica.configuration.voters.length >= votersMin;
-  }
-
-  /** See {@link ClusterClaim.isNew}. */
-  get isNew(): boolean | undefined {
+  /** See {@link ClusterClaim.contents}. */
+  get contents(): ClusterClaim['contents'] {
     const { ownMember, peers, startCheck } = this.#context;
     const { clusterId, configuration } = ownMember.replica;
     const members = peers.withVoterRole().filter((peer) => peer.isAlive && peer.clusterId === clusterId);
     if (members.some(({ merge }) => merge?.comparesAge !== true)) return undefined;
-    if (this.#hasAppliedData() || (startCheck.isReplaying && this.#recovered?.hasKeys === true)) return false;
+    if (this.#hasAppliedData() || (startCheck.isReplaying && this.#recovered?.hasKeys === true)) return 'data';
     const { origin } = this.#status;
     const ageMs = origin === '' ? 0 : this.#context.wallMs(this.#unrivaledAt) - Number.parseInt(origin, 36);
     // A clock that was reset to 1970 must not make the cluster new forever.
-    return Math.abs(ageMs) < (configuration.voters.length > 1 ? NEW_WITH_MORE_VOTERS_MS : NEW_WITH_ONE_VOTER_MS);
+    const newForMs = configuration.voters.length > 1 ? NEW_WITH_MORE_VOTERS_MS : NEW_WITH_ONE_VOTER_MS;
+    return Math.abs(ageMs) < newForMs ? 'new' : 'shards';
   }
 
   /** The description of this cluster for a process that has the same node name. */
@@ -198,7 +193,7 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
   }
 
   #isRival({ cluster, stage, address: gossip }: NameClaim): boolean {
-    const { config, clusterIdentity } = this.#context;
+    const { config, clusterIdentity, ownMember } = this.#context;
     // Two new nodes may be joining different clusters. If they are not, they meet again after they have joined.
     if (cluster === undefined) return stage > 0 || !this.#isUninvited('');
     const { claim } = cluster;
@@ -209,10 +204,13 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
     if (ours.clusterId === theirs) return true;
     this.namesakeCluster = theirs;
     // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
-    const hasLost = areRelated(this.#status, cluster) && prevails(claim, ours) && !hasSuperseded(this, ours, claim);
-    const mustYield = hasLost && claim.isLed && claim.yieldsTo === undefined;
-    // An older version, whose claims lack `isNew`, yields only to a successor.
-    const willDecide = areRelated(this.#status, cluster) && claim.isNew !== undefined;
+    const hasLost = areRelated(this.#status, cluster) && losesToRelated(this, ours, claim);
+    // A lagging member of a restored cluster may not know how many voters it has by now.
+    const isSuccessor = claim.replaces.includes(ours.clusterId) || claim.lowestEpoch > this.lastIndex;
+    const mayDecide = isSuccessor || isOnlyVoter(ownMember.replica.configuration, ownMember.self);
+    const mustYield = hasLost && mayDecide && claim.isLed && claim.yieldsTo === undefined;
+    // An older version, whose claims lack `contents`, yields only to a successor.
+    const willDecide = areRelated(this.#status, cluster) && claim.contents !== undefined && ours.contents !== undefined;
     if (mustYield && ours.voters > 0)
       clusterIdentity.onReplaced({ ours: ours.clusterId, to: theirs, node: config.nodeId, gossip }, this.#now);
     else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined && !willDecide)

@@ -453,7 +453,7 @@ export class ClusterIdentity {
 }
 
 function isEmpty(claim: ClusterClaim | undefined): boolean {
-  return claim !== undefined && (claim.isNew === true || !claim.hasKeys);
+  return claim !== undefined && (claim.contents === undefined ? !claim.hasKeys : claim.contents !== 'data');
 }
 
 function hasVoter(clusterId: ClusterId | undefined, peers: readonly Peer[]): boolean {

@@ -35,7 +35,9 @@ export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }:
       : `${aside} and restart it with`;
     return (
       `${what}: it serves no shards and accepts no writes, but its data can still be read. Keys that only this ` +
-      `cluster has are lost when its nodes move, so first save them with ${saveKeysCommand(locations.management)}. ` +
+      `cluster has are lost when its nodes move, so first save them with ${saveKeysCommand(locations.management)}, ` +
+      "and later write them with `funkctl kv put`. To continue with this data instead of the other cluster's, " +
+      'see `funknode recover --help`. ' +
       `To move this node to the other cluster, stop it${restart} ${joining}`
     );
   }
@@ -48,8 +50,8 @@ export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }:
   }
   if (leaderless === undefined)
     return (
-      `${what}, and neither cluster has yielded: both may be serving the same shards. If this lasts, open the Raft ` +
-      "port (TCP, 7947 by default) between them so that they can decide, or stop one cluster's nodes"
+      `${what}, and neither cluster has yielded: both may be serving the same shards. Stop the nodes of one ` +
+      'cluster. They cannot decide if the Raft port (TCP, 7947 by default) is blocked, or with some older versions'
     );
   const awaited = locations.awaitedBy(leaderless).map((voter) => locations.describe(voter));
   return (

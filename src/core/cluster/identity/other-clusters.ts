@@ -24,6 +24,8 @@ const CLAIM_MAX_AGE_MS = 3_000;
 const RECENT_RESPONSE_MS = 20_000;
 /** The maximum number of clusters to track. Beyond this limit, the oldest entry is evicted. */
 const CLUSTERS_MAX = 16;
+/** With this many voters, a restored cluster is meant to replace the old one. */
+const REPLACEMENT_VOTERS_MIN = 3;
 
 interface OtherClusterState {
   claim: ClusterClaim | undefined;
@@ -51,7 +53,8 @@ export interface ClusterDescription {
 export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
   const isReplaced = one.replaces.includes(other.clusterId);
   if (isReplaced !== other.replaces.includes(one.clusterId)) return isReplaced;
-  if (one.isNew !== undefined && other.isNew !== undefined && one.isNew !== other.isNew) return other.isNew;
+  const contents = [one.contents, other.contents];
+  if (contents.includes('data') && contents.includes('new')) return one.contents === 'data';
   if (one.voters !== other.voters) return one.voters > other.voters;
   if (one.learners !== other.learners) return one.learners > other.learners;
   if (one.hasKeys !== other.hasKeys) return one.hasKeys;
@@ -64,20 +67,21 @@ export interface OwnCluster {
   readonly status: MergeStatus;
   /** The end of the log. A restore or a forced start raises it, and all fencing tokens, far above the old cluster's. */
   readonly lastIndex: number;
-  /** Whether the cluster has reached its declared size. */
-  readonly isComplete: boolean;
 }
 
 /**
- * Returns true if this cluster was restored later than a related one, and has reached its declared size. It may have
- * taken writes for weeks, so it must not stop when the old machines are powered on again, however many they are.
+ * Returns true if this cluster must yield to one with the same origin. A restored cluster with several voters may have
+ * taken writes for weeks, so it wins when the old machines are powered on again, however many they are. A single member
+ * that was restored while the others kept running loses by its size.
  */
-export function hasSuperseded(
-  { isComplete, lastIndex }: OwnCluster,
-  ours: ClusterClaim,
-  related: ClusterClaim,
-): boolean {
-  return isComplete && lastIndex > related.highestEpoch && !related.replaces.includes(ours.clusterId);
+export function losesToRelated({ status, lastIndex }: OwnCluster, ours: ClusterClaim, theirs: ClusterClaim): boolean {
+  if (ours.replaces.includes(theirs.clusterId) || theirs.replaces.includes(ours.clusterId))
+    return prevails(theirs, ours);
+  const haveSameRules = ours.contents !== undefined && theirs.contents !== undefined;
+  if (haveSameRules && theirs.voters >= REPLACEMENT_VOTERS_MIN && theirs.lowestEpoch > lastIndex) return true;
+  const isReplacement =
+    ours.voters >= REPLACEMENT_VOTERS_MIN && lastIndex > Math.max(theirs.highestEpoch, theirs.lowestEpoch);
+  return isReplacement && (haveSameRules || status.mode === 'closed') ? false : prevails(theirs, ours);
 }
 
 export class OtherClusters {
@@ -101,6 +105,7 @@ export class OtherClusters {
    */
   setYielded(yielded: Yielded | undefined): void {
     this.#yielded = yielded;
+    if (yielded === undefined) this.#remembered = undefined;
   }
 
   onReplaced(yielded: Yielded): void {
@@ -188,19 +193,16 @@ export class OtherClusters {
   ): ClusterClaim | undefined {
     const own = cluster.status;
     let best: ClusterClaim | undefined;
-    for (const { clusterId, merge, votersMin } of foreignPeers) {
+    for (const { clusterId, merge } of foreignPeers) {
       const other = clusterId === undefined ? undefined : this.#others.get(clusterId);
       const claim = other?.claim;
       if (other === undefined || claim === undefined || now - other.heardAt > CLAIM_MAX_AGE_MS) continue;
       if (!claim.isLed || claim.yieldsTo !== undefined) continue;
       const isRelated = claim.replaces.includes(ours.clusterId) || (merge !== undefined && areRelated(own, merge));
-      if (isRelated ? hasSuperseded(cluster, ours, claim) : own.mode === 'closed') continue;
-      const isComplete = merge?.mode === 'closed' && votersMin > 0 && claim.voters >= votersMin;
-      const isSuperseded =
-        isRelated && isComplete && claim.lowestEpoch > cluster.lastIndex && !ours.replaces.includes(claim.clusterId);
+      if (own.mode === 'closed' && !isRelated) continue;
       // A cluster that has yielded stays stopped, even if it has gained voters since.
       const hasLost = this.#yielded !== undefined || (own.mode === 'open' && merge?.mode === 'closed' && !isRelated);
-      const beatsOurs = hasLost || isSuperseded || prevails(claim, ours);
+      const beatsOurs = hasLost || (isRelated ? losesToRelated(cluster, ours, claim) : prevails(claim, ours));
       if (beatsOurs && (best === undefined || prevails(claim, best))) best = claim;
     }
     return best;

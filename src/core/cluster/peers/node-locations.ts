@@ -32,7 +32,10 @@ interface NodeLocationsContext extends Pick<BaseContext, 'config' | 'serf'> {
     changeTags(changes: ReadonlyMap<string, string | undefined>, now: MonotonicMs, effects: ClusterEffect[]): void;
   };
   readonly nodeState: { readonly isLost: boolean };
-  readonly ownMember: { readonly replica: Pick<Replica, 'configuration' | 'yieldsTo'>; readonly self: MemberId };
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'configuration' | 'state' | 'yieldsTo'>;
+    readonly self: MemberId;
+  };
   readonly peers: Pick<Peers, 'peer' | 'tags' | 'tagsWith' | 'withVoterRole'>;
 }
 
@@ -100,11 +103,14 @@ export class NodeLocations {
 
   /** Warns if the only voter is stopping, unless the others are on its machine and can stand in (raft.md 9.7). */
   onLeaving(effects: ClusterEffect[]): void {
-    const { config, ownMember } = this.#context;
+    const { config, ownMember, peers } = this.#context;
     if (ownMember.replica.yieldsTo !== undefined || !isOnlyVoter(ownMember.replica.configuration, ownMember.self))
       return;
-    const host = this.#find(config.nodeId)?.gossip.host;
-    if (this.remember().every(({ gossip }) => config.hasStandIns === true && gossip.host === host)) return;
+    const host = peers.peer(ownMember.self)?.raft.host;
+    const others = peers
+      .withVoterRole()
+      .filter(({ member }) => member !== ownMember.self && !ownMember.replica.state.isExcluded(member));
+    if (others.every(({ raft }) => config.hasStandIns === true && raft.host === host)) return;
     const node = this.describe(config.nodeId);
     warn(`this node is the only voter, so the cluster cannot start without it: next time, start ${node} too`, effects);
   }

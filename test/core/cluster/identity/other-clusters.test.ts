@@ -26,7 +26,7 @@ describe('the rule that decides which of two clusters continues', () => {
       voters: fc.nat({ max: 3 }),
       learners: fc.nat({ max: 1 }),
       hasKeys: fc.boolean(),
-      isNew: fc.constantFrom(true, false, undefined),
+      contents: fc.constantFrom('new', 'shards', 'data', undefined),
       highestEpoch: fc.nat({ max: 3 }),
       replaces: fc.subarray([A, B, C]),
     });
@@ -39,11 +39,12 @@ describe('the rule that decides which of two clusters continues', () => {
     );
   });
 
-  it('puts a new cluster last, unless either cluster has a node of an older version', () => {
+  it('prefers data to a new cluster, unless either cluster has a node of an older version', () => {
     const large = { voters: 3, hasKeys: false };
-    assert.ok(prevails(claim(A, { isNew: false }), claim(B, { ...large, isNew: true })));
-    assert.ok(prevails(claim(B, { ...large, isNew: true }), claim(A)));
-    assert.ok(prevails(claim(B, large), claim(A, { isNew: false })));
+    assert.ok(prevails(claim(A, { contents: 'data' }), claim(B, { ...large, contents: 'new' })));
+    assert.ok(prevails(claim(B, { ...large, contents: 'new' }), claim(A)));
+    assert.ok(prevails(claim(B, { ...large, contents: 'new' }), claim(A, { contents: 'shards' })));
+    assert.ok(prevails(claim(B, large), claim(A, { contents: 'data' })));
   });
 
   it('compares, in order: forced replacement, voters, learners, keys, fencing tokens and ID', () => {

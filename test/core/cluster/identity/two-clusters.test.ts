@@ -10,6 +10,7 @@ import type { ClusterId, ShardId, DataId } from '../../../../src/model/ids.ts';
 import { memberId } from '../../../../src/model/ids.ts';
 import type { KvResponse, KvRequest } from '../../../../src/model/kv.ts';
 import { EMPTY_CONFIGURATION, type RecoveredLog } from '../../../../src/model/log.ts';
+import { IS_SOAK } from '../../../budget.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { form } from '../../../sim/scenarios.ts';
@@ -368,36 +369,70 @@ describe('a cluster with a declared size', () => {
     for (const machine of simulation.machines) assert.equal(read(simulation, machine, 'k'), 1);
   });
 
-  it('stops a member that was restored from a backup while the others kept running', () => {
-    const simulation = new Simulation(quietOptions(3, { votersWanted: 3, votersMin: 3 }), new Trace());
-    const [broken, ...rest] = Array.from({ length: 3 }, () => simulation.addMachine('voter')) as [
-      Machine,
-      ...Machine[],
-    ];
-    form(simulation);
-    put(simulation, broken, 'k');
-    simulation.crash(broken, 'killed');
-    simulation.run(15_000);
-    forceNewCluster(broken, true);
-    simulation.start(broken);
-    simulation.run(6_000);
-    assertSingleOwner(simulation, 10_000);
-    assert.ok(rest.every(serves) && !serves(broken));
-  });
+  for (const votersMin of [1, 3])
+    it(`stops a member that was restored while the others kept running, with a minimum of ${votersMin}`, () => {
+      const simulation = new Simulation(quietOptions(3, { votersWanted: 3, votersMin }), new Trace());
+      const [broken, ...rest] = Array.from({ length: 3 }, () => simulation.addMachine('voter')) as [
+        Machine,
+        ...Machine[],
+      ];
+      form(simulation);
+      put(simulation, broken, 'k');
+      simulation.crash(broken, 'killed');
+      simulation.run(15_000);
+      forceNewCluster(broken, true);
+      simulation.start(broken);
+      simulation.run(6_000);
+      assertSingleOwner(simulation, 10_000);
+      assert.ok(rest.every(serves) && !serves(broken));
+    });
 
-  it('keeps serving after a complete restore when the more numerous old voters return', () => {
-    const simulation = new Simulation(quietOptions(3, { votersMin: 3 }), new Trace());
-    const [first, ...lost] = Array.from({ length: 5 }, () => simulation.addMachine('voter')) as [Machine, ...Machine[]];
-    form(simulation);
-    put(simulation, first, 'k');
-    for (const machine of simulation.machines) simulation.crash(machine, 'killed');
-    forceNewCluster(first, true);
-    const restored = [first, simulation.addMachine('voter'), simulation.addMachine('voter')];
-    for (const machine of restored) simulation.start(machine);
-    mustBecome(simulation, 'the successor', () => missing(simulation) ?? missingVoters(simulation), 60_000);
-    for (const machine of lost) simulation.start(machine);
-    simulation.run(10_000);
-    assert.ok(restored.every(serves) && !lost.some(serves));
+  for (const names of ['the same', 'other'])
+    it(`keeps serving after a restore with ${names} IDs when more numerous old voters return`, () => {
+      const simulation = new Simulation(quietOptions(3, { votersMin: 3 }), new Trace());
+      const [first, ...lost] = Array.from({ length: 5 }, () => simulation.addMachine('voter')) as [
+        Machine,
+        ...Machine[],
+      ];
+      form(simulation);
+      put(simulation, first, 'k');
+      for (const machine of simulation.machines) simulation.crash(machine, 'killed');
+      forceNewCluster(first, true);
+      const restored = [
+        first,
+        ...lost.slice(2).map(({ nodeId }) => simulation.addMachine('voter', names === 'other' ? undefined : nodeId)),
+      ];
+      for (const machine of restored) simulation.start(machine);
+      mustBecome(simulation, 'the successor', () => missing(simulation) ?? missingVoters(simulation), 60_000);
+      for (const machine of lost) simulation.start(machine);
+      simulation.run(10_000);
+      assert.ok(restored.every(serves) && !lost.some(serves));
+    });
+
+  it('leaves one cluster serving if the old voters return while the restored cluster grows', {
+    skip: !IS_SOAK && 'runs in the soak',
+  }, () => {
+    for (let step = 0; step < 16; step++) {
+      const simulation = new Simulation(quietOptions(step + 1, { votersWanted: 3, votersMin: 3 }), new Trace());
+      const [first, ...old] = Array.from({ length: 3 }, () => simulation.addMachine('voter')) as [
+        Machine,
+        ...Machine[],
+      ];
+      form(simulation);
+      put(simulation, first, 'k');
+      simulation.crash(first, 'killed');
+      forceNewCluster(first, true);
+      const added = old.map(({ nodeId }) => simulation.addMachine('voter', step % 2 === 0 ? undefined : nodeId));
+      partitionMachines(simulation, old, [first, ...added]);
+      simulation.start(first);
+      simulation.run(5_000);
+      for (const machine of added) simulation.start(machine);
+      mustBecome(simulation, 'joining', () => added.find((machine) => !clusterOf(machine))?.nodeId, 10_000);
+      simulation.run(step * 20);
+      simulation.network.heal();
+      simulation.run(20_000);
+      assert.equal(new Set(simulation.running().filter(serves).map(clusterOf)).size, 1, `step ${step}`);
+    }
   });
 
   for (const kind of ['forced', 'restored'] as const)
