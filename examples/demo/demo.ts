@@ -184,22 +184,20 @@ function printSummary(load: Load, { killedAt, returnedAt, lost, gained, victim }
   const afterKill = samples.filter(overlaps(killedAt, IMPACT_WINDOW_MS));
   const afterReturn = samples.filter(overlaps(returnedAt, Number.POSITIVE_INFINITY));
   const unmoved = afterKill.filter(({ shard }) => !lost.has(shard));
+  const unmovedOnReturn = afterReturn.filter(({ shard }) => !gained.has(shard));
   console.log();
   console.log(
     groupTable([
       { name: 'before the failure', samples: samples.filter(({ at, tookMs }) => at + tookMs < killedAt) },
       { name: `${victim} killed: unaffected shards`, samples: unmoved },
       { name: `${victim} killed: its shards`, samples: afterKill.filter(({ shard }) => lost.has(shard)) },
-      {
-        name: `${victim} restarted: unaffected shards`,
-        samples: afterReturn.filter(({ shard }) => !gained.has(shard)),
-      },
+      { name: `${victim} restarted: unaffected shards`, samples: unmovedOnReturn },
       { name: `${victim} restarted: its new shards`, samples: afterReturn.filter(({ shard }) => gained.has(shard)) },
     ]),
   );
   console.log(`\n${nodeTable(samples)}\n`);
   const failed = samples.filter(({ error }) => error !== undefined);
-  const failedUnmoved = unmoved.filter(({ error }) => error !== undefined).length;
+  const failedUnmoved = [...unmoved, ...unmovedOnReturn].filter(({ error }) => error !== undefined).length;
   const sum = [...load.acknowledged.values()].reduce((total, value) => total + value, 0);
   const stored = [...store.sessions].reduce(
     (total, [name, { value }]) => (name === 'hello' ? total : total + value),

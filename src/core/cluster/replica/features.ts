@@ -289,7 +289,7 @@ function refusalText({ since }: Feature, laggards: readonly Laggard[]): string {
 const REMEDIES: Readonly<Record<Laggard['condition'], (node: NodeId) => string>> = {
   alive: () => 'runs an older version: upgrade it',
   down: (node) =>
-    `ran an older version and is down: upgrade it, or remove it with "funkctl node rm ${shellOperand(node)}"`,
+    `ran an older version and is down: upgrade it, or remove it with "funkctl node rm ${shellOperand(node)}" if it is permanently lost`,
   unknown: (node) =>
-    `is not a known gossip member: start it, or remove it with "funkctl node rm ${shellOperand(node)}"`,
+    `is not a known gossip member: start it, or remove it with "funkctl node rm ${shellOperand(node)}" if it is permanently lost`,
 };
