@@ -113,7 +113,9 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
       const [again1, again3] = await Promise.all([cluster.restart(n1), cluster.restart(n3)]);
       await until(() => again1.leader !== undefined && again1.members.some(({ isRemoved }) => isRemoved === true));
       const readmitting = await cluster.admin(again1);
-      await until('n4 is added', () => readmitting.addNode('n4').then(() => true, String));
+      // An attempt that has timed out may still have taken effect.
+      const wasAdded = (error: Error): string | true => error.message.includes('already a voter') || error.message;
+      await until('n4 is added', () => readmitting.addNode('n4').then(() => true, wasAdded));
       await until('n4 leads', async () => {
         if (again3.leader !== 'n4') await again1.handle.ask('stepDown', { to: n4.id }).catch(() => undefined);
         return again3.leader === 'n4';

@@ -27,8 +27,9 @@ export function callerMetadata(caller: Caller, method: string): Metadata {
   const permission = findPolicy(method)?.permission;
   const isOpenToNodes = permission === 'read' || permission === 'anybody';
   const reliesOnCertificate = token === undefined && isOwn !== true;
-  // The metadata cannot name a node.
-  if (identity?.kind === 'node' && reliesOnCertificate && !isOpenToNodes)
+  // The metadata cannot name a node. With the built-in CA, a voter would open a user's session in this node's name.
+  const isUnnamed = identity?.kind === 'node' || (permission === 'known' && (identity?.domain ?? '') !== '');
+  if (isUnnamed && reliesOnCertificate && !isOpenToNodes)
     throw new ForbiddenError('this node is not a voter, so it cannot forward this certificate: connect to a voter');
   // No user has an empty name.
   const named: Caller = { ...caller, identity: identity ?? { kind: 'user', domain: '', user: '' } };
