@@ -8,6 +8,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'sim/fixed-seeds',
   'core/sharding/outcome',
   'node/contract',
+  'core/cluster/identity/two-clusters',
   'servers/management/many-clients',
   'client/long-lived-clients',
   'client/reader-fleet',
@@ -76,6 +77,8 @@ export const GATE_SLOW_TESTS: readonly string[] = [
 export const GATE_SIMULATIONS: readonly string[] = [
   'sim/sim',
   'sim/progress',
+  'sim/pauses',
+  'sim/lan-days',
   'io/storage/disk-log-crash',
   'io/storage/beginning-crash',
 ];
@@ -106,6 +109,8 @@ export const GATE_PROCESSES: readonly string[] = [
   'cmd/help',
   'io/tls/node-certificates',
   'e2e/exit-codes',
+  'e2e/client-rules',
+  'e2e/everyday-mishaps',
   'e2e/mdns-links',
   'e2e/grpc-client',
   'e2e/metrics',
