@@ -71,6 +71,14 @@ export function abortable<T>(
   });
 }
 
+/** Resolves after `ms`, or rejects with the signal's abort reason. */
+export function sleep(ms: number, signal?: AbortSignal, timers: Timers = SYSTEM_TIMERS): Promise<void> {
+  return abortable(signal, (resolve) => {
+    const timer = timers.after(ms, resolve);
+    return () => timer.cancel();
+  });
+}
+
 /**
  * Returns a promise that settles with the outcome of `work`, or rejects with `createTimeoutError()` if `ms`
  * milliseconds pass first. The work is not canceled.

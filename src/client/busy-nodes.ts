@@ -1,7 +1,7 @@
 /** Recognizes and retries the calls that a full or overloaded node has refused without processing them. */
-import { abortable } from '../api/abortable.ts';
+import { sleep } from '../api/abortable.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
-import { backoffMs } from '../base/backoff.ts';
+import { backoffMs, withJitter } from '../base/backoff.ts';
 import { statusOf } from '../io/grpc-status.ts';
 import { SystemRandom } from '../io/system-random.ts';
 import { CallRefusedError } from './client-errors.ts';
@@ -26,12 +26,9 @@ export async function retryWhileBusy<T>(
       return await call();
     } catch (error) {
       if (reasonOf(error) !== 'FUNK_BUSY') throw error;
-      const delayMs = backoffMs(retries, BACKOFF_MS_MIN, BACKOFF_MS_MAX) * (0.5 + new SystemRandom().next());
+      const delayMs = withJitter(backoffMs(retries, BACKOFF_MS_MIN, BACKOFF_MS_MAX), new SystemRandom().next());
       if (performance.now() + delayMs >= endAt) throw error;
-      await abortable<void>(signal, (resolve) => {
-        const timer = setTimeout(resolve, delayMs);
-        return () => clearTimeout(timer);
-      });
+      await sleep(delayMs, signal);
     }
   }
 }

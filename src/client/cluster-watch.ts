@@ -4,7 +4,7 @@
  * subscribers do not see a gap.
  */
 import type { Client } from '@grpc/grpc-js';
-import { backoffMs } from '../base/backoff.ts';
+import { backoffMs, withJitter } from '../base/backoff.ts';
 import { Listeners } from '../base/listeners.ts';
 import { type Random, shuffle } from '../base/random.ts';
 import { handshakeOf } from '../io/channels/channel.ts';
@@ -233,11 +233,11 @@ export class ClusterWatch implements ClusterSource {
 
   #roundBackoffMs(startedAt: number): number {
     const retries = this.#failedRounds - 1;
-    const jitter = 0.5 + this.#options.random.next();
-    if (this.#hasMetFullNode) return jitter * backoffMs(retries, FULL_BACKOFF_MS_MIN, FULL_BACKOFF_MS_MAX);
+    const random = this.#options.random.next();
+    if (this.#hasMetFullNode) return withJitter(backoffMs(retries, FULL_BACKOFF_MS_MIN, FULL_BACKOFF_MS_MAX), random);
     // A round that has waited for timeouts needs no further delay.
     const roundMs = performance.now() - startedAt;
-    return Math.max(0, jitter * backoffMs(retries, ROUND_BACKOFF_MS_MIN, ROUND_BACKOFF_MS_MAX) - roundMs);
+    return Math.max(0, withJitter(backoffMs(retries, ROUND_BACKOFF_MS_MIN, ROUND_BACKOFF_MS_MAX), random) - roundMs);
   }
 
   #shuffled(addresses: readonly string[]): string[] {

@@ -2,7 +2,7 @@
  * Looks for a better node while a reader continues to watch one that has no leader or keeps no shard map. The whole
  * cluster may be without a leader, and then all its readers search, so the attempts are spread out and back off.
  */
-import { backoffMs } from '../base/backoff.ts';
+import { backoffMs, withJitter } from '../base/backoff.ts';
 import type { Random } from '../base/random.ts';
 import { type Connected, ConnectionAttempts, type Open } from './connection-attempts.ts';
 
@@ -41,7 +41,9 @@ export class NodeSearch {
   async #run({ random, candidates, onFound, onRoundFailed }: NodeSearchOptions): Promise<void> {
     let untried: string[] = [];
     for (let round = 0; !this.#isCanceled; round++) {
-      await this.#attempts.wait(backoffMs(round, BACKOFF_MS_MIN, BACKOFF_MS_MAX) * (1 + random.next() / 2));
+      await this.#attempts.wait(
+        withJitter(backoffMs(round, BACKOFF_MS_MIN, BACKOFF_MS_MAX), random.next(), { from: 1 }),
+      );
       if (this.#isCanceled) return;
       if (untried.length === 0) untried = candidates();
       // A connection that nobody takes would end every wait at once.

@@ -1,6 +1,7 @@
 /** The state that is shared by all recipes in one `Coordination`. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
+import { settledWithin } from '../io/with-timeout.ts';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv.ts';
 import { onAbort } from '../api/abortable.ts';
 import { CallOrder } from '../api/call-order.ts';
@@ -296,14 +297,12 @@ export class Context {
   async #close(waitMs: number): Promise<void> {
     this.#closing.abort(closedError());
     for (const onClosing of this.#jobs) onClosing();
-    if (waitMs > 0 && this.#jobs.size > 0)
-      await new Promise<void>((resolve) => {
-        const timer = this.timers.after(JOBS_WAIT_MS, resolve);
-        this.#stopWaitingForJobs = () => {
-          timer.cancel();
-          resolve();
-        };
+    if (waitMs > 0 && this.#jobs.size > 0) {
+      const finished = new Promise<void>((resolve) => {
+        this.#stopWaitingForJobs = resolve;
       });
+      await settledWithin(finished, JOBS_WAIT_MS, this.timers);
+    }
     this.#closed.abort(this.closing.reason);
     await this.release(waitMs);
     this.#isDisconnected = true;
@@ -313,14 +312,7 @@ export class Context {
   /** Resolves when all promises have settled, or after `limitMs`. */
   async awaitAll(work: readonly Promise<unknown>[], limitMs: number): Promise<void> {
     const settled = Promise.allSettled(work);
-    if (limitMs === 0 || work.length === 0) return;
-    await new Promise<void>((resolve) => {
-      const timer = this.timers.after(limitMs, resolve);
-      void settled.then(() => {
-        timer.cancel();
-        resolve();
-      });
-    });
+    if (limitMs > 0 && work.length > 0) await settledWithin(settled, limitMs, this.timers);
   }
 
   get #lanes(): string {

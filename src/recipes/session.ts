@@ -1,5 +1,6 @@
 /** A session keeps one of this process's leases alive, and manages everything that is attached to it. */
 import { setMaxListeners } from 'node:events';
+import { sleep } from '../api/abortable.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv.ts';
 import { timersOf } from '../api/timers-of.ts';
@@ -164,9 +165,7 @@ export class Session {
       } catch (error) {
         // During an outage, renewals fail too, so the lease will expire.
         if (error instanceof StoreRefusedError) this.#deps.onRefused(error);
-        await new Promise<void>((resolve) => {
-          timersOf(this.#deps).after(RETRY_MS, resolve);
-        });
+        await sleep(RETRY_MS, undefined, timersOf(this.#deps));
       }
     }
   }

@@ -4,6 +4,7 @@ import { abortable, onAbort } from '../api/abortable.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { TimedOutError, UnreachableError } from '../client/client-errors.ts';
 import { optionFields } from '../io/option-fields.ts';
+import { settledWithin } from '../io/with-timeout.ts';
 import type { KeyRange, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import type { Context } from './context.ts';
@@ -65,15 +66,7 @@ export class Waiting {
    */
   async cleanUp(cleanup: Promise<unknown>): Promise<void> {
     await this.bound('', cleanup).catch(() => undefined);
-    if (this.#signal?.aborted !== true) return;
-    await new Promise<void>((resolve) => {
-      const end = (): void => {
-        timer.cancel();
-        resolve();
-      };
-      const timer = this.#context.timers.after(GRACE_MS, resolve);
-      cleanup.then(end, end);
-    });
+    if (this.#signal?.aborted === true) await settledWithin(cleanup, GRACE_MS, this.#context.timers);
   }
 
   /**

@@ -4,10 +4,10 @@
  * 6.4). Requests go to the node in this process, or to any node over gRPC.
  */
 import { callback, checkCall, optional } from '../../base/arguments.ts';
-import { backoffMs } from '../../base/backoff.ts';
+import { backoffMs, withJitter } from '../../base/backoff.ts';
 import { binaryText } from '../../base/bytes.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
-import { abortable, withTimeLimit } from '../abortable.ts';
+import { withTimeLimit, sleep } from '../abortable.ts';
 import { CallOrder, type Span } from '../call-order.ts';
 import type { Turn } from '../turn.ts';
 import { checkArguments } from '../checked-methods.ts';
@@ -447,12 +447,9 @@ export class KvClient implements AsyncDisposable {
   /** Waits before a retry. Throws if there is no time left for another attempt. */
   async #backOff(retries: number, deadline: Deadline, isUncertain: boolean, cause: unknown): Promise<void> {
     deadline.signal?.throwIfAborted();
-    const pauseMs = backoffMs(retries, BACKOFF_MIN_MS, BACKOFF_MAX_MS) * (0.5 + this.#random.next());
+    const pauseMs = withJitter(backoffMs(retries, BACKOFF_MIN_MS, BACKOFF_MAX_MS), this.#random.next());
     if (deadline.leftMs <= pauseMs) throw timeoutError(isUncertain, cause);
-    await abortable<void>(deadline.signal, (resolve) => {
-      const timer = this.#timers().after(pauseMs, resolve);
-      return () => timer.cancel();
-    });
+    await sleep(pauseMs, deadline.signal, this.#timers());
   }
 
   /**

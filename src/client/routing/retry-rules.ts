@@ -2,7 +2,7 @@
  * The rules for retries. A request is retried only if it is certain that no application has seen it, or if its sender
  * declares it idempotent.
  */
-import { backoffMs } from '../../base/backoff.ts';
+import { backoffMs, withJitter } from '../../base/backoff.ts';
 import type { ClusterSource } from '../../model/cluster-source.ts';
 import { RequestQueue } from '../../api/routing/request-queue.ts';
 import type { RouteReason } from '../../api/routing/route-headers.ts';
@@ -41,7 +41,7 @@ export function isRetryableReason(reason: RouteReason | undefined): reason is Ro
 
 /** Returns the back-off after `failures` failed attempts. A change in the cluster ends the back-off early. */
 export function retryBackoffMs(failures: number, jitter: number): number {
-  return backoffMs(failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX) * (0.5 + jitter / 2);
+  return withJitter(backoffMs(failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX), jitter, { to: 1 });
 }
 
 export function queueFor(options: { readonly source: ClusterSource; readonly queuedMax?: number }): RequestQueue {

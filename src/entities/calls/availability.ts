@@ -1,5 +1,5 @@
 /** Waits until every shard owner has a class or a method, by asking the owners. */
-import { abortable } from '../../api/abortable.ts';
+import { abortable, sleep } from '../../api/abortable.ts';
 import type { CallOptions } from '../caller.ts';
 import type { Manifest } from '../classes.ts';
 import { EntityError } from '../errors.ts';
@@ -40,7 +40,7 @@ export function whenAvailable(
         const lacking = owners.filter((_, at) => !Array.isArray(lists[at]) || (method && !lists[at].includes(method)));
         if (lacking.length > 0) reason = `it is missing on ${lacking.slice(0, NAMED_MAX).join(', ')}`;
         else if (map !== undefined && map.version === placement.map?.version) return;
-        await new Promise<void>((wake) => timers.after(POLL_MS, wake));
+        await sleep(POLL_MS, undefined, timers);
       }
     };
     void poll().then(resolve, reject).finally(end);

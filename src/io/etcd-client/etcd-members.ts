@@ -13,6 +13,7 @@ import { errorMessage } from '../../model/text/error-text.ts';
 import { handshakeOf } from '../channels/channel.ts';
 import { HomeCluster, type HomeClusterOptions } from '../channels/home-cluster.ts';
 import { lookUpAddresses, namedEndpoint } from '../host-names.ts';
+import { settledWithin } from '../with-timeout.ts';
 import { authorityOf, EtcdConnection, type EtcdTarget } from './etcd-connection.ts';
 import type { EtcdFailure } from './etcd-failures.ts';
 import { identifyEtcd } from './etcd-identity.ts';
@@ -206,12 +207,7 @@ export class EtcdMembers {
   /** Finds the addresses of the host names. Call it before the first request. It never rejects. */
   async open(): Promise<void> {
     if (!this.#hasNames) return;
-    let timer: NodeJS.Timeout | undefined;
-    const timeout = new Promise((resolve) => {
-      timer = setTimeout(resolve, FIRST_LOOKUP_MS);
-    });
-    await Promise.race([this.#lookUpNames(), timeout]);
-    clearTimeout(timer);
+    await settledWithin(this.#lookUpNames(), FIRST_LOOKUP_MS);
     this.#setCurrent(this.all[0] as EtcdMember);
   }
 

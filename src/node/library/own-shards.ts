@@ -2,7 +2,7 @@
  * The client of the `Own` stream (ownership.md 9.1). It turns the stream's messages into the events of an embedded
  * node, so that the same code calls the hooks in both cases.
  */
-import { abortable } from '../../api/abortable.ts';
+import { sleep } from '../../api/abortable.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import { address as addressCheck, checkedShardOf, checkShard, shardLoad } from '../../api/shared-checks.ts';
@@ -278,10 +278,7 @@ export class ShardOwner implements OwnedShards {
       if (hasAttached && (failingMs >= QUIET_MS || !(error instanceof UnreachableError)))
         this.#report(`this application is detached from its node, and owns no shards: ${errorMessage(error)}`);
       // An abort is handled at the start of the next attempt.
-      await abortable<void>(signal, (resolve) => {
-        const timer = this.#timers.after(backoffMs(failures++, RETRY_MS, RETRY_MS_MAX), resolve);
-        return () => timer.cancel();
-      }).catch(() => undefined);
+      await sleep(backoffMs(failures++, RETRY_MS, RETRY_MS_MAX), signal, this.#timers).catch(() => undefined);
     }
   }
 

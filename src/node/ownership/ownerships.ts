@@ -4,6 +4,7 @@
  * a signal may be aborted although the shard is served again. The next call to `owns` then returns a new ownership.
  */
 import { setMaxListeners } from 'node:events';
+import { sleep } from '../../api/abortable.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
@@ -249,8 +250,7 @@ export class Ownerships {
   async whenHoldsEnd(limitMs: number): Promise<void> {
     const timers = timersOf(this.#host?.node);
     const deadline = timers.now() + limitMs;
-    while (this.#held.size > 0 && timers.now() < deadline)
-      await new Promise<void>((resolve) => timers.after(HOLD_POLL_MS, resolve));
+    while (this.#held.size > 0 && timers.now() < deadline) await sleep(HOLD_POLL_MS, undefined, timers);
   }
 
   onEvent(event: NodeEvent): void {

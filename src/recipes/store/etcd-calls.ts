@@ -3,6 +3,7 @@
  * when all of them fail, and authenticates with a user name and password if necessary. Small writes go to the leader.
  */
 import type * as grpc from '@grpc/grpc-js';
+import { sleep } from '../../api/abortable.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { UnreachableError } from '../../client/client-errors.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
@@ -209,9 +210,7 @@ export class EtcdCalls {
         const why = `no response: ${response.reason}${await advice}`;
         throw isWrite && call.doubtful > 0 ? new OutcomeUnknownError(why) : new UnreachableError(why);
       }
-      await new Promise((resolve) => {
-        setTimeout(resolve, pauseMs);
-      });
+      await sleep(pauseMs);
     }
   }
 
