@@ -187,6 +187,7 @@ export class FakeNodeHandle extends NodeHandle {
       this.change({ role: 'Follower', leader: other.name as NodeId });
     },
     drain: () => this.enter('Draining'),
+    drainToStop: () => this.enter('Draining'),
     undrain: () => this.enter('Operational'),
     stopServing: () => this.enter('Stopping'),
     takePermit: (permit) => {

@@ -4,9 +4,7 @@
 export interface NodePart {
   /** Stops starting new work. It may be called more than once, and long before `finishWork`. */
   stopTakingWork(): void;
-  /** Receives the async stack of a caller that awaits the stop. Work on that stack cannot finish before the stop. */
-  onStopAwaited(stack: string): void;
-  /** Resolves when the running work has finished or has been aborted. The node still serves its shards. */
+  /** Resolves when the running work has finished or has been aborted. Meanwhile, the shards may move. */
   finishWork(): Promise<void>;
   /** Resolves when no other stopping node needs this one for its own work. All parts have finished theirs by now. */
   awaitOtherNodes(): Promise<void>;

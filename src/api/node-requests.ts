@@ -61,6 +61,8 @@ export interface NodeRequests {
   /** `to` is the voter that should become the leader. If it is omitted, the leader chooses one. */
   stepDown(input: { readonly to?: NodeId | undefined }): void;
   drain(input: object): void;
+  /** Drains a node that is about to stop. The move cap does not apply, and the node is not listed as drained. */
+  drainToStop(input: object): void;
   undrain(input: object): void;
   /** Begins a stop, and responds once the node no longer serves shards. Only `FunkNode.stop` may send it. */
   stopServing(input: object): void;
@@ -145,6 +147,7 @@ const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
   removeNode: { node: nodeId, by: optional(text) },
   stepDown: { to: optional(nodeId) },
   drain: {},
+  drainToStop: {},
   undrain: {},
   stopServing: {},
   takePermit: { holder: text, node: nodeId, leaseMs: count },

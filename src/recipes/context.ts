@@ -1,12 +1,13 @@
 /** The state that is shared by all recipes in one `Coordination`. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { settledWithin } from '../io/with-timeout.ts';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv.ts';
-import { onAbort } from '../api/abortable.ts';
+import { onAbort, sleep } from '../api/abortable.ts';
 import { CallOrder } from '../api/call-order.ts';
 import { timersOf } from '../api/timers-of.ts';
-import { UnreachableError } from '../client/client-errors.ts';
+import { TimedOutError, UnreachableError } from '../client/client-errors.ts';
 import type { LocalProcesses } from '../io/platform/local-processes.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import { recipePrefix } from '../model/recipe-keys.ts';
@@ -15,6 +16,7 @@ import type { Clocks } from './lease-clock.ts';
 import { type AbortWork, RunningWork } from './running-work.ts';
 import type { ScheduleDefinition } from './schedule/schedule.ts';
 import { manyListeners, Session } from './session.ts';
+import { isOutage, pause } from './store/outage-retry.ts';
 import type { WaitOptions } from './waiting.ts';
 import { stallReporter } from './stall-reports.ts';
 import { type Caller, reading, type Store } from './store/store.ts';
@@ -27,6 +29,8 @@ const LEASE_IDS = 2 ** 48 - 1;
 const CLOSE_WAIT_MS = 500;
 /** The maximum time that `close` waits for queue items that are being worked on. */
 const JOBS_WAIT_MS = 10_000;
+const STOPPED_PACE_MS = 5;
+const CLEANUP_POLL_MS = 50;
 
 export interface ContextDependencies {
   readonly store: Store;
@@ -67,6 +71,7 @@ export class Context {
   #stopWaitingForJobs: (() => void) | undefined;
   #closure: Promise<void> = Promise.resolve();
   readonly #idSuffix: string = randomInt(LEASE_IDS).toString(36);
+  #cleanupEndsAt = Number.POSITIVE_INFINITY;
   #lastId = 0;
   #isDisconnected = false;
   #session: Session | undefined;
@@ -274,24 +279,53 @@ export class Context {
     return this.#closure;
   }
 
-  /** Closes the context because its node has stopped. Unlike `close`, it leaves the waits without a limit pending. */
-  closeWithNode(): void {
+  /** Closes the context because its node has stopped. Unlike `close`, it rejects no call for `cleanupMs`. */
+  closeWithNode(cleanupMs = 0): void {
+    this.#cleanupEndsAt = this.timers.now() + cleanupMs;
     this.#stopWaitingForJobs?.();
     if (!this.closing.aborted) this.#closure = this.#close(0);
   }
 
   /**
-   * Keeps the stop of the node from rejecting a wait that has neither a signal nor a timeout. A standby that waits for
-   * its turn rarely handles a rejection, which would end the process during its cleanup. `close` still rejects it.
+   * Works like `outlastCleanup`, for a call that waits for its turn. A standby rarely handles a rejection, so a wait
+   * without a limit that began before the node had stopped remains pending until `close`.
    */
   outlastStop<Result>(options: WaitOptions | undefined, wait: Promise<Result>): Promise<Result> {
     const isLimited = options?.signal !== undefined || options?.timeoutMs !== undefined;
-    if (isLimited || this.released.aborted) return wait;
+    if (isLimited || this.closing.aborted) return this.outlastCleanup(wait, options);
     return wait.catch(async (error: unknown) => {
-      const { signal } = this.#closeCalled;
-      if (this.closing.aborted && !signal.aborted) await new Promise<void>((resolve) => void onAbort(signal, resolve));
+      if (this.#isReleasedByNode) await new Promise<void>((resolve) => void onAbort(this.#closeCalled.signal, resolve));
       throw error;
     });
+  }
+
+  /**
+   * Delays the rejection of a call that has failed because the node has stopped. In a timer or a loop that does not
+   * handle it, it would end the process during its cleanup. The call's signal and timeout still apply.
+   */
+  outlastCleanup<Result>(call: Promise<Result>, { signal, timeoutMs }: WaitOptions = {}): Promise<Result> {
+    // After a single attempt, a timeout would be taken to mean that another process holds the lock.
+    const timesOutAt = timeoutMs ? this.timers.now() + timeoutMs : Number.POSITIVE_INFINITY;
+    return call.catch(async (error: unknown) => {
+      if (!this.work.stopping.aborted) throw error;
+      const isDueToStop = error instanceof CoordinationClosedError || isOutage(error);
+      await this.paceAfterStop();
+      while (isDueToStop && this.#isReleasedByNode && this.timers.now() < this.#cleanupEndsAt) {
+        if (this.timers.now() >= timesOutAt && !(error instanceof OutcomeUnknownError))
+          throw new TimedOutError('the call timed out, because its node has stopped');
+        await pause({ closed: this.#closeCalled.signal, timers: this.timers }, CLEANUP_POLL_MS, signal);
+      }
+      throw error;
+    });
+  }
+
+  /** Once the node is stopping, calls can end without any I/O, so a loop around them would starve the event loop. */
+  async paceAfterStop(): Promise<void> {
+    if (this.work.stopping.aborted) await sleep(STOPPED_PACE_MS);
+  }
+
+  get #isReleasedByNode(): boolean {
+    return this.released.aborted && !this.#closeCalled.signal.aborted;
   }
 
   async #close(waitMs: number): Promise<void> {

@@ -195,7 +195,7 @@ export class Coordination implements AsyncDisposable {
    * still has the schedule creates it again with its next run.
    */
   deleteSchedule(name: string): Promise<void> {
-    return new ScheduleKeys(this.#context, name).delete();
+    return this.#context.outlastCleanup(new ScheduleKeys(this.#context, name).delete());
   }
 
   /** Returns a coordinator to pass to node-cron's `setRunCoordinator`. */
@@ -205,12 +205,15 @@ export class Coordination implements AsyncDisposable {
 
   /** Creates a key that exists for as long as this process is alive. Resolves when the key has been created. */
   ephemeral(key: string, value: KvBytes, options?: EphemeralOptions): Promise<EphemeralKey> {
-    return EphemeralKey.make(this.#context, this.#context.key(key), value, options);
+    return this.#context.outlastCleanup(
+      EphemeralKey.make(this.#context, this.#context.key(key), value, options),
+      options,
+    );
   }
 
   /** Registers an instance of a service for as long as this process is alive. */
   announce(service: string, value: KvBytes, options?: EphemeralOptions): Promise<EphemeralKey> {
-    return announce(this.#context, service, value, options);
+    return this.#context.outlastCleanup(announce(this.#context, service, value, options), options);
   }
 
   /** Yields all instances of a service, oldest first, and yields them again after each change. */
@@ -230,7 +233,7 @@ export class Coordination implements AsyncDisposable {
 
   /** Resolves with a local copy of all keys that start with `prefix`. The copy is kept up to date. */
   sync(prefix: string, options?: FollowOptions): Promise<Mirror> {
-    return Mirror.open(this.#context, this.#area(prefix), options);
+    return this.#context.outlastCleanup(Mirror.open(this.#context, this.#area(prefix), options), options);
   }
 
   /**
@@ -238,7 +241,7 @@ export class Coordination implements AsyncDisposable {
    * function's result.
    */
   transaction<T>(run: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T> {
-    return transaction(this.#context, run, options);
+    return this.#context.outlastCleanup(transaction(this.#context, run, options), options);
   }
 
   counter(name: string): Counter {

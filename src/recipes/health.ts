@@ -34,6 +34,7 @@ export async function* health(
     last = state;
     await pause(context, everyMs, signal);
   }
+  await context.paceAfterStop();
 }
 
 async function problem(context: Context, limitMs: number): Promise<string> {

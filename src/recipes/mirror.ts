@@ -19,6 +19,7 @@ export class Mirror implements Disposable {
   readonly #changed: Listeners = new Listeners();
   /** The entries are kept in the order of {@link entries}, so that no change has to sort all of them. */
   readonly #entries: Map<string, KeyEntry> = new Map();
+  readonly #context: Context;
   #version = 0;
   #failure: unknown;
   #hasEnded = false;
@@ -45,6 +46,7 @@ export class Mirror implements Disposable {
   }
 
   private constructor(context: Context, area: Area) {
+    this.#context = context;
     void this.#follow(context, area);
   }
 
@@ -76,6 +78,7 @@ export class Mirror implements Disposable {
     };
     const subscribe = (onChange: () => void): (() => void) => this.#changed.add(onChange);
     yield* pullValues({ take, hasEnded: () => this.#hasEnded, subscribe }, signal);
+    await this.#context.paceAfterStop();
     this.#check();
   }
 

@@ -31,6 +31,7 @@ export async function* track(
   options?: FollowOptions,
 ): AsyncGenerator<readonly KeyEntry[], void, undefined> {
   const keyPrefix = context.keyPrefix('service', service);
-  using instances = await Mirror.open(context, { prefix: keyPrefix, base: keyPrefix }, options);
+  const opening = Mirror.open(context, { prefix: keyPrefix, base: keyPrefix }, options);
+  using instances = await context.outlastCleanup(opening, options);
   yield* instances.changes(options);
 }

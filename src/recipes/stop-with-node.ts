@@ -9,6 +9,8 @@ import { StopQuorum } from './stop-quorum.ts';
 const ABORTED_WAIT_MS = 1_000;
 /** The time for the store to revoke the lease, which otherwise expires. */
 const RELEASE_WAIT_MS = 1_000;
+/** The time for the program's own cleanup after the stop. It is half of Docker's stop timeout. */
+const CLEANUP_MS = 5_000;
 
 interface EmbeddedNode {
   readonly state: string;
@@ -25,12 +27,14 @@ export function stopWithNode(source: unknown, context: Context, timeoutMs: numbe
 }
 
 class CoordinationPart implements NodePart {
+  readonly #node: EmbeddedNode;
   readonly #context: Context;
   readonly #timeoutMs: number;
   readonly #quorum: StopQuorum;
   #deadline = Number.POSITIVE_INFINITY;
 
   constructor(node: EmbeddedNode, context: Context, timeoutMs: number) {
+    this.#node = node;
     this.#context = context;
     this.#timeoutMs = timeoutMs;
     this.#quorum = new StopQuorum(context, () => (node.state === 'Invalid' ? undefined : node.view()));
@@ -42,10 +46,6 @@ class CoordinationPart implements NodePart {
     this.#deadline = timers.now() + this.#timeoutMs;
     work.stopTaking();
     if (!work.isIdle) this.#quorum.announceWork();
-  }
-
-  onStopAwaited(stack: string): void {
-    this.#context.work.onStopAwaited(stack);
   }
 
   async finishWork(): Promise<void> {
@@ -72,6 +72,7 @@ class CoordinationPart implements NodePart {
   }
 
   dispose(): void {
-    this.#context.closeWithNode();
+    // The calls of a node that has never run have always failed at once.
+    this.#context.closeWithNode(this.#node.state === 'Invalid' ? 0 : CLEANUP_MS);
   }
 }

@@ -204,3 +204,28 @@ describe('an entity on a stopping node whose shards do not move', { timeout: 60_
       await stopping;
     });
 });
+
+describe('a job that outlasts the handover of its stopping node', { timeout: 120_000, concurrency: true }, () => {
+  for (const role of ['Leader', 'Follower'])
+    for (const others of ['keep running', 'stop too', 'stop later'])
+      it(`calls entities on a ${role.toLowerCase()}, if the other nodes ${others}`, async (t) => {
+        const { cluster, on } = await startEntities(t, { Counter });
+        const options = { namespace: 'library', stopTimeoutMs: 60_000 };
+        const node = cluster.nodes.find((one) => one.role === role) ?? assert.fail();
+        const rest = cluster.nodes.filter((one) => one !== node);
+        for (const one of rest) coordination(one, options);
+        const loans = coordination(node, options).queue('loans');
+        await loans.put('book');
+        const item = await loans.take();
+        const stops = [node.stop()];
+        if (others === 'stop later') await cluster.advance(1_000);
+        if (others !== 'keep running') stops.push(...rest.map((one) => one.stop()));
+        for (let count = 1; count <= 10; count++) {
+          const calls = Promise.all(KEYS.slice(0, 10).map((key) => on(node).get(Counter, key).add()));
+          const [counts] = await Promise.all([calls, cluster.advance(1_000)]);
+          assert.deepEqual(new Set(counts), new Set([count]));
+        }
+        await item.done();
+        await Promise.all(stops);
+      });
+});

@@ -271,31 +271,11 @@ describe('node.stop() with recipes', () => {
     stops.push(nodeAt(2).stop());
     await Promise.all([cluster.pause(busy), resumed]);
     await cluster.advance(1_000);
-    assert.equal(nodeAt(2).state, 'Operational');
+    assert.equal(nodeAt(2).state, 'Draining');
     await item.done();
     await Promise.all(stops);
     await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
     assert.deepEqual(await on(nodeAt(0)).queue('emails').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
-  });
-
-  it("waits for a job although another coordination's job awaits the stop", async (t) => {
-    const { on, nodeAt } = await start(t, { stopTimeoutMs: 60_000 });
-    const node = nodeAt(1);
-    await on(node).queue('emails').put('hello');
-    const item = await on(node).queue('emails').take();
-    let hasStopped = false;
-    coordination(node, { namespace: 'shop' }).singleton(
-      'stop',
-      async () => {
-        await node.stop();
-        hasStopped = true;
-      },
-      { onError: () => undefined },
-    );
-    await sleep(500);
-    assert.equal(item.signal.aborted, false);
-    await item.done();
-    await until('the node has stopped', () => hasStopped, 20_000);
   });
 
   it('no longer waits for the work of a coordination that is closed during the stop', async (t) => {
@@ -348,15 +328,15 @@ describe('node.stop() with recipes', () => {
     'once job': (shared, job) => void shared.once('stop', job).catch(() => undefined),
   };
   for (const [caller, run] of Object.entries(CALLERS))
-    it(`does not wait for a ${caller} that awaits the stop, but still waits for other jobs`, async (t) => {
-      const { on, nodeAt } = await start(t, { stopTimeoutMs: 60_000 });
+    it(`resolves for a ${caller} that awaits the stop, and still waits for other jobs`, async (t) => {
+      const { on, nodeAt } = await start(t, { stopTimeoutMs: 1_000 });
       const node = nodeAt(1);
       await on(node).queue('emails').put('hello');
       const other = await on(node).queue('emails').take();
       let hasStopped = false;
       const stop = (): Promise<void> => node.stop();
       const job = async (): Promise<void> => {
-        setTimeout(() => void other.done(), 100);
+        timersOf(node.handle).after(100, () => void other.done());
         await stop();
         hasStopped = true;
       };
@@ -377,6 +357,67 @@ describe('node.stop() with recipes', () => {
     await until(() => stopping !== undefined);
     await stopping;
     assert.deepEqual(await on(nodeAt(0)).queue('commands').counts(), { waiting: 0, active: 0, delayed: 0, failed: 0 });
+  });
+
+  it('hands its shards over while a job runs, which can still use the recipes', async (t) => {
+    const { on, nodeAt } = await start(t, { stopTimeoutMs: 60_000 });
+    const node = nodeAt(1);
+    await on(node).queue('emails').put('hello');
+    const item = await on(node).queue('emails').take();
+    const stopping = node.stop();
+    await until(() => [0, 1, 2, 3, 4, 5].every((shard) => nodeAt(0).owns(shard) ?? nodeAt(2).owns(shard)));
+    assert.equal(await on(node).counter('sent').add(), 1);
+    await item.done();
+    await stopping;
+  });
+
+  it('rejects no call during the cleanup that follows, unless its own limit ends it', async (t) => {
+    const { cluster, on, nodeAt } = await start(t);
+    const shared = on(nodeAt(1));
+    const queue = shared.queue('emails');
+    const key = await shared.ephemeral('me', 'here');
+    await nodeAt(1).stop();
+    const stoppedAt = nodeAt(0).now();
+    const calls = [
+      ...[shared.lock('a'), shared.counter('a').add(), shared.counter('a').get(), shared.sync('a'), key.set('gone')],
+      ...[queue.put('a'), queue.counts(), queue.failed(), queue.remove('a'), queue.clear(), shared.track('a').next()],
+      ...[shared.transaction((tx) => tx.get('a')), shared.announce('a', 'b'), shared.deleteSchedule('a')],
+    ];
+    const endTimes = calls.map((call) =>
+      call.then(
+        () => Number.POSITIVE_INFINITY,
+        () => nodeAt(0).now() - stoppedAt,
+      ),
+    );
+    await assert.rejects(queue.take({ timeoutMs: 100 }), { code: 'FUNK_TIMED_OUT' });
+    await assert.rejects(shared.lead('a', { signal: AbortSignal.timeout(1) }), { name: 'TimeoutError' });
+    await cluster.advance(5_000);
+    for (const [at, ms] of (await Promise.all(endTimes)).entries()) assert.ok(ms > 4_900, `call ${at}: ${ms} ms`);
+    await assert.rejects(shared.lock('a'), { code: 'FUNK_COORDINATION_CLOSED' });
+  });
+
+  it('lets the event loop run between the calls of a loop, during the stop and after close()', async (t) => {
+    const { on, nodeAt } = await start(t);
+    const shared = on(nodeAt(1));
+    const queue = shared.queue('emails');
+    const assertYields = async (call: () => Promise<unknown>): Promise<void> => {
+      let hasYielded = false;
+      setImmediate(() => {
+        hasYielded = true;
+      });
+      for (let round = 0; round < 3; round++) await call().catch(() => undefined);
+      assert.ok(hasYielded, String(call));
+    };
+    await Promise.all([
+      nodeAt(1)
+        .stop()
+        .then(() => shared.close()),
+      assertYields(() => queue.take({ timeoutMs: 0 })),
+    ]);
+    await assertYields(() => shared.lead('a'));
+    await assertYields(() => queue.items().next());
+    await assertYields(() => shared.leaders('a').next());
+    await assertYields(() => shared.health().next());
   });
 
   it('rejects calls with a timeout after the caller of stop() has continued, and the others only in close()', async (t) => {

@@ -185,7 +185,7 @@ export type ClusterRequest =
   | { readonly kind: 'planShards'; readonly question: ShardWhatIf }
   /** Changes the shard distribution settings. This request must be sent to the leader. */
   | { readonly kind: 'configureShards'; readonly change: ShardSettingsChange }
-  | { readonly kind: 'drain' | 'undrain' }
+  | { readonly kind: 'drain' | 'drainToStop' | 'undrain' }
   /** Acquires or extends the restart permit, which expires after `leaseMs`. This request must be sent to the leader. */
   | { readonly kind: 'takePermit'; readonly holder: string; readonly node: NodeId; readonly leaseMs: number }
   | { readonly kind: 'releasePermit'; readonly holder: string }

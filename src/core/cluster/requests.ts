@@ -191,7 +191,8 @@ export class Requests {
         this.#context.earlyBroadcasts.request(requestId, request.request, now, effects);
         return;
       case 'drain':
-        gracefulLeave.drain(requestId, now, effects);
+      case 'drainToStop':
+        gracefulLeave.drain(requestId, now, effects, request.kind === 'drainToStop');
         return;
       case 'undrain':
         gracefulLeave.undrain(requestId, now, effects);

@@ -19,6 +19,7 @@ import { withAddress } from '../../config/address-wait.ts';
 import { type HostInterface, isOnMachine } from '../../config/host-interface.ts';
 import { withInterface } from '../../config/options/endpoints.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { handOverDuring } from './early-handover.ts';
 import { OwnParts } from './own-parts.ts';
 import { OwnServices } from './own-services.ts';
 import { NodeGossip } from './node-gossip.ts';
@@ -110,7 +111,7 @@ export class FunkNode implements AsyncDisposable {
   readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(this.#withAdmission(tags)));
   /** The functions to call when `start` has succeeded. */
   readonly #startListeners: (() => void)[] = [];
-  readonly #parts: OwnParts = new OwnParts(this, () => timersOf(this.#runner?.handle));
+  readonly #parts: OwnParts = new OwnParts(this);
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
   #ownerships: Ownerships | undefined;
@@ -178,9 +179,9 @@ export class FunkNode implements AsyncDisposable {
   /**
    * Stops the node and everything that was built on it, and leaves the cluster gracefully. Queue workers and schedules
    * take no new work, singletons are handed over, and running work gets the coordination's `stopTimeoutMs` to finish.
-   * The node then hands over its shards, releases the coordinations' leases, transfers leadership, leaves gossip, and
-   * closes everything. A voter keeps its vote unless a spare replaces it or the cluster must shrink to keep its quorum
-   * (see `minVoters`).
+   * Meanwhile, the node hands over its shards. It then releases the coordinations' leases, transfers leadership, leaves
+   * gossip, and closes everything. A voter keeps its vote unless a spare replaces it or the cluster must shrink to keep
+   * its quorum (see `minVoters`).
    *
    * Without running work, stopping normally takes less than a second. It takes less than 1.6 s when the nodes are
    * workers on one machine, or when all nodes stop together. In the worst case, leaving takes 13 s, and closing each
@@ -192,7 +193,8 @@ export class FunkNode implements AsyncDisposable {
     this.#stopRequested.abort(new NotRunningError('the node was stopped before it had an address'));
     this.#stopping ??= this.#stop();
     this.#clusterLog?.onStopping();
-    return this.#parts.isEmpty ? this.#stopping : this.#parts.awaitStop(this.#stopping);
+    this.#parts.stopTakingWork();
+    return this.#stopping;
   }
 
   /**
@@ -589,7 +591,11 @@ export class FunkNode implements AsyncDisposable {
   async #stop(): Promise<void> {
     const runner = await this.#opening?.catch(() => undefined);
     const hasParts = !this.#parts.isEmpty;
-    if (hasParts) await this.#parts.finishWork();
+    if (hasParts) {
+      const work = this.#parts.finishWork();
+      const movesShards = this.#hasStarted && this.#config.wantsShards && this.#config.restartGraceMs === 0;
+      await (movesShards ? handOverDuring(work, this.handle) : work);
+    }
     // If the shards do not move, no release waits for their holders, and no other node serves their entities.
     const hasEntities = entityServicesOf(this).size > 0;
     const keepsEntities = hasEntities && (this.#config.restartGraceMs > 0 || this.#isAlone);
@@ -602,8 +608,11 @@ export class FunkNode implements AsyncDisposable {
     }
     if (this.#runner?.handle !== undefined)
       await settledWithin(this.kv.close(), this.#isAlone ? SESSIONS_CLOSE_MS : SESSIONS_HEAD_START_MS);
-    await runner?.stop();
-    this.#parts.disposeSoon();
+    try {
+      await runner?.stop();
+    } finally {
+      this.#parts.dispose();
+    }
   }
 }
 

@@ -76,7 +76,7 @@ async function run(
   doneKey: string,
   expireAfterMs: number | undefined,
 ): Promise<OnceResult> {
-  const returned: unknown = (await context.work.call(job, turn)) ?? '';
+  const returned: unknown = (await job(turn)) ?? '';
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
   const lease = expireAfterMs === undefined ? undefined : await sharedTimer(context, expireAfterMs);

@@ -104,7 +104,7 @@ export class Singleton implements AsyncDisposable {
     };
     const endWork = work.add((errorFor) => report(errorFor(`singleton ${this.name}`)));
     try {
-      await work.call(service, { token: turn.token, signal, held: () => this.held() });
+      await service({ token: turn.token, signal, held: () => this.held() });
     } catch (error) {
       // Once its signal has been aborted, a service may throw anything.
       if (!signal.aborted) throw error;

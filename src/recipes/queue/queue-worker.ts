@@ -108,7 +108,7 @@ export class QueueWorker implements AsyncDisposable {
   #runWithTimeout(job: QueueJob, delivery: Delivery): Promise<TimedOutError | undefined> {
     const { context, settings } = this.#deps;
     const timeoutMs = this.#timeoutMs;
-    const result = context.work.call(job, new QueueItem(delivery)).then(() => undefined);
+    const result = (async () => void (await job(new QueueItem(delivery))))();
     if (timeoutMs === undefined) return result;
     return new Promise((resolve, reject) => {
       const timer = context.timers.after(timeoutMs, () =>

@@ -216,7 +216,7 @@ export class Queue implements AsyncIterable<QueueItem> {
         .then(pass.stopSharing)
         .then(() => clearQueue(this.#context, keys));
     pass.done ??= this.#context.inOrder([keys.all], [], run).finally(pass.stopSharing);
-    return pass.done;
+    return this.#context.outlastCleanup(pass.done);
   }
 
   /** Calls `job` for each item, until the worker or the coordination is closed. */
@@ -230,7 +230,9 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { store, clocks } = this.#context;
     const queries = queueCountQueries(this.#settings.keys.all, clocks.wall());
     const success = queries.map((query): StoreOperation => ({ kind: 'range', ...query }));
-    const { results } = await store.txn({ kind: 'txn', compares: [], success, failure: [] });
+    const { results } = await this.#context.outlastCleanup(
+      store.txn({ kind: 'txn', compares: [], success, failure: [] }),
+    );
     return toQueueCounts(results.filter((result) => result.kind === 'range'));
   }
 
@@ -272,12 +274,16 @@ export class Queue implements AsyncIterable<QueueItem> {
   }
 
   /** Returns the items that have exhausted their attempts, oldest first. `limit` defaults to 100. */
-  async failed({
+  failed({
     limit = DEFAULT_FAILED_LIMIT,
   }: {
     /** The maximum number of items to return. Default: 100. */
     readonly limit?: number;
   } = {}): Promise<FailedItem[]> {
+    return this.#context.outlastCleanup(this.#readFailed(limit));
+  }
+
+  async #readFailed(limit: number): Promise<FailedItem[]> {
     const { store } = this.#context;
     const { keys } = this.#settings;
     const { kvs } = await store.read(reading({ prefix: keys.failed }, { ...OLDEST_FIRST, limit, keysOnly: true }));
@@ -341,14 +347,14 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { items, all } = this.#settings.keys;
     CLEARS.find(this.#context, this.name)?.stopSharing();
     checkBacklog(this.#context, items + id);
-    return await this.#context.inOrder([items + id], [all], work);
+    return await this.#context.outlastCleanup(this.#context.inOrder([items + id], [all], work));
   }
 
   #write(id: string, value: KvBytes, { id: given, delayMs = 0 }: QueuePutOptions = {}): Promise<Addition> {
     const due = delayMs > 0 ? this.#nextDue(id, delayMs) : undefined;
     const item = { id, mayBeDuplicate: given !== undefined, value: Buffer.from(value), due };
     CLEARS.find(this.#context, this.name)?.stopSharing();
-    return PRODUCERS.get(this.#context, this.name).add(item);
+    return this.#context.outlastCleanup(PRODUCERS.get(this.#context, this.name).add(item));
   }
 
   /** Items that are due in the same millisecond are ordered by ID, so an item may have to take the next one. */

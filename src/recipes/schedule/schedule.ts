@@ -147,7 +147,7 @@ export class Schedule implements AsyncDisposable {
    * most recent ones, oldest first.
    */
   failed(): Promise<FailedRun[]> {
-    return this.#keys.failed();
+    return this.#context.outlastCleanup(this.#keys.failed());
   }
 
   /**
@@ -365,7 +365,7 @@ export class Schedule implements AsyncDisposable {
     try {
       const missed = this.#times.between(record.missedAfter, record.at, MISSED_MAX);
       const run = term.addTo({ at: new Date(record.at), missed, attempt: record.attempt });
-      await this.#context.work.call(this.#job, run);
+      await this.#job.call(undefined, run);
       if (!term.mayHaveEndedEarly) return { state: 'done' };
     } catch (error) {
       // Once its signal has been aborted, a job may throw anything.

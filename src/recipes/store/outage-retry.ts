@@ -28,6 +28,7 @@ export async function retryDuringOutage<T>(
       await pause(context, RETRY_MS, signal);
     }
   }
+  await context.paceAfterStop();
   return undefined;
 }
 
@@ -37,7 +38,11 @@ export function isOutage(error: unknown): boolean {
 }
 
 /** Resolves after `ms`, or earlier if the `Coordination` is closed. */
-export function pause({ closed, timers }: Context, ms: number, signal?: AbortSignal): Promise<void> {
+export function pause(
+  { closed, timers }: Pick<Context, 'closed' | 'timers'>,
+  ms: number,
+  signal?: AbortSignal,
+): Promise<void> {
   return abortable<void>(signal, (resolve) => {
     const end = (): void => {
       timer.cancel();

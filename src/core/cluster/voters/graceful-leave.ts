@@ -150,15 +150,15 @@ export class GracefulLeave {
     this.#steps ??= new LeaveSteps(requestId, now, ackTimeoutMs, releaseTimeoutMs);
   }
 
-  drain(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
+  drain(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[], isStopping = false): void {
     if (!this.#hasOthers()) {
       reply(requestId, refusal('REFUSED', 'there is no other node to take the shards'), effects);
       return;
     }
     this.#isDraining = true;
     this.#drains.add(requestId);
-    if (this.#steps === undefined) this.#context.gossip.publishDrained(true, now, effects);
-    this.#context.ownMember.shardingDriver.step({ kind: 'drain' }, now, effects);
+    if (this.#steps === undefined && !isStopping) this.#context.gossip.publishDrained(true, now, effects);
+    this.#context.ownMember.shardingDriver.step({ kind: 'drain', isStopping }, now, effects);
   }
 
   /** Cancels a drain, so that this node gets shards again. It also succeeds if the node was not draining. */
