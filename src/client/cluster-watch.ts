@@ -10,6 +10,7 @@ import { type Random, shuffle } from '../base/random.ts';
 import { handshakeOf } from '../io/channels/channel.ts';
 import { HomeCluster, type Identify } from '../io/channels/home-cluster.ts';
 import { namedEndpoint } from '../io/host-names.ts';
+import { withoutContext } from '../io/no-context.ts';
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
 import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { TAG_AUTHORITY } from '../model/tags.ts';
@@ -143,7 +144,7 @@ export class ClusterWatch implements ClusterSource {
 
   /** Starts watching in the background. */
   start(): void {
-    this.#running ??= this.#run();
+    this.#running ??= withoutContext(() => this.#run());
   }
 
   /** Stops the watch and closes its connection. The last known state remains readable. */

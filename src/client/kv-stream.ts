@@ -10,6 +10,7 @@ import type { KvAsk as KvRequestMessage } from '../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest } from '../gen/funk/v1/KvExchangeRequest.ts';
 import type { KvExchangeResponse__Output } from '../gen/funk/v1/KvExchangeResponse.ts';
 import type { KvTold__Output } from '../gen/funk/v1/KvTold.ts';
+import { openStream } from '../io/grpc-stream.ts';
 import { optionFields } from '../io/option-fields.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
 import { type KvRequest, mapSessions } from '../model/kv.ts';
@@ -182,11 +183,10 @@ class KvStream implements Disposable {
     const address = formatEndpoint(at);
     const client = grpcClient(this.#credentials.connect, `dns:///${address}`, KV_CHANNEL_OPTIONS, this.#home);
     const { path, requestSerialize, responseDeserialize } = this.#method;
-    const stream: Stream = client.makeBidiStreamRequest(
-      path,
-      requestSerialize,
-      responseDeserialize,
-      authorizationMetadata(this.#credentials.value),
+    const metadata = authorizationMetadata(this.#credentials.value);
+    const stream: Stream = openStream(
+      (options) => client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata, options),
+      () => !this.#open.has(connection),
     );
     const connection: Connection = {
       at,

@@ -3,6 +3,8 @@ import { type Client, type ClientDuplexStream, status as grpcStatus } from '@grp
 import { handshakeOf, wasTurnedAway } from '../io/channels/channel.ts';
 import type { HomeCluster } from '../io/channels/home-cluster.ts';
 import { deadlineIn } from '../io/deadlines.ts';
+import { openStream } from '../io/grpc-stream.ts';
+import { withoutContext } from '../io/no-context.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { connected, ConnectionFailedError } from '../api/management/channel-ready.ts';
 import { CHANNEL_OPTIONS, keepaliveOptions } from '../api/management/grpc-options.ts';
@@ -82,28 +84,33 @@ export async function* readStream<Request, Response>(
 ): AsyncGenerator<Response, void, undefined> {
   signal?.throwIfAborted();
   const { client } = connection;
-  const stream = client.makeServerStreamRequest(
-    path,
-    requestSerialize,
-    responseDeserialize,
-    request,
-    authorizationMetadata(connection.credentials),
+  const metadata = authorizationMetadata(connection.credentials);
+  let isDone = false;
+  const stream = openStream(
+    (options) =>
+      client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request, metadata, options),
+    () => isDone,
   );
-  // Exiting the loop cancels the call, which then emits an error that would otherwise be unhandled.
+  // The call can still fail after the loop has exited, and that error would be unhandled.
   stream.on('error', () => undefined);
-  const onAbort = (): void => stream.cancel();
-  signal?.addEventListener('abort', onAbort, { once: true });
+  const cancel = (): void => {
+    isDone = true;
+    stream.cancel();
+  };
+  signal?.addEventListener('abort', cancel, { once: true });
   try {
     for await (const message of stream) {
+      if (isDone) break;
       connection.onMessage();
       yield message as Response;
     }
+    signal?.throwIfAborted();
   } catch (error) {
     signal?.throwIfAborted();
     throw toClientError(error, connection.address);
   } finally {
-    signal?.removeEventListener('abort', onAbort);
-    stream.cancel();
+    signal?.removeEventListener('abort', cancel);
+    cancel();
   }
 }
 
@@ -113,7 +120,8 @@ export function openDuplexCall<Request, Response>(
   { client, credentials }: ClientConnection,
   { path, requestSerialize, responseDeserialize }: CallableMethod<Request, Response>,
 ): DuplexCall<Request, Response> {
-  return client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, authorizationMetadata(credentials));
+  const metadata = authorizationMetadata(credentials);
+  return withoutContext(() => client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata));
 }
 
 export function toClientError(failure: unknown, address: string): Error {

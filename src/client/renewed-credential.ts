@@ -1,5 +1,6 @@
 /** Keeps a user's credential and its file up to date while any client uses it, and warns if it cannot. */
 import { statSync } from 'node:fs';
+import { withoutContext } from '../io/no-context.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { type Credential, readCredential, writeCredential } from '../io/tls/credential-file.ts';
 import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
@@ -47,7 +48,7 @@ export class RenewedCredential {
 
   add(client: RenewingClient): void {
     this.#clients.add(client);
-    this.#timer ??= setInterval(() => void this.#check(), RENEWAL_CHECK_INTERVAL_MS).unref();
+    this.#timer ??= withoutContext(() => setInterval(() => void this.#check(), RENEWAL_CHECK_INTERVAL_MS).unref());
   }
 
   remove(client: RenewingClient): void {
@@ -59,7 +60,7 @@ export class RenewedCredential {
 
   /** A short-lived client gains nothing from a renewal that it cannot save. */
   onUse(): void {
-    if (this.#path !== undefined && performance.now() >= this.#checkAt) void this.#check();
+    if (this.#path !== undefined && performance.now() >= this.#checkAt) void withoutContext(() => this.#check());
   }
 
   #reload(path: string): void {

@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import { sleep } from '../api/abortable.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
+import { withoutContext } from '../io/no-context.ts';
 import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
@@ -73,7 +74,7 @@ export class Session {
     const sentAt = clock.now();
     const granted = await deps.store.grant(deps.lease, ttlSeconds);
     clock.renewed(sentAt, granted);
-    return new Session(deps, clock, granted);
+    return withoutContext(() => new Session(deps, clock, granted));
   }
 
   private constructor(deps: SessionParts, clock: LeaseClock, ttlSeconds: number) {

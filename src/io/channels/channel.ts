@@ -9,6 +9,7 @@ import { backoffMs } from '../../base/backoff.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { grpcTarget, parseEndpoint } from '../../model/endpoint.ts';
 import { grpcForChannels } from '../grpc-channel.ts';
+import { withoutContext } from '../no-context.ts';
 import { AddressRace, type Connection, type Destination } from './address-race.ts';
 import type { Handshake } from './handshake.ts';
 import { type Call, CHANNEL_CLOSED, isOutOfStreamIds, ResendableCall } from './resendable-call.ts';
@@ -115,9 +116,10 @@ class VerifiedChannel implements grpc.ChannelInterface {
 
   getConnectivityState(tryToConnect: boolean): grpc.connectivityState {
     if (tryToConnect && this.#state === IDLE) {
-      this.#race = new AddressRace(this.#to, (result) =>
-        typeof result === 'string' ? this.#onFailed(result) : this.#onConnected(result),
-      );
+      const onEnd = (result: Connection | string): void =>
+        typeof result === 'string' ? this.#onFailed(result) : this.#onConnected(result);
+      // The connection and its periodic checks outlive the call that needs it first.
+      this.#race = withoutContext(() => new AddressRace(this.#to, onEnd));
       this.#enter(CONNECTING);
     }
     return this.#state;

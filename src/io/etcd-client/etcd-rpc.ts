@@ -5,6 +5,7 @@ import type { KvEvent } from '../../model/kv.ts';
 import type { WatchRequest } from '../../model/store-request.ts';
 import { readRangeResponse, readTxnResponse, readWatchResponse } from '../../wire/etcd/kv-responses.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
+import { openStream } from '../grpc-stream.ts';
 import { classifyError, type EtcdFailure, NO_LEADER } from './etcd-failures.ts';
 import { toKvEvent, watchRequest } from './etcd-messages.ts';
 
@@ -56,8 +57,11 @@ export function callEtcd<Path extends EtcdPath>(
       onEnd(error !== null || response === undefined ? classifyError(error) : { kind: 'response', response }),
     );
   // Each lease renewal gets its own stream, so that it never waits behind an earlier one.
-  const stream = client.makeBidiStreamRequest(path, encode, decode, metadata, { deadline });
   let isOver = false;
+  const stream = openStream(
+    (options) => client.makeBidiStreamRequest(path, encode, decode, metadata, { ...options, deadline }),
+    () => isOver,
+  );
   const end = (result: CallResult<Path>): void => {
     if (isOver) return;
     isOver = true;
@@ -102,8 +106,11 @@ export function watchEtcd(
 ): () => void {
   const { encode, decode } = clientCodecFor(RPC.watch);
   const metadata = createMetadata(token, requiresLeader);
-  const stream = client.makeBidiStreamRequest(RPC.watch, encode, decode, metadata);
   let isOver = false;
+  const stream = openStream(
+    (options) => client.makeBidiStreamRequest(RPC.watch, encode, decode, metadata, options),
+    () => isOver,
+  );
   const cancel = (): void => {
     isOver = true;
     stream.cancel();

@@ -7,6 +7,7 @@ import { sleep } from '../../api/abortable.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { UnreachableError } from '../../client/client-errors.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
+import { withoutContext } from '../../io/no-context.ts';
 import { fetchPresentedNode } from '../../io/tls/presented-authority.ts';
 import { PORT_NAMES, portKindAt } from '../../io/transport/port-kind.ts';
 import { authorityOf, type EtcdConnection } from '../../io/etcd-client/etcd-connection.ts';
@@ -147,7 +148,8 @@ export class EtcdCalls {
       if (prefersLeader && isCheckDue && key !== undefined) void this.#probe(key);
       const timed = { bytes, limitMs, until, stallMsMax: STALL_MS, onSilentUpload };
       const call = { path, request, traffic, prefersLeader, doubtful: 0, ...timed };
-      return await this.#retry(call, isWrite);
+      // A request may serve many callers, or a loop that outlives its first one, so it belongs to no caller's trace.
+      return await withoutContext(() => this.#retry(call, isWrite));
     } finally {
       if (isLarge) this.#largeCalls -= 1;
       this.#progress.endCall();
