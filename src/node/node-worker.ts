@@ -17,12 +17,15 @@ export interface NodeThreadData {
   readonly servesBeforeAcquired: boolean;
   readonly memory: ThreadMemory;
   readonly requests: MessagePort;
+  /** The thread starts without the preloads in `NODE_OPTIONS`, but the event handlers that it runs may need them. */
+  readonly nodeOptions: string | undefined;
 }
 
 run(present(parentPort, 'this module must run in a worker thread'), workerData as NodeThreadData);
 
 function run(main: MessagePort, data: NodeThreadData): void {
   const { config, hasLogger, hasReleaseHook, hasAcquireHook, servesBeforeAcquired, memory, requests } = data;
+  if (data.nodeOptions !== undefined) process.env['NODE_OPTIONS'] = data.nodeOptions;
   const ownership = new OwnershipWriter(memory.ownership);
   const host = new ThreadHost({ main, requests, memory }, () => void node.stop());
   let starting: Promise<void> = Promise.resolve();

@@ -3,6 +3,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { SpawnedProcess } from '../support/spawned-process.ts';
+import { IN_EVERY_THREAD } from '../support/thread-preload.ts';
 import { until } from '../support/until.ts';
 import type { ShopCommands, ShopSettings } from './programs/shop-node.ts';
 import { HOSTS, PACKAGE, ShopProcesses } from './shop-processes.ts';
@@ -60,11 +61,12 @@ export class Shop extends ShopProcesses {
     });
   }
 
-  /** Returns the variables that set a process's wall clock ahead. Node.js also preloads the file in worker threads. */
+  /** Returns the variables that set a process's wall clock ahead. */
   #skewClock(ms: number | undefined): NodeJS.ProcessEnv {
     if (ms === undefined) return {};
     const file = join(this.directory, `skew-${ms}.cjs`);
-    if (!existsSync(file)) writeFileSync(file, `const { now } = Date; Date.now = () => now() + ${ms};`);
+    if (!existsSync(file))
+      writeFileSync(file, `${IN_EVERY_THREAD} const { now } = Date; Date.now = () => now() + ${ms};`);
     return { NODE_OPTIONS: `--require ${JSON.stringify(file)}` };
   }
 }

@@ -10,6 +10,7 @@ import { before, describe, it } from 'node:test';
 import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
 import { skipWithoutPreload } from '../e2e/unsynced.ts';
 import { programPath } from '../peers/peer.ts';
+import { IN_EVERY_THREAD } from '../support/thread-preload.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { exampleScript, scratchDirectory, writeFiles } from './example-application.ts';
 import { createPackedProject } from './packed-project.ts';
@@ -77,7 +78,9 @@ describe('the installed package', { skip: skipWithoutPreload() || skipWithoutNam
         join(root, 'like-macos.so'),
         join(ROOT, 'test/install/programs/like-macos.c'),
       ]);
-      writeFiles(root, { 'darwin.cjs': "Object.defineProperty(process, 'platform', { value: 'darwin' });" });
+      writeFiles(root, {
+        'darwin.cjs': `${IN_EVERY_THREAD} Object.defineProperty(process, 'platform', { value: 'darwin' });`,
+      });
     });
     /** The default route is on the second of two interfaces. */
     const network = [5, 0].map(

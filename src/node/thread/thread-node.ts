@@ -139,6 +139,7 @@ export class ThreadNode implements NodeRunner {
       servesBeforeAcquired: this.#hooks.servesBeforeAcquired === true,
       memory,
       requests: requests.port2,
+      nodeOptions: process.env['NODE_OPTIONS'],
     };
     let worker: Worker;
     try {

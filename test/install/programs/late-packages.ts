@@ -1,6 +1,5 @@
 /**
- * A `--require` script that reports every package file that a thread loads after its node has started to listen. With
- * NODE_OPTIONS, it also runs in worker threads.
+ * A `--require` script that reports every package file that a thread loads after its node has started to listen.
  */
 import { writeSync } from 'node:fs';
 import { Module } from 'node:module';
