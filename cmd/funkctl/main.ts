@@ -2,6 +2,7 @@
 /** The `funkctl` program and its global options. Each command's code is loaded only when it runs. */
 import { Command, CommanderError, Option } from 'commander';
 import { packageVersion } from '../../src/io/package-version.ts';
+import { THREAD } from '../../src/io/platform/own-thread.ts';
 import { errorMessage } from '../../src/model/text/error-text.ts';
 import { printProblem } from '../terminal.ts';
 import { addDataVerbs } from './data-verbs.ts';
@@ -94,4 +95,5 @@ async function run(): Promise<number> {
   }
 }
 
+THREAD.isOwn = true;
 await main();

@@ -3,6 +3,7 @@
 import { CommanderError } from 'commander';
 import { ConfigError, type NodeConfig } from '../../src/config/node-config.ts';
 import { packageVersion } from '../../src/io/package-version.ts';
+import { THREAD } from '../../src/io/platform/own-thread.ts';
 import { type Arguments, explainNpmOptions, OFFLINE_COMMANDS, readArguments } from './arguments.ts';
 import { EXIT_DONE, EXIT_SETTINGS, EXIT_USAGE } from './exit-codes.ts';
 import { logsToJournal, withPriority } from './journal.ts';
@@ -92,6 +93,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 });
 process.stderr.on('error', () => undefined);
 
+THREAD.isOwn = true;
 process.exitCode = await main(process.argv.slice(2));
 // Node.js resets the terminal on exit, and aborts with a core dump if the terminal has been closed.
 if (hasLostTerminal()) process.kill(process.pid, 'SIGKILL');

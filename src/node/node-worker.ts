@@ -1,6 +1,7 @@
 /** A node's worker thread, which runs the node and connects it to `ThreadHost`. Only `thread-node.ts` starts it. */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { present } from '../base/assert.ts';
+import { THREAD } from '../io/platform/own-thread.ts';
 import { LocalNode } from './local-node.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { AcquireCall } from '../model/ports/shard-hooks.ts';
@@ -21,6 +22,7 @@ export interface NodeThreadData {
   readonly nodeOptions: string | undefined;
 }
 
+THREAD.isOwn = true;
 run(present(parentPort, 'this module must run in a worker thread'), workerData as NodeThreadData);
 
 function run(main: MessagePort, data: NodeThreadData): void {

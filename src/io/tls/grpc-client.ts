@@ -6,11 +6,14 @@ import * as grpc from '@grpc/grpc-js';
 import type { SecureContext } from 'node:tls';
 import { openChannel } from '../channels/channel.ts';
 import type { HomeCluster } from '../channels/home-cluster.ts';
+import { THREAD } from '../platform/own-thread.ts';
 import type { SecureConnect } from './secure-connect.ts';
 import { SERVER_NAME } from './secure-options.ts';
 
-// Disable gRPC's logging to stderr, because callers handle the errors.
-grpc.setLogVerbosity(grpc.logVerbosity.NONE);
+/** Disables gRPC's logging to stderr, which any peer can trigger, unless the application shares that setting. */
+export function silenceGrpc(): void {
+  if (THREAD.isOwn) grpc.setLogVerbosity(grpc.logVerbosity.NONE);
+}
 
 /**
  * Creates a client that connects on its first call, and follows a host name to its current addresses. `target` uses
@@ -22,6 +25,7 @@ export function grpcClient(
   options: grpc.ChannelOptions,
   home?: HomeCluster,
 ): grpc.Client {
+  silenceGrpc();
   const secured = connect.options();
   if (secured === undefined) return clientOf(target, grpc.credentials.createInsecure(), options, home);
   const { secureContext, checkServerIdentity } = secured;

@@ -5,6 +5,7 @@
 import { type ConnectionInjector, Server, ServerCredentials, type ServiceDefinition } from '@grpc/grpc-js';
 import type { Socket } from 'node:net';
 import { OPEN_ACCESS } from '../../api/access/access-control.ts';
+import { silenceGrpc } from '../../io/tls/grpc-client.ts';
 import { type CallCount, CallCounts } from './call-counts.ts';
 import { SERVER_OPTIONS } from '../../api/management/grpc-options.ts';
 import { addHealth } from './health.ts';
@@ -90,6 +91,7 @@ export class CallServer implements Disposable {
     const services: readonly ServiceDefinition[] = Object.values(protos);
     for (const service of services) host.addService(service, implementService(context, service, handlers));
     addReflection(host, reportFailure);
+    silenceGrpc();
     this.#injector = server.createConnectionInjector(ServerCredentials.createInsecure());
     this.#endHealth = addHealth({ server: host, handle, services: Object.keys(METHODS), streams: registries.watches });
     this.#server = server;
