@@ -5,6 +5,8 @@ import { RequestTrace } from '../api/routing/request-trace.ts';
 import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { RUNS } from './entity.ts';
+import { isReleaseHeld } from '../model/held-ownership.ts';
+import type { Timer } from '../model/ports/timers.ts';
 import { EntityError } from './errors.ts';
 import { Lane } from './calls/lane.ts';
 import { CHAIN_LENGTH_MAX } from './hosting/mailbox.ts';
@@ -30,6 +32,7 @@ interface Nested {
 
 const TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 1_000;
+const RESIZE_CHECK_MS = 100;
 const PENDING_MAX = 100_000;
 /** With this deadline, the receipts of an alarm's nested calls last for two minutes even on a clock that is ahead. */
 const ALARM_DEADLINE_MS = CLOCK_SKEW_MS - OVERRUN_MS;
@@ -47,6 +50,7 @@ export class Caller {
   #slots = 0;
   #nextSeq = 0;
   #floor = 0;
+  #resizeCheck: Timer | undefined;
   #closed: Error | undefined;
 
   constructor(runtime: EntityRuntime) {
@@ -73,6 +77,22 @@ export class Caller {
   /** Sends waiting calls, and resends those whose entity has moved. */
   advanceAll(): void {
     for (const lane of [...this.#lanes.values()]) lane.advance();
+    this.#watchResize();
+  }
+
+  /**
+   * At the end of a resize, no shard is served until all are released. A request that holds one shard and calls an
+   * entity of another would stop the whole service until its call timed out, so that call fails early.
+   */
+  #watchResize(): void {
+    const { placement, timers, node } = this.#runtime;
+    if (!placement.isEndingResize || this.#closed !== undefined) return;
+    this.#resizeCheck ??= timers.after(RESIZE_CHECK_MS, () => {
+      this.#resizeCheck = undefined;
+      if (placement.isEndingResize && isReleaseHeld(node))
+        for (const call of [...this.#pending.values()]) call.onResizeBlocked();
+      this.#watchResize();
+    });
   }
 
   nextLaneNumber(): number {

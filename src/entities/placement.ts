@@ -35,6 +35,8 @@ export class Placement {
   self = '';
   cluster = '';
   map: ShardMap | undefined;
+  /** Whether a map has been proposed that moves all shards together (O-40). */
+  isEndingResize = false;
   stopReason: string | undefined;
   endpoints: ReadonlyMap<string, Endpoint> = new Map();
   readonly #runtime: EntityRuntime;
@@ -51,6 +53,9 @@ export class Placement {
     this.stopReason = yieldedText(view);
     this.cluster = String(clusterId ?? '');
     this.map = shardMap;
+    const next = shardMap?.nextShardCount;
+    this.isEndingResize =
+      next !== undefined && view.pendingVersion !== undefined && view.shardSettings?.nextShardCount !== next;
     this.endpoints = publishedEndpoints(members, this.#runtime.settings.name);
   }
 

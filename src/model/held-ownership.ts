@@ -5,14 +5,22 @@
 import type { ShardId } from './ids.ts';
 import type { Ownership } from './shard-map.ts';
 
-/** The keys of hidden methods of nodes and ownerships. They are registered, because each entry point may have a copy. */
-const FIND_HELD: unique symbol = Symbol.for('funknode.findHeldOwnership');
+/** The keys of hidden members of nodes and ownerships. They are registered, because each entry point may have a copy. */
+const HELD_SHARDS: unique symbol = Symbol.for('funknode.heldShards');
 export const HOLD_FOR_ENTITY: unique symbol = Symbol.for('funknode.holdForEntity');
 
-type FindHeld = (shard: ShardId) => Ownership | undefined;
+interface HeldShards {
+  findHeld(shard: ShardId): Ownership | undefined;
+  isReleaseHeld(): boolean;
+}
 
-export function provideHeldOwnerships(node: object, find: FindHeld): void {
-  Object.defineProperty(node, FIND_HELD, { value: find });
+export function provideHeldOwnerships(node: object, held: () => HeldShards | undefined): void {
+  Object.defineProperty(node, HELD_SHARDS, { get: held });
+}
+
+/** Returns whether the application holds a shard that is being released. */
+export function isReleaseHeld(node: object): boolean {
+  return (node as { readonly [HELD_SHARDS]?: HeldShards })[HELD_SHARDS]?.isReleaseHeld() === true;
 }
 
 /**
@@ -20,7 +28,7 @@ export function provideHeldOwnerships(node: object, find: FindHeld): void {
  * time left for another entity call.
  */
 export function heldOwnership(node: object, shard: ShardId): Ownership | undefined {
-  return (node as { readonly [FIND_HELD]?: FindHeld })[FIND_HELD]?.(shard);
+  return (node as { readonly [HELD_SHARDS]?: HeldShards })[HELD_SHARDS]?.findHeld(shard);
 }
 
 /** Works like `hold`, but `heldOwnership` ignores it. Otherwise, a steady flow of calls would prolong the release. */

@@ -229,3 +229,33 @@ describe('a job that outlasts the handover of its stopping node', { timeout: 120
         await Promise.all(stops);
       });
 });
+
+describe('the end of a resize', { timeout: 60_000 }, () => {
+  class Relay extends Entity {
+    add(key: string): Promise<number> {
+      return this.entities.get(Counter, key).add();
+    }
+  }
+  for (const [how, code, limitMs] of [
+    ['direct', 'FUNK_TIMED_OUT', 1_500],
+    ['nested', 'FUNK_OUTCOME_UNKNOWN', 5_000],
+  ] as const)
+    it(`fails a holder's ${how} call to another shard early, and only delays the calls of other nodes`, async (t) => {
+      const all = await startEntities(t, { Counter, Relay });
+      const { cluster, on } = all;
+      const [other = assert.fail(), node = assert.fail()] = cluster.nodes;
+      await cluster.leader.handle.configureShards({ resize: { kind: 'begin', to: 50 } });
+      await cluster.advance(2_000);
+      const [key, otherKey] = [keyOn(all, node), keyOn(all, other)];
+      const endHold = hold(node, key);
+      await cluster.leader.handle.configureShards({ resize: { kind: 'done' } });
+      await Promise.all([whenReleasing(node, key), whenReleasing(other, otherKey)]);
+      const startedAt = node.now();
+      const bystander = on(other).get(Counter, otherKey).add();
+      const call = how === 'direct' ? on(node).get(Counter, otherKey).add() : on(node).get(Relay, key).add(otherKey);
+      await assert.rejects(call.finally(endHold), { code, message: /end of a resize/ });
+      await bystander;
+      assert.ok(node.now() - startedAt < limitMs, `${node.now() - startedAt} ms of cluster time`);
+      assert.equal(other.shards.count, 50);
+    });
+});

@@ -23,7 +23,7 @@ export interface NestedCall {
 }
 
 /** How long a method holds its shard while it waits for an entity whose own move makes no progress. */
-const STALLED_MOVE_MS = 3_000;
+export const STALLED_MOVE_MS = 3_000;
 const POSTPONED = new Error('waitFor has postponed this call; do not catch this error');
 
 export class MethodRun {

@@ -134,7 +134,7 @@ export class FunkNode implements AsyncDisposable {
     this.#config = 'endpoints' in settings ? settings : resolveNodeConfig(settings);
     this.#hooks = hooks;
     provideIdentity(this, () => this.#runner?.identity);
-    provideHeldOwnerships(this, (shard) => this.#ownerships?.findHeld(shard));
+    provideHeldOwnerships(this, () => this.#ownerships);
     provideStart(this, (listener) => {
       if (this.#runner?.handle === undefined) this.#startListeners.push(listener);
       else listener();

@@ -227,13 +227,13 @@ export class Ownerships {
     const release = this.#hookRelease;
     const isOpen = release !== undefined && !release.call.signal.aborted && now < release.acceptsCallsUntil;
     const epoch = isOpen ? release.waiting?.get(shard) : undefined;
-    if (epoch === undefined || !this.#isReleaseHeld()) return undefined;
+    if (epoch === undefined || !this.isReleaseHeld()) return undefined;
     // The shard may not have been used yet. `whenFree` runs after this, so it sees the holds on a new tenure too.
     return tenure?.ownership ?? this.of(shard, epoch);
   }
 
   /** Returns whether the application holds a shard that is being released. If not, its hook may be cleaning up. */
-  #isReleaseHeld(): boolean {
+  isReleaseHeld(): boolean {
     return [...this.#held].some(
       ({ isHeldByApplication, ownership }) =>
         isHeldByApplication && this.#host?.servedEpoch(ownership.shard) === undefined,
