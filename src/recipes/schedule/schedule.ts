@@ -20,6 +20,7 @@ import type { Timetable } from './timetable.ts';
 import { formatDuration } from '../../model/text/durations.ts';
 
 const STORE_RETRY_MS = 500;
+const CUT_OFF = 'was aborted by close(), and is not repeated: to let it finish, await schedule.close() first';
 /** The interval at which a waiting process checks whether its clock has been changed. */
 const CLOCK_CHECK_MS = 1_000;
 /**
@@ -330,7 +331,14 @@ export class Schedule implements AsyncDisposable {
     const calling = this.#callJob(attempt);
     try {
       // Without a recorded outcome, other processes would conclude that this one died.
-      await this.#context.delayClose(this.#awaitOutcome(attempt, calling).then((one) => this.#finish(attempt, one)));
+      const recording = this.#awaitOutcome(attempt, calling).then((outcome) => {
+        // `stop` aborts a run on purpose, and a stopping node makes its own report.
+        const isCutOff = outcome.state === 'aborted' && this.#isAborted && !this.#stopped.signal.aborted;
+        if (isCutOff && this.#maxAttempts === 1)
+          this.#report(new WorkFailedError(`${this.#describe(attempt.record.at)} ${CUT_OFF}`));
+        return this.#finish(attempt, outcome);
+      });
+      await this.#context.delayClose(recording);
     } finally {
       await calling;
       await attempt.hold.release();

@@ -102,14 +102,15 @@ describe('an interrupted run', () => {
     ['throws', throwsOnAbort],
     ['keeps running', () => new Promise<void>(() => undefined)],
   ] as const)
-    it(`is recorded as stopped, and not reported as a crash, when the job ${how} on close()`, async () => {
+    it(`is recorded as stopped, and reported only by its own process, when the job ${how} on close()`, async () => {
       await using trial = new Trial(HOURLY);
       const a = trial.join('a', job);
       await trial.reach(HOUR);
       const b = trial.join('b');
       await a.shared.close();
       await trial.pass(2 * SECOND);
-      assert.deepEqual([trial.runs.length, trial.errors], [1, []]);
+      assert.equal(trial.runs.length, 1);
+      assert.match(trial.errors.join('\n'), /^a FUNK_WORK_FAILED: the run of s at \S+ was aborted by close.*$/);
       assert.match((await b.schedule.failed())[0]?.error ?? '', /stopped the schedule$/);
     });
 
