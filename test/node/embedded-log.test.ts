@@ -154,7 +154,7 @@ describe("an embedded node's log", () => {
   it('names the accepted loggers', () => {
     assert.throws(() => new FunkNode(OPTIONS, { logger: { log: () => undefined } as never }), {
       code: 'FUNK_INVALID_ARGUMENT',
-      message: /hooks.logger must be a pino logger, console, or an object with log\(\) and child\(\)/,
+      message: /hooks.logger must be a pino or NestJS logger, console, or an object with log\(\) and child\(\)/,
     });
   });
 });

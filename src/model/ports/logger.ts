@@ -21,8 +21,8 @@ export interface LevelLogger {
   error(message: string): void;
 }
 
-/** The loggers that an application can pass. */
-export type AnyLogger = Logger | LevelLogger;
+/** The loggers that an application can pass. NestJS's `Logger` has `log` in place of `info`. */
+export type AnyLogger = Logger | LevelLogger | Record<'debug' | 'log' | 'warn' | 'error', (message: string) => void>;
 
 /** Marks the hooks of the `funknode` program, which logs the node's events and settings itself. */
 export const LOGS_EVENTS: unique symbol = Symbol('logsEvents');
