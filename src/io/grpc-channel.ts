@@ -49,21 +49,6 @@ export function installedGrpcModules(): (typeof grpc)[] {
   });
 }
 
-/**
- * Returns true if this package is part of an application's bundle that has several copies of grpc-js. A copy leaves no
- * trace outside its own modules, so they are counted by an error message that each of them contains once.
- */
-export function isBundledWithAnotherGrpc(): boolean {
-  if (IS_INSTALLED) return false;
-  try {
-    const bundle = readFileSync(FILE || (process.argv[1] ?? ''), 'latin1');
-    return [...bundle.matchAll(/No resolver could be created for\starget/g)].length > 1;
-  } catch {
-    // The program need not come from a file.
-    return false;
-  }
-}
-
 /** Environment variables would also be inherited by the threads and processes that a test starts. */
 function mayHaveFakeTimers(): boolean {
   const isJestOrVitest = Symbol.for('$$jest-matchers-object') in globalThis;

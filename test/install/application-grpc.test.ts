@@ -56,25 +56,6 @@ for (const version of ['1.10.12', '1.13.7', 'latest'])
         build('bundle.cjs', true);
         assert.throws(() => run(project, 'bundle.cjs', 'found'), /another copy of @grpc\/grpc-js.*options\.grpc/);
         run(project, 'bundle.cjs', 'passed');
-        const contents = `
-          require('@grpc/grpc-js');
-          const { openClusterReader, serveClusterScheme } = require('funknode/client');
-          const reader = openClusterReader('127.0.0.1:1');
-          serveClusterScheme(reader);
-          reader.close();`;
-        const outfile = join(project, 'scheme.cjs');
-        const warningsOf = (program: string): string => {
-          buildSync({
-            stdin: { contents: program, resolveDir: project },
-            outfile,
-            bundle: true,
-            minify: true,
-            platform: 'node',
-          });
-          return spawnSync(process.execPath, [outfile], { encoding: 'utf8', timeout: 60_000 }).stderr;
-        };
-        assert.match(warningsOf(contents), /second copy.*serveClusterScheme\(reader, \{ grpc \}\)/);
-        assert.equal(warningsOf(contents.replace("require('@grpc/grpc-js');", '')), '');
       });
   });
 

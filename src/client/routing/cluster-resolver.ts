@@ -9,8 +9,6 @@
 import { type ChannelOptions, experimental, type ServiceConfig, type StatusObject, status } from '@grpc/grpc-js';
 import { checkCall } from '../../base/arguments.ts';
 import { Listeners } from '../../base/listeners.ts';
-import { once } from '../../base/once.ts';
-import { isBundledWithAnotherGrpc } from '../../io/grpc-channel.ts';
 import {
   type ClusterState,
   type ClusterSource,
@@ -95,16 +93,6 @@ class Slot {
  */
 const slots: Map<string, Slot> = new Map();
 
-/** It only warns, because the other copy may belong to a package that never uses the scheme. */
-const checkBundle = once(() => {
-  if (isBundledWithAnotherGrpc())
-    process.emitWarning(
-      'this bundle has a second copy of @grpc/grpc-js, in which cluster:/// fails with a DNS error: ' +
-        "add `import * as grpc from '@grpc/grpc-js'`, and call serveClusterScheme(reader, { grpc })",
-      'FunknodeWarning',
-    );
-});
-
 /**
  * Registers `source` with grpc-js as the resolver for `cluster:///ep.name` (and `cluster:///name`) in this process.
  * Calls on a channel wait until the source has data, or until their deadline. Returns a function that unregisters the
@@ -116,7 +104,6 @@ export function serveClusterScheme(source: ClusterSource, options: ClusterScheme
   checkCall(SCHEME_ARGUMENTS, source, options);
   const { authority = '', zone } = options;
   registerScheme(options.grpc);
-  if (options.grpc === undefined) checkBundle();
   const slot = slotOf(authority);
   if (slot.source !== undefined) {
     throw new SchemeTakenError(`${CLUSTER_SCHEME}://${authority}/ is already registered with another source`);
