@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net';
 import type { ChannelCredentials, ChannelOptions } from '@grpc/grpc-js';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
+import { observingSockets } from '../tls/grpc-connector.ts';
 
 /** A longer handshake is put down to a stalled server. */
 const ROUND_TRIP_MS_MAX = 5_000;
@@ -33,23 +34,14 @@ export class Handshake {
     return this.#socket?.bytesRead === 0;
   }
 
-  /** Returns credentials that report the steps. They are the one place to which grpc-js passes its sockets. */
+  /** Returns credentials that report the steps. */
   observe(credentials: ChannelCredentials): ChannelCredentials {
-    const wrapped = Object.create(credentials) as ChannelCredentials;
-    wrapped._createSecureConnector = (...args) => {
-      const connector = credentials._createSecureConnector(...args);
-      const connect = connector.connect.bind(connector);
-      connector.connect = async (socket) => {
-        this.#socket = socket;
-        this.#acceptedAt = performance.now();
-        this.#onStep();
-        const secured = await connect(socket);
-        this.#onStep();
-        return secured;
-      };
-      return connector;
+    const onSocket = (socket: Socket): void => {
+      this.#socket = socket;
+      this.#acceptedAt = performance.now();
+      this.#onStep();
     };
-    return wrapped;
+    return observingSockets(credentials, onSocket, () => this.#onStep());
   }
 
   /**

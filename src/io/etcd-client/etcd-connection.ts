@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import * as grpc from '@grpc/grpc-js';
 import { openChannel } from '../channels/channel.ts';
 import type { HomeCluster } from '../channels/home-cluster.ts';
+import { observingSockets } from '../tls/grpc-connector.ts';
 import { withoutIpServerName } from '../tls/grpc-server-name.ts';
 
 const CHANNEL: grpc.ChannelOptions = {
@@ -41,11 +42,11 @@ export class EtcdConnection extends grpc.Client {
     const target = `dns:///${authorityOf(url)}`;
     const plain = withoutIpServerName(credentials);
     const options = { ...CHANNEL, 'grpc.keepalive_timeout_ms': pingTimeoutMs };
-    const channel = openChannel(target, collectingSockets(plain, sockets), options, {
-      home,
-      pinned,
-      surveyWith: plain,
-    });
+    // grpc-js itself reports only complete messages.
+    const observed = observingSockets(plain, (socket) =>
+      sockets.add(socket.once('close', () => sockets.delete(socket))),
+    );
+    const channel = openChannel(target, observed, options, { home, pinned, surveyWith: plain });
     super(target, credentials, { channelOverride: channel });
     this.#sockets = sockets;
   }
@@ -61,19 +62,4 @@ export class EtcdConnection extends grpc.Client {
     for (const socket of this.#sockets) bytes += socket.bytesRead;
     return bytes;
   }
-}
-
-/** grpc-js reports only complete messages. The credentials are the one place to which it passes its sockets. */
-function collectingSockets(credentials: grpc.ChannelCredentials, sockets: Set<Socket>): grpc.ChannelCredentials {
-  const wrapped = Object.create(credentials) as grpc.ChannelCredentials;
-  wrapped._createSecureConnector = (...args) => {
-    const connector = credentials._createSecureConnector(...args);
-    const connect = connector.connect.bind(connector);
-    connector.connect = (socket) => {
-      sockets.add(socket.once('close', () => sockets.delete(socket)));
-      return connect(socket);
-    };
-    return connector;
-  };
-  return wrapped;
 }

@@ -6,6 +6,7 @@
 import { isIP } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
+import { withConnector } from './grpc-connector.ts';
 
 /** Before version 1.13, grpc-js gets the TLS options from the credentials, and then sets the server name in them. */
 interface OlderCredentials {
@@ -17,17 +18,14 @@ interface OlderCredentials {
  * verified against the address.
  */
 export function withoutIpServerName(credentials: ChannelCredentials): ChannelCredentials {
-  const wrapped = Object.create(credentials) as ChannelCredentials & OlderCredentials;
-  wrapped._getConnectionOptions = () => {
-    const options = (credentials as OlderCredentials)._getConnectionOptions?.();
-    return options ? new Proxy(options, { set: setUnlessIpServerName }) : null;
-  };
-  wrapped._createSecureConnector = (...args) => {
-    const connector = credentials._createSecureConnector(...args);
+  const wrapped: ChannelCredentials & OlderCredentials = withConnector(credentials, (connector) => {
     const { connectionOptions } = connector as { readonly connectionOptions?: ConnectionOptions };
     if (connectionOptions !== undefined && isIP(connectionOptions.servername ?? '') !== 0)
       delete connectionOptions.servername;
-    return connector;
+  });
+  wrapped._getConnectionOptions = () => {
+    const options = (credentials as OlderCredentials)._getConnectionOptions?.();
+    return options ? new Proxy(options, { set: setUnlessIpServerName }) : null;
   };
   return wrapped;
 }
