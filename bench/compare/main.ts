@@ -1,6 +1,7 @@
 /** Compares how ordinary programs behave under load on released builds and on a candidate (testing.md 1). */
 import { parseArgs } from 'node:util';
 import { LATEST_RELEASE } from '../../test/compat/released-build.ts';
+import { measureStop, STOP_CASES, type StopCase } from '../../test/compat/stop-cases.ts';
 import { programPath } from '../../test/peers/peer.ts';
 import { ROOT } from '../../test/tools/source-tree.ts';
 import { inOwnNetwork } from '../lib/own-network.ts';
@@ -21,7 +22,13 @@ interface Comparison {
   readonly baselines: readonly NamedBuild[];
   readonly candidate: NamedBuild;
   readonly stages: readonly Stage[];
+  readonly stops: readonly StopCase[];
   readonly repeatsMarked: boolean;
+}
+
+function selectStops(filters: readonly string[]): StopCase[] {
+  const names = Object.keys(STOP_CASES) as StopCase[];
+  return names.filter((name) => filters.length === 0 || filters.some((part) => `sigterm/${name}`.includes(part)));
 }
 
 /** Returns undefined if there is nothing to run. */
@@ -37,11 +44,14 @@ function parseCommandLine(): Comparison | undefined {
     },
   });
   for (const filter of positionals)
-    if (selectStages([filter]).length === 0) throw new Error(`no case has ${filter} in its name`);
+    if (selectStages([filter]).length + selectStops([filter]).length === 0)
+      throw new Error(`no case has ${filter} in its name`);
   const stages = selectStages(positionals);
   const names = stages.flatMap((stage) =>
     stage.batches.flatMap((batch) => batch.cases.map((one) => caseName(stage, batch, one))),
   );
+  const stops = selectStops(positionals);
+  names.push(...stops.map((name) => `sigterm/${name}`));
   if (values.help || values.list) {
     print(values.help ? USAGE : names.join('\n'));
     return undefined;
@@ -54,6 +64,7 @@ function parseCommandLine(): Comparison | undefined {
     baselines: values.baseline.map(findBuild),
     candidate: findBuild(values.candidate),
     stages,
+    stops,
     repeatsMarked: values.repeat,
   };
 }
@@ -108,6 +119,19 @@ async function compareStage(comparison: Comparison, stage: Stage): Promise<Row[]
   return rows;
 }
 
+/** Each of these programs has worked with some release, so any failure of the candidate counts. */
+async function compareStops({ baselines, candidate, stops }: Comparison): Promise<boolean> {
+  const builds = [...baselines, candidate];
+  let hasFailed = false;
+  for (const name of stops) {
+    const outcomes = await Promise.all(builds.map((build) => measureStop(build, name).catch(() => 'did not start')));
+    const texts = outcomes.map((one) => (typeof one === 'number' ? `${STOP_CASES[name]} after ${one} ms` : one));
+    print(`sigterm/${name}: ${builds.map((build, at) => `${build.name} ${texts[at]}`).join('; ')}`);
+    hasFailed ||= typeof outcomes.at(-1) !== 'number';
+  }
+  return hasFailed;
+}
+
 async function compare(comparison: Comparison): Promise<void> {
   const { baselines, candidate, stages } = comparison;
   printHead(`${candidate.name} compared with ${baselines.map(({ name }) => name).join(' and ')}`);
@@ -116,6 +140,7 @@ async function compare(comparison: Comparison): Promise<void> {
   for (const stage of stages) if (!stage.mostlyWaits) rows.push(...(await compareStage(comparison, stage)));
   const waiting = stages.filter(({ mostlyWaits }) => mostlyWaits).map((stage) => compareStage(comparison, stage));
   rows.push(...(await Promise.all(waiting)).flat());
+  const hasStopFailed = await compareStops(comparison);
   for (const { name } of baselines)
     printSummary(
       name,
@@ -124,7 +149,7 @@ async function compare(comparison: Comparison): Promise<void> {
   if (!comparison.repeatsMarked && rows.some(({ verdict }) => verdict.marked.length > 0))
     print('# One measurement can be noisy. To confirm a mark, pass --repeat and the name of its case.');
   print(`# The comparison took ${(performance.now() / 1_000).toFixed(0)} s.`);
-  process.exitCode = rows.some(({ verdict }) => verdict.fails) ? 1 : 0;
+  process.exitCode = hasStopFailed || rows.some(({ verdict }) => verdict.fails) ? 1 : 0;
 }
 
 function parseOrExit(): Comparison | undefined {

@@ -91,6 +91,22 @@ describe('several processes of the installed package', { skip: skipWithoutNamesp
     await step(1, 'reload', 'shop');
 
     await pm2('delete', 'shop');
+    const guide = /```js\n([\s\S]*?)```/.exec(readFileSync(join(ROOT, 'docs/guides/workers.md'), 'utf8'))?.[1];
+    writeFileSync(join(project, 'guide.mjs'), guide ?? assert.fail('the guide has an example'));
+    const log = join(project, 'guide.log');
+    const ticks = (): string[] => readFileSync(log, 'utf8').match(/^tick at .*/gm) ?? [];
+    for (const command of [
+      `start guide.mjs --name shop -i 4 --merge-logs --log ${log}`,
+      'reload shop',
+      'scale shop 1',
+    ]) {
+      await pm2(...command.split(' '));
+      const count = ticks().length;
+      await until(`the ticks continue after ${command}`, () => ticks().length >= count + 3, E2E_TIMEOUT_MS);
+    }
+    await pm2('delete', 'shop');
+    assert.deepEqual(ticks(), [...new Set(ticks())]);
+
     const example = /```ts\n(import \{ FunkNode[\s\S]*?)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1];
     writeFileSync(join(project, 'readme.mjs'), example ?? assert.fail('the README has a library example'));
     assert.match(await node('readme.mjs'), /^cart-17 is served here, fencing token \d+$/m);
