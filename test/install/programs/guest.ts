@@ -1,0 +1,134 @@
+/** An application that uses the installed package in the way that its first argument names, and prints the result. */
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import type { createServer } from 'node:http';
+import { createRequire } from 'node:module';
+import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
+
+const load = createRequire(import.meta.url);
+const [task = '', detail = ''] = process.argv.slice(2);
+
+/** Lists the state that the application shares with its packages. */
+function describeProcess(): string[] {
+  const shared = { globalThis, Error, Promise, Symbol, object: Object.prototype, signal: AbortSignal.prototype };
+  const logged: string[] = [];
+  load('@grpc/grpc-js').setLogger({ error: () => logged.push('grpc-js logs errors') });
+  load('@grpc/grpc-js').Metadata.fromHttp2Headers({ 'not valid': '' });
+  const settings = [
+    ...[Error.stackTraceLimit, Reflect.get(Error, 'prepareStackTrace'), EventEmitter.defaultMaxListeners],
+    ...[process.env, process.title, process.cwd(), process.umask(), process.getMaxListeners()],
+    ...[
+      load('node:v8').cachedDataVersionTag(),
+      load('node:os').getPriority(),
+      load('node:dns').getDefaultResultOrder(),
+    ],
+    ...[load('rxjs').config, load('prom-client').register.getMetricsAsArray(), load('protobufjs').roots],
+  ];
+  return [
+    ...logged,
+    ...settings.map((value) => inspect(value)),
+    ...Object.entries(shared).flatMap(([name, one]) => Reflect.ownKeys(one).map((key) => `${name}.${String(key)}`)),
+    ...process.eventNames().flatMap((name) => process.rawListeners(name).map(() => `on ${String(name)}`)),
+  ];
+}
+
+// Node.js defines some of its own globals on first use.
+assert.ok(new Response());
+const before = task === 'compare' ? describeProcess() : [];
+const { FunkNode } = load('funknode') as typeof import('../../../src/index.ts');
+const { coordination } = load('funknode/recipes') as typeof import('../../../src/recipes.ts');
+const { connectKv, openClusterReader } = load('funknode/client') as typeof import('../../../src/client.ts');
+const isSecured = detail === 'secured';
+const node = new FunkNode({
+  bootstrap: true,
+  interface: '127.0.0.1',
+  shards: 8,
+  raftProfile: 'steady',
+  dataDir: `data-${process.pid}`,
+  secure: isSecured,
+  ...(detail === 'caller' && { thread: 'caller' }),
+});
+
+/** Leaves background work running, and returns a function that ends it. */
+async function useLibrary(): Promise<() => Promise<unknown>> {
+  const shared = coordination(node, { namespace: 'shop', ttlMs: 6_000 });
+  shared.schedule('tick', '* * * * * *', () => undefined);
+  shared.queue('jobs').work(() => undefined);
+  await shared.lock('invoice');
+  using _mirror = await shared.sync('settings/');
+  await shared.queue('jobs').put('hello');
+  if (isSecured) return () => shared.close();
+  const address = `127.0.0.1:${node.view().endpoints.get('ep.clusterfunk.management')?.port}`;
+  const [kv, reader] = [connectKv(address), openClusterReader(address)];
+  await Promise.all([kv.put('color', 'green'), reader.ready()]);
+  return () => Promise.all([kv.close(), reader.close()]);
+}
+
+async function serveOneRequest(): Promise<void> {
+  let started: ReturnType<typeof useLibrary> | undefined;
+  // The tracer patches a module only when it is required.
+  const server = (load('http').createServer as typeof createServer)((_request, response) => {
+    started = useLibrary().finally(() => response.end());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await sleep(5_000);
+  server.close().closeAllConnections();
+  await (await started)?.();
+}
+
+/** Makes an entity's own mistakes, and then another module's in a callback of the entity's connection. */
+async function makeMistakes(): Promise<void> {
+  const { Entity, entities } = load('funknode/entities') as typeof import('../../../src/entities.ts');
+  const server = createTcpServer((peer) => peer.pipe(peer));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const pool: ReturnType<typeof connect>[] = [];
+  class Cart extends Entity {
+    async open(): Promise<void> {
+      pool.push(connect((server.address() as AddressInfo).port, '127.0.0.1'));
+      setTimeout(() => JSON.parse('timer'));
+      void this.fail();
+      this.signal.addEventListener('abort', () => JSON.parse('listener'));
+      void sleep(60_000, undefined, { signal: this.signal });
+      await once(this.signal, 'abort');
+    }
+    async fail(): Promise<void> {
+      await sleep(1);
+      throw new Error('method');
+    }
+  }
+  const app = entities(node, { Cart }, { onError: (_error, operation) => console.log(`contained: ${operation}`) });
+  await app.get(Cart, 'a').fail().catch(String);
+  await app.get(Cart, 'a', { timeoutMs: 1_000 }).open().catch(String);
+  await sleep(200);
+  const fail = (): never => assert.fail('the error of another module');
+  const callbacks = { throw: fail, reject: async () => fail(), timer: () => setTimeout(fail) };
+  pool[0]?.once('data', callbacks[detail as 'throw']).write('query');
+  await sleep(2_000);
+  process.exit(0);
+}
+
+function printChanges(): void {
+  const added = describeProcess();
+  const removed = before.filter((line) => !added.includes(line) || !added.splice(added.indexOf(line), 1));
+  console.log(JSON.stringify([...removed.map((line) => `no longer ${line}`), ...added.sort()]));
+}
+
+await node.start();
+await node.ready();
+if (task === 'trace') await serveOneRequest();
+else if (task === 'crash') await makeMistakes();
+else await (await useLibrary())();
+if (task === 'compare') {
+  load('funknode/offline');
+  await new (load('funknode/routing').ShardRouter)(node, { service: 'users' }).close();
+  await (await load('funknode/testing').startCluster({ size: 1 })).stop();
+  printChanges();
+  const { Entity, entities } = load('funknode/entities') as typeof import('../../../src/entities.ts');
+  entities(node, { Cart: class extends Entity {} });
+  printChanges();
+}
+await node.stop();
+console.log('stopped');
