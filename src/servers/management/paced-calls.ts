@@ -4,7 +4,7 @@
  */
 import type { Http2Session, ServerHttp2Stream } from 'node:http2';
 import type { PeerCertificate } from 'node:tls';
-import type { ServerInterceptingCall, ServerInterceptingCallInterface, ServerInterceptor } from '@grpc/grpc-js';
+import { ServerInterceptingCall, type ServerInterceptingCallInterface, type ServerInterceptor } from '@grpc/grpc-js';
 import { BusyError } from '../../api/kv/kv-errors.ts';
 import { CLUSTER_ID_KEY } from '../../api/management/grpc-options.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
@@ -42,6 +42,36 @@ interface Queues {
   readonly responses: JobQueues;
 }
 
+type Pacing = Pick<Call, 'start' | 'sendMessage'>;
+
+/** A responder would send the headers ahead of a waiting message, and cannot supply the peer. */
+class PacedCall extends ServerInterceptingCall {
+  readonly #connection: Connection;
+  readonly #pacing: Pacing;
+
+  constructor(call: Call, connection: Connection, pacing: Pacing) {
+    super(call);
+    this.#connection = connection;
+    this.#pacing = pacing;
+  }
+
+  override start(listener: Parameters<Call['start']>[0]): void {
+    this.#pacing.start(listener);
+  }
+
+  override sendMessage(message: unknown, onSent: () => void): void {
+    this.#pacing.sendMessage(message, onSent);
+  }
+
+  override getAuthContext(): Connection['authContext'] {
+    return this.#connection.authContext;
+  }
+
+  override getPeer(): string {
+    return this.#connection.peer;
+  }
+}
+
 export class PacedCalls {
   readonly #counts: CallCounts;
   readonly #reportFailure: ReportFailure;
@@ -56,16 +86,13 @@ export class PacedCalls {
     this.#reportFailure = reportFailure;
   }
 
-  /** It must receive the call that owns the HTTP/2 stream, which it modifies because a wrapper costs more. */
+  /** It must receive the call that owns the HTTP/2 stream. */
   readonly interceptor: ServerInterceptor = (method, call) => {
     const connection = this.#connectionOf(call);
     noteInput();
-    call.getAuthContext = () => connection.authContext;
-    call.getPeer = () => connection.peer;
-    if (method.path === OWN_PATH) exemptOnceAttached(call, connection);
-    else this.#pace(call, connection, method);
-    // The cast only satisfies the return type.
-    return call as ServerInterceptingCall;
+    const isOwn = method.path === OWN_PATH;
+    const pacing = isOwn ? exemptOnceAttached(call, connection) : this.#pace(call, connection, method);
+    return new PacedCall(call, connection, pacing);
   };
 
   #connectionOf(call: Call): Connection {
@@ -79,7 +106,7 @@ export class PacedCalls {
     return connection;
   }
 
-  #pace(call: Call, connection: Connection, { path, requestStream, responseStream }: Method): void {
+  #pace(call: Call, connection: Connection, { path, requestStream, responseStream }: Method): Pacing {
     let queues = this.#calls;
     const run = (queue: JobQueues, job: () => void): void =>
       queue.run(connection, () => {
@@ -102,11 +129,10 @@ export class PacedCalls {
         else if (!requestStream) this.#counts.add(path.slice(1), 'CANCELLED');
       });
     };
-    const { start, sendMessage } = call;
-    call.sendMessage = (message: unknown, onSent) =>
-      run(responseStream ? this.#streamed : queues.responses, () => sendMessage.call(call, message, onSent));
-    call.start = (listener) =>
-      start.call(call, {
+    const sendMessage: Call['sendMessage'] = (message: unknown, onSent) =>
+      run(responseStream ? this.#streamed : queues.responses, () => call.sendMessage(message, onSent));
+    const start: Call['start'] = (listener) =>
+      call.start({
         onReceiveMetadata: (metadata) => {
           // With this header, the check is a new client's request for the cluster's ID.
           const isProbe = path === PROBE_PATH && metadata.get(CLUSTER_ID_KEY).length === 0;
@@ -125,6 +151,7 @@ export class PacedCalls {
           listener.onCancel();
         },
       });
+    return { start, sendMessage };
   }
 }
 
@@ -142,11 +169,14 @@ function isFull({ requests, responses }: Queues, connection: Connection): boolea
 }
 
 /** The node responds only to an application that it has authorized and attached. */
-function exemptOnceAttached(call: Call, { session }: Connection): void {
-  const { sendMessage } = call;
-  call.sendMessage = (message: unknown, onSent) => {
-    exemptFromThrottle(session?.socket);
-    call.sendMessage = sendMessage;
-    call.sendMessage(message, onSent);
+function exemptOnceAttached(call: Call, { session }: Connection): Pacing {
+  let isAttached = false;
+  return {
+    start: (listener) => call.start(listener),
+    sendMessage: (message: unknown, onSent) => {
+      if (!isAttached) exemptFromThrottle(session?.socket);
+      isAttached = true;
+      call.sendMessage(message, onSent);
+    },
   };
 }
