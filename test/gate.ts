@@ -90,6 +90,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/rolling-upgrade',
   'compat/surface',
   'compat/data-sets',
+  'compat/stopping',
   'install/tarball-cluster',
   'e2e/any-node-access',
   'e2e/lost-writes',

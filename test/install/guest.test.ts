@@ -74,11 +74,4 @@ describe("the package in an application's process", { skip: skipWithoutNamespace
       assert.equal(stdout.match(/^pnp TLSv1.3$/gm)?.length, 3, stdout);
     }
   });
-
-  for (const how of ['throw', 'reject', 'timer'])
-    it(`contains an entity's mistakes, but not another module's on the same connection (${how})`, () => {
-      const { stdout, stderr } = run(`guest.js crash ${how}`, { exitCode: 1 });
-      assert.match(stderr, /the error of another module/);
-      assert.equal(stdout, 'contained: code that open of Cart/a started\n'.repeat(4));
-    });
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import type { createServer } from 'node:http';
 import { createRequire } from 'node:module';
-import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 
@@ -79,37 +79,6 @@ async function serveOneRequest(): Promise<void> {
   await (await started)?.();
 }
 
-/** Makes an entity's own mistakes, and then another module's in a callback of the entity's connection. */
-async function makeMistakes(): Promise<void> {
-  const { Entity, entities } = load('funknode/entities') as typeof import('../../../src/entities.ts');
-  const server = createTcpServer((peer) => peer.pipe(peer));
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const pool: ReturnType<typeof connect>[] = [];
-  class Cart extends Entity {
-    async open(): Promise<void> {
-      pool.push(connect((server.address() as AddressInfo).port, '127.0.0.1'));
-      setTimeout(() => JSON.parse('timer'));
-      void this.fail();
-      this.signal.addEventListener('abort', () => JSON.parse('listener'));
-      void sleep(60_000, undefined, { signal: this.signal });
-      await once(this.signal, 'abort');
-    }
-    async fail(): Promise<void> {
-      await sleep(1);
-      throw new Error('method');
-    }
-  }
-  const app = entities(node, { Cart }, { onError: (_error, operation) => console.log(`contained: ${operation}`) });
-  await app.get(Cart, 'a').fail().catch(String);
-  await app.get(Cart, 'a', { timeoutMs: 1_000 }).open().catch(String);
-  await sleep(200);
-  const fail = (): never => assert.fail('the error of another module');
-  const callbacks = { throw: fail, reject: async () => fail(), timer: () => setTimeout(fail) };
-  pool[0]?.once('data', callbacks[detail as 'throw']).write('query');
-  await sleep(2_000);
-  process.exit(0);
-}
-
 function printChanges(): void {
   const added = describeProcess();
   const removed = before.filter((line) => !added.includes(line) || !added.splice(added.indexOf(line), 1));
@@ -119,7 +88,6 @@ function printChanges(): void {
 await node.start();
 await node.ready();
 if (task === 'trace') await serveOneRequest();
-else if (task === 'crash') await makeMistakes();
 else await (await useLibrary())();
 if (task === 'compare') {
   load('funknode/offline');
