@@ -324,7 +324,7 @@ describe('key management', () => {
       desk.onQuery(query, (answer) => answers.push(decodeQueryPayload(answer) as KeyResponse));
     };
     for (let i = 0; i < 100; i++) use(i % 2 === 0 ? K2 : K1);
-    assert.equal(saves.length, 64);
+    assert.deepEqual([saves.length, answers.length], [1, 36], 'one of 64 accepted changes is being written');
     assert.deepEqual(
       new Set(answers.map(({ message }) => message)),
       new Set(['too many keyring changes are in progress']),
