@@ -2,6 +2,7 @@
  * Runs a build's programs as child processes, either to completion or as long-running nodes that keep their loopback
  * ports across restarts.
  */
+import { existsSync } from 'node:fs';
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { freePort } from '../support/ports.ts';
@@ -50,6 +51,8 @@ export function runHosted(
 ): Promise<RunResult> {
   // The launcher loads the program only once per process, so bypass it.
   const file = program.replace(/start\.js$/, 'main.js');
+  // An installed package has only the launcher.
+  if (!existsSync(file)) return run(program, args, { env });
   const host = hosts.get(file) ?? new HostedProgram(file, environment);
   hosts.set(file, host);
   return host.run(args, env);

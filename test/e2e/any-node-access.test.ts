@@ -134,6 +134,13 @@ describe('every kind of node enforces the same permissions', { skip: skipWithout
       cluster.nodes.delete('removed');
       await cluster.funkctl('n1', 'user', 'delete', 'eve');
 
+      await t.test('a removed node cannot drain a voter through a service node', async () => {
+        const [credentials] = rows['a removed node'];
+        using client = await connectManagement(cluster.node('service').management, { credentials });
+        // The node also closes the connection when it learns of the removal.
+        await assert.rejects(client.drain({ node: 'n1' }));
+        assert.equal(JSON.parse(await cluster.funkctl('n1', '--json', 'status')).isDrained, false);
+      });
       // Every other secured cluster enables authentication automatically, and none can disable it.
       if (security === 'an own CA and --client-cert-auth') {
         // As in etcd, every user's certificate has full access until then.
