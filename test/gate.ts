@@ -109,6 +109,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'cmd/funkctl-status',
   'cmd/help',
   'io/tls/node-certificates',
+  'integration/busy-shutdown',
   'e2e/exit-codes',
   'e2e/client-rules',
   'e2e/everyday-mishaps',

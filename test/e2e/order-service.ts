@@ -56,8 +56,7 @@ export class OrderService extends ShopProcesses {
   }
 
   async launch(id: string): Promise<void> {
-    // The machine may be too busy for the default timing, and the test is about graceful stops.
-    const options = await this.optionsOf(id, { minVoters: 3, raftProfile: 'steady' });
+    const options = await this.optionsOf(id, { minVoters: 3 });
     const env = {
       ...this.env('root'),
       PORT: String(this.#ports.get(id)),

@@ -18,10 +18,7 @@ const STATUS: Readonly<Partial<Record<RouteReason, number>>> = {
   'handler-failed': 500,
   'not-forwardable': 502,
 };
-/**
- * The Retry-After value in seconds. A shard handover takes a fraction of a second, and a lease expires after about one
- * second.
- */
+/** The Retry-After value in seconds. A shard handover takes a fraction of a second. */
 const RETRY_AFTER = '1';
 
 export function statusOfRefusal(reason: RouteReason): number {

@@ -2,7 +2,7 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { partsOf } from '../../api/node-parts.ts';
+import { type NodePart, partsOf } from '../../api/node-parts.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 import { InvalidArgumentError } from '../../base/arguments.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
@@ -28,7 +28,16 @@ interface StoppableNode extends RoutedNode {
 const GRACE_MS = 5_000;
 /** The time for a WebSocket's closing handshake, which its handler starts when the ownership ends. */
 const UPGRADED_GRACE_MS = 500;
+/** The time to connect to the next owners. A request that has been sent to them no longer needs the node. */
+const PASS_ON_MS = 1_000;
 const POLL_MS = 10;
+
+const IDLE_PART: Omit<NodePart, 'release'> = {
+  stopTakingWork: () => undefined,
+  finishWork: () => Promise.resolve(),
+  awaitOtherNodes: () => Promise.resolve(),
+  dispose: () => undefined,
+};
 
 export class HttpShutdown {
   readonly #router: ShardRouter;
@@ -83,13 +92,20 @@ export class HttpShutdown {
     });
     if (server.listening) await sleep(drainMs);
     // A release waits only for requests that have a shard, but the others may need entities and recipes too.
-    const pending = [...this.#responses.values()].filter((one) => !hasResponded(one));
-    await until(() => pending.every(hasResponded), graceMs);
-    // The other nodes forward requests to this one until the shards have moved.
+    await this.#awaitResponses(graceMs);
+    // The other nodes forward requests to this one until the shards have moved. It must pass those on before its node
+    // has stopped, because the sender cannot repeat a request that has a body.
+    parts.add({ ...IDLE_PART, release: () => this.#awaitResponses(Math.min(graceMs, PASS_ON_MS)) });
     await node.stop();
     await this.#close(server, graceMs);
     this.#runningCount -= 1;
     if (this.#runningCount === 0) this.#closeRouting();
+  }
+
+  /** Waits for the requests that are in progress now. */
+  #awaitResponses(limitMs: number): Promise<void> {
+    const pending = [...this.#responses.values()].filter((one) => !hasResponded(one));
+    return until(() => pending.every(hasResponded), limitMs);
   }
 
   async #close(server: Server, graceMs: number): Promise<void> {
