@@ -4,7 +4,6 @@ import { onAbort } from '../api/abortable.ts';
 import { RequestTrace } from '../api/routing/request-trace.ts';
 import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
-import { RUNS } from './entity.ts';
 import { isReleaseHeld } from '../model/held-ownership.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { EntityError } from './errors.ts';
@@ -57,9 +56,8 @@ export class Caller {
     this.#runtime = runtime;
   }
 
-  /** Resolves with the encoded result. */
-  call(target: Target, options: CallOptions): Promise<string> {
-    const run = RUNS.getStore();
+  /** Resolves with the encoded result. `run` is the method that makes the call. */
+  call(target: Target, options: CallOptions, run?: MethodRun): Promise<string> {
     if (run?.isAbandoned === true) throw new EntityError('FUNK_TIMED_OUT', 'the calling method has been abandoned');
     if (run === undefined || run.hasEnded) return this.#start(target, options, NO_CHAIN).then(({ payload }) => payload);
     const chain = [...run.job.request.chain, run.id];

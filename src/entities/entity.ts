@@ -6,12 +6,21 @@ import type { MethodRun } from './hosting/method-run.ts';
 
 /** These symbols are global, because a framework can bundle several copies of this module into one process. */
 const SHARED_RUNS: unique symbol = Symbol.for('funknode.entities.runs');
+const SHARED_RUNNING: unique symbol = Symbol.for('funknode.entities.running');
 const IS_BASE: unique symbol = Symbol.for('funknode.entities.base');
 
 if (!(SHARED_RUNS in globalThis)) Object.defineProperty(globalThis, SHARED_RUNS, { value: new AsyncLocalStorage() });
 
-/** The method run that the current code belongs to. It may have ended, for example in a timer's callback. */
+/**
+ * The method run from which the current code descends. It may have ended. It is only a hint, because a connection or a
+ * timer that a method has created keeps this context, even if a pool then uses it for the callbacks of other code.
+ */
 export const RUNS: AsyncLocalStorage<MethodRun | undefined> = Reflect.get(globalThis, SHARED_RUNS);
+
+if (!(SHARED_RUNNING in RUNS)) Object.defineProperty(RUNS, SHARED_RUNNING, { value: new WeakMap() });
+
+/** The running method of each entity. */
+export const RUNNING: WeakMap<Entity, MethodRun> = Reflect.get(RUNS, SHARED_RUNNING);
 
 /** A longer delay is almost certainly a timestamp. */
 const DELAY_MS_MAX = 20 * 365 * 86_400_000;
@@ -36,9 +45,9 @@ export class Entity {
     return this.#key;
   }
 
-  /** The object that `entities()` returned on this node. Use it to call other entities. */
+  /** Works like the result of `entities()`. Use it to call other entities on behalf of the running method. */
   protected get entities(): Entities {
-    return runOf(this, 'entities').runtime.app;
+    return runOf(this, 'entities').entities;
   }
 
   /** Works like `Date.now()`, but follows the clock of a test cluster, as alarms do. */
@@ -94,9 +103,13 @@ export class Entity {
 }
 
 function runOf(entity: Entity, member: string): MethodRun {
-  const run = RUNS.getStore();
-  if (run?.instance === entity && !run.hasEnded) return run;
-  throw new InvalidArgumentError(`this.${member} is available only while one of the entity's methods is running`);
+  const run = RUNNING.get(entity);
+  if (run !== undefined) return run;
+  const error = new InvalidArgumentError(
+    `this.${member} is available only while one of the entity's methods is running`,
+  );
+  RUNS.getStore()?.claimError(error);
+  throw error;
 }
 
 export type EntityClass<Instance extends Entity = Entity> = new () => Instance;

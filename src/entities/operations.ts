@@ -3,6 +3,7 @@ import { InvalidArgumentError } from '../base/arguments.ts';
 import { ENTITY_LIST_MAX, type EntityRecord, type EntityRequest } from '../model/entity-requests.ts';
 import { EntityError } from './errors.ts';
 import { classOf, keyOf } from './calls/messages.ts';
+import type { MethodRun } from './hosting/method-run.ts';
 import { checkClassName, checkKey } from './options.ts';
 import type { EntityRuntime } from './runtime.ts';
 import type { Due, Row } from './store/store.ts';
@@ -11,8 +12,12 @@ import { readMeta } from './store/stored-entity.ts';
 /** This many rows of the maximum size fit in one response from the cluster's store. */
 const PAGE_SIZE = 40;
 
-/** Resolves with the entities that were found or deleted. */
-export async function operate(runtime: EntityRuntime, request: EntityRequest): Promise<readonly EntityRecord[]> {
+/** Resolves with the entities that were found or deleted. `run` is the method that makes the request. */
+export async function operate(
+  runtime: EntityRuntime,
+  request: EntityRequest,
+  run?: MethodRun,
+): Promise<readonly EntityRecord[]> {
   checkRequest(request);
   runtime.caller.checkOpen();
   // Only an admitted node is known to have the right store.
@@ -22,7 +27,7 @@ export async function operate(runtime: EntityRuntime, request: EntityRequest): P
   if (request.kind === 'failingAlarms') return await listFailingAlarms(runtime, request.limit);
   const entity = `${request.className}/${request.key}`;
   if (request.kind === 'delete')
-    return (await send(runtime, 'delete', entity, [])) === true ? [toRecord(runtime, entity, undefined)] : [];
+    return (await send(runtime, 'delete', entity, [], run)) === true ? [toRecord(runtime, entity, undefined)] : [];
   const row = await runtime.store.read(entity);
   return row?.state ? [{ ...toRecord(runtime, entity, row), stateJson: row.state }] : [];
 }
@@ -44,8 +49,9 @@ async function send(
   kind: 'inspect' | 'delete',
   entity: string,
   body: object,
+  run?: MethodRun,
 ): Promise<unknown> {
-  const result = await runtime.caller.call({ kind, entity, method: kind, payload: JSON.stringify(body) }, {});
+  const result = await runtime.caller.call({ kind, entity, method: kind, payload: JSON.stringify(body) }, {}, run);
   if (result !== '[]') return JSON.parse(result);
   const owner = runtime.placement.placeOf(entity)?.owner;
   throw new EntityError('FUNK_UNKNOWN_METHOD', `node ${owner} needs funknode 0.4.0 or later for this request`);

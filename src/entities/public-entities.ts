@@ -7,7 +7,8 @@ import { whenAvailable } from './calls/availability.ts';
 import type { CallOptions } from './caller.ts';
 import { watchIfNested } from './hosting/containment.ts';
 import type { Entities, EntityDetails, EntityInfo, EntityListOptions } from './entities.ts';
-import type { Entity, EntityClass, EntityRef } from './entity.ts';
+import type { MethodRun } from './hosting/method-run.ts';
+import { type Entity, type EntityClass, type EntityRef, RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import { PAYLOAD_BYTES_MAX } from './calls/messages.ts';
 import { operate } from './operations.ts';
@@ -22,9 +23,12 @@ const NOT_METHODS: readonly unknown[] = ['then', 'toJSON', 'constructor', 'asymm
 
 export class PublicEntities implements Entities {
   readonly #runtime: EntityRuntime;
+  /** The method that has obtained this object as `this.entities`. */
+  readonly #run: MethodRun | undefined;
 
-  constructor(runtime: EntityRuntime) {
+  constructor(runtime: EntityRuntime, run?: MethodRun) {
     this.#runtime = runtime;
+    this.#run = run;
   }
 
   get<Instance extends Entity>(
@@ -38,7 +42,7 @@ export class PublicEntities implements Entities {
     const get = (_target: object, method: string | symbol): unknown =>
       typeof method === 'symbol' || NOT_METHODS.includes(method)
         ? undefined
-        : (...args: unknown[]) => watchIfNested(this.#call(entity, method, args, options));
+        : (...args: unknown[]) => watchIfNested(this.#call(entity, method, args, options), this.#callerOf(entity));
     return new Proxy(Object.create(REFERENCE_PROTOTYPE) as object, { get }) as EntityRef<Instance>;
   }
 
@@ -62,7 +66,9 @@ export class PublicEntities implements Entities {
 
   async delete(Class: EntityClass | string, key: string): Promise<boolean> {
     checkCall({ key: text }, key);
-    return (await operate(this.#runtime, { kind: 'delete', className: this.#nameOf(Class), key })).length > 0;
+    const className = this.#nameOf(Class);
+    const run = this.#callerOf(`${className}/${key}`);
+    return (await operate(this.#runtime, { kind: 'delete', className, key }, run)).length > 0;
   }
 
   async failingAlarms(): Promise<EntityInfo[]> {
@@ -83,7 +89,19 @@ export class PublicEntities implements Entities {
 
   async #call(entity: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
     const payload = encodeValue(args, 'arguments', PAYLOAD_BYTES_MAX);
-    return decodeValue(await this.#runtime.caller.call({ kind: 'call', entity, method, payload }, options));
+    const target = { kind: 'call', entity, method, payload } as const;
+    return decodeValue(await this.#runtime.caller.call(target, options, this.#callerOf(entity)));
+  }
+
+  /** Returns the method that is calling `entity`, if there is one. */
+  #callerOf(entity: string): MethodRun | undefined {
+    if (this.#run?.hasEnded === false) return this.#run;
+    const hinted = RUNS.getStore();
+    if (hinted === undefined || (this.#run !== undefined && hinted.instance === this.#run.instance)) return hinted;
+    // A method may also use the result of `entities()`. But so may other code, in a callback of a connection that the
+    // method has opened, so the context alone must not fail the call as a cycle or as abandoned.
+    const isSameEntity = hinted.runtime === this.#runtime && hinted.job.request.entity === entity;
+    return hinted.hasEnded || isSameEntity ? undefined : hinted;
   }
 
   #nameOf(Class: EntityClass | string): string {

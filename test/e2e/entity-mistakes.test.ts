@@ -29,6 +29,15 @@ describe('poisonous entities', () => {
     assert.equal(listDead(shop).length, 1);
   });
 
+  it('kill only one node with an error that could belong to other code', async () => {
+    await using shop = new Shop();
+    await shop.form();
+    await shop.start('web', CALLER);
+    await assert.rejects(shop.ask('web', 'call', 'Trouble', 'a', 'cause', 'crash'), /code 1, so the call is not/);
+    await shop.ask('web', 'call', 'Wallet', 'a', 'add', 1);
+    assert.equal(listDead(shop).length, 1);
+  });
+
   it('are backed off and reported if they keep killing their owners', async () => {
     await using shop = new Shop();
     await shop.form();

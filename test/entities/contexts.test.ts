@@ -1,6 +1,8 @@
 /** What one call leaves behind for the next. `test/habits/` has the cases that entities share with other APIs. */
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
@@ -54,6 +56,46 @@ describe('entities', () => {
     await Promise.allSettled([storage.run('cy', app.get(Spy, 'b', { timeoutMs: 50 }).listen), cluster.advance(100)]);
     const places = ['onActivate', 'method', 'store', 'onAlarm', 'onDeactivate', 'onError', 'listener'];
     assert.deepEqual(seen, new Set(places.map((place) => `${place} undefined`)));
+  });
+
+  it("tell their own callbacks on a shared connection from other code's", async (t) => {
+    const server = createServer((peer) => peer.pipe(peer));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    let socket: Socket | undefined;
+    t.after(() => void [socket?.end(), server.close()]);
+    const inCallback = <Result>(callback: () => Promise<Result>): Promise<Result> =>
+      new Promise((resolve) => {
+        socket ??= connect((server.address() as AddressInfo).port, '127.0.0.1');
+        socket.once('data', () => resolve(callback())).write('query');
+      });
+    const [connected, finished] = [gate(), gate()];
+    class Cart extends Entity {
+      async open(): Promise<void> {
+        await inCallback(async () => connected.open());
+        await finished.opened;
+      }
+      remind(): Promise<boolean> {
+        return inCallback(async () => {
+          this.setAlarm(60_000);
+          return this.alarm !== undefined;
+        });
+      }
+      callItself(): Promise<boolean> {
+        return inCallback(() => this.entities.get(Cart, this.key).remind());
+      }
+      onAlarm(): void {
+        this.destroy();
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Cart }, { size: 1 });
+    const cart = on(cluster.leader).get(Cart, 'a');
+    const opening = cart.open();
+    await connected.opened;
+    const { unrelated } = await inCallback(async () => ({ unrelated: cart.remind() }));
+    await nextTurn();
+    finished.open();
+    assert.deepEqual(await Promise.all([unrelated, opening]), [true, undefined]);
+    await assert.rejects(cart.callItself(), { code: 'FUNK_CALL_CYCLE' });
   });
 
   for (const method of ['tick', 'tickLater', 'tickNested'] as const)

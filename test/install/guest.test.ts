@@ -23,7 +23,7 @@ describe("the package in an application's process", { skip: skipWithoutNamespace
   before(() => {
     project = tempDir('guest');
     createPackedProject(project, ['--ignore-scripts', TRACER]);
-    for (const file of ['guest.js', 'collector.js'])
+    for (const file of ['guest.js', 'collector.js', 'entity-errors.js'])
       copyFileSync(join(ROOT, 'dist/test/install/programs', file), join(project, file));
   });
 
@@ -59,6 +59,16 @@ describe("the package in an application's process", { skip: skipWithoutNamespace
         [],
       );
     });
+
+  for (const kind of ['after', 'during', 'rejection', 'call'])
+    it(`lets other code crash in the callback of a connection that an entity has opened (${kind})`, () => {
+      assert.match(run(`entity-errors.js ${kind}`, { exitCode: 1 }).stderr, /Error: planned failure/);
+    });
+
+  it("contains the errors that are certainly an entity's", () => {
+    const methods = ['lateMember', 'forgottenHelper', 'lateCall', 'abortListener', 'abortedSleep'];
+    assert.deepEqual(run('entity-errors.js own').stdout.trim().split('\n'), methods);
+  });
 
   it("runs only the preload of Yarn Plug'n'Play in its threads, which keep the other options", () => {
     const print = (text: string): string => `require('node:fs').writeSync(1, ${text} + '\\n');`;

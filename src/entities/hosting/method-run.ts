@@ -1,14 +1,17 @@
 /** One execution of an entity's method: what the method has requested so far, and the calls that it is waiting for. */
+import { executionAsyncId, triggerAsyncId } from 'node:async_hooks';
 import { RequestTrace } from '../../api/routing/request-trace.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { digest } from '../digest.ts';
-import { type Entity, invoke, RUNS } from '../entity.ts';
+import type { Entities } from '../entities.ts';
+import { type Entity, invoke, RUNNING, RUNS } from '../entity.ts';
 import { EntityError } from '../errors.ts';
 import type { Job } from './job.ts';
 import { type CallId, keyOf, OVERRUN_MS, type Reply } from '../calls/messages.ts';
 import type { OutputGate } from './output-gate.ts';
 import type { ShardTenure } from '../placement.ts';
+import { PublicEntities } from '../public-entities.ts';
 import type { EntityRuntime } from '../runtime.ts';
 import { decodeValue } from '../values.ts';
 import { findJournal, JOURNALS_LENGTH_MAX, withJournal } from '../store/receipts.ts';
@@ -52,6 +55,10 @@ export class MethodRun {
   #controller: AbortController | undefined;
   #deadline: Timer | undefined;
   #onLost: (() => void) | undefined;
+  #entities: Entities | undefined;
+  #errors: WeakSet<object> | undefined;
+  /** The async ID under which the signal's listeners have run. Node.js rethrows their errors in the next tick. */
+  #abortId: number | undefined;
 
   constructor(runtime: EntityRuntime, job: Job, gate: OutputGate, callId: CallId | undefined) {
     this.runtime = runtime;
@@ -70,12 +77,32 @@ export class MethodRun {
     return `${this.#method} of ${this.job.request.entity}`;
   }
 
+  get entities(): Entities {
+    this.#entities ??= new PublicEntities(this.runtime, this);
+    return this.#entities;
+  }
+
+  /** Records an error that the entity's code has thrown or received, so that it is contained if nothing handles it. */
+  claimError(error: unknown): void {
+    this.#errors ??= new WeakSet();
+    if (typeof error === 'object' && error !== null) this.#errors.add(error);
+  }
+
+  /** Returns true if an uncaught error has been claimed, or comes from a listener of this run's signal. */
+  ownsError(error: unknown): boolean {
+    if (error === POSTPONED || this.#abortId === triggerAsyncId()) return true;
+    // Node.js wraps the reason of an abort in an `AbortError`.
+    const causes = [error, (error as Partial<Error> | undefined)?.cause];
+    return causes.some((one) => this.#errors?.has(one as object) === true);
+  }
+
   /** Runs the method. Returns its result, or a promise for it if the method or its nested calls are still running. */
   execute(method: string, getInstance: () => Entity): unknown {
     const { trace, payload } = this.job.request;
     this.#method = method;
     const start = (): unknown => {
       this.instance = getInstance();
+      RUNNING.set(this.instance, this);
       return invoke(this.instance, method, method === 'onActivate' ? [] : (decodeValue(payload) as unknown[]));
     };
     try {
@@ -150,8 +177,13 @@ export class MethodRun {
     const { until } = this.job;
     const { ownership } = this.tenure;
     this.#controller = controller;
-    // The listeners are the method's code, so their errors must be contained like its other errors (containment.ts).
-    const abort = (reason: unknown): void => withoutContext(() => RUNS.run(this, () => controller.abort(reason)));
+    const abort = (reason: unknown): void =>
+      withoutContext(() => {
+        this.claimError(reason);
+        // Runtimes without async IDs return 0.
+        this.#abortId ??= executionAsyncId() || undefined;
+        RUNS.run(this, () => controller.abort(reason));
+      });
     this.#onLost = () => abort(ownership.signal.reason);
     const timeOut = (): void => abort(new EntityError('FUNK_TIMED_OUT', 'the deadline has passed'));
     if (until <= timers.now()) timeOut();
@@ -186,6 +218,7 @@ export class MethodRun {
 
   end(): void {
     this.hasEnded = true;
+    if (this.instance !== undefined) RUNNING.delete(this.instance);
     this.#overrun?.cancel();
     this.#deadline?.cancel();
     for (const callback of this.#afterEnd ?? []) this.afterEnd(callback);

@@ -97,12 +97,16 @@ class Trouble extends Entity {
   onAlarm(): Promise<void> {
     return this.cause(this.state);
   }
+  parse(text: string): unknown {
+    return JSON.parse(text);
+  }
   async cause(how: string): Promise<void> {
     console.log(`causing ${how}`);
     if (how === 'throw') throw new Error('bad luck');
     if (how === 'forget') void this.entities.get(Trouble, 'other').cause('throw');
     if (how === 'reject') void this.cause('throw');
-    if (how === 'timer') setTimeout(() => JSON.parse('bad luck'));
+    if (how === 'timer') setTimeout(() => this.parse('bad luck'));
+    if (how === 'crash') setTimeout(() => JSON.parse('bad luck'));
     if (how === 'exit') process.exit(3);
     if (how === 'kill') process.kill(process.pid, 'SIGKILL');
     await sleep(how === 'slow' ? 15_000 : 20);
