@@ -14,6 +14,7 @@ import type { NodeRunnerHooks } from './node-runner.ts';
 export interface CoreOptions {
   readonly storage: NodeStorage;
   readonly dataDir: string | undefined;
+  readonly lockedAt: number;
   /** The gossip address that other nodes use to reach this one. */
   readonly gossip: Endpoint;
   /** Gossip keys that override those in the settings. */
@@ -25,9 +26,9 @@ export interface CoreOptions {
 }
 
 export async function createCore(config: NodeConfig, options: CoreOptions): Promise<Cluster> {
-  const { storage, dataDir, gossip, gossipKeys, remembersPeers, hooks, clock, random } = options;
+  const { storage, dataDir, lockedAt, gossip, gossipKeys, remembersPeers, hooks, clock, random } = options;
   const exitedBoot = dataDir === undefined ? undefined : await readPreviousLockHolder(dataDir);
-  const machine = { exitedBoot, hostName: hostname(), locations: await readLocations(dataDir) };
+  const machine = { exitedBoot, lockedAt, hostName: hostname(), locations: await readLocations(dataDir) };
   const clusterConfig = toClusterConfig(config, storage, gossip, {
     followed: await readFollowed(dataDir),
     yielded: await readYielded(dataDir),

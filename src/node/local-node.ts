@@ -218,6 +218,7 @@ export class LocalNode implements NodeRunner {
     const random = new SystemRandom();
     checkForEtcdData(this.#config, this.#logger('storage'));
     const storage = await this.#openStorage();
+    const lockedAt = clock.monotonic();
     const tooLong = mdnsNameProblem(this.#config, storage.nodeId);
     if (tooLong !== undefined) throw new ConfigError([tooLong]);
     const snapshot = await GossipSnapshot.fromConfig(this.#config, this.#logger('gossip'));
@@ -253,6 +254,7 @@ export class LocalNode implements NodeRunner {
     const cluster = await createCore(config, {
       storage,
       dataDir: this.dataDir,
+      lockedAt,
       gossip: listening.gossip(config),
       gossipKeys: secured?.gossipKeys,
       remembersPeers: remembered.length > 0,

@@ -230,7 +230,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     by: 'schedule',
     play: 'forgottenLeader',
     file: 'src/core/raft/election-timer.js',
-    rule: 'heardAt = 0;',
+    rule: 'heardAt = bootedAt;',
     broken: 'heardAt = Number.NEGATIVE_INFINITY;',
     foundBy: /I-33/,
     seeds: 20,

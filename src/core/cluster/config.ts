@@ -72,6 +72,8 @@ export interface ClusterConfig {
   readonly ownsShards: boolean;
   /** Whether this process has locked the data directory. It is false for an in-memory node. */
   readonly isDirectoryLocked: boolean;
+  /** The time since which it has held the lock, if that is before `startedAt`. */
+  readonly lockedAt?: number;
   /** An earlier process that held the same lock, and has therefore exited (O-13). */
   readonly exitedBoot?: Boot | undefined;
   /**

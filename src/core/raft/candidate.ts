@@ -4,7 +4,7 @@
  */
 import { randomBetween } from '../../base/random.ts';
 import type { MemberId, Term } from '../../model/ids.ts';
-import { electionRetryMs } from '../../model/timing.ts';
+import { electionRetryMs, electionSpreadMs } from '../../model/timing.ts';
 import { becomeFollower } from './follower.ts';
 import { becomeLeader } from './leader.ts';
 import type { RaftMessage } from './messages.ts';
@@ -109,9 +109,14 @@ function tallyVotes(state: RaftState): void {
       // Votes may also be late if a slow disk has extended the timeout.
       else becomeLeader(state, role.diskWaitMs === undefined ? 0 : state.config.electionMs);
       return;
-    case 'lost':
+    case 'lost': {
       becomeFollower(state, { term: state.term, leader: undefined, reason: 'lost the election' });
+      // The others may have refused only because they had just started, so a whole timeout would be wasted.
+      const { electionMs } = state.config;
+      // After a transfer, this node is still bound to its leader, and must not campaign early.
+      if (!state.isBoundToLeader) state.timer.timeoutMs -= electionMs - electionSpreadMs(electionMs);
       return;
+    }
     case 'pending':
   }
 }

@@ -10,6 +10,8 @@ export interface RaftConfig {
   readonly electionMs: number;
   /** The maximum rate error of any clock in the cluster, d, as a fraction. The leader lease depends on it. */
   readonly clockDrift: number;
+  /** How long this member is known to have been silent before its log was opened (raft.md 4.4). */
+  readonly silentMs?: number;
   /** The maximum size of an append, unless it consists of a single larger entry. */
   readonly appendBytesMax: number;
   readonly appendEntriesMax: number;

@@ -5,9 +5,11 @@ import type { HealthyClock } from './healthy-clock.ts';
 const SLOW_VOTE_MS = 50;
 
 export class ElectionTimer {
+  /** The latest time at which an earlier process of this member can have sent a message. */
+  readonly bootedAt: number;
   /** The time of the last message from a leader of any term. Startup counts as such a message (P-71). */
-  heardAt = 0;
-  startedAt = 0;
+  heardAt: number;
+  startedAt: number;
   timeoutMs: number;
   /** The factor that extends the timeout while the event loop lags, as in Lifeguard (raft.md 12.3). */
   lagFactor = 1;
@@ -22,7 +24,10 @@ export class ElectionTimer {
   abstainsUntil = 0;
   readonly #clock: HealthyClock;
 
-  constructor(clock: HealthyClock, timeoutMs: number) {
+  constructor(clock: HealthyClock, timeoutMs: number, bootedAt: number) {
+    this.bootedAt = bootedAt;
+    this.heardAt = bootedAt;
+    this.startedAt = bootedAt;
     this.#clock = clock;
     this.timeoutMs = timeoutMs;
   }

@@ -157,7 +157,10 @@ export class RaftState {
     for (const entry of recovered.entries) this.timing.onAppended(entry);
     this.timing.onCommitted(this.#settledIndex());
     this.config = { ...config, ...this.timing.effective };
-    this.timer = new ElectionTimer(this.clock, this.randomElectionTimeout());
+    // Some of the wait remains, so that a running leader can make contact before this node campaigns.
+    const { electionMs, silentMs = 0 } = this.config;
+    const waitedMs = Math.min(silentMs, electionMs - electionSpreadMs(electionMs));
+    this.timer = new ElectionTimer(this.clock, this.randomElectionTimeout(), 0 - waitedMs);
   }
 
   get leader(): MemberId | undefined {
@@ -213,7 +216,7 @@ export class RaftState {
    * an empty log has never been a voter, so no lease relies on what it has forgotten.
    */
   get isFreshlyStarted(): boolean {
-    return !this.#isNewMember && this.clock.healthyMs < this.config.electionMs;
+    return !this.#isNewMember && this.clock.healthyMs - this.timer.bootedAt < this.config.electionMs;
   }
 
   /**

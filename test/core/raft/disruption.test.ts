@@ -54,6 +54,34 @@ describe('dissertation 4.2.3 and 9.6: disruptive servers', () => {
     assert.equal(granted(core.voteReq(N3, 2, at(9, 9))), true);
   });
 
+  for (const [silentMs, waitMs] of [
+    [0, 1_000],
+    [600, 400],
+    [60_000, 250],
+  ] as const)
+    it(`P-71: a voter that has been silent for ${silentMs} ms of its 1 s waits for ${waitMs} ms`, () => {
+      const core = new SingleCore(logOf(THREE, []), { config: { electionMs: 1_000, silentMs } });
+      core.pass(waitMs - 10);
+      assert.equal(core.voteReq(N3, 2, at(9, 9), 1), undefined);
+      assert.equal(core.raft.stats.electionsStarted, 0);
+      core.pass(10);
+      assert.equal(granted(core.preVoteReq(N3, 2, at(9, 9))), true);
+      core.pass(250);
+      assert.ok(core.raft.stats.electionsStarted > 0);
+    });
+
+  it('a voter whose pre-vote was refused tries again without waiting for a whole election timeout', () => {
+    const core = new SingleCore(logOf(THREE, []), { config: { electionMs: 1_000 } });
+    while (core.raft.stats.electionsStarted === 0) core.pass(10);
+    const { term } = core.raft;
+    for (const voter of [N2, N3])
+      core.receive(voter, { kind: 'preVoteResp', term, nextTerm: (term + 1) as Term, granted: false, reason: '' });
+    core.pass(240);
+    assert.equal(core.raft.role, 'follower');
+    core.pass(260);
+    assert.equal(core.raft.role, 'preCandidate');
+  });
+
   it("H-51: pre-votes, rejected votes and stale messages do not delay the node's own campaign", () => {
     const core = new SingleCore(logOf(THREE, [], 3));
     for (let i = 0; i < 60; i++) {

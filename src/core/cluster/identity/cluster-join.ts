@@ -248,7 +248,8 @@ export class ClusterJoin {
   /** Opens the log that the node starts with, which is either its own or the one in a standalone etcd. */
   openInitialLog(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, ownMember, recovered } = this.#context;
-    if (config.etcd === undefined) ownMember.replica.open(ownMember.self, recovered, now, effects);
+    const silentMs = now - (config.lockedAt ?? config.startedAt);
+    if (config.etcd === undefined) ownMember.replica.open(ownMember.self, recovered, now, effects, silentMs);
     else if (config.kind !== 'non-member') this.#openShared(config.etcd, now, effects);
     this.#context.recovered = outlineOf(recovered);
   }

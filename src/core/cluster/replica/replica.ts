@@ -275,7 +275,7 @@ export class Replica {
   }
 
   /** Opens this member's own log. Its entries are applied as Raft commits them. */
-  open(self: MemberId, recovered: RecoveredLog, now: MonotonicMs, effects: ClusterEffect[]): void {
+  open(self: MemberId, recovered: RecoveredLog, now: MonotonicMs, effects: ClusterEffect[], silentMs = 0): void {
     const { snapshot } = recovered;
     if (snapshot !== undefined && snapshot.meta.lastLog.index > this.state.appliedIndex) {
       this.snapshots.index = snapshot.meta.lastLog.index;
@@ -287,7 +287,13 @@ export class Replica {
     ownMember.timing.adopt(now, effects, this.state.creation === undefined ? findCreationRecord(recovered) : undefined);
     const { raftInput } = ownMember.timing;
     const { clockDrift, heartbeatMs, electionMs } = raftInput.timing;
-    const raft = new Raft({ ...config.raft, clockDrift, heartbeatMs, electionMs }, self, recovered, random, now);
+    const raft = new Raft(
+      { ...config.raft, clockDrift, heartbeatMs, electionMs, silentMs },
+      self,
+      recovered,
+      random,
+      now,
+    );
     raft.step(raftInput, now, []);
     raft.step({ kind: 'diskSpace', space: this.#diskSpace }, now, []);
     this.#openWith(raft, self, now, effects);
