@@ -98,16 +98,20 @@ export class Entity {
 
   /** Deletes the state and the alarm when the current call succeeds. The next call gets a new entity. */
   protected destroy(): void {
-    runOf(this, 'destroy').isDestroyed = true;
+    // A timer that an earlier call has left behind must not delete the state that this call acknowledges.
+    const run = runOf(this, 'destroy');
+    if (run !== RUNS.getStore())
+      refuse('call this.destroy in the method itself, not in the callback of a timer or a pool');
+    run.isDestroyed = true;
   }
 }
 
 function runOf(entity: Entity, member: string): MethodRun {
-  const run = RUNNING.get(entity);
-  if (run !== undefined) return run;
-  const error = new InvalidArgumentError(
-    `this.${member} is available only while one of the entity's methods is running`,
-  );
+  return RUNNING.get(entity) ?? refuse(`this.${member} is available only while one of the entity's methods is running`);
+}
+
+function refuse(message: string): never {
+  const error = new InvalidArgumentError(message);
   RUNS.getStore()?.claimError(error);
   throw error;
 }

@@ -90,16 +90,23 @@ export class PublicEntities implements Entities {
   async #call(entity: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
     const payload = encodeValue(args, 'arguments', PAYLOAD_BYTES_MAX);
     const target = { kind: 'call', entity, method, payload } as const;
-    return decodeValue(await this.#runtime.caller.call(target, options, this.#callerOf(entity)));
+    const run = this.#callerOf(entity);
+    try {
+      return decodeValue(await this.#runtime.caller.call(target, options, run));
+    } catch (error) {
+      if (this.#run !== undefined) run?.claimError(error);
+      throw error;
+    }
   }
 
   /** Returns the method that is calling `entity`, if there is one. */
   #callerOf(entity: string): MethodRun | undefined {
     if (this.#run?.hasEnded === false) return this.#run;
     const hinted = RUNS.getStore();
-    if (hinted === undefined || (this.#run !== undefined && hinted.instance === this.#run.instance)) return hinted;
+    if (hinted === undefined || hinted.isAbandoned) return hinted;
+    if (this.#run !== undefined && hinted.instance === this.#run.instance) return hinted;
     // A method may also use the result of `entities()`. But so may other code, in a callback of a connection that the
-    // method has opened, so the context alone must not fail the call as a cycle or as abandoned.
+    // method has opened, so the context alone must not fail the call as a cycle.
     const isSameEntity = hinted.runtime === this.#runtime && hinted.job.request.entity === entity;
     return hinted.hasEnded || isSameEntity ? undefined : hinted;
   }

@@ -98,6 +98,35 @@ describe('entities', () => {
     await assert.rejects(cart.callItself(), { code: 'FUNK_CALL_CYCLE' });
   });
 
+  it('let no leftover code destroy a later call, or make calls for an abandoned method', async (t) => {
+    const [started, resumed] = [gate(), gate()];
+    let leftover: Promise<unknown> = Promise.resolve();
+    class Wallet extends Entity {
+      state = 0;
+      arm(): void {
+        leftover = started.opened.then(() => this.destroy());
+      }
+      async add(): Promise<number> {
+        started.open();
+        await Promise.allSettled([leftover]);
+        return ++this.state;
+      }
+      async hang(): Promise<void> {
+        leftover = resumed.opened.then(() => app.get(Wallet, 'c').arm());
+        await leftover;
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Wallet }, { size: 1 });
+    const app = on(cluster.leader);
+    const wallet = app.get(Wallet, 'a');
+    await wallet.arm();
+    assert.deepEqual([await wallet.add(), await wallet.add()], [1, 2]);
+    await assert.rejects(leftover, /call this.destroy in the method itself/);
+    await Promise.allSettled([app.get(Wallet, 'b', { timeoutMs: 500 }).hang(), cluster.advance(11_000)]);
+    resumed.open();
+    await assert.rejects(leftover, /abandoned/);
+  });
+
   for (const method of ['tick', 'tickLater', 'tickNested'] as const)
     it(`release the finished calls of a timer loop (${method})`, async (t) => {
       const signals: WeakRef<AbortSignal>[] = [];

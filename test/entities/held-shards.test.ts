@@ -238,7 +238,7 @@ describe('the end of a resize', { timeout: 60_000 }, () => {
   }
   for (const [how, code, limitMs] of [
     ['direct', 'FUNK_TIMED_OUT', 1_500],
-    ['nested', 'FUNK_OUTCOME_UNKNOWN', 5_000],
+    ['nested', 'FUNK_OUTCOME_UNKNOWN', 2_000],
   ] as const)
     it(`fails a holder's ${how} call to another shard early, and only delays the calls of other nodes`, async (t) => {
       const all = await startEntities(t, { Counter, Relay });

@@ -60,7 +60,7 @@ describe("the package in an application's process", { skip: skipWithoutNamespace
       );
     });
 
-  for (const kind of ['after', 'during', 'rejection', 'call'])
+  for (const kind of ['after', 'during', 'rejection', 'call', 'during-call'])
     it(`lets other code crash in the callback of a connection that an entity has opened (${kind})`, () => {
       assert.match(run(`entity-errors.js ${kind}`, { exitCode: 1 }).stderr, /Error: planned failure/);
     });

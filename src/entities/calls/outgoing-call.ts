@@ -16,7 +16,7 @@ import type { Job } from '../hosting/job.ts';
 import type { Lane } from './lane.ts';
 import type { Attempt } from './links.ts';
 import { type CancelReason, EXPIRED, ID_LIFETIME_MS, MOVED, OVERRUN_MS, type Reply, type Request } from './messages.ts';
-import { type MethodRun, STALLED_MOVE_MS } from '../hosting/method-run.ts';
+import type { MethodRun } from '../hosting/method-run.ts';
 import type { Place } from '../placement.ts';
 import type { EntityRuntime } from '../runtime.ts';
 import { decodeError } from './sent-errors.ts';
@@ -45,6 +45,8 @@ const DEAD_OWNERS_MAX = 2;
 const LAST_REPLY_MS = 1_000;
 /** The time for holders that wait for no call to finish, before the calls that may block a resize fail. */
 const BLOCKED_RESIZE_MS = 200;
+/** A method that has made nested calls gets longer, because it may only be slow, and its outcome would be unknown. */
+const STARTED_RESIZE_MS = 700;
 
 export class OutgoingCall {
   /** The lane number of the attempt whose reply is outstanding. */
@@ -145,13 +147,13 @@ export class OutgoingCall {
     if (!this.mayBeSent) this.#end();
   }
 
-  /** See `Caller.#watchResize`. A method with nested calls is given the time after which it gives way by itself. */
+  /** See `Caller.#watchResize`. */
   onResizeBlocked(): void {
     if (this.#isSettled || this.#spec.run !== undefined || !this.#isMethod) return;
     const now = this.#runtime.timers.now();
     this.#blockedSince ??= now;
     const isWaiting = this.#hasStarted || this.sentUnder === undefined;
-    if (!isWaiting || now - this.#blockedSince < (this.#hasStarted ? STALLED_MOVE_MS : BLOCKED_RESIZE_MS)) return;
+    if (!isWaiting || now - this.#blockedSince < (this.#hasStarted ? STARTED_RESIZE_MS : BLOCKED_RESIZE_MS)) return;
     const why = 'it waits for the end of a resize, which waits for a request in this process; retry the request';
     this.abort(this.#qualify(new EntityError('FUNK_TIMED_OUT', `${this.#name} was given up: ${why}`)));
   }

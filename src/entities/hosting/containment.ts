@@ -14,10 +14,9 @@ class WatchedPromise<Value> extends Promise<Value> {
   constructor(source: Promise<Value>, run: MethodRun) {
     super((resolve, reject) => void source.then(resolve, reject));
     this.#run = run;
-    void super.then(undefined, (error: unknown) => {
-      run.claimError(error);
-      run.afterEnd(() => this.#isHandled || run.runtime.report(error, `a call that ${run.name} did not await`));
-    });
+    void super.then(undefined, (error: unknown) =>
+      run.afterEnd(() => this.#isHandled || run.runtime.report(error, `a call that ${run.name} did not await`)),
+    );
   }
 
   // biome-ignore lint/suspicious/noThenProperty: this class is a promise.

@@ -26,7 +26,7 @@ export interface NestedCall {
 }
 
 /** How long a method holds its shard while it waits for an entity whose own move makes no progress. */
-export const STALLED_MOVE_MS = 3_000;
+const STALLED_MOVE_MS = 3_000;
 const POSTPONED = new Error('waitFor has postponed this call; do not catch this error');
 
 export class MethodRun {
@@ -160,7 +160,7 @@ export class MethodRun {
     const now = this.runtime.timers.now();
     if (this.#stall === undefined || this.#stall.version !== version || this.tenure.isValid())
       this.#stall = { version, since: now };
-    else if (now - this.#stall.since > STALLED_MOVE_MS) this.job.endHold?.();
+    else if (this.runtime.placement.isEndingResize || now - this.#stall.since > STALLED_MOVE_MS) this.job.endHold?.();
   }
 
   afterEnd(callback: () => void): void {

@@ -70,12 +70,24 @@ describe('dissertation 4.2.3 and 9.6: disruptive servers', () => {
       assert.ok(core.raft.stats.electionsStarted > 0);
     });
 
-  it('a voter whose pre-vote was refused tries again without waiting for a whole election timeout', () => {
+  const refused = (): SingleCore => {
     const core = new SingleCore(logOf(THREE, []), { config: { electionMs: 1_000 } });
     while (core.raft.stats.electionsStarted === 0) core.pass(10);
     const { term } = core.raft;
     for (const voter of [N2, N3])
       core.receive(voter, { kind: 'preVoteResp', term, nextTerm: (term + 1) as Term, granted: false, reason: '' });
+    return core;
+  };
+
+  it('a voter whose pre-vote was refused waits for a whole election timeout after a heartbeat', () => {
+    const core = refused();
+    core.heartbeat(N2, core.raft.term);
+    core.pass(990);
+    assert.equal(core.raft.stats.electionsStarted, 1);
+  });
+
+  it('a voter whose pre-vote was refused otherwise tries again sooner', () => {
+    const core = refused();
     core.pass(240);
     assert.equal(core.raft.role, 'follower');
     core.pass(260);

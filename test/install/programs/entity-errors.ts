@@ -70,10 +70,15 @@ if (task === 'own') {
     console.log(method);
   }
 } else {
-  const opening = app.get(Cart, 'a').open(task === 'during' ? 9_000 : 0);
+  const opening = app.get(Cart, 'a').open(task?.startsWith('during') ? 9_000 : 0);
   while (!connection?.bytesRead) await sleep(10);
-  if (task !== 'during') await opening;
-  query(task === 'rejection' ? async () => fail() : task === 'call' ? () => app.get(Cart, 'a').fail() : fail);
+  if (!task?.startsWith('during')) await opening;
+  const callbacks: Record<string, () => unknown> = {
+    rejection: async () => fail(),
+    call: () => app.get(Cart, 'a').fail(),
+    'during-call': async () => await app.get(Cart, 'b').fail(),
+  };
+  query(callbacks[task ?? ''] ?? fail);
   await contained();
 }
 process.exit(0);
