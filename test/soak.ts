@@ -1,10 +1,12 @@
 /**
- * Runs the soak: every test file, with a new seed and the cases that are too slow for the gate (testing.md 1).
+ * Runs the soak: every test file, with a new seed and the cases that are too slow for the gate (testing.md 1). It
+ * passes only if all the selected files have run and passed.
  *
- * - `--seed S` sets the seed of the first pass, which is random by default.
- * - `--minutes N` runs passes with consecutive seeds, and starts no file after N minutes. The default is one pass.
+ * - `--seed S` sets the seed, which is random by default.
+ * - `--part K/N` selects one of N parts of the files.
+ * - `--minutes N` starts no file after N minutes.
  * - `--long` selects the largest budget.
- * - `--resume` continues the previous soak with the files that it has not finished.
+ * - `--resume` continues the previous soak, or the given part, with the files that it has not finished.
  * - Other arguments select the files whose path contains one of them.
  */
 import { randomInt } from 'node:crypto';
@@ -12,93 +14,116 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { parseSeed, SEED_MAX } from './budget.ts';
-import type { FileResult } from './tools/file-run.ts';
+import { type FileResult, skippedTests } from './tools/file-run.ts';
+import { isInPart, type Part, parsePart } from './tools/soak-parts.ts';
 import { ROOT } from './tools/source-tree.ts';
-import { type Stage, stagesOf } from './tools/test-files.ts';
+import { type Stage, stagesOf, testFiles } from './tools/test-files.ts';
 import { type Failure, parseOrExit, prepareEnvironment, printSummary, runStages } from './tools/test-run.ts';
 
-const PROGRESS_FILE: string = join(ROOT, '.soak.json');
+const LISTED_FILES_MAX = 20;
 
 interface Progress {
   readonly selection: 'all' | 'long';
   readonly filters: readonly string[];
-  /** The seed of the current pass. */
-  seed: number;
-  /** The files that have passed or failed in the current pass. */
-  finished: string[];
-  /** The failures of all passes. */
+  readonly part: Part;
+  readonly seed: number;
+  /** The files that have passed or failed. */
+  readonly finished: string[];
   readonly failures: Failure[];
+  readonly skipped: string[];
 }
 
-function parseCommandLine(): { readonly progress: Progress; readonly minutes: number | undefined } {
+function parseCommandLine(): { readonly progress: Progress; readonly minutes: number } {
   const { values, positionals: filters } = parseArgs({
     allowPositionals: true,
     options: {
       seed: { type: 'string' },
-      minutes: { type: 'string' },
+      part: { type: 'string', default: '1/1' },
+      minutes: { type: 'string', default: 'Infinity' },
       long: { type: 'boolean' },
       resume: { type: 'boolean' },
     },
   });
-  const minutes = values.minutes === undefined ? undefined : Number(values.minutes);
-  if (minutes !== undefined && !(Number.isFinite(minutes) && minutes > 0))
-    throw new Error(`--minutes must be a positive number, but is "${values.minutes}"`);
+  const minutes = Number(values.minutes);
+  if (!(minutes > 0)) throw new Error(`--minutes must be a positive number, but is "${values.minutes}"`);
+  const part = parsePart(values.part);
   if (values.resume && (values.seed !== undefined || values.long || filters.length > 0))
-    throw new Error('--resume keeps the seed and the files of the previous soak, so it accepts only --minutes');
+    throw new Error(
+      '--resume keeps the seed and the files of the previous soak, so it accepts only --minutes and --part',
+    );
+  if (values.resume) return { progress: loadProgress(part), minutes };
+
   const seed = values.seed === undefined ? randomInt(SEED_MAX) : parseSeed(values.seed);
-  const progress: Progress = values.resume
-    ? loadProgress()
-    : { selection: values.long ? 'long' : 'all', filters, seed, finished: [], failures: [] };
-  if (stagesOf(progress.selection, progress.filters).length === 0)
-    throw new Error(`no test file has ${progress.filters.join(' or ')} in its path`);
+  const selection = values.long ? 'long' : 'all';
+  for (const filter of filters)
+    if (stagesOf(selection, [filter]).length === 0) throw new Error(`no test file has ${filter} in its path`);
+  const progress: Progress = { selection, filters, part, seed, finished: [], failures: [], skipped: [] };
+  if (remainingStages(progress).length === 0) throw new Error(`part ${values.part} has none of the selected files`);
   return { progress, minutes };
 }
 
-function loadProgress(): Progress {
-  if (!existsSync(PROGRESS_FILE)) throw new Error(`there is no soak to resume: ${PROGRESS_FILE} does not exist`);
-  return JSON.parse(readFileSync(PROGRESS_FILE, 'utf8')) as Progress;
+function progressPath({ number, count }: Part): string {
+  return join(ROOT, `.soak-${number}-of-${count}.json`);
+}
+
+function loadProgress(part: Part): Progress {
+  const path = progressPath(part);
+  if (!existsSync(path)) throw new Error(`there is no soak to resume: ${path} does not exist`);
+  return JSON.parse(readFileSync(path, 'utf8')) as Progress;
 }
 
 function saveProgress(progress: Progress): void {
-  writeFileSync(`${PROGRESS_FILE}.new`, JSON.stringify(progress));
-  renameSync(`${PROGRESS_FILE}.new`, PROGRESS_FILE);
+  const path = progressPath(progress.part);
+  writeFileSync(`${path}.new`, JSON.stringify(progress));
+  renameSync(`${path}.new`, path);
 }
 
-function remainingStages({ selection, filters, finished }: Progress): Stage[] {
+function remainingStages({ selection, filters, part, finished }: Progress): Stage[] {
+  const isRemaining = (name: string): boolean => isInPart(name, part) && !finished.includes(name);
   return stagesOf(selection, filters)
-    .map((stage) => ({ ...stage, files: stage.files.filter((name) => !finished.includes(name)) }))
+    .map((stage) => ({ ...stage, files: stage.files.filter(isRemaining) }))
     .filter(({ files }) => files.length > 0);
 }
 
-async function soak(progress: Progress, minutes: number | undefined): Promise<FileResult[]> {
-  const endsAt = performance.now() + (minutes ?? Number.POSITIVE_INFINITY) * 60_000;
+function soak(progress: Progress, minutes: number): Promise<FileResult[]> {
+  const endsAt = performance.now() + minutes * 60_000;
   const isOver = (): boolean => performance.now() >= endsAt;
-  const onResult = ({ name }: FileResult, failure: Failure | undefined): void => {
-    progress.finished.push(name);
+  const onResult = (result: FileResult, failure: Failure | undefined): void => {
+    progress.finished.push(result.name);
+    progress.skipped.push(...skippedTests(result));
     if (failure !== undefined) {
       progress.failures.push(failure);
       console.log(`  replay: ${failure.replay}`);
     }
     saveProgress(progress);
   };
-  const results: FileResult[] = [];
-  for (;;) {
-    saveProgress(progress);
-    const { selection, seed } = progress;
-    results.push(...(await runStages(remainingStages(progress), { selection, seed, isOver, onResult })));
-    if (minutes === undefined || isOver()) return results;
-    progress.seed = (seed + 1) % SEED_MAX;
-    progress.finished = [];
+  saveProgress(progress);
+  const { selection, seed } = progress;
+  return runStages(remainingStages(progress), { selection, seed, isOver, onResult });
+}
+
+function printVerdict(progress: Progress): void {
+  const { part, seed, finished, failures } = progress;
+  const remaining = remainingStages(progress).flatMap(({ files }) => files);
+  const selected = finished.length + remaining.length;
+  const total = testFiles().length;
+  console.log('');
+  if (selected < total) console.log(`this is not the whole soak: the arguments select ${selected} of ${total} files`);
+  if (remaining.length > 0) {
+    console.log('these files have not finished:');
+    for (const name of remaining.slice(0, LISTED_FILES_MAX)) console.log(`  ${name}`);
+    if (remaining.length > LISTED_FILES_MAX) console.log(`  and ${remaining.length - LISTED_FILES_MAX} more`);
+    console.log(`to continue: npm run soak -- --resume${part.count > 1 ? ` --part ${part.number}/${part.count}` : ''}`);
   }
+  const verdict = failures.length > 0 ? 'FAILED' : remaining.length > 0 ? 'INCOMPLETE' : 'PASSED';
+  console.log(
+    `${verdict}: ${finished.length} of ${selected} files ran with seed ${seed}, and ${failures.length} failed`,
+  );
 }
 
 const { progress, minutes } = parseOrExit(parseCommandLine);
 prepareEnvironment();
-await printSummary(await soak(progress, minutes), progress.failures);
-const remaining: number = remainingStages(progress).flatMap(({ files }) => files).length;
-console.log(
-  remaining === 0
-    ? `\nthe pass with seed ${progress.seed} is complete`
-    : `\n${remaining} files have not run with seed ${progress.seed}; to continue: npm run soak -- --resume`,
-);
-process.exitCode = progress.failures.length > 0 ? 1 : 0;
+// A soak that a signal interrupts also reports what it has left out.
+process.once('exit', () => printVerdict(progress));
+await printSummary(await soak(progress, minutes), progress.failures, progress.skipped);
+process.exitCode = progress.failures.length > 0 || remainingStages(progress).length > 0 ? 1 : 0;

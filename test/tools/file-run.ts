@@ -130,6 +130,13 @@ function countTests(events: readonly RunnerEvent[], path: string): Counts {
   return counts;
 }
 
+/** Returns a line for each skipped test or suite, with its file and the reason. */
+export function skippedTests({ name, events }: FileResult): string[] {
+  return events
+    .filter(({ type, data }) => type === 'test:pass' && data.skip !== undefined)
+    .map(({ data }) => `${name}: ${data.name}${typeof data.skip === 'string' ? ` (${data.skip})` : ''}`);
+}
+
 /** Formats a summary such as `17 pass, 1 skipped (serf is not installed)`. */
 export function formatCounts({ counts, events }: FileResult): string {
   const counted = (['pass', 'fail', 'cancelled', 'todo'] as const).filter((what) => counts[what] > 0);

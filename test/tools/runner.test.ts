@@ -40,7 +40,7 @@ function createProject(
       import { appendFileSync } from 'node:fs';
       import { it } from 'node:test';
       import { TEST_SEED } from '../budget.js';
-      it('${name}', async () => {
+      it('${name}', async (t) => {
         appendFileSync('runs', '${name} ' + TEST_SEED + '\\n');
         appendFileSync(process.env.${LOGS_VARIABLE} + '/node.log', 'output of ${name}');
         ${body};
@@ -67,6 +67,11 @@ describe('the test runner', () => {
     const run = createProject({ 'unit/a': '', 'e2e/a': '', 'e2e/b': FAILS });
     assertOutcome(run('run'), 0, ['unit/a 1']);
     assertOutcome(run('run', '--tests=gate'), 0, ['e2e/a 1']);
+  });
+
+  it('names the skipped tests in its summary', () => {
+    const { output } = createProject({ 'unit/a': "t.skip('needs serf')", 'unit/b': '' })('run');
+    assert.match(output, /\nskipped:\n {2}test\/unit\/a\.test\.ts: unit\/a \(needs serf\)\n\n/);
   });
 
   it('fails the gate if a listed file does not exist', () => {
@@ -185,7 +190,43 @@ describe('the soak', () => {
     const resumed = run('soak', '--resume');
     assertOutcome(resumed, 1, ['unit/a 5']);
     assert.match(resumed.output, /replay: .* --seed=5 test\/e2e\/a\.test\.ts/);
-    assertOutcome(run('soak', '--resume --minutes 0.02'), 1, ['e2e/a 6']);
+    assertOutcome(run('soak', '--resume'), 1, []);
+  });
+
+  it('does not pass until every file has run, and then names the tests that were skipped earlier', () => {
+    const run = createProject({
+      'e2e/a': "await new Promise((r) => setTimeout(r, 1_300)); t.skip('why')",
+      'unit/a': '',
+    });
+    const first = run('soak', '--seed 5 --minutes 0.02');
+    assertOutcome(first, 1, ['e2e/a 5']);
+    assert.match(first.output, /not finished:\n {2}test\/unit\/a\.test\.ts\n.*--resume\nINCOMPLETE: 1 of 2 files/);
+    const resumed = run('soak', '--resume');
+    assertOutcome(resumed, 0, ['unit/a 5']);
+    assert.match(resumed.output, /skipped:\n.*: e2e\/a \(why\)\n.*PASSED: 2 of 2 files/s);
+  });
+
+  it('reports the file that a signal has interrupted', { skip: process.platform === 'win32' }, () => {
+    const outcome = createProject({ 'unit/a': `process.kill(process.ppid); ${WAITS}` })('soak', '--seed 5');
+    assertOutcome(outcome, 143, ['unit/a 5']);
+    assert.match(outcome.output, /test\/unit\/a\.test\.ts\n.*\nINCOMPLETE: 0 of 1 files/);
+  });
+
+  it('runs each file in exactly one part, and resumes each part separately', () => {
+    const names = ['e2e/a', 'e2e/b', 'unit/a', 'unit/b', 'unit/c'];
+    const run = createProject(Object.fromEntries(names.map((name) => [name, ''])));
+    const stopped = run('soak', '--seed 5 --part 1/2 --minutes 1e-9');
+    assertOutcome(stopped, 1, []);
+    const resume = /to continue: npm run soak -- (.*)/.exec(stopped.output)?.[1];
+    const parts = [run('soak', '--seed 5 --part 2/2'), run('soak', resume)];
+    for (const { status, output } of parts) {
+      assert.equal(status, 0, output);
+      assert.match(output, /not the whole soak: the arguments select \d of 5 files/);
+    }
+    assert.deepEqual(
+      parts.flatMap(({ runs }) => runs).sort(),
+      names.map((name) => `${name} 5`),
+    );
   });
 
   it('rejects invalid arguments before it runs anything', () => {
@@ -195,7 +236,10 @@ describe('the soak', () => {
       ['--minutes 0', /--minutes must be a positive number/],
       ['--resume', /there is no soak to resume/],
       ['--resume --seed 3', /accepts only --minutes/],
-      ['missing', /no test file has missing in its path/],
+      ['--part 0/2', /--part must be K\/N/],
+      ['--part 3/2', /--part must be K\/N/],
+      ['--part 1/1000', /has none of the selected files/],
+      ['unit missing', /no test file has missing in its path/],
     ] as const) {
       const outcome = run('soak', args);
       assertOutcome(outcome, 2, []);

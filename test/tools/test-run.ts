@@ -4,7 +4,7 @@ import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SEED_VARIABLE, type Selection } from '../budget.ts';
 import { tempDir } from '../support/temp-dir.ts';
-import { COUNTS, type FileResult, formatCounts, formatEvents, runFiles } from './file-run.ts';
+import { COUNTS, type FileResult, formatCounts, formatEvents, runFiles, skippedTests } from './file-run.ts';
 import { removeLeftoversOf, startCleanup } from './leftovers.ts';
 import { isolateTestFiles } from './network-isolation.ts';
 import type { Stage } from './test-files.ts';
@@ -129,13 +129,18 @@ function removeLogs(directory: string): void {
   rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
 }
 
-/** Prints the slowest files, the failures, and totals in the format of the Node.js test runner. */
-export async function printSummary(results: readonly FileResult[], failures: readonly Failure[]): Promise<void> {
+/** Prints the slowest files, the skipped tests, the failures, and totals in the format of the Node.js test runner. */
+export async function printSummary(
+  results: readonly FileResult[],
+  failures: readonly Failure[],
+  skipped: readonly string[] = results.flatMap(skippedTests),
+): Promise<void> {
   if (results.length > 1) {
     console.log('\nmost CPU time:');
     for (const { name, cpuSeconds } of results.toSorted((a, b) => b.cpuSeconds - a.cpuSeconds).slice(0, SLOWEST_COUNT))
       console.log(`${cpuSeconds.toFixed(1).padStart(7)} s  ${name}`);
   }
+  if (skipped.length > 0) console.log(`\nskipped:\n  ${skipped.toSorted().join('\n  ')}`);
   for (const result of results.filter(({ hasFailed }) => hasFailed))
     console.log(`\n✖ ${result.name}\n${(await formatEvents(result)).failures}`);
   for (const { file, replay, logs } of failures) console.log(`\n✖ ${file}\n  replay: ${replay}\n  logs:   ${logs}`);
