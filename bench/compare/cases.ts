@@ -156,6 +156,12 @@ export function caseName({ servers, security }: Stage, { change, isShared }: Bat
   return [servers, security, isShared ? change : 'alone', link, program].join('/');
 }
 
+/** Returns filters that select the whole batch, because a case has less competition without the others. */
+export function batchFilters(stage: Stage, batch: Batch): string[] {
+  const names = batch.cases.map((one) => caseName(stage, batch, one));
+  return batch.isShared ? names.map((name) => name.replace(/[^/]+$/, '')) : names;
+}
+
 /** Keeps the cases whose name contains one of the filters, or all cases if there is no filter. */
 export function selectStages(filters: readonly string[]): Stage[] {
   const matches = (name: string): boolean => filters.length === 0 || filters.some((part) => name.includes(part));

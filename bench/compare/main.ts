@@ -6,24 +6,32 @@ import { programPath } from '../../test/peers/peer.ts';
 import { ROOT } from '../../test/tools/source-tree.ts';
 import { inOwnNetwork } from '../lib/own-network.ts';
 import { load, print, printHead } from '../lib/report.ts';
-import { type Batch, caseName, type Stage, selectStages } from './cases.ts';
+import { caseName, type Stage, selectStages } from './cases.ts';
 import { EtcdCluster, NodeCluster } from './clusters.ts';
+import { ComparedBatch } from './compared-batch.ts';
 import { findBuild, type NamedBuild } from './find-build.ts';
+import { nextRepeat } from './repeats.ts';
 import { Side } from './side.ts';
 import { printLegend, printRow, printSummary, type Row } from './table.ts';
-import { judge, type Measurement } from './verdict.ts';
 
-const USAGE = `usage: npm run compare -- [--baseline BUILD]... [--candidate BUILD] [--repeat] [--list] [FILTER]...
+const REPEAT_MINUTES = 6;
+const USAGE = `usage: npm run compare -- [--baseline BUILD]... [--candidate BUILD] [--repeat-minutes N] [--list] [FILTER]...
 BUILD is a release, a commit, or the directory of a built checkout or an installed package.
 The defaults are ${LATEST_RELEASE} and this checkout. A filter selects the cases whose name contains it.
-With --repeat, marked cases are measured again, as failed ones always are.`;
+Marked cases are measured again for about N minutes in total (default: ${REPEAT_MINUTES}).`;
 
 interface Comparison {
   readonly baselines: readonly NamedBuild[];
   readonly candidate: NamedBuild;
   readonly stages: readonly Stage[];
   readonly stops: readonly StopCase[];
-  readonly repeatsMarked: boolean;
+  readonly repeatMs: number;
+}
+
+interface StageResult {
+  readonly rows: readonly Row[];
+  /** The time for repeats that is left. It is negative if the last repeat has exceeded it. */
+  readonly unusedMs: number;
 }
 
 function selectStops(filters: readonly string[]): StopCase[] {
@@ -38,11 +46,13 @@ function parseCommandLine(): Comparison | undefined {
     options: {
       baseline: { type: 'string', multiple: true, default: [LATEST_RELEASE] },
       candidate: { type: 'string', default: ROOT },
-      repeat: { type: 'boolean', default: false },
+      'repeat-minutes': { type: 'string', default: String(REPEAT_MINUTES) },
       list: { type: 'boolean' },
       help: { type: 'boolean' },
     },
   });
+  const repeatMs = Number(values['repeat-minutes']) * 60_000;
+  if (!(repeatMs >= 0)) throw new Error(`--repeat-minutes must be 0 or more, but is "${values['repeat-minutes']}"`);
   for (const filter of positionals)
     if (selectStages([filter]).length + selectStops([filter]).length === 0)
       throw new Error(`no case has ${filter} in its name`);
@@ -65,58 +75,46 @@ function parseCommandLine(): Comparison | undefined {
     candidate: findBuild(values.candidate),
     stages,
     stops,
-    repeatsMarked: values.repeat,
+    repeatMs,
   };
 }
 
-/** Returns the measurements by side and case. */
-async function measureSides(stage: Stage, batch: Batch, sides: readonly Side[]): Promise<Measurement[][]> {
-  const prepared = sides.map((side) => ({ side, servers: side.prepare(batch) }));
-  await Promise.allSettled(prepared.map(({ servers }) => servers));
-  if (stage.mostlyWaits) return await Promise.all(prepared.map(({ side, servers }) => side.measure(batch, servers)));
-  const results: Measurement[][] = [];
-  for (const { side, servers } of prepared) results.push(await side.measure(batch, servers));
-  return results;
-}
-
-/** The last side is the candidate's. */
-async function compareBatch(
-  { baselines, repeatsMarked }: Comparison,
-  stage: Stage,
-  batch: Batch,
-  sides: Side[],
-): Promise<Row[]> {
-  const rounds: Measurement[][][] = [];
-  const measured = (side: number, at: number): Measurement[] => rounds.flatMap((round) => round[side]?.[at] ?? []);
-  for (;;) {
-    rounds.push(await measureSides(stage, batch, sides));
-    const rows = batch.cases.flatMap((one, at) =>
-      baselines.map((baseline, side) => ({
-        name: caseName(stage, batch, one),
-        baseline: baseline.name,
-        measurements: rounds.length,
-        verdict: judge(measured(side, at), measured(baselines.length, at)),
-      })),
-    );
-    const needsRepeat = rows.some(({ verdict }) => verdict.needsRepeat && (verdict.fails || repeatsMarked));
-    if (stage.mostlyWaits || !needsRepeat) return rows;
-  }
-}
-
-async function compareStage(comparison: Comparison, stage: Stage): Promise<Row[]> {
+async function compareStage(comparison: Comparison, stage: Stage, repeatMs: number): Promise<StageResult> {
   const startedAt = performance.now();
   const etcd = stage.servers === 'etcd' ? new EtcdCluster(stage) : undefined;
   const builds = [...comparison.baselines, comparison.candidate];
   const sides = builds.map((build) => new Side(build, stage, etcd ?? new NodeCluster(build, stage)));
-  const rows: Row[] = [];
-  for (const batch of stage.batches) {
-    const results = await compareBatch(comparison, stage, batch, sides);
-    for (const row of results) printRow(row);
-    rows.push(...results);
-  }
+  const baselines = comparison.baselines.map(({ name }) => name);
+  const batches = stage.batches.map((batch) => new ComparedBatch(stage, batch, baselines));
+  for (const batch of batches) await batch.measure(sides);
+
+  const endsAt = performance.now() + repeatMs;
+  const next = (): ComparedBatch | undefined => nextRepeat(batches, performance.now() < endsAt);
+  for (let batch = next(); batch !== undefined; batch = next()) await batch.measure(sides);
+  const unusedMs = endsAt - performance.now();
+
   for (const side of sides) await side.close();
+  const rows = batches.flatMap((batch) => batch.rows);
+  for (const row of rows) printRow(row);
   print(`# These cases took ${((performance.now() - startedAt) / 1_000).toFixed(0)} s, load ${load()}`);
-  return rows;
+  return { rows, unusedMs };
+}
+
+function countCases(stages: readonly Stage[]): number {
+  return stages.flatMap(({ batches }) => batches).flatMap(({ cases }) => cases).length;
+}
+
+/** Each stage gets time for repeats in proportion to its cases, and passes on what it does not use. */
+async function compareStages(comparison: Comparison): Promise<Row[]> {
+  const busy = comparison.stages.filter(({ mostlyWaits }) => !mostlyWaits);
+  const waiting = comparison.stages.filter(({ mostlyWaits }) => mostlyWaits);
+  const results: StageResult[] = [];
+  for (const stage of busy) {
+    const shareMs = (comparison.repeatMs * countCases([stage])) / countCases(busy);
+    results.push(await compareStage(comparison, stage, shareMs + (results.at(-1)?.unusedMs ?? 0)));
+  }
+  results.push(...(await Promise.all(waiting.map((stage) => compareStage(comparison, stage, 0)))));
+  return results.flatMap(({ rows }) => rows);
 }
 
 /** Each of these programs has worked with some release, so any failure of the candidate counts. */
@@ -133,21 +131,16 @@ async function compareStops({ baselines, candidate, stops }: Comparison): Promis
 }
 
 async function compare(comparison: Comparison): Promise<void> {
-  const { baselines, candidate, stages } = comparison;
+  const { baselines, candidate } = comparison;
   printHead(`${candidate.name} compared with ${baselines.map(({ name }) => name).join(' and ')}`);
   printLegend();
-  const rows: Row[] = [];
-  for (const stage of stages) if (!stage.mostlyWaits) rows.push(...(await compareStage(comparison, stage)));
-  const waiting = stages.filter(({ mostlyWaits }) => mostlyWaits).map((stage) => compareStage(comparison, stage));
-  rows.push(...(await Promise.all(waiting)).flat());
+  const rows = await compareStages(comparison);
   const hasStopFailed = await compareStops(comparison);
   for (const { name } of baselines)
     printSummary(
       name,
       rows.filter(({ baseline }) => baseline === name),
     );
-  if (!comparison.repeatsMarked && rows.some(({ verdict }) => verdict.marked.length > 0))
-    print('# One measurement can be noisy. To confirm a mark, pass --repeat and the name of its case.');
   print(`# The comparison took ${(performance.now() / 1_000).toFixed(0)} s.`);
   process.exitCode = hasStopFailed || rows.some(({ verdict }) => verdict.fails) ? 1 : 0;
 }

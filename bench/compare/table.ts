@@ -7,6 +7,8 @@ const CELL_WIDTH = 21;
 
 export interface Row {
   readonly name: string;
+  /** The arguments that run this case again, with the rest of its batch. */
+  readonly filters: readonly string[];
   readonly baseline: string;
   readonly measurements: number;
   readonly verdict: Verdict;
@@ -17,7 +19,7 @@ function printColumns(name: string, cells: readonly string[], rest: string): voi
 }
 
 export function printLegend(): void {
-  print(`# Each cell is "ratio (baseline>candidate)", and * marks a ratio above ${RATIO_MAX}.`);
+  print(`# Each cell is "ratio (baseline>candidate)", the median of its runs, and * marks a ratio above ${RATIO_MAX}.`);
   print('# The tail is the p90, or the p99 during a join or a stop. CPU time is in ms per second of load.');
   print("# Cases that run together share the servers, whose CPU time is in the first case's row.");
   printColumns('case', ['median ms', 'tail ms', 'client CPU', 'server CPU'], 'result');
@@ -36,7 +38,8 @@ function printErrors(side: string, { errors, sent }: Counts): void {
 
 export function printRow({ name, baseline, measurements, verdict }: Row): void {
   const cells = FIGURES.map((figure) => formatCell(verdict, figure));
-  const result = verdict.outcome === 'ok' && verdict.marked.length > 0 ? 'slower' : verdict.outcome;
+  const mark = verdict.isSlower ? 'slower' : 'undecided';
+  const result = verdict.outcome === 'ok' && verdict.marked.length > 0 ? mark : verdict.outcome;
   printColumns(name, cells, `${result} (vs ${baseline}${measurements > 1 ? `, ${measurements} runs` : ''})`);
   printErrors('baseline', verdict.baseline);
   printErrors('candidate', verdict.candidate);
@@ -45,9 +48,12 @@ export function printRow({ name, baseline, measurements, verdict }: Row): void {
 export function printSummary(baseline: string, rows: readonly Row[]): void {
   const failed = rows.filter(({ verdict }) => verdict.fails);
   const passed = rows.filter(({ verdict }) => !verdict.fails);
-  const marked = passed.filter(({ verdict }) => verdict.marked.length > 0);
+  const slower = passed.filter(({ verdict }) => verdict.isSlower);
+  const undecided = passed.filter(({ verdict }) => verdict.marked.length > 0 && !verdict.isSlower);
   const known = passed.filter(({ verdict }) => verdict.outcome !== 'ok');
-  const counts = `${failed.length} failed, ${marked.length} marked, ${known.length} with errors in the baseline`;
-  print(`\n## Against ${baseline}: ${rows.length} cases, ${counts}`);
-  for (const row of new Set([...failed, ...marked, ...known])) printRow(row);
+  const counts = `${failed.length} failed, ${slower.length} slower, ${undecided.length} undecided`;
+  print(`\n## Against ${baseline}: ${rows.length} cases, ${counts}, ${known.length} with errors in the baseline`);
+  for (const row of new Set([...failed, ...slower, ...known])) printRow(row);
+  const filters = [...new Set(undecided.flatMap((row) => row.filters))];
+  if (filters.length > 0) print(`# The time for repeats ran out. To decide the rest, pass: ${filters.join(' ')}`);
 }

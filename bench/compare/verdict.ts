@@ -8,9 +8,9 @@ export type Figure = (typeof FIGURES)[number];
 const RESOLUTION: Readonly<Record<Figure, number>> = { medianMs: 2, tailMs: 5, clientCpu: 20, nodeCpu: 20 };
 /** An error that the baseline also has counts as new if its share of the requests grows by both of these. */
 const ERROR_GROWTH = { factor: 3, share: 0.05 };
-/** A ratio that is this high in two measurements needs no third. */
-const CLEAR_RATIO = 3;
-const MEASUREMENTS_MAX = 3;
+const FAILED_ROUNDS_MAX = 3;
+/** A mark is repeated until a majority of this many rounds have shown it. */
+const MARKED_ROUNDS_MAX = 5;
 
 export interface Counts {
   readonly sent: number;
@@ -27,6 +27,8 @@ interface Ratio {
   readonly before: number;
   readonly after: number;
   readonly value: number;
+  /** The number of rounds whose own ratio was above `RATIO_MAX`. */
+  readonly highRounds: number;
 }
 
 export interface Verdict {
@@ -36,6 +38,8 @@ export interface Verdict {
   readonly candidate: Counts;
   readonly ratios: Readonly<Partial<Record<Figure, Ratio>>>;
   readonly marked: readonly Figure[];
+  /** Whether a mark has stayed: it was repeated, and most rounds have shown it. */
+  readonly isSlower: boolean;
   readonly needsRepeat: boolean;
 }
 
@@ -51,8 +55,11 @@ function total(measurements: readonly Measurement[]): Counts {
   return { sent, succeeded, errors };
 }
 
-/** Compares the measurements of each round, and returns the lowest ratio, so that a mark has held in every round. */
-function lowestRatio(
+/**
+ * Returns the median of the rounds' ratios. With the lowest one, a single stall of the baseline would hide a real
+ * regression. Two middle rounds are combined by their geometric mean.
+ */
+function medianRatio(
   figure: Figure,
   baselines: readonly Measurement[],
   candidates: readonly Measurement[],
@@ -63,7 +70,16 @@ function lowestRatio(
     if (before === undefined || after === undefined) return [];
     return [{ before, after, value: Math.max(after, RESOLUTION[figure]) / Math.max(before, RESOLUTION[figure]) }];
   });
-  return ratios.sort((a, b) => a.value - b.value)[0];
+  ratios.sort((a, b) => a.value - b.value);
+  const low = ratios[Math.ceil(ratios.length / 2) - 1];
+  const high = ratios[Math.floor(ratios.length / 2)];
+  if (low === undefined || high === undefined) return undefined;
+  return {
+    before: Math.sqrt(low.before * high.before),
+    after: Math.sqrt(low.after * high.after),
+    value: Math.sqrt(low.value * high.value),
+    highRounds: ratios.filter(({ value }) => value > RATIO_MAX).length,
+  };
 }
 
 /** Errors are matched by their code if they have one, so that a reworded message is not a new error. */
@@ -89,18 +105,27 @@ function outcomeOf(baseline: Counts, candidate: Counts): Verdict['outcome'] {
   return before.size > 0 || baseline.succeeded === 0 ? 'errors in baseline' : 'ok';
 }
 
-export function judge(baselines: readonly Measurement[], candidates: readonly Measurement[]): Verdict {
+/** With `runsOnce`, the first round is final. */
+export function judge(
+  baselines: readonly Measurement[],
+  candidates: readonly Measurement[],
+  runsOnce: boolean = false,
+): Verdict {
   const baseline = total(baselines);
   const candidate = total(candidates);
   const ratios: Verdict['ratios'] = Object.fromEntries(
-    FIGURES.map((figure) => [figure, lowestRatio(figure, baselines, candidates)]),
+    FIGURES.map((figure) => [figure, medianRatio(figure, baselines, candidates)]),
   );
   const marked = FIGURES.filter((figure) => (ratios[figure]?.value ?? 0) > RATIO_MAX);
   const outcome = outcomeOf(baseline, candidate);
   const fails = outcome === 'NEW ERRORS' || outcome === 'BROKEN IN BOTH';
   // A repeat cannot excuse an error, unless it shows that the baseline has it too.
   const alwaysFails = fails && candidates.every(({ errors }) => Object.keys(errors).length > 0);
-  const isClear = candidates.length > 1 && (alwaysFails || (ratios.medianMs?.value ?? 0) > CLEAR_RATIO);
-  const needsRepeat = (fails || marked.length > 0) && !isClear && candidates.length < MEASUREMENTS_MAX;
-  return { outcome, fails, baseline, candidate, ratios, marked, needsRepeat };
+  const rounds = candidates.length;
+  const highRounds = Math.max(0, ...marked.map((figure) => ratios[figure]?.highRounds ?? 0));
+  const isSlower = (runsOnce || rounds > 1) && highRounds > rounds / 2;
+  const isOpen = fails
+    ? rounds < FAILED_ROUNDS_MAX && !(alwaysFails && rounds > 1)
+    : rounds < MARKED_ROUNDS_MAX && marked.length > 0 && highRounds < MARKED_ROUNDS_MAX / 2;
+  return { outcome, fails, baseline, candidate, ratios, marked, isSlower, needsRepeat: isOpen && !runsOnce };
 }

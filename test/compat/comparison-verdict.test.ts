@@ -3,12 +3,20 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { errorKind } from '../../bench/compare/load.ts';
-import { judge, type Measurement } from '../../bench/compare/verdict.ts';
+import { type MeasuredBatch, nextRepeat } from '../../bench/compare/repeats.ts';
+import { judge, type Measurement, type Verdict } from '../../bench/compare/verdict.ts';
 
 const taking = (medianMs: number): Measurement => ({ sent: 100, succeeded: 100, errors: {}, figures: { medianMs } });
 const GOOD = taking(10);
 const failing = (kind: string, count = 1): Measurement => ({ ...GOOD, errors: { [kind]: count } });
 const BROKEN: Measurement = { sent: 0, succeeded: 0, errors: { 'open() failed': 1 }, figures: {} };
+
+function judgeRatios(ratios: readonly number[]): Verdict {
+  return judge(
+    ratios.map(() => GOOD),
+    ratios.map((ratio) => taking(10 * ratio)),
+  );
+}
 
 describe('the verdict of a comparison', () => {
   for (const [what, baseline, candidate, outcome, fails] of [
@@ -34,14 +42,38 @@ describe('the verdict of a comparison', () => {
     assert.deepEqual(judge([taking(0.3)], [taking(0.9)]).marked, []);
   });
 
-  it('measures a marked case up to three times, and keeps only a mark that recurs', () => {
-    const slow = taking(20);
-    assert.equal(judge([GOOD], [GOOD]).needsRepeat, false);
-    assert.equal(judge([GOOD], [slow]).needsRepeat, true);
-    assert.deepEqual(judge([GOOD, GOOD], [slow, GOOD]).marked, []);
-    assert.deepEqual(judge([GOOD, taking(5)], [GOOD, GOOD]).marked, []);
-    const { marked, needsRepeat } = judge([GOOD, GOOD, GOOD], [slow, slow, slow]);
-    assert.deepEqual({ marked, needsRepeat }, { marked: ['medianMs'], needsRepeat: false });
+  for (const [ratios, isSlower, needsRepeat] of [
+    [[1], false, false],
+    [[2], false, true],
+    [[2, 1], false, false],
+    [[4, 1], false, true],
+    [[9, 1, 1], false, false],
+    [[2, 2], true, true],
+    [[2, 2, 2], true, false],
+    [[3, 0.9, 3, 3], true, false],
+    [[3, 3, 1, 1], false, true],
+    [[3, 3, 1, 1, 1], false, false],
+  ] as const)
+    it(`is ${isSlower ? '' : 'not '}"slower" after the ratios ${ratios.join(', ')}`, () => {
+      const verdict = judgeRatios(ratios);
+      assert.deepEqual([verdict.isSlower, verdict.needsRepeat], [isSlower, needsRepeat]);
+    });
+
+  it('keeps the mark of a case that runs only once', () => {
+    const { isSlower, needsRepeat } = judge([GOOD], [taking(20)], true);
+    assert.deepEqual([isSlower, needsRepeat], [true, false]);
+  });
+
+  it('repeats the least examined and highest marks first, and only failures once the time is up', () => {
+    const batchOf = (...ratios: number[]): MeasuredBatch => ({
+      rounds: ratios.length,
+      verdicts: [judgeRatios(ratios)],
+    });
+    const batches = [batchOf(1), batchOf(9, 9), batchOf(2), batchOf(3)];
+    const failed = { rounds: 1, verdicts: [judge([GOOD], [BROKEN])] };
+    assert.equal(nextRepeat(batches, true), batches[3]);
+    assert.equal(nextRepeat(batches, false), undefined);
+    assert.equal(nextRepeat([...batches, failed], false), failed);
   });
 
   it('ignores addresses and times in errors', () => {
