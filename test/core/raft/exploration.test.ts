@@ -11,7 +11,7 @@ import type * as RaftModule from '../../../src/core/raft/raft.ts';
 import { budget } from '../../budget.ts';
 import { PLANTED_BUGS } from '../../sim/planted-bugs.ts';
 import { breakRule, type Change, copyBuilt, planted, removePlanted } from '../../sim/planting.ts';
-import { explore, openFields, type Scope, Violation } from './exploration.ts';
+import { explore, IMMEDIATE_COMMIT_NOTICES, openFields, type Scope, Violation } from './exploration.ts';
 
 const NOTHING: Scope = {
   timeouts: 1,
@@ -20,13 +20,6 @@ const NOTHING: Scope = {
   crashes: 0,
   hasSlowDisks: false,
   statesMax: budget({ full: 40_000, long: 12_000_000 }),
-};
-
-/** Sends commit notices in the same action as the commit, because the exploration has no action for a short wait. */
-const IMMEDIATE_COMMIT_NOTICES: Change = {
-  file: 'src/core/raft/leader.js',
-  rule: 'COMMIT_NOTICE_MS = 3;',
-  broken: 'COMMIT_NOTICE_MS = 0;',
 };
 
 /**

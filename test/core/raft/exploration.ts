@@ -25,6 +25,14 @@ import {
 } from './explored-core.ts';
 import { SeenStates } from './seen-states.ts';
 import { configurationOf, creationEntry } from './world.ts';
+import type { Change } from '../../sim/planting.ts';
+
+/** Sends commit notices in the same action as the commit, because the exploration has no action for a short wait. */
+export const IMMEDIATE_COMMIT_NOTICES: Change = {
+  file: 'src/core/raft/leader.js',
+  rule: 'COMMIT_NOTICE_MS = 3;',
+  broken: 'COMMIT_NOTICE_MS = 0;',
+};
 
 /** The limits of an exploration. */
 export interface Scope {
