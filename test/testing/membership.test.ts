@@ -45,6 +45,20 @@ describe('the members of a cluster', () => {
     }
   });
 
+  it('have endpoints that are not healthy while they are drained', async () => {
+    await nodeAt(2).setEndpoint('shop', { port: 80 });
+    await using reader = await nodeAt(0).openReader();
+    for (const [step, health] of [
+      ['drain', 'drained'],
+      ['undrain', 'healthy'],
+    ] as const) {
+      await nodeAt(2).handle[step]();
+      await cluster.advance(1_000);
+      assert.equal(reader.endpointList('shop')[0]?.health, health);
+      assert.equal(lookUpEndpoints(nodeAt(0).members, { fragment: 'ep.shop', members: 'alive' })[0]?.health, health);
+    }
+  });
+
   it('keep their endpoints when their tags outgrow gossip', async () => {
     const changes: string[] = [];
     nodeAt(1).subscribe(

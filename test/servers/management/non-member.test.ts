@@ -1,11 +1,15 @@
 /** Tests a non-member's forwarding, and readers of a node that has just started, with fake nodes on loopback. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { pipeline } from 'node:stream';
 import { describe, it, type TestContext } from 'node:test';
+import { StoppedError } from '../../../src/api/handle-errors.ts';
 import { connectManagement, openClusterReader } from '../../../src/client.ts';
 import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 import { until } from '../../support/until.ts';
-import { type ClusterOfTwo, clusterOfTwo, type ServedNode, serve } from './cluster-of-two.ts';
+import { type ClusterOfTwo, clusterOfTwo, LOOPBACK, type ServedNode, serve } from './cluster-of-two.ts';
 
 async function serveNonMember(t: TestContext, { leader }: ClusterOfTwo): Promise<ServedNode> {
   const self = fakeMember({ name: 'web', raft: '', tags: { 'fn.role': 'non-member' } });
@@ -24,7 +28,41 @@ async function serveNonMember(t: TestContext, { leader }: ClusterOfTwo): Promise
   return node;
 }
 
+/** Makes a relay to the leader the only voter that `nonMember` knows. Returns a function that cuts its connections. */
+async function relayToLeader(t: TestContext, nonMember: ServedNode, { leader }: ClusterOfTwo): Promise<() => void> {
+  const sockets: Socket[] = [];
+  const relay = createServer((socket) => {
+    sockets.push(socket);
+    pipeline(socket, connect(leader.server.endpoint), socket, () => undefined);
+  });
+  await once(relay.listen(LOOPBACK), 'listening');
+  t.after(() => relay.close());
+  const management = { ...LOOPBACK, port: (relay.address() as AddressInfo).port };
+  nonMember.handle.change({ members: [fakeMember({ name: 'n1', management })] });
+  return () => {
+    for (const socket of sockets) socket.destroy();
+  };
+}
+
 describe('a non-member', () => {
+  for (const [what, message] of [
+    ['stops', /the voter has stopped/],
+    ['disconnects', /may still take effect/],
+  ] as const)
+    it(`does not repeat a change if the voter ${what} before it responds`, async (t) => {
+      await using cluster = await clusterOfTwo();
+      const nonMember = await serveNonMember(t, cluster);
+      const disconnect = await relayToLeader(t, nonMember, cluster);
+      const stepDown = t.mock.fn(() => {
+        if (what === 'disconnects') disconnect();
+        throw new StoppedError('the voter has stopped');
+      });
+      cluster.leader.handle.answers.stepDown = stepDown;
+      using client = await connectManagement(nonMember.address);
+      await assert.rejects(client.stepDown(), message);
+      assert.equal(stepDown.mock.callCount(), 1);
+    });
+
   it('uses the voters only while it is asked, with one watch for all watchers', async (t) => {
     await using cluster = await clusterOfTwo();
     const { address } = await serveNonMember(t, cluster);

@@ -1,0 +1,57 @@
+/** Tests the order of the steps of `shutDown`, with a real server and a fake node. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import type { ServerResponse } from 'node:http';
+import { describe, it, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { provideParts } from '../../../src/api/node-parts.ts';
+import { until } from '../../support/until.ts';
+import { type HttpNode, httpPair } from './http-rig.ts';
+
+const LONG_GRACE = { drainMs: 0, graceMs: 120_000 };
+/** Timers fire in order, so a shutdown that did not wait has taken its next step by then, even on a slow machine. */
+const SETTLE_MS = 50;
+
+interface BusyNode extends HttpNode {
+  readonly response: ServerResponse;
+  /** The body that the client receives, or its error. */
+  readonly received: Promise<string>;
+  readonly hasStopped: () => boolean;
+}
+
+/** Starts a node with one request in progress. The request has no shard, so no release would wait for it. */
+async function startBusyNode(t: TestContext): Promise<BusyNode> {
+  const ignore = (): undefined => undefined;
+  const { owner } = await httpPair(t, (routing) => routing.handler(ignore, ignore));
+  const stop = t.mock.fn(async () => undefined);
+  provideParts(Object.assign(owner.router.node, { stop }), new Set());
+  const received = fetch(owner.url)
+    .then((one) => one.text())
+    .catch(String);
+  const [, response] = (await once(owner.server, 'request')) as [unknown, ServerResponse];
+  return { ...owner, response, received, hasStopped: () => stop.mock.callCount() > 0 };
+}
+
+describe('shutDown', () => {
+  it('stops the node once a request has responded, and closes its connection once it has finished', async (t) => {
+    const { routing, server, response, received, hasStopped } = await startBusyNode(t);
+    const shutdown = routing.shutDown(server, LONG_GRACE);
+    await sleep(SETTLE_MS);
+    assert.equal(hasStopped(), false);
+    response.write('first ');
+    await until(hasStopped);
+    await sleep(SETTLE_MS);
+    response.end('last');
+    assert.equal(await received, 'first last');
+    await shutdown;
+    assert.equal(server.listening, false);
+  });
+
+  it('cuts off a request that outlasts graceMs, and reports it', async (t) => {
+    const { routing, server, received, hasStopped, errors } = await startBusyNode(t);
+    await routing.shutDown(server, { drainMs: 0, graceMs: 10 });
+    assert.equal(hasStopped(), true);
+    assert.match(await received, /fetch failed/);
+    assert.match(errors.join(), /did not finish within graceMs \(10\): 1/);
+  });
+});
