@@ -36,6 +36,7 @@ import { HttpRouting, type RoutedNode, ShardRouter } from '../../src/routing.ts'
 import { FakeCluster } from '../servers/routing/fake-cluster.ts';
 import { WORDS, WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
 import { tempDir } from '../support/temp-dir.ts';
+import { until } from '../support/until.ts';
 
 const host = '127.0.0.1';
 const anyPort = `${host}:0`;
@@ -53,17 +54,12 @@ function closedLater<T extends { close(): unknown }>(resource: T): T {
   return resource;
 }
 
-async function eventually(check: () => unknown): Promise<void> {
-  const deadline = performance.now() + 30_000;
-  for (;;) {
-    try {
-      await check();
-      return;
-    } catch (error) {
-      if (performance.now() > deadline) throw error;
-      await sleep(50);
-    }
-  }
+function eventually(check: () => unknown): Promise<void> {
+  return until(String(check), () =>
+    Promise.resolve()
+      .then(check)
+      .then(() => true, String),
+  );
 }
 
 function addressOf(node: FunkNode, name: string): string {
@@ -315,9 +311,15 @@ it('keepCertificateCurrent accepts a server without TLS, unless the cluster is s
 
 describe('when the certificates are replaced while the clients are idle', () => {
   it('every client renews its credential, and warns if it cannot save it', async () => {
+    const certificates = (): unknown[] => [voter, node].map((one) => identityOf(one)?.material.certificate);
+    const former = certificates();
     const { exchange } = await admin.rotateCa();
+    // Each tick costs a TLS handshake per client on the node's thread, which would hold up the rotation itself.
     await eventually(async () => {
       await admin.rotateCa({ exchange });
+      assert.ok(certificates().every((one) => !former.includes(one)));
+    });
+    await eventually(async () => {
       tickEvery(RENEWAL_CHECK_INTERVAL_MS);
       for (const { path } of [root, ...logins]) assert.ok(readCredential(path).certificate !== root.certificate, path);
       assert.match(warnings.mock.calls.map((call) => call.arguments[0]).join(), /read-only.* only in memory/);

@@ -1,8 +1,8 @@
 /** Tests that work for clients is spread over iterations of the event loop, fairly and without losing any. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
-import { it } from 'node:test';
+import { connect, Socket } from 'node:net';
+import { it, type TestContext } from 'node:test';
 import { connect as connectTls, createSecureContext } from 'node:tls';
 import { PacedInput } from '../../../src/io/grpc/paced-input.ts';
 import { JobQueues } from '../../../src/io/pacing/job-queues.ts';
@@ -15,6 +15,27 @@ import { TestAuthority } from '../tls/test-authority.ts';
 import { SlowWork } from './slow-work.ts';
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 };
+/** This is longer than any budget, so a longer gap would not change how the work is paced. */
+const CLOCK_STEP_MS_MAX = 10;
+
+/**
+ * Disables the listener's deadlines for the first byte, the handshake and the wait in between. The clients share its
+ * thread, and on a busy machine, they would be dropped for being slow.
+ */
+function disableDeadlines({ mock }: TestContext): void {
+  const expired = setTimeout(() => undefined);
+  mock.method(globalThis, 'setTimeout', () => expired);
+  mock.method(Socket.prototype, 'setTimeout', () => undefined);
+  const realNow = performance.now.bind(performance);
+  let readAt = realNow();
+  let now = readAt;
+  mock.method(performance, 'now', () => {
+    const elapsedMs = realNow() - readAt;
+    readAt += elapsedMs;
+    now += Math.min(elapsedMs, CLOCK_STEP_MS_MAX);
+    return now;
+  });
+}
 
 it('keeps the order of one connection, and lets other connections and lanes overtake it', async () => {
   const work = new SlowWork();
@@ -66,6 +87,7 @@ it('gives a client with small packets as many bytes per turn as one with large p
 
 for (const isSecured of [false, true])
   it(`reads 100 ${isSecured ? 'TLS' : 'plain'} connections a few at a time, but an exempt one at once`, async (test) => {
+    disableDeadlines(test);
     const authority = new TestAuthority();
     const handshakes = new SlowWork();
     const reads = new SlowWork();
@@ -83,7 +105,6 @@ for (const isSecured of [false, true])
         });
       },
     });
-    // The listener allows 5 s for a connection's first byte, so the clients must be cheap to start.
     const root = rootTls(authority);
     const tls = { ...root, secureContext: createSecureContext(root) };
     await listener.listen(LOOPBACK);

@@ -11,12 +11,14 @@ import {
   shardOfInteger,
   shardOfString,
 } from '../../../../src/model/shard-functions.ts';
+import { budget } from '../../../budget.ts';
 import { Cluster } from '../outcome/cluster.ts';
 import { node } from '../rig.ts';
 
 type Key = number | bigint | string;
 type Keys = Readonly<Record<string, (i: number) => Key>>;
 
+const NODES_MAX = budget({ quick: 4, full: 8 });
 const KEY_COUNT = 1_000;
 const START_MS = 1_790_000_000_000;
 const digest = (i: number): Buffer => createHash('sha256').update(String(i)).digest();
@@ -72,7 +74,7 @@ function check(cluster: Cluster): Cluster {
 /** Yields clusters of each size: new ones, ones that have grown, and both during and after each node's restart. */
 function* clustersOf(shardCount: number): Generator<Cluster> {
   const growing = new Cluster(1, shardCount);
-  for (const joining of 'bcdefgh') {
+  for (const joining of 'abcdefgh'.slice(1, NODES_MAX)) {
     for (const cluster of [growing.start(joining), new Cluster(growing.names.length, shardCount)]) {
       yield cluster;
       for (const name of cluster.names.slice(1)) {
@@ -83,7 +85,7 @@ function* clustersOf(shardCount: number): Generator<Cluster> {
   }
 }
 
-describe('PL-14: ordinary keys spread over 2 to 8 nodes', () => {
+describe(`PL-14: ordinary keys spread over 2 to ${NODES_MAX} nodes`, () => {
   for (const [hash, shardCount] of [
     ['crc64', 10_000],
     ['murmur3', 64],
@@ -107,7 +109,7 @@ describe('PL-14: ordinary keys spread over 2 to 8 nodes', () => {
   });
 
   it('in a map of contiguous ranges, which stays as it is until each node has been emptied once', () => {
-    for (let nodes = 2; nodes <= 8; nodes++) {
+    for (let nodes = 2; nodes <= NODES_MAX; nodes++) {
       const cluster = new Cluster(nodes, 10_000, { inherited: (shard) => Math.floor((shard * nodes) / 10_000) });
       assert.deepEqual(cluster.settle().moves, []);
       for (const name of cluster.names.map(node)) cluster.configure({ exclude: [name] }).configure({ include: [name] });
