@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { itInSoak } from '../support/soak-only.ts';
 import { freshClusterName, type NodeProcess, Scratch, type Settled, settled } from './node-process.ts';
 import { funkctl, funkctlInProcess, funknode, funknodeInProcess, kill } from './program-runs.ts';
 
@@ -82,89 +83,98 @@ describe('backup and recovery of three voters and a non-voter', () => {
     await Promise.all(all.map(kill));
   });
 
-  it('R-4: keeps the state and raises epochs after force-new-cluster on one of three disks, and the others join as new members', async () => {
-    const folder = place('n3');
-    const alone = start('n3');
-    const waiting = await alone.waitFor('a quorum', ({ event }) => event === 'waiting');
-    assert.match(JSON.stringify(waiting.fields), /n1.*n2/);
-    await kill(alone);
+  itInSoak(
+    'R-4: keeps the state and raises epochs after force-new-cluster on one of three disks, and the others join as new members',
+    async () => {
+      const folder = place('n3');
+      const alone = start('n3');
+      const waiting = await alone.waitFor('a quorum', ({ event }) => event === 'waiting');
+      assert.match(JSON.stringify(waiting.fields), /n1.*n2/);
+      await kill(alone);
 
-    const inspected = JSON.parse((await funknode('recover', 'inspect', folder, '--json')).stdout) as {
-      readonly clusterId: string;
-      readonly configuration: { readonly voters: readonly string[] };
-      readonly last: { readonly index: number };
-    };
-    assert.equal(inspected.clusterId, old.clusterId);
-    assert.equal(inspected.configuration.voters.length, 3);
-    const asked = await funknodeInProcess('recover', 'force-new-cluster', folder);
-    assert.deepEqual([asked.code, /Nothing was changed/.test(asked.stderr)], [2, true]);
-    const forced = await funknode('recover', 'force-new-cluster', folder, '--yes');
-    assert.equal(forced.code, 0, forced.stderr);
-    assert.equal(readdirSync(join(folder, 'quarantine')).length, 1, 'the old data is kept');
-    assert.equal((await funknodeInProcess('wal', 'verify', folder)).code, 0);
-    assert.match((await funknode('snap', 'verify', folder)).stdout, /valid, up to index \d{13,} /);
-
-    const first = start('n3');
-    const begun = await settled([first], { voters: 1 });
-    assert.notEqual(begun.clusterId, old.clusterId);
-    assert.ok(
-      (await mapVersion(first)) > inspected.last.index + 1_000_000,
-      'tokens of the old cluster stay in the past',
-    );
-    const all = [first, start('n1', place('n1-new')), start('n2', place('n2-new'))];
-    assert.equal((await settled(all, { voters: 3 })).clusterId, begun.clusterId);
-    await Promise.all(all.map(kill));
-  });
-
-  it('R-4: forms one cluster from force-new-cluster on two disks with the same peers file and backup, and the third node joins', async () => {
-    const file = place('furthest.backup');
-    const saved = await funknode('backup', 'save', place('n1'), file);
-    assert.equal(saved.code, 0, saved.stderr);
-    const peers = place('peers.json');
-    writeFileSync(peers, '["n1", "n2"]');
-    const force = (id: string, ...more: string[]): ReturnType<typeof funknode> =>
-      funknodeInProcess('recover', 'force-new-cluster', place(id), '--peers', peers, '--from', file, ...more);
-    const asked = await force('n1');
-    assert.deepEqual([asked.code, /create a NEW cluster with n1, n2/.test(asked.stderr)], [2, true]);
-    for (const id of ['n1', 'n2']) {
-      const forced = await force(id, '--yes');
+      const inspected = JSON.parse((await funknode('recover', 'inspect', folder, '--json')).stdout) as {
+        readonly clusterId: string;
+        readonly configuration: { readonly voters: readonly string[] };
+        readonly last: { readonly index: number };
+      };
+      assert.equal(inspected.clusterId, old.clusterId);
+      assert.equal(inspected.configuration.voters.length, 3);
+      const asked = await funknodeInProcess('recover', 'force-new-cluster', folder);
+      assert.deepEqual([asked.code, /Nothing was changed/.test(asked.stderr)], [2, true]);
+      const forced = await funknode('recover', 'force-new-cluster', folder, '--yes');
       assert.equal(forced.code, 0, forced.stderr);
-      assert.match(forced.stdout, /one of the voters \(n1, n2\)/);
-    }
-    const second = await force('n1', '--yes');
-    assert.deepEqual([second.code, /belongs to the new cluster/.test(second.stderr)], [1, true]);
-    const both = ['n1', 'n2'].map((id) => start(id));
-    const begun = await settled(both);
-    assert.notEqual(begun.clusterId, old.clusterId);
-    const all = [...both, start('n3', place('n3-new'))];
-    assert.equal((await settled(all, { voters: 3 })).clusterId, begun.clusterId);
-    await Promise.all(all.map(kill));
-  });
+      assert.equal(readdirSync(join(folder, 'quarantine')).length, 1, 'the old data is kept');
+      assert.equal((await funknodeInProcess('wal', 'verify', folder)).code, 0);
+      assert.match((await funknode('snap', 'verify', folder)).stdout, /valid, up to index \d{13,} /);
 
-  it('R-6: warns that two voters tolerate no failure, and a lone voter waits until the other is back', async () => {
-    const peers = place('peers.json');
-    writeFileSync(peers, '["n1", "n2"]');
-    const folders = ['n1', 'n2'].map((id) => place(`${id}-of-two`)) as [string, string];
-    for (const [at, folder] of folders.entries()) {
-      const words = ['--data-dir', folder, '--node-id', `n${at + 1}`, '--peers', peers];
-      const made = await funknodeInProcess('restore', fileOf('n3'), ...words);
-      assert.equal(made.code, 0, made.stderr);
-    }
-    // Without this flag, the leader would immediately demote one of the two, because a two-node cluster has one voter.
-    const ofTwo = (at: 0 | 1): NodeProcess => start(`n${at + 1}`, folders[at], ['--zeroconf', '--auto-join=false']);
-    const n1 = ofTwo(0);
-    const n2 = ofTwo(1);
-    const { clusterId } = await settled([n1, n2], { voters: 2 });
-    assert.match((await funkctlInProcess(n1, 'status')).stdout, /Voters: +2: no failure can be tolerated/);
-    assert.equal((await funkctlInProcess(n1, 'backup', '--require-leader', fileOf('led'))).code, 0);
-    await kill(n2);
-    await n1.waitFor(
-      'a quorum of two',
-      ({ event, fields }) => event === 'waiting' && /one more voter is needed/.test(String(fields['msg'])),
-    );
-    const refused = await funkctlInProcess(n1, 'backup', '--require-leader', fileOf('leaderless'));
-    assert.deepEqual([refused.code, /n1 has no leader/.test(refused.stderr)], [1, true]);
-    assert.equal((await funkctlInProcess(n1, 'backup', fileOf('leaderless'))).code, 0, 'no file was left behind');
-    assert.equal((await settled([n1, ofTwo(1)], { voters: 2 })).clusterId, clusterId);
-  });
+      const first = start('n3');
+      const begun = await settled([first], { voters: 1 });
+      assert.notEqual(begun.clusterId, old.clusterId);
+      assert.ok(
+        (await mapVersion(first)) > inspected.last.index + 1_000_000,
+        'tokens of the old cluster stay in the past',
+      );
+      const all = [first, start('n1', place('n1-new')), start('n2', place('n2-new'))];
+      assert.equal((await settled(all, { voters: 3 })).clusterId, begun.clusterId);
+      await Promise.all(all.map(kill));
+    },
+  );
+
+  itInSoak(
+    'R-4: forms one cluster from force-new-cluster on two disks with the same peers file and backup, and the third node joins',
+    async () => {
+      const file = place('furthest.backup');
+      const saved = await funknode('backup', 'save', place('n1'), file);
+      assert.equal(saved.code, 0, saved.stderr);
+      const peers = place('peers.json');
+      writeFileSync(peers, '["n1", "n2"]');
+      const force = (id: string, ...more: string[]): ReturnType<typeof funknode> =>
+        funknodeInProcess('recover', 'force-new-cluster', place(id), '--peers', peers, '--from', file, ...more);
+      const asked = await force('n1');
+      assert.deepEqual([asked.code, /create a NEW cluster with n1, n2/.test(asked.stderr)], [2, true]);
+      for (const id of ['n1', 'n2']) {
+        const forced = await force(id, '--yes');
+        assert.equal(forced.code, 0, forced.stderr);
+        assert.match(forced.stdout, /one of the voters \(n1, n2\)/);
+      }
+      const second = await force('n1', '--yes');
+      assert.deepEqual([second.code, /belongs to the new cluster/.test(second.stderr)], [1, true]);
+      const both = ['n1', 'n2'].map((id) => start(id));
+      const begun = await settled(both);
+      assert.notEqual(begun.clusterId, old.clusterId);
+      const all = [...both, start('n3', place('n3-new'))];
+      assert.equal((await settled(all, { voters: 3 })).clusterId, begun.clusterId);
+      await Promise.all(all.map(kill));
+    },
+  );
+
+  itInSoak(
+    'R-6: warns that two voters tolerate no failure, and a lone voter waits until the other is back',
+    async () => {
+      const peers = place('peers.json');
+      writeFileSync(peers, '["n1", "n2"]');
+      const folders = ['n1', 'n2'].map((id) => place(`${id}-of-two`)) as [string, string];
+      for (const [at, folder] of folders.entries()) {
+        const words = ['--data-dir', folder, '--node-id', `n${at + 1}`, '--peers', peers];
+        const made = await funknodeInProcess('restore', fileOf('n3'), ...words);
+        assert.equal(made.code, 0, made.stderr);
+      }
+      // Without this flag, the leader would immediately demote one of the two, because a two-node cluster has one voter.
+      const ofTwo = (at: 0 | 1): NodeProcess => start(`n${at + 1}`, folders[at], ['--zeroconf', '--auto-join=false']);
+      const n1 = ofTwo(0);
+      const n2 = ofTwo(1);
+      const { clusterId } = await settled([n1, n2], { voters: 2 });
+      assert.match((await funkctlInProcess(n1, 'status')).stdout, /Voters: +2: no failure can be tolerated/);
+      assert.equal((await funkctlInProcess(n1, 'backup', '--require-leader', fileOf('led'))).code, 0);
+      await kill(n2);
+      await n1.waitFor(
+        'a quorum of two',
+        ({ event, fields }) => event === 'waiting' && /one more voter is needed/.test(String(fields['msg'])),
+      );
+      const refused = await funkctlInProcess(n1, 'backup', '--require-leader', fileOf('leaderless'));
+      assert.deepEqual([refused.code, /n1 has no leader/.test(refused.stderr)], [1, true]);
+      assert.equal((await funkctlInProcess(n1, 'backup', fileOf('leaderless'))).code, 0, 'no file was left behind');
+      assert.equal((await settled([n1, ofTwo(1)], { voters: 2 })).clusterId, clusterId);
+    },
+  );
 });

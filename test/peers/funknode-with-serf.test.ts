@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
-import { budget } from '../budget.ts';
+import { budget, IS_SOAK } from '../budget.ts';
 import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
 import { pause, skipWithout } from './peer.ts';
@@ -46,7 +46,7 @@ describe('the funknode program among real Serf agents', {
     await Promise.all([...running.values()].map((peer) => peer.kill()));
   });
 
-  it('joins and accepts joins, leaves and returns, and is reported as failed when it is killed', async () => {
+  it('joins and accepts joins, and in the soak, leaves, returns and is reported as failed', async () => {
     const s1 = await agent('s1', ['-tag', 'role=db']);
     const f1 = await node('f1', ['--bootstrap', '--join', formatEndpoint(s1.address)]);
     const s2 = await agent('s2', [`-join=${formatEndpoint(f1.gossip)}`]);
@@ -55,6 +55,8 @@ describe('the funknode program among real Serf agents', {
     const shown = (await s1.members()).find(({ name }) => name === 'f1')?.tags;
     assert.equal(shown?.['ep.serf'], formatEndpoint(f1.gossip));
     assert.equal((await f2.members()).find(({ name }) => name === 's1')?.tags['role'], 'db');
+    // The rest waits for Serf's timers.
+    if (!IS_SOAK) return;
 
     s1.beginQuiet();
     s2.beginQuiet();

@@ -2,20 +2,26 @@
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { budget, TEST_SEED } from '../budget.ts';
+import { budget, IS_SOAK, TEST_SEED } from '../budget.ts';
+import { itInSoak } from '../support/soak-only.ts';
 import { DEPLOYMENT_STORIES } from './deployment-stories.ts';
 import { playScenario } from './scenarios.ts';
 import { seedRangeStart } from './seed-ranges.ts';
 
 const SEEDS = budget({ quick: 1, full: 4, long: 200 });
+const STORIES = IS_SOAK ? DEPLOYMENT_STORIES : [storyNamed('rolling replacement')];
+
+function storyNamed(prefix: string): (typeof DEPLOYMENT_STORIES)[number] {
+  return DEPLOYMENT_STORIES.find(({ name }) => name.startsWith(prefix)) ?? assert.fail(prefix);
+}
 
 describe('deployments', () => {
-  for (const story of DEPLOYMENT_STORIES)
+  for (const story of STORIES)
     it(story.name, () => {
       for (let offset = 0; offset < SEEDS; offset++) playScenario(story, seedRangeStart(TEST_SEED) + offset);
     });
 
-  it('pass with the seeds that once failed', () => {
+  itInSoak('pass with the seeds that once failed', () => {
     for (const [story, seed] of [
       // A voter left before the leader joined.
       ['surge', 1_229_160_001],
@@ -26,6 +32,6 @@ describe('deployments', () => {
       // Two new nodes with the same ID were joining different clusters.
       ['addresses shared', 147],
     ] as const)
-      playScenario(DEPLOYMENT_STORIES.find(({ name }) => name.startsWith(story)) ?? assert.fail(), seed);
+      playScenario(storyNamed(story), seed);
   });
 });

@@ -8,6 +8,7 @@ import { describe, it } from 'node:test';
 import type { ClusterOutcome, ClusterRequest } from '../../src/core/cluster/messages.ts';
 import { nodeIdOf } from '../../src/model/ids.ts';
 import type { ShardMap } from '../../src/model/shard-map.ts';
+import { itInSoak } from '../support/soak-only.ts';
 import { missing, missingVoters } from './health.ts';
 import { followerOf, form, leaderOf, playScenario, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';
@@ -81,7 +82,7 @@ function play(name: string, voters: number, act: (simulation: Simulation) => voi
 
 describe('a drain', () => {
   for (const who of ['follower', 'leader'] as const) {
-    it(`O-23: removes all shards from the ${who}, and lasts across leader changes until it is undone`, () => {
+    itInSoak(`O-23: removes all shards from the ${who}, and lasts across leader changes until it is undone`, () => {
       play('drain', 3, (simulation) => {
         const drained = who === 'leader' ? leaderOf(simulation) : followerOf(simulation);
         assert.equal(ask(simulation, drained, { kind: 'drain' }), 'done');
@@ -169,7 +170,7 @@ describe('a restart permit', () => {
     });
   });
 
-  it('ends when a scale-in has taken the vote of its node', () => {
+  itInSoak('ends when a scale-in has taken the vote of its node', () => {
     play('permit', 5, (simulation) => {
       const [first, second] = simulation.machines as [Machine, Machine];
       assert.equal(ask(simulation, leaderOf(simulation), take(first)), 'done');
@@ -181,7 +182,7 @@ describe('a restart permit', () => {
     });
   });
 
-  it('outlasts the vote of a node that is slow to restart', () => {
+  itInSoak('outlasts the vote of a node that is slow to restart', () => {
     play('permit', 5, (simulation) => {
       const slow = followerOf(simulation);
       assert.equal(ask(simulation, leaderOf(simulation), take(slow, 300_000)), 'done');
@@ -192,7 +193,7 @@ describe('a restart permit', () => {
     });
   });
 
-  it('ends when an operator has removed its stopped node, but not when a spare node has replaced it', () => {
+  itInSoak('ends when an operator has removed its stopped node, but not when a spare node has replaced it', () => {
     play('permit', 4, (simulation) => {
       const leader = leaderOf(simulation);
       const { voters } = simulation.view(leader)?.configuration ?? assert.fail();
@@ -209,7 +210,7 @@ describe('a restart permit', () => {
     });
   });
 
-  it('is denied while a voter is down or shards are moving, and granted afterward', () => {
+  itInSoak('is denied while a voter is down or shards are moving, and granted afterward', () => {
     play('permit', 3, (simulation) => {
       const [a] = simulation.machines as [Machine];
       const leader = leaderOf(simulation);
@@ -235,69 +236,79 @@ describe('a restart permit', () => {
   });
 
   for (const how of ['gracefully', 'by SIGKILL'] as const) {
-    it(`lets five nodes restart one at a time as a new deployment (stopped ${how}), and most shards move only once`, () => {
-      play('rolling restart', 5, (simulation) => {
-        const moves = countMoves(simulation);
-        for (const machine of [...simulation.machines]) {
-          const granted = (): string | undefined => {
-            const leader = simulation.leader();
-            if (leader === undefined) return 'nobody leads';
-            const answer = ask(simulation, leader, take(machine));
-            return answer === 'done' ? undefined : answer;
-          };
-          mustBecome(simulation, `a permit for ${machine.nodeId}`, granted, 60_000);
-          mustBecome(simulation, 'all in their places', () => missing(simulation, 'gossip may lag'), 1_000);
-          if (how === 'gracefully') leave(simulation, machine);
-          else simulation.crash(machine, 'killed');
-          simulation.run(1_000);
-          assert.deepEqual(new Set(holders(simulation)), new Set([machine.nodeId]), 'it lasts while the node is away');
-          machine.deployment = '2';
-          simulation.start(machine);
-          const isOver = (): string | undefined => holders(simulation).find((holder) => holder !== undefined);
-          mustBecome(simulation, 'the end of the permit by itself', isOver, 40_000);
-          assert.equal(missingVoters(simulation), undefined, 'it ends when the node votes again');
-        }
-        whole(simulation, 'even shares again', 3_000);
-        const shards = simulation.view(leaderOf(simulation))?.shardMap?.shardCount ?? 0;
-        // Each shard moves once, and the first node's shards move twice more.
-        const most = shards + 2 * Math.ceil(shards / 5);
-        assert.ok(moves() <= most, `${moves()} moves of ${shards} shards, and ${most} are enough`);
-      });
-    });
+    itInSoak(
+      `lets five nodes restart one at a time as a new deployment (stopped ${how}), and most shards move only once`,
+      () => {
+        play('rolling restart', 5, (simulation) => {
+          const moves = countMoves(simulation);
+          for (const machine of [...simulation.machines]) {
+            const granted = (): string | undefined => {
+              const leader = simulation.leader();
+              if (leader === undefined) return 'nobody leads';
+              const answer = ask(simulation, leader, take(machine));
+              return answer === 'done' ? undefined : answer;
+            };
+            mustBecome(simulation, `a permit for ${machine.nodeId}`, granted, 60_000);
+            mustBecome(simulation, 'all in their places', () => missing(simulation, 'gossip may lag'), 1_000);
+            if (how === 'gracefully') leave(simulation, machine);
+            else simulation.crash(machine, 'killed');
+            simulation.run(1_000);
+            assert.deepEqual(
+              new Set(holders(simulation)),
+              new Set([machine.nodeId]),
+              'it lasts while the node is away',
+            );
+            machine.deployment = '2';
+            simulation.start(machine);
+            const isOver = (): string | undefined => holders(simulation).find((holder) => holder !== undefined);
+            mustBecome(simulation, 'the end of the permit by itself', isOver, 40_000);
+            assert.equal(missingVoters(simulation), undefined, 'it ends when the node votes again');
+          }
+          whole(simulation, 'even shares again', 3_000);
+          const shards = simulation.view(leaderOf(simulation))?.shardMap?.shardCount ?? 0;
+          // Each shard moves once, and the first node's shards move twice more.
+          const most = shards + 2 * Math.ceil(shards / 5);
+          assert.ok(moves() <= most, `${moves()} moves of ${shards} shards, and ${most} are enough`);
+        });
+      },
+    );
   }
 });
 
-it('a rolling update of ten nodes that starts each replacement first moves each shard once, as does the rollback', () => {
-  playScenario(
-    {
-      name: 'rolling update',
-      options: { voters: 3, nonVoters: 7, shards: 50 },
-      play: (simulation) => {
-        for (const machine of simulation.machines) machine.deployment = 'v1';
-        form(simulation);
-        // A node gets no shards until the leader knows its deployment.
-        const findUneven = (): string | undefined =>
-          simulation.running().find((one) => owned(simulation, one) !== 5)?.nodeId;
-        mustBecome(simulation, 'an even spread', findUneven, 10_000);
-        const moves = countMoves(simulation);
-        for (const deployment of ['v2', 'v1']) {
-          const before = moves();
-          for (const old of simulation.running()) {
-            const added = simulation.addMachine(old.kind);
-            added.deployment = deployment;
-            simulation.start(added);
-            whole(simulation, `${added.nodeId} in its place`, 60_000);
-            leave(simulation, old);
-            whole(simulation, `all without ${old.nodeId}`, 60_000);
+itInSoak(
+  'a rolling update of ten nodes that starts each replacement first moves each shard once, as does the rollback',
+  () => {
+    playScenario(
+      {
+        name: 'rolling update',
+        options: { voters: 3, nonVoters: 7, shards: 50 },
+        play: (simulation) => {
+          for (const machine of simulation.machines) machine.deployment = 'v1';
+          form(simulation);
+          // A node gets no shards until the leader knows its deployment.
+          const findUneven = (): string | undefined =>
+            simulation.running().find((one) => owned(simulation, one) !== 5)?.nodeId;
+          mustBecome(simulation, 'an even spread', findUneven, 10_000);
+          const moves = countMoves(simulation);
+          for (const deployment of ['v2', 'v1']) {
+            const before = moves();
+            for (const old of simulation.running()) {
+              const added = simulation.addMachine(old.kind);
+              added.deployment = deployment;
+              simulation.start(added);
+              whole(simulation, `${added.nodeId} in its place`, 60_000);
+              leave(simulation, old);
+              whole(simulation, `all without ${old.nodeId}`, 60_000);
+            }
+            assert.equal(moves() - before, simulation.options.shards);
           }
-          assert.equal(moves() - before, simulation.options.shards);
-        }
-        return 0;
+          return 0;
+        },
       },
-    },
-    7,
-  );
-});
+      7,
+    );
+  },
+);
 
 describe('a node whose application is broken', () => {
   it('gets the restart permit, which a healthy node does not', () => {

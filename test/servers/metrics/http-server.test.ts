@@ -144,7 +144,7 @@ describe('http: pages', () => {
     const fresh = await answerWith(90 * 86_400_000);
     const overdue = await answerWith(3_600_000);
     assert.deepEqual([Math.round(Number(fresh['certificateEndsInSeconds']) / 86_400), fresh['advice']], [90, null]);
-    assert.match(String(overdue['advice']), /expires soon and has not been renewed/);
+    assert.match(String(overdue['advice']), /certificate for n1 expires in \w+\. It has not been renewed/);
   });
 
   it('the node is healthy as long as its loop is running', async () => {
