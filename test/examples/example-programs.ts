@@ -7,7 +7,7 @@ import { withoutSlowMachineWarnings } from '../support/slow-machine.ts';
 import type { Cell, Restriction } from './cells.ts';
 import { Machine } from './machine.ts';
 import { readBlocks } from './manual-blocks.ts';
-import { findBlocks, SESSIONS } from './sessions.ts';
+import { EXCLUDED_BLOCKS, findBlocks, SESSIONS } from './sessions.ts';
 
 export interface Program {
   readonly name: string;
@@ -78,9 +78,9 @@ const SPECIAL: Readonly<Record<string, Partial<Program>>> = {
 export function readPrograms(root: string): Program[] {
   const blocks = readBlocks(root);
   const savingSteps = SESSIONS.flatMap(({ steps }) => steps).filter(({ saveAs }) => saveAs !== undefined);
-  const runBySessions = new Set(savingSteps.flatMap((step) => findBlocks(blocks, step)));
+  const skipped = new Set([...savingSteps, ...EXCLUDED_BLOCKS].flatMap((selector) => findBlocks(blocks, selector)));
   const printed = blocks
-    .filter((block) => block.kind === 'program' && !runBySessions.has(block))
+    .filter((block) => block.kind === 'program' && !skipped.has(block))
     .map(({ name, language, text }) => ({
       name,
       file: `manual/${name.replace(/\W/gu, '-')}.${language}`,

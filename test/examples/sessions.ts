@@ -432,6 +432,7 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
   { page: 'docs/internals/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
   { page: 'docs/internals/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
   { page: 'docs/guides/backup-restore.md', block: 'unshare', because: 'test/e2e/rehearsal.test.ts runs it' },
+  { page: 'docs/guides/start-and-stop.md', block: 'NestFactory', because: 'it needs a NestJS project' },
   { page: 'docs/guides/workers.md', block: 'pm2 start', because: 'test/install/pm2.test.ts runs these commands' },
   {
     page: 'docs/guides/kubernetes.md',
