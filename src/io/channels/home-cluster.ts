@@ -1,7 +1,7 @@
 /**
  * Keeps a client with its cluster. Every new connection must identify its cluster before it carries a request, and one
  * that leads to another cluster is rejected. The client then surveys its configured endpoints, and moves to the other
- * cluster only if they lead there. The manual states the rule in timing.md.
+ * cluster only if they lead there. The manual states the rule in docs/reference/clients.md.
  */
 import { isIP } from 'node:net';
 import type { Client } from '@grpc/grpc-js';
