@@ -39,7 +39,8 @@ function untilSucceeds(cluster: EveryKind, ...args: string[]): Promise<void> {
 
 async function scrapeWithPrometheus(cluster: EveryKind): Promise<void> {
   const { directory, nodes } = cluster;
-  const [, yaml = ''] = /```yaml\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs/guides/security.md'), 'utf8')) ?? [];
+  const guide = readFileSync(join(ROOT, 'docs/guides/monitoring.md'), 'utf8');
+  const [, yaml = ''] = /# Secured clusters\n.*?```yaml\n(.*?)```/s.exec(guide) ?? [];
   const config = yaml.replace('10.0.0.1:7950', `127.0.0.1:${cluster.node('service').ports.http}`);
   writeFileSync(join(directory, 'prometheus.yml'), `global: { scrape_interval: 5s }\n${config}`);
   writeFileSync(join(directory, 'token'), await cluster.token('prometheus', '--permission', 'read', '--for', '8760h'));
