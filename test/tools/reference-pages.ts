@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { alertFiles } from './alert-rules.ts';
 import { apiPages } from './api-pages.ts';
 import { errorsPage } from './errors-page.ts';
+import { funkctlPage } from './funkctl-page.ts';
 import { OPTIONS_PAGE, optionsPage } from './options-page.ts';
 import { ROOT } from './source-tree.ts';
 
@@ -14,6 +15,7 @@ export function referencePages(): Map<string, string> {
     ...alertFiles(),
     [OPTIONS_PAGE, optionsPage()],
     [join(ROOT, 'docs/reference/errors.md'), errorsPage()],
+    [join(ROOT, 'docs/reference/funkctl.md'), funkctlPage()],
     ...[...apiPages()].map(([name, text]) => [join(ROOT, `docs/reference/api/${name}.md`), text] as const),
   ]);
 }
