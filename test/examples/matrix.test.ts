@@ -10,6 +10,7 @@ import { before, describe, it } from 'node:test';
 import { budget, IS_SOAK } from '../budget.ts';
 import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
 import { skipWithout } from '../peers/peer.ts';
+import { type Requirements, skipUnlessInstalled } from '../peers/third-party.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { appliesTo, CELLS, type Cell, GATE_CELL, isNamed, type Restriction, SOAK_CELLS } from './cells.ts';
@@ -25,6 +26,7 @@ const CONCURRENCY = 2;
 interface Example {
   readonly name: string;
   readonly only?: Restriction | undefined;
+  readonly needs?: Requirements;
   run(cell: Cell): Promise<void>;
 }
 
@@ -62,6 +64,8 @@ describe('the examples, run against the tarball', { skip: skip ?? false }, () =>
 
   for (const cell of cells)
     describe(`${cell.node} ${cell.security} ${cell.placement}`, { concurrency: CONCURRENCY }, () => {
-      for (const { name, only, run } of examples) if (appliesTo(cell, only)) it(name, () => run(cell));
+      for (const { name, only, needs, run } of examples)
+        if (appliesTo(cell, only))
+          it(name, { skip: needs !== undefined && skipUnlessInstalled(needs) }, () => run(cell));
     });
 });

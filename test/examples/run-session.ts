@@ -32,6 +32,7 @@ export async function runSession(
 async function runStep(machine: Machine, cell: Cell, step: Step, block: Block): Promise<void> {
   if (step.saveAs !== undefined) {
     writeFileSync(join(machine.home, step.saveAs), block.text);
+    if (step.after !== undefined) await machine.succeed(step.after);
     return;
   }
   const transcript = splitTranscript(block);

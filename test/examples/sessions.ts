@@ -5,6 +5,7 @@
  * A session has one machine with `nodes` running nodes, named n1, n2 and n3, at 10.0.0.1, 10.0.0.2 and 10.0.0.3. The
  * machine's `sudo` and `systemctl` commands are in `bin/`.
  */
+import type { Requirements } from '../peers/third-party.ts';
 import type { Restriction } from './cells.ts';
 import type { Block } from './manual-blocks.ts';
 
@@ -43,6 +44,8 @@ export interface Session {
   /** A script that runs before the nodes start. */
   readonly setup?: string;
   readonly steps: readonly Step[];
+  /** The programs that the gate does not install. */
+  readonly needs?: Requirements;
   readonly only?: Restriction;
 }
 
@@ -52,6 +55,8 @@ export function findBlocks(blocks: readonly Block[], selector: BlockSelector): B
   return blocks.filter(({ page, text, kind }) => kind !== 'output' && page === selector.page && matches(text));
 }
 
+const GRPC = 'docs/guides/grpc.md';
+const LAN = 'docs/guides/lan.md';
 const LOST_MAJORITY = 'docs/guides/lost-majority.md';
 const MIGRATING = 'docs/guides/migrating.md';
 const MONITORING = 'docs/guides/monitoring.md';
@@ -77,12 +82,23 @@ const awaitReady = (name: string): string => `background await ${name} 'Operatio
 const awaitOutput = (command: string, pattern: string): string =>
   `until ${command} | grep -Eq '${pattern}'; do sleep 0.5; done`;
 
+/** Starts the node `lanN` at 10.0.0.N. The machine cannot reach a registry, and the package is already installed. */
+const startOnLan = (option: '--zeroconf' | '--join', host: number): Step => ({
+  page: LAN,
+  block: `funknode ${option}`,
+  replace: {
+    ...(option === '--zeroconf' && { 'sudo npm install -g': ':' }),
+    'funknode --': `exec funknode --interface 10.0.0.${host} --data-dir lan${host} --`,
+  },
+  background: `lan${host}`,
+});
+
 export const SESSIONS: readonly Session[] = [
   {
     name: 'operating three nodes',
     nodes: 3,
     steps: [
-      { page: 'README.md', block: 'funkctl shards', prints: /^n3 .*alive.*Total shards: 10000/msu },
+      { page: 'README.md', block: '$ funkctl members', prints: /^n3 .*alive/mu },
       { page: TOUR, block: /^\$ npx --no -- funkctl status/u, prints: /^Voters: +3.*n3 +Voter/msu },
       {
         page: TOUR,
@@ -319,16 +335,16 @@ export const SESSIONS: readonly Session[] = [
       ...['first', 'second'].map((name) => ({
         page: 'README.md',
         block: 'funknode --zeroconf',
+        replace: { 'sudo npm install -g': ':' },
         background: name,
         after: awaitReady(name),
       })),
-      { page: 'README.md', block: 'GetShardMap', saveAs: 'owner.mjs' },
       {
-        page: 'README.md',
-        block: 'node owner.mjs',
+        page: GRPC,
+        block: 'loadPackageDefinition',
+        saveAs: 'owner.mjs',
         // On a busy machine, each node can create a cluster, and there is briefly no leader while they merge.
-        replace: { 'node owner.mjs': "until node owner.mjs | grep -v 'leader: ,'; do sleep 0.5; done" },
-        prints: /^leader: [\da-f]{16}, owner of shard 17: [\da-f]{16}$/mu,
+        after: awaitOutput('node owner.mjs', '^leader: [0-9a-f]{16}, owner of cart-17: [0-9a-f]{16}$'),
       },
       { page: 'README.md', block: 'scrape_configs', saveAs: 'prometheus.yml' },
       {
@@ -338,6 +354,79 @@ export const SESSIONS: readonly Session[] = [
         after: `echo 'exec prometheus --config.file prometheus.yml --storage.tsdb.path tsdb' >prometheus.command
           background start prometheus
           ${awaitOutput("promtool query instant http://127.0.0.1:9090 'count(funknode_node_info)'", '=> 2 ')}`,
+      },
+    ],
+  },
+  ...(['--zeroconf', '--join'] as const).map(
+    (option): Session => ({
+      name: `a LAN with ${option}, switched off and on`,
+      nodes: 0,
+      only: { security: 'plain', placement: 'remote', because: 'it starts the program without --secure' },
+      steps: [
+        ...[1, 2, 3].map((host) => startOnLan(option, host)),
+        {
+          page: LAN,
+          block: '$ funkctl leader',
+          before: awaitOutput('funkctl status', 'Voters: *3: 1 can fail'),
+          prints: /^Voters: +3: 1 can fail\n[\da-f]{16}\n$/u,
+          after: `funkctl kv put kept yes; for host in 1 2 3; do background stop lan$host; done
+          background start lan1; background start lan2; until ${KEY_IS_THERE}; do sleep 0.5; done`,
+        },
+      ],
+    }),
+  ),
+  {
+    name: 'gRPC from grpcurl',
+    nodes: 1,
+    needs: { conda: 'grpcurl' },
+    steps: [
+      ...['README.md', GRPC].map(
+        (page): Step => ({
+          page,
+          block: 'grpcurl -plaintext',
+          prints: /"leader_id": "n1".*"owner": "n1"/su,
+          only: { security: 'plain', because: 'it connects without TLS' },
+        }),
+      ),
+      {
+        page: GRPC,
+        block: 'grpcurl -cacert',
+        prints: /"leader_id": "n1"/u,
+        only: { security: 'secured', because: 'it exports a credential' },
+      },
+    ],
+  },
+  {
+    name: 'gRPC from Python',
+    nodes: 3,
+    needs: { files: ['/usr/lib/python3/dist-packages/grpc', '/usr/bin/grpc_python_plugin'] },
+    only: { security: 'plain', because: 'it connects without TLS' },
+    steps: [
+      {
+        page: GRPC,
+        block: 'grpc_tools.protoc',
+        // The machine cannot reach a registry, so it uses Debian's packages, which only Debian's Python sees.
+        replace: {
+          'python3 -m venv': '#',
+          'python3 -m grpc_tools.protoc': 'protoc --plugin=protoc-gen-grpc_python=/usr/bin/grpc_python_plugin',
+        },
+      },
+      {
+        page: GRPC,
+        block: 'pb.LocateKeyRequest',
+        saveAs: 'owner.py',
+        after: awaitOutput('/usr/bin/python3 owner.py', '^leader: n[123], owner of cart-17: n[123]$'),
+      },
+      { page: GRPC, block: 'pb.WatchRequest', saveAs: 'watch.py' },
+      {
+        page: GRPC,
+        block: '$ python3 -u watch.py',
+        replace: { python3: '/usr/bin/python3' },
+        background: 'watch',
+        after: `background await watch '^10.0.0.1:7948 shards'; background stop n1 KILL
+          background await watch '^10.0.0.1:7948 UNAVAILABLE'
+          background await watch '^10.0.0.[23]:7948 leader n[23]'
+          background await watch '^10.0.0.[23]:7948 shards .5000, 5000.$'`,
       },
     ],
   },

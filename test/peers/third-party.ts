@@ -1,4 +1,4 @@
-/** Decides whether the tests that run third-party programs against the etcd API can run on this machine. */
+/** Decides whether the tests that run third-party programs can run on this machine. */
 import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { programPath, skipWithout } from './peer.ts';
@@ -11,8 +11,13 @@ export interface Requirements {
 }
 
 /** Returns a value for a test's `skip` option. With `FUNKNODE_PEERS=required`, a missing program is an error. */
-export function skipUnlessAvailable({ files = [], conda }: Requirements): string | false {
+export function skipUnlessAvailable(requirements: Requirements): string | false {
   if (!hasOnlyLoopback()) return 'third-party programs run only in a network namespace that has nothing but loopback';
+  return skipUnlessInstalled(requirements);
+}
+
+/** Like `skipUnlessAvailable`, for a test that creates its own network namespace. */
+export function skipUnlessInstalled({ files = [], conda }: Requirements): string | false {
   const missing = files.find((file) => !existsSync(file));
   if (missing !== undefined && process.env['FUNKNODE_PEERS'] === 'required')
     throw new Error(`${missing} is not installed`);
