@@ -45,15 +45,7 @@ labels \`cluster\`, \`node\` and \`node_kind\`. A failed member stays in the lis
 left (\`serf force-leave\`) or gossip reaps it. After a restart, a node also lists previously known members.
 A failed member that the cluster [no longer needs](health.md#dead-members) also has the label \`node_needed="false"\`.
 
-\`\`\`yaml
-scrape_configs:
-  - job_name: funknode
-    honor_labels: true
-    http_sd_configs:
-      - url: http://127.0.0.1:7950/sd
-        refresh_interval: 15s
-\`\`\`
-
+In the [scrape configuration](../guides/monitoring.md#prometheus-and-grafana),
 \`honor_labels\` preserves the \`cluster\` and \`node\` labels of \`funknode_node_info\`. Without it, Prometheus adds them a second time
 as \`exported_cluster\` and \`exported_node\`. If you configure static targets, use a join to add the names to any series:
 \`funknode_raft_is_leader * on (instance) group_left (node, cluster) funknode_node_info\`.
