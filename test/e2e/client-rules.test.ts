@@ -7,7 +7,8 @@ import { describe, it, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { credentials, Metadata } from '@grpc/grpc-js';
 import { HEADER_REASON } from '../../src/api/routing/route-headers.ts';
-import { connectKv, shardCalls, shardFetch } from '../../src/client.ts';
+import { connectKv, connectManagement, shardCalls, shardFetch } from '../../src/client.ts';
+import { type Coordination, coordination } from '../../src/recipes.ts';
 import { echoClient, EchoServer, say } from '../client/routing/echo-server.ts';
 import { FakeSource } from '../client/routing/fake-source.ts';
 import { fakeShardMap } from '../fake-node-handle.ts';
@@ -18,9 +19,10 @@ import { httpPair, OWNED } from '../servers/routing/http-rig.ts';
 import { freePort } from '../support/ports.ts';
 import { BUILD, Lan, logs } from './lan.ts';
 import { addressOf, cutOff, skipWithoutNamespaces } from './network-namespaces.ts';
-import { freshClusterName, Scratch } from './node-process.ts';
+import { freshClusterName, type NodeProcess, Scratch } from './node-process.ts';
 
 const CLIENTS = fileURLToPath(new URL('programs/cut-off-clients.js', import.meta.url));
+const TIMEOUT = { timeoutMs: 3_000 };
 const WAIT = { endpoint: 'app', waitTimeoutMs: 2_000 };
 
 it('every client leaves a node that has no leader', {
@@ -122,37 +124,82 @@ const overGrpcRouter: LoseResponse = async (t, onReceived) => {
   return (await client.say(1, 'once')).error?.metadata.get(HEADER_REASON)[0];
 };
 
-const overKv: LoseResponse = async (_t, onReceived) => {
-  await using scratch = new Scratch();
-  const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args: ['--bootstrap'] });
-  await node.waitForState('Operational');
-  await using kv = connectKv(await node.endpoint('ep.clusterfunk.management'));
-  await kv.put('k', '1');
-  // The kernel of a suspended node still receives the request.
-  node.signal('SIGSTOP');
-  onReceived();
-  return await kv.put('k', '2', { timeoutMs: 1_000 }).catch(String);
+/** Connects a client, and returns a function that makes a change through it. */
+type Connect = (node: NodeProcess, t: TestContext, etcd: string) => Promise<() => Promise<unknown>>;
+
+/** The node is suspended, so its kernel still receives the request. It is killed a second later if `isKilled`. */
+function overNode(connect: Connect, isKilled = false): LoseResponse {
+  return async (t, onReceived) => {
+    await using scratch = new Scratch();
+    const etcd = `127.0.0.1:${await freePort()}`;
+    const args = ['--bootstrap', '--listen-client-urls', `http://${etcd}`];
+    const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args });
+    await node.waitForState('Operational');
+    const change = await connect(node, t, etcd);
+    await change();
+    node.signal('SIGSTOP');
+    onReceived();
+    if (isKilled) setTimeout(() => node.signal('SIGKILL'), 1_000);
+    return await change().catch(String);
+  };
+}
+
+const kvPut: Connect = async (node, t) => {
+  const kv = connectKv(await node.endpoint('ep.clusterfunk.management'));
+  t.after(() => kv.close());
+  return () => kv.put('k', 'v', TIMEOUT);
 };
+
+const managementCall: Connect = async (node, t) => {
+  const client = await connectManagement(await node.endpoint('ep.clusterfunk.management'));
+  t.after(() => client.close());
+  return () => client.releaseRestartPermit('', TIMEOUT);
+};
+
+function recipe(change: (shared: Coordination) => Promise<unknown>): Connect {
+  return (_node, t, etcd) => {
+    const shared = coordination([etcd], { namespace: 'test' });
+    t.after(() => shared.close());
+    return Promise.resolve(() => change(shared));
+  };
+}
+
+const queuePut = recipe((shared) => shared.queue('q').put('item'));
+const counterAdd = recipe((shared) => shared.counter('c').add(1));
+const commit = recipe((shared) =>
+  shared.transaction((tx) => tx.put('k', 'v'), { signal: AbortSignal.timeout(TIMEOUT.timeoutMs) }),
+);
 
 const reset: RequestListener = ({ socket }) => socket.destroy();
 const succeed: RequestListener = (_, response) => response.end();
 const redirect: RequestListener = (_, response) =>
   void freePort().then((port) => response.writeHead(303, { location: `http://127.0.0.1:${port}/` }).end());
+const redirectToSelf: RequestListener = (_, response) =>
+  response.writeHead(303, { location: '/next', connection: 'close' }).end();
 
 const LOST_RESPONSES: readonly (readonly [name: string, lose: LoseResponse, expected: RegExp])[] = [
   ['shardFetch, after a reset', overFetch('POST', reset), /fetch failed/],
   ['shardFetch, after a timeout', overFetch('POST', succeed, vanishing('ETIMEDOUT')), /fetch failed/],
   ['shardFetch, after losing the route', overFetch('POST', succeed, vanishing('EHOSTUNREACH')), /fetch failed/],
   ['shardFetch, after a redirect to a closed port', overFetch('POST', redirect), /fetch failed/],
+  ['shardFetch, after a redirect to the stopped server', overFetch('POST', redirectToSelf), /fetch failed/],
+  ['shardFetch, after redirecting an idempotent request', overFetch('PUT', redirectToSelf), /may have taken effect/],
   ['shardFetch, for an idempotent request', overFetch('PUT', reset), /may have taken effect/],
   ['shardCalls', overShardCalls([]), /cancelled|dropped/i],
   ['shardCalls, for an idempotent call', overShardCalls(['/test.Echo/Say']), /may have taken effect/],
   ['the HTTP router', overHttpRouter, /^broken$/],
   ['the gRPC router', overGrpcRouter, /^broken$/],
-  ['connectKv', overKv, /OutcomeUnknown/],
+  ['connectKv, after a timeout', overNode(kvPut), /OutcomeUnknown/],
+  ['connectKv, after a crash', overNode(kvPut, true), /OutcomeUnknown/],
+  ['connectManagement, after a timeout', overNode(managementCall), /TimedOutError.*did not respond/],
+  ['connectManagement, after a crash', overNode(managementCall, true), /UnreachableError.*was lost/],
+  ['a transaction, after a timeout', overNode(commit), /OutcomeUnknown/],
+  ['a transaction, after a crash', overNode(commit, true), /OutcomeUnknown/],
+  ['a queue, after a crash', overNode(queuePut, true), /OutcomeUnknown/],
+  ['a counter, after a crash', overNode(counterAdd, true), /OutcomeUnknown/],
 ];
 
-describe('a request that has arrived is not reported as never sent', () => {
+describe('a request that has arrived is not reported as never sent', { concurrency: 3 }, () => {
   for (const [name, lose, expected] of LOST_RESPONSES)
     it(`by ${name}`, async (t) => {
       const onReceived = t.mock.fn();

@@ -12,6 +12,7 @@ import {
   readRouteResponse,
   type RouteResponse,
 } from '../../api/routing/route-headers.ts';
+import { discardBody, followRedirect, isRedirect } from './http-redirect.ts';
 import { OwnerCache, type ShardOf, type Target } from './owner-cache.ts';
 import {
   isRetryableReason,
@@ -21,7 +22,7 @@ import {
   IMMEDIATE_REDIRECTS_MAX,
 } from './retry-rules.ts';
 import type { RequestQueue } from '../../api/routing/request-queue.ts';
-import { connect, isIPv4 } from 'node:net';
+import { connect } from 'node:net';
 import { nextPoll, SERVER_IDLE_MS_MIN } from '../../io/next-poll.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
@@ -193,15 +194,22 @@ export class ShardFetch {
     init.signal?.throwIfAborted();
     trace?.recordAttempt(target.endpoint, { shard: target.shard, owner: target.node });
     const headers = this.#headersFor(target, init.headers, trace);
-    const send = (): Promise<Response> => (this.#options.fetch ?? fetch)(url, { ...init, headers });
+    const send = (to: URL, options: RequestInit): Promise<Response> => {
+      const start = (): Promise<Response> => (this.#options.fetch ?? fetch)(to, options);
+      return trace === undefined ? start() : trace.send(start);
+    };
+    const stopsAtRedirect = how.canRepeat && followsRedirects(init);
+    let isRedirected = false;
     const end = this.#owners.begin(target);
     let response: Response;
     try {
-      response = await (trace === undefined ? send() : trace.send(send));
+      response = await send(url, { ...init, headers, ...(stopsAtRedirect && { redirect: 'manual' }) });
+      isRedirected = stopsAtRedirect && isRedirect(response);
+      if (isRedirected) response = await followRedirect(response, url, { ...init, headers }, send);
     } catch (error) {
       init.signal?.throwIfAborted();
       const cause = systemErrorOf(error);
-      const isUnsent = isConnectError(cause) && !isAboutOtherServer(cause, target.endpoint);
+      const isUnsent = isConnectError(cause) && !isRedirected && !init.integrity;
       if (!how.canRepeat || !(isUnsent || how.isIdempotent)) throw error;
       if (!isUnsent && (INVALID.includes(cause.code ?? '') || isInvalid(url, init))) throw error;
       trace?.recordRefusal('unreachable', { owner: target.node });
@@ -215,17 +223,17 @@ export class ShardFetch {
     // Ignore the reason header on a successful response. It can appear there only if the application copied it from
     // another response.
     const reason = response.status >= 400 ? reply.reason : undefined;
-    const isLost = reason === 'broken' && how.isIdempotent;
-    if (!how.canRepeat || !(isRetryableReason(reason) || isLost)) {
+    // After a redirect, the refusal applies to the second request, and the application has handled the first.
+    const mayHaveArrived = reason === 'broken' || response.redirected;
+    const isRetryable = isRetryableReason(reason) || reason === 'broken';
+    if (!how.canRepeat || !isRetryable || (mayHaveArrived && !how.isIdempotent)) {
       trace?.recordResponse(reply);
       return response;
     }
     trace?.recordRefusal(reason, { owner: target.node });
     this.#owners.deprioritizeTarget(target);
-    // Discard the body, because an unread body would block the connection. Ignore errors, so that a truncated body does
-    // not fail the request.
-    await response.body?.cancel().catch(() => undefined);
-    return { why: `the target node refused the request: ${reason}`, reason, isNews, mayHaveArrived: isLost };
+    await discardBody(response);
+    return { why: `the target node refused the request: ${reason}`, reason, isNews, mayHaveArrived };
   }
 
   #markUnreachable(target: Target): Failure {
@@ -306,9 +314,6 @@ interface SystemError {
   readonly errors?: readonly SystemError[];
   readonly code?: string;
   readonly syscall?: string;
-  readonly hostname?: string;
-  readonly address?: string;
-  readonly port?: number;
 }
 
 /**
@@ -326,10 +331,9 @@ function isConnectError({ code = '', syscall }: SystemError): boolean {
   return syscall === undefined ? CONNECT_ERRORS.includes(code) : CONNECT_CALLS.includes(syscall);
 }
 
-/** Returns true if the error is about another server, to which the application may have redirected the request. */
-function isAboutOtherServer(error: SystemError, { host, port }: Endpoint): boolean {
-  const failedHost = error.hostname ?? (isIPv4(host) ? error.address : undefined) ?? host;
-  return failedHost.toLowerCase() !== host.toLowerCase() || (error.port ?? port) !== port;
+/** `fetch` would check `integrity` against the body of the redirect itself, so it has to follow those redirects. */
+function followsRedirects({ redirect = 'follow', integrity }: RequestInit): boolean {
+  return redirect === 'follow' && !integrity;
 }
 
 function readRouteHeaders(response: Response): RouteResponse {
