@@ -9,8 +9,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { type ClusterReader, openClusterReader, type ShardMap } from '../../src/client.ts';
-import { groupTable, nodeTable } from './figures.ts';
-import { Load, type Sample } from './load.ts';
+import { type DemoTimeline, groupRequests, groupTable, nodeTable } from './figures.ts';
+import { Load } from './load.ts';
 import { ProgressLine } from './progress-line.ts';
 import { Store } from './store.ts';
 
@@ -28,8 +28,6 @@ const CLUSTER = `demo-${process.pid}`;
 const SESSIONS = 300;
 const STARTUP_TIMEOUT_MS = 60_000;
 const EXIT_TIMEOUT_MS = 20_000;
-/** Requests within this time after an event are considered affected by it. */
-const IMPACT_WINDOW_MS = 5_000;
 
 class Service {
   readonly child: ChildProcess;
@@ -168,36 +166,12 @@ async function showForwarding(reader: ClusterReader): Promise<void> {
   }
 }
 
-interface DemoTimeline {
-  readonly killedAt: number;
-  readonly returnedAt: number;
-  readonly lost: ReadonlySet<number>;
-  readonly gained: ReadonlySet<number>;
-  readonly victim: string;
-}
-
-function printSummary(load: Load, { killedAt, returnedAt, lost, gained, victim }: DemoTimeline): void {
+function printSummary(load: Load, timeline: DemoTimeline): void {
   const { samples } = load;
-  // Requests that are in flight at the time of the event are also affected.
-  const overlaps = (at: number, untilMs: number) => (sample: Sample) =>
-    sample.at + sample.tookMs >= at && sample.at < at + untilMs;
-  const afterKill = samples.filter(overlaps(killedAt, IMPACT_WINDOW_MS));
-  const afterReturn = samples.filter(overlaps(returnedAt, Number.POSITIVE_INFINITY));
-  const unmoved = afterKill.filter(({ shard }) => !lost.has(shard));
-  const unmovedOnReturn = afterReturn.filter(({ shard }) => !gained.has(shard));
-  console.log();
-  console.log(
-    groupTable([
-      { name: 'before the failure', samples: samples.filter(({ at, tookMs }) => at + tookMs < killedAt) },
-      { name: `${victim} killed: unaffected shards`, samples: unmoved },
-      { name: `${victim} killed: its shards`, samples: afterKill.filter(({ shard }) => lost.has(shard)) },
-      { name: `${victim} restarted: unaffected shards`, samples: unmovedOnReturn },
-      { name: `${victim} restarted: its new shards`, samples: afterReturn.filter(({ shard }) => gained.has(shard)) },
-    ]),
-  );
+  const { groups, failedUnmoved } = groupRequests(samples, timeline);
+  console.log(`\n${groupTable(groups)}`);
   console.log(`\n${nodeTable(samples)}\n`);
   const failed = samples.filter(({ error }) => error !== undefined);
-  const failedUnmoved = [...unmoved, ...unmovedOnReturn].filter(({ error }) => error !== undefined).length;
   const sum = [...load.acknowledged.values()].reduce((total, value) => total + value, 0);
   const stored = [...store.sessions].reduce(
     (total, [name, { value }]) => (name === 'hello' ? total : total + value),

@@ -8,8 +8,40 @@ export interface Group {
   readonly samples: readonly Sample[];
 }
 
+export interface DemoTimeline {
+  readonly killedAt: number;
+  readonly returnedAt: number;
+  readonly lost: ReadonlySet<number>;
+  readonly gained: ReadonlySet<number>;
+  readonly victim: string;
+}
+
+/** Requests within this time after an event are considered affected by it. */
+const IMPACT_WINDOW_MS = 5_000;
 /** Delays above this threshold are noticeable to a client. */
 const SLOW_REQUEST_MS = 100;
+
+/** Returns the rows of the table, and the number of failures in its rows for unaffected shards. */
+export function groupRequests(
+  samples: readonly Sample[],
+  { killedAt, returnedAt, lost, gained, victim }: DemoTimeline,
+): { readonly groups: readonly Group[]; readonly failedUnmoved: number } {
+  // Requests that are in flight at the time of the event are also affected.
+  const overlaps = (at: number, untilMs: number) => (sample: Sample) =>
+    sample.at + sample.tookMs >= at && sample.at < at + untilMs;
+  const afterKill = samples.filter(overlaps(killedAt, IMPACT_WINDOW_MS));
+  const afterReturn = samples.filter(overlaps(returnedAt, Number.POSITIVE_INFINITY));
+  const unmoved = afterKill.filter(({ shard }) => !lost.has(shard));
+  const unmovedOnReturn = afterReturn.filter(({ shard }) => !gained.has(shard));
+  const groups = [
+    { name: 'before the failure', samples: samples.filter(({ at, tookMs }) => at + tookMs < killedAt) },
+    { name: `${victim} killed: unaffected shards`, samples: unmoved },
+    { name: `${victim} killed: its shards`, samples: afterKill.filter(({ shard }) => lost.has(shard)) },
+    { name: `${victim} restarted: unaffected shards`, samples: unmovedOnReturn },
+    { name: `${victim} restarted: its new shards`, samples: afterReturn.filter(({ shard }) => gained.has(shard)) },
+  ];
+  return { groups, failedUnmoved: [...unmoved, ...unmovedOnReturn].filter(({ error }) => error !== undefined).length };
+}
 
 export function groupTable(groups: readonly Group[]): string {
   const table = plainTable(['', 'requests', 'median', 'p99', 'longest', `over ${SLOW_REQUEST_MS} ms`, 'failed']);

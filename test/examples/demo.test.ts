@@ -7,10 +7,21 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { groupRequests, groupTable } from '../../examples/demo/figures.ts';
 
 const ENDS_WITHIN_MS = 180_000;
 
 describe('the demo', { timeout: ENDS_WITHIN_MS }, () => {
+  it('counts the same failures on unaffected shards in its summary as in its table', () => {
+    const timeline = { killedAt: 1_000, returnedAt: 9_000, lost: new Set([1]), gained: new Set([1]), victim: 'ada' };
+    const samples = [1_500, 9_500, 9_600].flatMap((at) =>
+      [1, 2].map((shard) => ({ shard, at, tookMs: 1, node: undefined, error: 'failed' })),
+    );
+    const { groups, failedUnmoved } = groupRequests(samples, timeline);
+    assert.deepEqual(groupTable(groups).match(/(?<=unaffected shards.* )\d+$/gm), ['1', '2']);
+    assert.equal(failedUnmoved, 3);
+  });
+
   it('kills the leader under load, restarts it, and counts every addition exactly once', async (context) => {
     const path = fileURLToPath(new URL('../../examples/demo/demo.js', import.meta.url));
     const demo = spawn(process.execPath, [path, '--rate', '60', '--seconds', '4'], {
