@@ -55,6 +55,13 @@ If the data of a majority of the voters is permanently lost (so are writes that 
      node only, run "funknode recover force-new-cluster DATA_DIR --yes" and start it.
   3. On each other node, run "funknode recover rejoin DATA_DIR --yes" and start it with --join.
 
+If you have saved a stopped cluster's keys in keys.json:
+  Delete unwanted entries from the file: a copied lock never expires, and keys from a backup may have
+  been deleted since. Then run this on a node of the other cluster. Existing keys keep their values.
+    node -e 'for (const { key, valueBase64 } of require("./keys.json").kvs)
+      child_process.spawnSync("funkctl", ["kv", "cas", "--expect-absent", "--", key, "-"],
+        { input: Buffer.from(valueBase64, "base64"), stdio: ["pipe", "inherit", "inherit"] })'
+
 If the cluster with the right data has stopped for another one (whose data is then lost):
   Follow the same steps with the nodes of both, and choose a node of the stopped cluster in step 2.
 

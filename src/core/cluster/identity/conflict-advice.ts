@@ -35,8 +35,8 @@ export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }:
       : `${aside} and restart it with`;
     return (
       `${what}: it serves no shards and accepts no writes, but its data can still be read. Keys that only this ` +
-      `cluster has are lost when its nodes move, so first save them with ${saveKeysCommand(locations.management)}, ` +
-      "and later write them with `funkctl kv put`. To continue with this data instead of the other cluster's, " +
+      `cluster has are lost when its nodes move, so first save them with ${saveKeysCommand(locations.management)}. ` +
+      "To import them later, or to continue with this data instead of the other cluster's, " +
       'see `funknode recover --help`. ' +
       `To move this node to the other cluster, stop it${restart} ${joining}`
     );
@@ -56,7 +56,8 @@ export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }:
   const awaited = locations.awaitedBy(leaderless).map((voter) => locations.describe(voter));
   return (
     `${what}. They cannot decide which one continues while ${leaderless === ours ? 'this' : 'that'} one has no ` +
-    `leader: start ${awaited.length === 0 ? 'its voters with their' : formatNodesToStart(awaited)} data`
+    `leader: start ${awaited.length === 0 ? 'its voters with their' : formatNodesToStart(awaited)} data. ` +
+    'If you have replaced it by restoring a backup, stop its nodes instead'
   );
 }
 
