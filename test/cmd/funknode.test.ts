@@ -164,6 +164,24 @@ describe("the node's log", () => {
     assert.deepEqual(log.lines, ['warn dropped dropped a gossip message (reason: checksum)']);
   });
 
+  for (const [what, event] of [
+    ['a late liveness echo', { kind: 'dropped', where: 'liveness', reason: 'an echo that does not match any probe' }],
+    [
+      'a late liveness echo after a restart',
+      { kind: 'dropped', where: 'liveness', reason: 'an echo from an unknown address' },
+    ],
+    ['a lease that the node released itself', { kind: 'leaseLost', isReleased: true }],
+  ] as const)
+    it(`does not warn about ${what}`, () => {
+      const node = new FakeNarratedNode();
+      const log = new Lines();
+      using narrator = new Narrator(node, log);
+      narrator.start();
+      narrator.startLogging();
+      node.emit(event);
+      assert.match(log.lines.at(-1) ?? '', new RegExp(`^(debug|info) ${event.kind} `));
+    });
+
   it('explains what a failure means and what to do', () => {
     const node = new FakeNarratedNode();
     const log = new Lines();

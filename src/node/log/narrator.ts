@@ -294,6 +294,14 @@ function describeOutage({
   return `the leader ${leader} did not renew this node's lease in time`;
 }
 
+/** A healthy node releases its lease to raise its fencing tokens, or to move to another cluster. */
+function leaseLostLine(isReleased: boolean, view: NodeView | undefined): Line {
+  const cause = view && describeOutage(view);
+  if (!isReleased || cause === WAS_REMOVED || cause === HAS_STOPPED)
+    return { level: 'warn', text: leaseLostText(view) };
+  return info('lease released: this node serves no shards until it has a new one');
+}
+
 const WAS_REMOVED = 'this node was removed from the cluster';
 const HAS_STOPPED = 'this cluster has stopped, and another cluster with the same name is still running';
 const LEASE_EXPIRED_DURING_STOP =
@@ -358,7 +366,7 @@ export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | '
     case 'leaseGained':
       return info('lease acquired: this node may serve shards');
     case 'leaseLost':
-      return event.isReplaced ? undefined : { level: 'warn', text: leaseLostText(node?.view()) };
+      return event.isReplaced ? undefined : leaseLostLine(event.isReleased === true, node?.view());
     case 'livenessChanged':
       return info(
         event.alive
