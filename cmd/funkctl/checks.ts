@@ -65,11 +65,16 @@ export interface CheckResult {
   readonly value?: number;
 }
 
+interface Line extends CheckResult {
+  /** The nodes to act on, unless the grade is `ok`. */
+  readonly about?: readonly string[];
+}
+
 export function runChecks(reading: ClusterReading, thresholds: Thresholds): readonly CheckResult[] {
   const nodes = [...reading.nodes.values()];
   const owned = reading.owners.map(({ nodeId, shardCount }) => [nodeId, shardCount] as const);
   const members = markDispensable(memberFacts(reading), owned, leaderOf(nodes));
-  const lines = [
+  const lines: Line[] = [
     checkVoters(nodes, members, thresholds.spareVoters),
     checkShards(reading, members, thresholds.unserved),
     checkNodes(reading, members),
@@ -85,15 +90,18 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
   const found = rules.nodeFindings(members);
   return lines
     .filter(({ name }) => name !== 'jobs' || thresholds.ignoreJobs !== true)
-    .map((line) => withFindings(line, found));
+    .map(({ about = [], ...line }) => {
+      const own = found.filter(({ problem }) => problem !== undefined && PROBLEMS[problem].check === line.name);
+      const named = [...(line.grade === 'ok' ? [] : about), ...rules.affectedNodes(own, members)];
+      const machines = joinSentences(rules.machineSentences(named, members));
+      const result = withFindings(line, own);
+      return machines === '' ? result : { ...result, text: `${result.text}. ${machines}` };
+    });
 }
 
 /** Adds the findings that belong on a line, unless it already states them. */
 function withFindings(line: CheckResult, findings: readonly Finding[]): CheckResult {
-  const missing = findings.filter(
-    ({ problem, text }) =>
-      problem !== undefined && PROBLEMS[problem].check === line.name && !line.text.includes(joinSentences([text])),
-  );
+  const missing = findings.filter(({ text }) => !line.text.includes(joinSentences([text])));
   if (missing.length === 0) return line;
   const added = toCheck(line.name, missing, '');
   const text = line.grade === 'ok' ? added.text : `${line.text}. ${added.text}`;
@@ -137,7 +145,7 @@ function toCheck(name: string, found: readonly Finding[], healthy: string): Chec
 }
 
 /** Reports nodes that cannot make progress on their own, and clusters that share a name. */
-function checkWaiting(nodes: readonly NodeReading[]): CheckResult {
+function checkWaiting(nodes: readonly NodeReading[]): Line {
   const hasLeader = leaderOf(nodes) !== '';
   const waits = nodes.flatMap(({ status: { nodeId, waiting } }) => (waiting ? [{ nodeId, ...waiting }] : []));
   const conflict = waits.find(({ reason }) => reason === 'conflict');
@@ -146,10 +154,16 @@ function checkWaiting(nodes: readonly NodeReading[]): CheckResult {
       name: 'progress',
       grade: 'critical',
       text: `${rules.CONFLICT_TEXT} On ${conflict.nodeId}: ${conflict.advice}`,
+      about: [conflict.nodeId],
     };
   if (waits.length === 0) return { name: 'progress', grade: 'ok', text: 'no node is waiting' };
   const text = `${list(waits.map(({ nodeId, reason }) => `${nodeId} is waiting for ${reason}`))}: see funkctl status there`;
-  return { name: 'progress', grade: hasLeader ? 'warning' : 'critical', text };
+  return {
+    name: 'progress',
+    grade: hasLeader ? 'warning' : 'critical',
+    text,
+    about: waits.map(({ nodeId }) => nodeId),
+  };
 }
 
 /** Returns the grade for findings that do not have a configurable threshold. */
@@ -276,7 +290,7 @@ function checkDisks(members: readonly MemberFacts[]): CheckResult {
   return { name: 'disk', grade: gradeFor(found), text: joinSentences(found) || 'all disks have free space', value };
 }
 
-function checkClocks(nodes: readonly NodeReading[], limits: Limits): CheckResult {
+function checkClocks(nodes: readonly NodeReading[], limits: Limits): Line {
   const ahead = nodes.toSorted((a, b) => a.aheadMs - b.aheadMs);
   const slow = ahead[0];
   const fast = ahead.at(-1);
@@ -288,20 +302,26 @@ function checkClocks(nodes: readonly NodeReading[], limits: Limits): CheckResult
     apart === 0
       ? 'no measurable difference'
       : `the clock on ${fast.status.nodeId} is ${formatDuration(apart)} ahead of the clock on ${slow.status.nodeId}`;
-  return { name: 'clocks', grade: above(apart, limits), text, value: apart };
+  return {
+    name: 'clocks',
+    grade: above(apart, limits),
+    text,
+    value: apart,
+    about: [fast.status.nodeId, slow.status.nodeId],
+  };
 }
 
-function checkLoopDelay(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): CheckResult {
+function checkLoopDelay(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): Line {
   const worst = nodes.toSorted((a, b) => b.status.loopDelayMs - a.status.loopDelayMs)[0];
   const delay = Math.round(worst?.status.loopDelayMs ?? 0);
   const where = worst === undefined ? '' : `, on ${worst.status.nodeId}`;
   const largest = `the largest event loop delay is ${formatExactDuration(delay)}${where}`;
   const overload = joinSentences(rules.overloadFindings(members));
   const text = overload === '' ? largest : `${overload} (${largest})`;
-  return { name: 'loop', grade: above(delay, limits), text, value: delay };
+  return { name: 'loop', grade: above(delay, limits), text, value: delay, about: worst ? [worst.status.nodeId] : [] };
 }
 
-function checkCertificates(nodes: readonly NodeReading[], limits: Thresholds['certificate']): CheckResult {
+function checkCertificates(nodes: readonly NodeReading[], limits: Thresholds['certificate']): Line {
   const results = nodes
     .filter(({ status }) => status.certificateEndsInMs !== 0)
     .map(({ status }) => checkCertificate(status, limits))
@@ -312,7 +332,7 @@ function checkCertificates(nodes: readonly NodeReading[], limits: Thresholds['ce
   return { ...worst, value: first.value };
 }
 
-function checkCertificate(status: NodeStatus, limits: Thresholds['certificate']): Required<CheckResult> {
+function checkCertificate(status: NodeStatus, limits: Thresholds['certificate']): Required<Line> {
   const { nodeId: node, certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, expiringCa } = status;
   const isScaled = limits.scalesWithLifetime === true && status.certificateLifetimeMs > 0;
   const lifetimeMs = isScaled ? status.certificateLifetimeMs : Number.POSITIVE_INFINITY;
@@ -322,7 +342,13 @@ function checkCertificate(status: NodeStatus, limits: Thresholds['certificate'])
   });
   const found = rules.certificateFindings({ node, certificate: { leftMs, isOverdue, expiringCa } });
   const text = joinSentences(found) || `the next certificate to expire is on ${node}, in ${formatDuration(leftMs)}`;
-  return { name: 'certificates', grade: grade === 'ok' && isOverdue ? 'warning' : grade, text, value: leftMs };
+  return {
+    name: 'certificates',
+    grade: grade === 'ok' && isOverdue ? 'warning' : grade,
+    text,
+    value: leftMs,
+    about: [node],
+  };
 }
 
 function checkVersions(nodes: readonly NodeReading[]): CheckResult {

@@ -1,6 +1,7 @@
 /** Where a node last ran, so that a message can name the machine that an operator has to go to. */
 import { type Endpoint, formatEndpoint, parseEndpoint } from './endpoint.ts';
 import { isNodeId, type NodeId } from './ids.ts';
+import { TAG_HOST } from './tags.ts';
 
 export interface NodeLocation {
   readonly node: NodeId;
@@ -16,6 +17,18 @@ export function parseHostName(text: string | undefined): string | undefined {
 /** Returns `n1 on kitchen (10.0.0.3:7946)`, `n1 at 10.0.0.3:7946` or `n1`, depending on what is known. */
 export function describeNode(node: string, address: string | undefined, hostName: string | undefined): string {
   return address === undefined ? node : `${node} ${formatWhere(address, hostName)}`;
+}
+
+interface LocatedMember {
+  readonly name: string;
+  readonly address: Endpoint;
+  readonly tags: ReadonlyMap<string, string>;
+}
+
+/** Like {@link describeNode}, with the location that the member list shows. */
+export function describeMember(node: string, members: readonly LocatedMember[]): string {
+  const member = members.find(({ name }) => name === node);
+  return describeNode(node, member && formatEndpoint(member.address), parseHostName(member?.tags.get(TAG_HOST)));
 }
 
 export function formatWhere(address: string, hostName: string | undefined): string {

@@ -6,6 +6,7 @@
 import { request } from 'node:https';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
+import { describeMember } from '../model/node-location.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { TAG_EP_HTTP } from '../model/tags.ts';
 import { formatDuration } from '../model/text/durations.ts';
@@ -63,7 +64,7 @@ async function describeClockSkew({ handle, now }: ClockCheckOptions): Promise<st
   const agreeing = responses.filter(({ aheadMs }) => Math.abs(aheadMs - middle) < TOLERANCE_MS);
   if (Math.abs(middle) <= TOLERANCE_MS || agreeing.length * 2 <= responses.length) return undefined;
   const names = agreeing
-    .map(({ name }) => name)
+    .map(({ name }) => describeMember(name, members))
     .sort()
     .join(', ');
   return (

@@ -237,7 +237,7 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
     await restart(third, build);
     if (!hasEtcdApi) {
       const refusal = await first.putByEtcd();
-      const namesOldNode = /^503 .* b runs an older version: upgrade it/.test(refusal);
+      const namesOldNode = /^503 .* b (?:on|at) [^;]+ runs an older version: upgrade it/.test(refusal);
       findings.holds('a request of etcd names the old node', namesOldNode, refusal);
     }
     await restart(second, build);

@@ -107,7 +107,10 @@ describe('a secured cluster', () => {
     const ask = (...words: string[]): Promise<Ended> => funkctl.run(['--endpoint', management, ...words], env);
     const early = await ask('secure');
     assert.deepEqual([early.code, early.out], [1, '']);
-    assert.match(early.err, /not all nodes are ready: without a certificate: n2 \(restart with a --token/);
+    assert.match(
+      early.err,
+      /not all nodes are ready: without a certificate: n2 on \S+ \(127\S+\) \(restart with a --token/,
+    );
     assert.match(done(await ask('status')), /Secured: +not yet: without a certificate: n2/);
 
     const token = join(scratch.directory, 'token');

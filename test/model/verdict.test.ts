@@ -63,6 +63,14 @@ describe('the cluster health verdict', () => {
     assert.match(diagnoseCluster(facts({ members }))[0].advice, /^Restart it on 10\.0\.0\.3\. /);
   });
 
+  it('names the machine of a live node with a problem, unless there is only one machine', () => {
+    const low = member('n3', { diskSpace: 'low', host: '10.0.0.3', hostName: 'kitchen' });
+    const advice = (host: string): string =>
+      diagnoseCluster(facts({ members: [member('n1', { host }), member('n2', { host }), low] }))[0].advice;
+    assert.equal(advice('10.0.0.1'), 'Free up disk space. n3 runs on kitchen (10.0.0.3).');
+    assert.equal(advice('10.0.0.3'), 'Free up disk space.');
+  });
+
   it('does not advise removing a voter while there is no leader', () => {
     const down = member('n3', { status: 'left', host: '10.0.0.3', hostName: 'kitchen' });
     const found = diagnoseCluster(facts({ members: [member('n1'), member('n2'), down], leader: '' }));

@@ -24,7 +24,10 @@ it('a node reports that its clock is off by an hour', { timeout: 120_000 }, asyn
       const logger: Logger = { log, child: () => logger };
       const end = checkClock({ handle, logger, now: () => Date.now() + aheadMs, firstMs: 1 });
     });
-  assert.match(await said(3_600_000), /^this machine's clock is 1h00m ahead of the clock on n2, n3: correct/);
-  assert.match(await said(-3_600_000), /is 1h00m behind the clock on n2, n3/);
+  assert.match(
+    await said(3_600_000),
+    /^this machine's clock is 1h00m ahead of the clock on n2 at 10\S+, n3 at 10\S+: correct/,
+  );
+  assert.match(await said(-3_600_000), /is 1h00m behind the clock on n2 at 10\S+, n3 at 10\S+/);
   server.close();
 });

@@ -63,7 +63,7 @@ describe('a mixed-version cluster', () => {
       mustBecome(simulation, 'failing', () => (statusOf() === 'failed' ? undefined : statusOf()), 20_000);
       assert.match(
         refusalOf(put(simulation, first)),
-        new RegExp(`: ${follower.nodeId} ran an older version and is down: `),
+        new RegExp(`: ${follower.nodeId} at \\S+:7946 ran an older version and is down: `),
       );
       upgrade(simulation, follower);
       assert.equal(put(simulation, first).kind, 'done');

@@ -20,6 +20,7 @@ import type { Endpoint } from '../../../src/model/endpoint.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import { ownAddresses, withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError } from '../exit-codes.ts';
+import { describeNodes } from '../node-locations.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs } from '../output.ts';
 import { promptSecret, readSecretInput } from '../secret-input.ts';
@@ -209,7 +210,8 @@ export async function rotateAuthority(dropOldCa: boolean, options: GlobalOptions
   let response = await step({}, options);
   for (let since = Date.now(); !isComplete(response, dropOldCa); ) {
     const { phase, exchange, waitingFor } = response;
-    if (waitingFor.length > 0 && Date.now() - since > PHASE_TIMEOUT_MS) throw notReady(response);
+    if (waitingFor.length > 0 && Date.now() - since > PHASE_TIMEOUT_MS)
+      throw notReady(phase, await locate(waitingFor, options));
     if (waitingFor.length > 0) await sleep(POLL_INTERVAL_MS);
     // The user's credential must be reissued by the new CA before the old CA is dropped.
     else if (phase === 'signing') await withNode(options, (client) => client.whoAmI());
@@ -222,7 +224,8 @@ export async function rotateAuthority(dropOldCa: boolean, options: GlobalOptions
   }
   if (options.json) return printJson(response);
   say(DONE[response.phase] ?? response.phase);
-  if (response.away.length > 0) say(`These nodes are down and will need a token to rejoin: ${names(response.away)}`);
+  if (response.away.length > 0)
+    say(`These nodes are down and will need a token to rejoin: ${await locate(response.away, options)}`);
   if (response.phase === 'signing') for (const line of NEXT_STEPS) say(line);
 }
 
@@ -246,16 +249,17 @@ async function step(given: Parameters<ManagementClient['rotateCa']>[0], options:
   }
 }
 
-function notReady({ phase, waitingFor }: Result): ExitError {
-  const what = `these nodes ${NOT_DONE[phase] ?? ''} (see their logs): ${names(waitingFor)}`;
+function notReady(phase: string, nodes: string): ExitError {
+  const what = `these nodes ${NOT_DONE[phase] ?? ''} (see their logs): ${nodes}`;
   return new ExitError(
     EXIT_REFUSED,
     `${what}. Wait for them (or stop or remove them), then repeat this command to continue; no progress is lost`,
   );
 }
 
-function names(nodes: readonly string[]): string {
-  return nodes.map(printable).join(', ');
+async function locate(nodes: readonly string[], options: GlobalOptions): Promise<string> {
+  const described = await withNode(options, (client) => describeNodes(client, nodes)).catch(() => nodes);
+  return described.map(printable).join(', ');
 }
 
 /** `funkctl secure`: performs the last step of securing a running cluster. */

@@ -1,20 +1,31 @@
 /** The commands that show the state of one node. */
-import type { NodeStatus } from '../../../src/client.ts';
+import type { ManagementClient, NodeStatus } from '../../../src/client.ts';
 import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
 import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { lacksClusterState, requireContact, warnIfStale } from '../any-node.ts';
 import { withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
+import { describeNodes } from '../node-locations.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs } from '../output.ts';
 import { pausesText, timingText } from './operations.ts';
 
 /** `funkctl status`: shows the state of a node and its cluster. */
 export async function showStatus(options: GlobalOptions): Promise<void> {
-  const { status, yourAddress } = await withNodeOrOnlyCluster(options, (client) => client.status());
+  const { status, yourAddress } = await withNodeOrOnlyCluster(options, async (client) => {
+    const response = await client.status();
+    return options.json ? response : { ...response, status: await withLocations(client, response.status) };
+  });
   warnIfStale(status);
   if (options.json) return printJson({ ...status, yourAddress });
   printPairs([...statusPairs(status), ['Your IP', yourAddress]]);
+}
+
+async function withLocations(client: ManagementClient, status: NodeStatus): Promise<NodeStatus> {
+  const features = await Promise.all(
+    status.features.map(async (feature) => ({ ...feature, lagging: await describeNodes(client, feature.lagging) })),
+  );
+  return { ...status, features, authorityWaitingFor: await describeNodes(client, status.authorityWaitingFor) };
 }
 
 const DISK_TEXTS: Readonly<Record<string, string>> = {

@@ -11,6 +11,7 @@ import { FunkNode } from '../../../src/index.ts';
 import { makeDirectoryDurablySync, writeDurablySync } from '../../../src/io/storage/durable-files.ts';
 import { nodeIdOf } from '../../../src/model/ids.ts';
 import { forceNewCluster, forceNewClusterInEtcd, inspectDirectory } from '../../../src/offline.ts';
+import { describeMember } from '../../../src/model/node-location.ts';
 import { printNotice } from '../../terminal.ts';
 import { formatExactDuration } from '../../../src/model/text/durations.ts';
 
@@ -92,7 +93,7 @@ async function findLiveVoter(config: NodeConfig, voters: readonly string[]): Pro
   try {
     for (let poll = 0; poll < POLL_COUNT; poll++) {
       const alive = node.members.find(({ name, status }) => voters.includes(name) && status === 'alive');
-      if (alive !== undefined) return alive.name;
+      if (alive !== undefined) return describeMember(alive.name, node.members);
       await sleep(POLL_INTERVAL_MS);
     }
     return undefined;

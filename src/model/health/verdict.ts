@@ -7,7 +7,7 @@ import { isMissing, isReplicating, isRunning, lacksApplication, machineOf, type 
 import { reportedFindings } from './reported-problems.ts';
 import { formatDuration } from '../text/durations.ts';
 import { shellOperand } from '../text/printed-text.ts';
-import type { ProblemName } from './problems.ts';
+import { type ProblemName, PROBLEMS } from './problems.ts';
 
 /** One node's view of its cluster. */
 export interface ClusterFacts {
@@ -64,7 +64,9 @@ export function diagnoseCluster(facts: ClusterFacts): readonly [Finding, ...Find
     ...certificateFindings(facts),
     ...drainFindings(facts),
     ...ownFindings(facts),
-  ].sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
+  ]
+    .map((finding) => withMachines(finding, facts.members))
+    .sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
   const [worst, ...others] = found;
   // A pause must not hide the finding that the cluster is healthy, because the operator who requested the pause needs
   // to see it.
@@ -255,6 +257,26 @@ export function onMachines(nodes: readonly string[], members: readonly MemberFac
   const wanted = new Set(nodes);
   const machines = new Set(members.flatMap((member) => (wanted.has(member.name) && machineOf(member)) || []));
   return machines.size === 0 ? '' : ` on ${list([...machines])}`;
+}
+
+function withMachines(finding: Finding, members: readonly MemberFacts[]): Finding {
+  const sentences = machineSentences(affectedNodes([finding], members), members);
+  return { ...finding, advice: [finding.advice, ...sentences].join(' ') };
+}
+
+/** Returns the live nodes that the findings are about. The advice about a stopped node names its machine already. */
+export function affectedNodes(findings: readonly Finding[], members: readonly MemberFacts[]): string[] {
+  const aboutNodes = findings.filter(({ problem }) => problem !== undefined && PROBLEMS[problem].check !== 'jobs');
+  const subjects = new Set(aboutNodes.flatMap((finding) => finding.subjects ?? []));
+  return subjects.size === 0 ? [] : liveNames(members, ({ name }) => subjects.has(shellOperand(name)));
+}
+
+/** Says where the nodes run, unless the whole cluster is on one machine. */
+export function machineSentences(nodes: readonly string[], members: readonly MemberFacts[]): string[] {
+  if (nodes.length === 0 || new Set(members.flatMap(({ host }) => host ?? [])).size < 2) return [];
+  const wanted = new Set(nodes);
+  const located = members.filter(({ name, host }) => wanted.has(name) && host !== undefined);
+  return located.length === 0 ? [] : [`${list(located.map((one) => `${one.name} runs on ${machineOf(one)}`))}.`];
 }
 
 function memberFindings({ members }: ClusterFacts): Finding[] {

@@ -14,6 +14,7 @@ import { makeDirectoryDurablySync, writeDurablySync } from '../../io/storage/dur
 import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
 import type { PlainConnections } from '../../io/tls/tls-identity.ts';
 import { nodeIdOf } from '../../model/ids.ts';
+import { describeMember } from '../../model/node-location.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_PLAIN, TAG_ROLE } from '../../model/tags.ts';
@@ -188,7 +189,7 @@ function lagging({ id, members, configuration, shardMap }: NodeView, round: Plai
     .map((one) => [one.name, !isUp(one) && owners.has(one.name) ? BLOCKERS.owner : findBlocker(one, round)] as const);
   const all = [...found, ...silent.map((name) => [name, BLOCKERS.silent] as const)];
   return Object.values(BLOCKERS).flatMap(([what, remedy]) => {
-    const names = all.filter(([, need]) => need?.[0] === what).map(([name]) => name);
+    const names = all.filter(([, need]) => need?.[0] === what).map(([name]) => describeMember(name, members));
     return names.length === 0 ? [] : [`${what}: ${names.sort().join(', ')} (${remedy})`];
   });
 }

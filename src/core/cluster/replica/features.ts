@@ -37,6 +37,7 @@ interface Laggard {
 }
 
 interface FeaturesContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'router'> {
+  readonly locations: { describe(node: NodeId): string };
   readonly ownMember: {
     readonly records: Pick<NumberRecords, 'read' | 'write'>;
     readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'isLeader' | 'raft' | 'state' | 'step'>;
@@ -75,7 +76,7 @@ export class Features {
     const { replica } = this.#context.ownMember;
     if (replica.state.features.has(number) || this.#pending().includes(number)) return undefined;
     const laggards = this.#laggards(number);
-    if (laggards.length > 0) return refusalText(feature, laggards);
+    if (laggards.length > 0) return refusalText(feature, laggards, this.#context);
     const requestId = this.#context.nextRequestId();
     this.#proposing = requestId;
     replica.step({ kind: 'propose', requestId, items: [encodeCommand({ kind: 'feature', number })] }, now, effects);
@@ -99,7 +100,7 @@ export class Features {
     const feature = FEATURES.find((one) => one.name === name) as Feature;
     const node = nodeIdOf(member);
     const reads = this.#context.peers.peer(node)?.reads ?? 0;
-    return reads >= feature.number ? undefined : refusalText(feature, [{ node, condition: 'alive' }]);
+    return reads >= feature.number ? undefined : refusalText(feature, [{ node, condition: 'alive' }], this.#context);
   }
 
   /** The highest feature that this node supports. */
@@ -133,8 +134,9 @@ export class Features {
     const since = this.#firstVersionWith(this.needed);
     const { shardHash } = this.#context.ownMember.replica.state;
     const cause = shardHash === 'murmur3' ? ' (the cluster was created with --shard-hash murmur3)' : '';
+    const node = this.#context.locations.describe(nodeIdOf(member));
     return (
-      `node ${nodeIdOf(member)} runs a version of funknode that cannot read this cluster's log, ` +
+      `node ${node} runs a version of funknode that cannot read this cluster's log, ` +
       `so it cannot participate: install version ${since} or newer on that node${cause}`
     );
   }
@@ -277,10 +279,10 @@ export class Features {
   }
 }
 
-function refusalText({ since }: Feature, laggards: readonly Laggard[]): string {
+function refusalText({ since }: Feature, laggards: readonly Laggard[], { locations }: FeaturesContext): string {
   const named = laggards
     .slice(0, LISTED_NODES_MAX)
-    .map(({ node, condition }) => `${node} ${REMEDIES[condition](node)}`);
+    .map(({ node, condition }) => `${locations.describe(node)} ${REMEDIES[condition](node)}`);
   const more =
     laggards.length > LISTED_NODES_MAX ? [`and ${laggards.length - LISTED_NODES_MAX} more (funkctl status)`] : [];
   return `this operation requires version ${since} or newer on every node: ${[...named, ...more].join('; ')}`;

@@ -3,7 +3,7 @@
  * entry. A member whose digest differs from the majority of the voters has a memory, disk or software fault, and must
  * stop before it serves wrong data (raft.md 13; I-5). etcd's corruption check works the same way.
  */
-import type { LogIndex, MemberId } from '../../../model/ids.ts';
+import { type LogIndex, type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
@@ -90,7 +90,9 @@ export class StateChecksums {
 
 type ChecksumMessage = Extract<PeerMessage, { kind: 'digest' | 'digestDiffers' }>;
 
-export type StateChecksumsContext = Pick<BaseContext, 'config' | 'router'>;
+export type StateChecksumsContext = Pick<BaseContext, 'config' | 'router'> & {
+  readonly locations: { describe(node: NodeId): string };
+};
 
 /** Sends digests to the leader, which compares them and distributes the verdicts. */
 export class ChecksumExchange {
@@ -164,7 +166,7 @@ export class ChecksumExchange {
       );
     } else if (verdict !== undefined) {
       const { members, digest } = verdict;
-      const names = members.join(', ');
+      const names = members.map((member) => this.#context.locations.describe(nodeIdOf(member))).join(', ');
       warn(
         `the replicated state of ${names} differs from the majority's ` +
           `after entry ${index}: each affected node will stop`,

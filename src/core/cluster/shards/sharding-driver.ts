@@ -69,6 +69,7 @@ type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router
   LeaseRelayContext & {
     readonly gossip: Pick<Gossip, 'publishUrgently'>;
     readonly livenessWatch: Pick<LivenessWatch, 'onRenewal'>;
+    readonly locations: { describe(node: NodeId): string };
     readonly ownMember: {
       readonly features: Pick<Features, 'enable' | 'needed'>;
       readonly hash: Pick<ClusterHash, 'addTo'>;
@@ -542,7 +543,7 @@ export class ShardingDriver {
         const seconds = Math.ceil(forMs / 1_000);
         this.#context.shardHolds.onHeld(node, { deaths, until: now + forMs }, now);
         warn(
-          `node ${node} failed to renew its lease ${deaths} times in five minutes: ` +
+          `node ${this.#context.locations.describe(node)} failed to renew its lease ${deaths} times in five minutes: ` +
             `it will not be assigned shards for ${formatExactDuration(seconds * 1_000)}`,
           effects,
         );

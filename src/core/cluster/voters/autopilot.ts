@@ -164,7 +164,15 @@ export class Autopilot {
     }
     if (peer.kind !== 'voter') {
       if (replica.state.isExcluded(peer.member)) this.#readmit(peer.member, done, now, effects);
-      else done(refusal('REFUSED', `node ${node} runs as ${peer.kind}: start it with --role voter`), now, effects);
+      else
+        done(
+          refusal(
+            'REFUSED',
+            `node ${this.#context.locations.describe(node)} runs as ${peer.kind}: start it with --role voter`,
+          ),
+          now,
+          effects,
+        );
       return;
     }
     const problem = features.problemOf(peer.member) ?? this.#smallNodes.problemOf(peer);
@@ -273,7 +281,8 @@ export class Autopilot {
     for (const voter of [...voters, ...votersOutgoing]) {
       if (voter === self) continue;
       const peer = peers.peer(nodeIdOf(voter));
-      if (peer === undefined || peer.member !== voter || !peer.isAlive) return `voter ${nodeIdOf(voter)} is not alive`;
+      if (peer === undefined || peer.member !== voter || !peer.isAlive)
+        return `voter ${this.#context.locations.describe(nodeIdOf(voter))} is not alive`;
       if (peers.isLeaving(peer.node) || this.#stops.isWaiting(voter)) return `voter ${nodeIdOf(voter)} is stopping`;
       const lag = replica.raft?.stats.lag[nodeIdOf(voter)] ?? 0;
       if (lag > LAG_MAX) return `voter ${nodeIdOf(voter)} is ${lag} log entries behind`;

@@ -1,6 +1,6 @@
 /** Finds nodes that have too little memory for the stored data. As voters, they would stop all writes. */
 import { isTooSmallToVote } from '../../../model/health/store-problem.ts';
-import type { MemberId } from '../../../model/ids.ts';
+import type { MemberId, NodeId } from '../../../model/ids.ts';
 import { warn } from '../effects.ts';
 import type { KvService } from '../kv/kv-service.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -8,6 +8,7 @@ import type { Peer, Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 
 export interface SmallNodesContext {
+  readonly locations: { describe(node: NodeId): string };
   readonly ownMember: {
     readonly kv: Pick<KvService, 'quotaBytes' | 'stats'>;
     readonly replica: Pick<Replica, 'configuration'>;
@@ -30,8 +31,9 @@ export class SmallNodes {
     const { chargedBytes = 0 } = kv.stats;
     if (!isTooSmallToVote(capacityBytes, kv.quotaBytes, chargedBytes)) return undefined;
     return (
-      `node ${node} cannot become a voter, because it has memory for only ${capacityBytes} bytes and the store ` +
-      `holds ${chargedBytes}: raise its memory limit, or set --quota-backend-bytes on it`
+      `node ${this.#context.locations.describe(node)} cannot become a voter, because it has memory for only ` +
+      `${capacityBytes} bytes and the store holds ${chargedBytes}: ` +
+      'raise its memory limit, or set --quota-backend-bytes on it'
     );
   }
 

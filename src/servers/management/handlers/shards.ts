@@ -1,4 +1,5 @@
 /** Implements the methods of funk.v1.Node that read and configure the placement of shards. */
+import { describeMember } from '../../../model/node-location.ts';
 import { RefusedError } from '../../../api/handle-errors.ts';
 import { InvalidRequestError, NotOperationalError } from '../../../api/management/errors.ts';
 import type { NodeHandle } from '../../../api/node-handle.ts';
@@ -193,16 +194,18 @@ export function configureShards(
 ): Promise<ConfigureShardsResponse> {
   const { handle, protos } = context;
   const change = parseSettingsChange(call.request.change);
-  const { leader = '', features = [] } = handle.view();
+  const { leader = '', features = [], members } = handle.view();
   const leaderLacks = (feature: FeatureName): boolean =>
     features.some(({ name, lagging }) => name === feature && lagging.some((node) => node === leader));
   if (hasLongSelector(change.avoid) && leaderLacks('long-selectors'))
     throw new RefusedError(
-      `a selector of more than 44 bytes requires version 0.6.0 or newer on every node: upgrade ${leader}`,
+      `a selector of more than 44 bytes requires version 0.6.0 or newer on every node: upgrade ${describeMember(leader, members)}`,
     );
   // An older leader would ignore the field, apply the rest of the change, and report success.
   if (change.balance === 'load' && leaderLacks('load'))
-    throw new RefusedError(`placement by load requires version 0.5.0 or newer on every node: upgrade ${leader}`);
+    throw new RefusedError(
+      `placement by load requires version 0.5.0 or newer on every node: upgrade ${describeMember(leader, members)}`,
+    );
   return atLeader(context, call, protos.node.ConfigureShards, async (): Promise<ConfigureShardsResponse> => {
     const settings = await handle.ask('configureShards', { change }, call);
     const view = handle.view();
