@@ -5,7 +5,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, renameSync } from 'no
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { connectKv } from '../../src/client.ts';
+import { connectKv, connectManagement } from '../../src/client.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { SpawnedProcess } from '../support/spawned-process.ts';
 import { until } from '../support/until.ts';
@@ -13,6 +13,8 @@ import { E2E_TIMEOUT_MS, type NodeProcess, Scratch } from './node-process.ts';
 
 const NODE = { id: 'n1', cluster: 'mishaps', args: ['--bootstrap'] };
 const FLOOD = fileURLToPath(new URL('programs/log-flood.js', import.meta.url));
+/** Their lines are more than the kernel and the paused stream can buffer. */
+const STALLED_EVENTS = 1_000;
 const NOBODY = '65534';
 
 async function serving(node: NodeProcess): Promise<NodeProcess> {
@@ -68,6 +70,19 @@ describe('the log', { skip: process.platform === 'win32' }, () => {
     const node = scratch.start({ ...NODE, args: ['--bootstrap', '--log-format', 'text'] });
     await node.waitUntil('the banner', () => node.output.includes('  try  ') || undefined);
     assert.match(node.output, /^ {2}console +http:\/\/127\.0\.0\.1:\d+\/$/m);
+  });
+
+  it('does not freeze the node while its reader stalls', async () => {
+    await using scratch = new Scratch();
+    const node = await serving(scratch.start({ ...NODE, args: ['--bootstrap', '--log-level', 'debug'] }));
+    using client = await connectManagement(await node.endpoint('ep.clusterfunk.management'));
+    node.child.stderr?.pause();
+    try {
+      for (let at = 0; at < STALLED_EVENTS; at++) await client.sendEvent(`${'x'.repeat(300)}${at}`);
+    } finally {
+      node.child.stderr?.resume();
+    }
+    await until('the last event is logged', () => node.output.includes(`x${STALLED_EVENTS - 1}`));
   });
 
   it('counts the lines that a stalled reader misses, and keeps the last one before a crash', async () => {

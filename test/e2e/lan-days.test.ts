@@ -2,14 +2,16 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { releasedBuildOrSkip } from '../compat/released-build.ts';
 import type { SpawnedProcess } from '../support/spawned-process.ts';
 import { until } from '../support/until.ts';
 import { BUILD, Lan, logs, pressCtrlC } from './lan.ts';
-import { skipWithoutNamespaces } from './network-namespaces.ts';
+import { cutOff, reconnect, skipWithoutNamespaces } from './network-namespaces.ts';
 
 type Three = [SpawnedProcess, SpawnedProcess, SpawnedProcess];
 
+const CONSOLE = fileURLToPath(new URL('programs/console-findings.js', import.meta.url));
 const THREE_VOTERS = /1 of 3 voters can fail/;
 const START_PC3 = /[Ss]tart \w+ on pc3 \(10\.91\.0\.3:7946\) with its data/;
 /** The warnings that say what to do. The simulator checks that no lease is lost unless the machine is busy. */
@@ -77,7 +79,14 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
       const morning = [first, lan.start(2)];
       for (const node of morning) await logs(node, START_PC3);
       for (const command of ['status', 'check']) await lan.expect(1, command, START_PC3);
-      assert.doesNotMatch(await lan.run(1, 'funkctl', 'check'), /election is in progress|node rm/);
+      const checked = await lan.run(1, 'funkctl', 'check');
+      assert.doesNotMatch(checked, /election is in progress|node rm/);
+      assert.match(checked, /see funkctl status there\. .*runs on pc1 \(10\.91\.0\.1\)/);
+      if (!isSecured) {
+        const [shown] = await logs(lan.spawn(1, [CONSOLE]), /^\[.*\]$/m);
+        assert.match(shown, START_PC3);
+        assert.doesNotMatch(shown, /election is in progress|node rm/);
+      }
       morning.push(await lan.serve(3));
       await lan.expect(1, 'kv get color', /green/);
       await lan.expect(1, 'check', THREE_VOTERS);
@@ -111,6 +120,41 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
         assert.doesNotMatch(first.output, /takes precedence|recover rejoin/);
       });
   }
+
+  for (const [when, winner] of [
+    ['has kept running', 'original'],
+    ['is powered on again', 'copy'],
+    ['runs 0.7.0', 'copy'],
+  ] as const)
+    it(`continues only the ${winner} if the original of a restored copy ${when}`, async (t) => {
+      const build = when === 'runs 0.7.0' ? releasedBuildOrSkip(t, '0.7.0') : BUILD;
+      if (build === undefined) return;
+      await using lan = new Lan(6);
+      const serveAll = async (hosts: readonly number[], version = BUILD): Promise<SpawnedProcess[]> => {
+        const nodes: SpawnedProcess[] = [];
+        for (const at of hosts) nodes.push(await lan.serve(at, args, version));
+        await lan.expect(hosts[0] ?? 0, 'check', THREE_VOTERS);
+        return nodes;
+      };
+      const args = ['--min-voters', '3', '--data-dir', 'data'];
+      const [old, added, { prefix }] = [[1, 2, 3], [4, 5, 6], lan.namespaces];
+      for (const at of [...old, ...added]) cutOff({ prefix, at, hook: 'input', others: at < 4 ? added : old });
+      let original = await serveAll(old, build);
+      await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
+      await lan.run(1, 'funkctl', 'backup', 'backup');
+      await lan.run(4, 'funknode', 'restore', `${lan.home(1)}/backup`, '--data-dir', 'data');
+      const copy = await serveAll(added);
+      if (when === 'is powered on again') {
+        await Promise.all(original.map((node) => node[Symbol.asyncDispose]()));
+        original = old.map((at) => lan.start(at, args));
+      }
+      for (const at of [...old, ...added]) reconnect(prefix, at);
+      const [winners, losers, at] = winner === 'copy' ? [copy, original, 4] : [original, copy, 1];
+      for (const node of losers) await logs(node, /takes precedence/);
+      await lan.run(at, 'funkctl', 'kv', 'put', 'color', 'blue');
+      await lan.expect(at + 1, 'kv get color', /blue/);
+      for (const { output } of winners) assert.doesNotMatch(output, /takes precedence/);
+    });
 
   it('moves a vote away from a host that has two of three', async () => {
     await using lan = new Lan(3);

@@ -18,6 +18,7 @@ import { Trace } from './trace.ts';
 
 /** A run plays every nth of the 7,200 days, and n consecutive seeds play them all. A prime varies every part. */
 const STRIDE = budget({ quick: 499, full: 149, long: 11 });
+const DEFAULT_TIMING = { isTimingAdaptive: true };
 const KEY = utf8('k');
 const NEW = 'new';
 /** Long enough for a machine to create a cluster, or to notice that another has stopped. */
@@ -104,7 +105,7 @@ describe('a LAN cluster on the next morning', () => {
       const failures: string[] = [];
       for (const [seed, day] of allDays(newMachines).entries()) {
         if ((seed + TEST_SEED) % STRIDE !== 0) continue;
-        const simulation = new Simulation(quietOptions(seed + 1), new Trace());
+        const simulation = new Simulation(quietOptions(seed + 1, DEFAULT_TIMING), new Trace());
         try {
           play(simulation, day);
         } catch (error) {
@@ -119,7 +120,7 @@ it('a LAN cluster that is stopped gracefully and started again loses no lease, a
   for (const [seed, day] of allDays(0).entries()) {
     if (day.stops.some(({ isGraceful }) => !isGraceful) || day.starts.length < 3 || (seed + TEST_SEED) % 5 !== 0)
       continue;
-    const simulation = new Simulation(quietOptions(seed + 1, { shards: 47 }), new Trace());
+    const simulation = new Simulation(quietOptions(seed + 1, { ...DEFAULT_TIMING, shards: 47 }), new Trace());
     const warnings: string[] = [];
     simulation.watchers.push(({ machine }, event) => {
       const isOwnRelease = event.kind === 'leaseLost' && simulation.machines[machine]?.hasLeft;
