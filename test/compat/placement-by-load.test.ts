@@ -25,7 +25,10 @@ it('placement by load requires every node to be upgraded, and older tools then l
     for (const { management } of [old, fresh]) {
       const { code, err } = await runHosted(current.funkctl, ['--endpoint', management, ...SWITCH_ON]);
       assert.notEqual(code, 0);
-      assert.match(err, /requires version 0\.5\.0 or newer on every node: (upgrade old|old runs an older version)/);
+      assert.match(
+        err,
+        /requires version 0\.5\.0 or newer on every node: (upgrade old|old at \S+ runs an older version)/,
+      );
     }
     assert.equal((await settings()).moveCap, 0, 'no part of the change is applied');
   };

@@ -176,7 +176,10 @@ export const TIMING_STORIES: readonly Scenario[] = [
       assert.match(setTiming(simulation, { leaseMs: 100 }), /^the lease must be .* from 300ms to 60s, not 100ms$/);
       assert.match(setTiming(simulation, { heartbeatMs: 100 }), /at least five times the heartbeat interval/);
       assert.match(setTiming(simulation, { electionMs: 1_000 }), /must not exceed the lease/);
-      assert.match(setTiming(simulation, SLOW), new RegExp(`requires version 0.3.0 .* ${old.nodeId} runs an older`));
+      assert.match(
+        setTiming(simulation, SLOW),
+        new RegExp(`requires version 0.3.0 .* ${old.nodeId} at \\S+:7946 runs an older`),
+      );
       const warnings = collect(simulation, 'warning');
       for (let i = 0; i < 4; i++) {
         old.process?.pause(1_200, 'stopped');

@@ -54,7 +54,7 @@ describe('a mixed-version cluster', () => {
       form(simulation);
       const reason = refusalOf(put(simulation, first));
       for (const { nodeId } of [second, third, follower])
-        assert.match(reason, new RegExp(`^OLD_MEMBER.* ${nodeId} runs`));
+        assert.match(reason, new RegExp(`^OLD_MEMBER.* ${nodeId} at \\S+:7946 runs`));
       upgrade(simulation, second);
       upgrade(simulation, third);
       simulation.crash(follower, 'killed');
@@ -98,7 +98,7 @@ describe('a mixed-version cluster', () => {
       const [first, second] = simulation.machines as [Machine, Machine];
       second.reads = 0;
       form(simulation);
-      assert.match(refusalOf(put(simulation, first)), new RegExp(`^OLD_MEMBER.* ${second.nodeId} runs`));
+      assert.match(refusalOf(put(simulation, first)), new RegExp(`^OLD_MEMBER.* ${second.nodeId} at \\S+:7946 runs`));
       upgrade(simulation, second);
       assert.equal(put(simulation, first).kind, 'done');
       assert.equal(isOn(simulation, second), true);
@@ -125,7 +125,7 @@ describe('a mixed-version cluster', () => {
       whole(simulation, 'healing', 20_000);
       mustBecome(simulation, 'voters', () => missingVoters(simulation), 60_000);
       for (const machine of simulation.running()) assert.equal(isOn(simulation, machine), false);
-      assert.match(refusalOf(put(simulation, alone)), new RegExp(`^OLD_MEMBER.* ${late.nodeId} runs`));
+      assert.match(refusalOf(put(simulation, alone)), new RegExp(`^OLD_MEMBER.* ${late.nodeId} at \\S+:7946 runs`));
       return 0;
     };
     playScenario({ name: 'a lonely leader', options: { voters: 3, votersWanted: 3 }, play }, 6);

@@ -23,5 +23,5 @@ it('a node that is too small for the data is named, is not promoted, and does no
     voters.map((voter) => voter.startsWith('small')),
     [false, false, false],
   );
-  assert.equal(warnings.filter((text) => text.startsWith('node small cannot become a voter')).length, 1);
+  assert.equal(warnings.filter((text) => /^node small at \S+:7946 cannot become a voter/.test(text)).length, 1);
 });
