@@ -218,7 +218,7 @@ export const WAN_STORIES: readonly Scenario[] = [
       simulation.crash(followerOf(simulation), 'killed');
       const lacking = (): string | undefined =>
         simulation.view(leader)?.shardMap?.owners.length === 2 ? undefined : 'its shards have not moved';
-      return mustBecome(simulation, 'the failover', lacking, 1_500);
+      return mustBecome(simulation, 'the failover', lacking, (simulation.view(leader)?.timing?.leaseMs ?? 0) + 600);
     },
   },
   {

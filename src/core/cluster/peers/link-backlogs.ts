@@ -23,6 +23,10 @@ export class LinkBacklogs {
     return this.#endedAt.get(peer) === ONGOING;
   }
 
+  hadAnySince(time: MonotonicMs): boolean {
+    return [...this.#endedAt.values()].some((endedAt) => endedAt >= time);
+  }
+
   /** Returns the last time at which the link to the peer had a backlog, or -Infinity if it never had one. */
   lastAt(peer: MemberId, now: MonotonicMs): MonotonicMs {
     return Math.min(now, this.#endedAt.get(peer) ?? Number.NEGATIVE_INFINITY);

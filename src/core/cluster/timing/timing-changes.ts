@@ -41,6 +41,9 @@ const HAND_OVER_RETRY_MS = 5_000;
 /** A node hands over because of long round trips at most this often, in case all voters are far apart. */
 const DISTANT_HAND_OVER_MS = 600_000;
 
+/** Long round trips are attributed to a link's backlog for this long after it has ended. */
+const BULK_DATA_MS = 2_000;
+
 const NO_ELECTIONS =
   'this cluster stores its log in etcd, so it has no heartbeat interval or election timeout: ' +
   'only the lease can be changed';
@@ -53,7 +56,7 @@ interface TimingChangesContext extends Pick<BaseContext, 'config' | 'nextRequest
     readonly records: Pick<NumberRecords, 'isWriting' | 'write'>;
     readonly replica: Pick<
       Replica,
-      'clusterId' | 'configuration' | 'hasVoters' | 'isLeader' | 'raft' | 'state' | 'step' | 'yieldsTo'
+      'clusterId' | 'configuration' | 'hasVoters' | 'isLeader' | 'links' | 'raft' | 'state' | 'step' | 'yieldsTo'
     >;
     readonly self: MemberId;
     readonly shardingDriver: Pick<ShardingDriver, 'sharding' | 'step'>;
@@ -189,6 +192,8 @@ export class TimingChanges {
 
   /** Returns true while a handover is finding out whether another leader would have shorter round trips. */
   #triesCloserLeader(now: MonotonicMs, effects: ClusterEffect[]): boolean {
+    // Bulk data on a slow link delays any leader's heartbeats, and a handover would interrupt its transfer.
+    if (this.#context.ownMember.replica.links.hadAnySince(now - BULK_DATA_MS)) return false;
     const successor = now >= this.#distantHandOverAt ? this.#successor() : undefined;
     if (successor !== undefined) {
       this.#distantHandOverAt = now + DISTANT_HAND_OVER_MS;
