@@ -55,7 +55,10 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   const wouldStall = keepsQuorum && hasSpare && storing.length <= voters.length / 2;
   const stillWaiting = stopping.filter(({ waitingForMs }) => wouldStall || waitingForMs < TAKEOVER_MS);
   const isOptional = keepsQuorum && !wouldStall;
-  const takeover = input.isPaused && isOptional ? undefined : planTakeover(input, stillWaiting, isOptional);
+  // A stopping leader's successor has not heard from all voters yet, which is no reason to settle for a worse zone.
+  const mayKeepQuorum = others.filter((voter) => input.presence(voter) !== 'stopped').length > voters.length / 2;
+  const takeover =
+    input.isPaused && isOptional ? undefined : planTakeover(input, stillWaiting, mayKeepQuorum && !wouldStall);
   if (takeover !== undefined) return takeover;
   if (keepsQuorum) return planScaleIn(input, stopping) ?? KEEP_VOTES;
   const shrink = planShrink(input, waiting, others);
