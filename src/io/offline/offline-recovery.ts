@@ -49,6 +49,8 @@ const NO_DATA: readonly string[] = [
   'YIELDED.tmp',
   'EVENTS',
   'EVENTS.old',
+  'SECURING',
+  'SECURING.tmp',
   'SCRAPED',
   'SCRAPED.tmp',
   'tls',

@@ -168,6 +168,7 @@ describe('a restore', () => {
     await assert.rejects(restoreBackup(foreign, backup), /contains notes\.txt, and a restore never overwrites data/);
     assert.deepEqual(readdirSync(foreign), ['notes.txt']);
     mkdirSync(join(folder, 'tls'));
+    writeFileSync(join(folder, 'SECURING'), 'refused\n');
     await setAside(folder);
     assert.equal((await restoreBackup(folder, backup)).kind, 'begun', 'what was set aside is no data');
     assert.ok(readdirSync(folder).includes('tls'), 'the certificates of the node go on');
