@@ -7,8 +7,6 @@ import type * as Recipes from '../../src/recipes.ts';
 import type * as Routing from '../../src/routing.ts';
 
 export const APPLICATION_PORT = 8080;
-/** The shortest lease that a store grants. */
-export const LOCK_TTL_MS = 2_000;
 
 /** `load` loads an entry point of the build that is measured. */
 export async function serve(node: FunkNode, host: string, load: (name: string) => unknown): Promise<void> {
@@ -24,6 +22,6 @@ export async function serve(node: FunkNode, host: string, load: (name: string) =
   await once(server.listen(APPLICATION_PORT, host), 'listening');
   await node.setEndpoint('web', { port: APPLICATION_PORT });
   await node.ready();
-  const lock = await coordination(node, { namespace: 'bench', ttlMs: LOCK_TTL_MS }).lock(node.id);
+  const lock = await coordination(node, { namespace: 'bench' }).lock(node.id);
   lock.signal.addEventListener('abort', () => process.stdout.write('{"event":"lockLost"}\n'));
 }

@@ -12,7 +12,7 @@ import { ProtobufReader } from '../lib/protobuf.ts';
 import { print } from '../lib/report.ts';
 import { put } from '../lib/wan-clusters.ts';
 import { Cluster, type ClusterOptions, HOSTS, PORTS } from '../management/cluster.ts';
-import { APPLICATION_PORT, LOCK_TTL_MS } from './application.ts';
+import { APPLICATION_PORT } from './application.ts';
 
 const REQUEST_INTERVAL_MS = 50;
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -106,7 +106,7 @@ export async function startFunknode(options: ClusterOptions): Promise<Target> {
   const secured = credentials && { credentials };
   const management = await connectManagement(`${HOSTS[0]}:${PORTS.management}`, { ...secured });
   const holders = (options.isEmbedded ? [] : addresses).map((address) =>
-    coordination(address, { ...secured, namespace: 'bench', ttlMs: LOCK_TTL_MS }),
+    coordination(address, { ...secured, namespace: 'bench' }),
   );
   const locks = await Promise.all(holders.map((holder, at) => holder.lock(`lock-${at}`)));
   await sleep(WARM_UP_MS);

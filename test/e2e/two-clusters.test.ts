@@ -35,7 +35,7 @@ async function stopped(node: NodeProcess): Promise<string> {
 
 /** Runs the commands in the advice verbatim. */
 async function follow(advice: string, node: NodeProcess, start: (args: string[]) => NodeProcess): Promise<NodeProcess> {
-  const command = /`funknode ([^`]+)`/.exec(advice)?.[1];
+  const command = /To move this node .*?`funknode ([^`]+)`/.exec(advice)?.[1];
   const join = /(--join) (\S+)$/.exec(advice)?.slice(1);
   assert.ok(command !== undefined && join !== undefined, advice);
   node.signal('SIGTERM');

@@ -374,8 +374,11 @@ export const RECIPES: Table<Subject> = {
   },
   async close({ shared, warnings, restore }): Promise<void> {
     await shared.close().finally(restore);
+    // Some cases make jobs fail, which an embedded node reports if the table runs for long enough.
     assert.deepEqual(
-      warnings.filter((text) => !/^onError of|result was not preserved/.test(text)),
+      warnings.filter(
+        (text) => !/^onError of|result was not preserved|new dead letters|latest run has failed/.test(text),
+      ),
       [],
     );
   },
