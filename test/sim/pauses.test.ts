@@ -64,3 +64,19 @@ describe('the default timing', () => {
           playScenario({ name, options, play: (simulation) => pause(simulation, one, ms) }, 100 * at + seed);
     });
 });
+
+for (const [p99Ms, handsOver] of [
+  [710, false],
+  [800, true],
+] as const)
+  it(`a leader that keeps pausing for ${p99Ms} ms ${handsOver ? 'hands over' : 'stays'}`, () => {
+    const play = (simulation: Simulation): number => {
+      formAdaptive(simulation);
+      const leader = leaderOf(simulation);
+      leader.process?.post({ kind: 'loopDelay', p99Ms });
+      simulation.run(15_000);
+      assert.equal(leaderOf(simulation) !== leader, handsOver);
+      return 0;
+    };
+    playScenario({ name: 'repeated pauses', options: { isTimingAdaptive: true }, play }, 1);
+  });

@@ -8,6 +8,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { UnfitReason } from '../../../model/unfit-reason.ts';
 import { type MemberId, nodeIdOf, type Term } from '../../../model/ids.ts';
 import { TAG_HEALTH_PROBLEM } from '../../../model/tags.ts';
+import { electionSpreadMs } from '../../../model/timing.ts';
 import type { BaseContext } from '../base-context.ts';
 import { notify, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -82,11 +83,13 @@ export class LeaderHealth {
   }
 
   /**
-   * Marks the event loop as delayed when the delay reaches half of the minimum election timeout. It is marked as
-   * recovered only when the delay falls below a quarter of that timeout, so that the state does not flap.
+   * Marks the event loop as delayed when the delay comes close to costing a leader its lease. For shorter pauses, a
+   * transfer would cost more than they do. It is marked as recovered only below half of that, so that it does not flap.
    */
   onLoopDelay(p99Ms: number): void {
-    this.#isLoopDelayed = p99Ms >= this.#context.timing.electionMs / (this.#isLoopDelayed ? 4 : 2);
+    const { electionMs } = this.#context.timing;
+    const limitMs = Math.max(electionMs / 2, electionMs - electionSpreadMs(electionMs));
+    this.#isLoopDelayed = p99Ms >= limitMs / (this.#isLoopDelayed ? 2 : 1);
   }
 
   nextDeadline(): MonotonicMs {
