@@ -195,7 +195,9 @@ export class ShardFetch {
     trace?.recordAttempt(target.endpoint, { shard: target.shard, owner: target.node });
     const headers = this.#headersFor(target, init.headers, trace);
     const send = (to: URL, options: RequestInit): Promise<Response> => {
-      const start = (): Promise<Response> => (this.#options.fetch ?? fetch)(to, options);
+      // A custom `fetch` may add credentials, which a redirect must not carry to another origin.
+      const custom = to.origin === url.origin ? this.#options.fetch : undefined;
+      const start = (): Promise<Response> => (custom ?? fetch)(to, options);
       return trace === undefined ? start() : trace.send(start);
     };
     const stopsAtRedirect = how.canRepeat && followsRedirects(init);

@@ -26,11 +26,11 @@ async function listen(t: TestContext, seen: unknown[]): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-function clientFor(address: string): ShardFetch {
+function clientFor(address: string, options: { readonly fetch?: typeof fetch } = {}): ShardFetch {
   const source = new FakeSource();
   source.showNodes({ a: { 'ep.app': address } });
   source.show({ shardMap: fakeShardMap(['a'], 10, 40) });
-  return shardFetch({ source, endpoint: 'app', waitTimeoutMs: 200 });
+  return shardFetch({ source, endpoint: 'app', waitTimeoutMs: 200, ...options });
 }
 
 describe('shardFetch, when the application redirects', () => {
@@ -47,6 +47,13 @@ describe('shardFetch, when the application redirects', () => {
           assert.deepEqual(outcome(await web.fetch(path, init)), outcome(await fetch(`http://${owner}${path}`, init)));
         }
     await assert.rejects(web.fetch('/303?data:,text', { method: 'POST' }), /fetch failed/);
+  });
+
+  it("keeps a custom fetch's credentials from another origin", async (t) => {
+    const [atOwner, atOther]: [unknown[], unknown[]] = [[], []];
+    const signed: typeof fetch = (url, init) => fetch(url, { ...init, headers: { authorization: 'secret' } });
+    await clientFor(await listen(t, atOwner), { fetch: signed }).fetch(`/302?http://${await listen(t, atOther)}/next`);
+    assert.deepEqual([atOwner.flat()[3], atOther.flat()[1], atOther.flat()[3]], ['secret', '/next', undefined]);
   });
 
   it('does not repeat a POST if a router refuses the next request', async (t) => {
