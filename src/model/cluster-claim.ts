@@ -2,14 +2,7 @@
  * The summary that a cluster sends to another cluster with the same name. Each side compares the two summaries to
  * decide which cluster keeps running.
  */
-import type { ClusterId, LogIndex } from './ids.ts';
-
-export interface ServiceRecord {
-  /** Since when the cluster has been in service without an outage, in Unix milliseconds. */
-  readonly sinceMs: number;
-  /** The end of the log. A restore raises it to a value that is derived from the time. */
-  readonly lastIndex: LogIndex;
-}
+import type { ClusterId } from './ids.ts';
 
 export interface ClusterClaim {
   readonly clusterId: ClusterId;
@@ -29,8 +22,6 @@ export interface ClusterClaim {
    * and might reach the opposite result.
    */
   readonly contents?: (typeof CLUSTER_CONTENTS)[number] | undefined;
-  /** Undefined unless the node knows that its cluster is in service. It is sent only together with `contents`. */
-  readonly service?: ServiceRecord | undefined;
   /** The highest fencing token that the cluster has issued. */
   readonly highestEpoch: number;
   /** The lowest fencing token that any of the cluster's shards has now or can have in the future. */

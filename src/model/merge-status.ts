@@ -20,19 +20,16 @@ export interface MergeStatus {
   readonly origin: string;
   /** Whether the node's version uses `contents` when it compares claims. */
   readonly comparesAge?: boolean;
-  /** Since when the cluster has been in service, in Unix milliseconds. Only Raft members publish it. */
-  readonly sinceMs?: number | undefined;
 }
 
-export function formatMergeStatus({ mode, origin, sinceMs }: MergeStatus): string {
-  return `${mode}:${origin}:${RULES_VERSION}${sinceMs === undefined ? '' : `:${sinceMs.toString(36)}`}`;
+export function formatMergeStatus({ mode, origin }: MergeStatus): string {
+  return `${mode}:${origin}:${RULES_VERSION}`;
 }
 
 export function mergeStatusOf(tags: ReadonlyMap<string, string>): MergeStatus {
-  const [text, origin = '', rules, since = ''] = (tags.get(TAG_MERGE) ?? '').split(':');
+  const [text, origin = '', rules] = (tags.get(TAG_MERGE) ?? '').split(':');
   const mode = MERGE_MODES.find((known) => known === text) ?? (tags.has(TAG_YIELDS) ? 'open' : 'ranked');
-  const sinceMs = /^[\da-z]{1,10}$/.test(since) ? Number.parseInt(since, 36) : undefined;
-  return { mode, origin, comparesAge: Number(rules) >= RULES_VERSION, sinceMs };
+  return { mode, origin, comparesAge: Number(rules) >= RULES_VERSION };
 }
 
 /** Returns true if both clusters descend from the same one. */

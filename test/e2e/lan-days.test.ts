@@ -121,12 +121,8 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
       });
   }
 
-  for (const [when, winner] of [
-    ['has kept running', 'original'],
-    ['is powered on again', 'copy'],
-    ['runs 0.7.0', 'copy'],
-  ] as const)
-    it(`continues only the ${winner} if the original of a restored copy ${when}`, async (t) => {
+  for (const when of ['was cut off', 'is powered on again', 'runs 0.7.0'])
+    it(`continues only the three restored voters if the original ${when}`, async (t) => {
       const build = when === 'runs 0.7.0' ? releasedBuildOrSkip(t, '0.7.0') : BUILD;
       if (build === undefined) return;
       await using lan = new Lan(6);
@@ -149,11 +145,10 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
         original = old.map((at) => lan.start(at, args));
       }
       for (const at of [...old, ...added]) reconnect(prefix, at);
-      const [winners, losers, at] = winner === 'copy' ? [copy, original, 4] : [original, copy, 1];
-      for (const node of losers) await logs(node, /takes precedence/);
-      await lan.run(at, 'funkctl', 'kv', 'put', 'color', 'blue');
-      await lan.expect(at + 1, 'kv get color', /blue/);
-      for (const { output } of winners) assert.doesNotMatch(output, /takes precedence/);
+      for (const node of original) await logs(node, /takes precedence/);
+      await lan.run(4, 'funkctl', 'kv', 'put', 'color', 'blue');
+      await lan.expect(5, 'kv get color', /blue/);
+      for (const { output } of copy) assert.doesNotMatch(output, /takes precedence/);
     });
 
   it('moves a vote away from a host that has two of three', async () => {

@@ -5,7 +5,7 @@
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { CLUSTER_CONTENTS, type ClusterClaim, REPLACED_MAX } from '../../model/cluster-claim.ts';
-import { isClusterId, type LogIndex } from '../../model/ids.ts';
+import { isClusterId } from '../../model/ids.ts';
 import { readId, readOptionalId } from '../decoded.ts';
 
 export function writeClaim(out: ByteWriter, claim: ClusterClaim): void {
@@ -15,9 +15,7 @@ export function writeClaim(out: ByteWriter, claim: ClusterClaim): void {
   out.varint(replaces.length);
   for (const clusterId of replaces) out.text(clusterId);
   out.text(claim.yieldsTo ?? '');
-  if (claim.contents === undefined) return;
-  out.u8(CLUSTER_CONTENTS.indexOf(claim.contents)).bool(claim.service !== undefined);
-  if (claim.service !== undefined) out.varint(claim.service.sinceMs).varint(claim.service.lastIndex);
+  if (claim.contents !== undefined) out.u8(CLUSTER_CONTENTS.indexOf(claim.contents));
 }
 
 /** Reads a claim. Throws {@link DecodeError} if the data is malformed. */
@@ -35,7 +33,5 @@ export function readClaim(reader: ByteReader): ClusterClaim {
   const yieldsTo = readOptionalId(reader, isClusterId);
   const claim = { clusterId, isLed, voters, learners, hasKeys, highestEpoch, lowestEpoch, replaces, yieldsTo };
   const contents = reader.left === 0 ? undefined : CLUSTER_CONTENTS[reader.u8()];
-  if (contents === undefined) return claim;
-  if (!reader.bool()) return { ...claim, contents };
-  return { ...claim, contents, service: { sinceMs: reader.varint(), lastIndex: reader.varint() as LogIndex } };
+  return contents === undefined ? claim : { ...claim, contents };
 }

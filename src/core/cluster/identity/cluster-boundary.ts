@@ -5,7 +5,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
-import { type ClusterId, isClusterId, isNodeId, type LogIndex, type MemberId } from '../../../model/ids.ts';
+import { type ClusterId, isClusterId, isNodeId, type MemberId } from '../../../model/ids.ts';
 import {
   areRelated,
   areStrangers,
@@ -32,7 +32,6 @@ import { type ClusterIdentity, type Conflict, isOnlyVoter } from './cluster-iden
 import type { ClusterJoin } from './cluster-join.ts';
 import { strangerAdvice } from './conflict-advice.ts';
 import { losesToRelated, type OwnCluster } from './other-clusters.ts';
-import { ServiceStart } from './related-clusters.ts';
 import type { StartCheck } from './start-check.ts';
 
 type Tags = ReadonlyMap<string, string>;
@@ -58,7 +57,7 @@ interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered
   readonly nodeState: Pick<NodeStateTracker, 'leader' | 'state'>;
   readonly ownMember: {
     claim(now: MonotonicMs): ClusterClaim | undefined;
-    readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'isLeader' | 'raft' | 'state' | 'yieldsTo'>;
+    readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'raft' | 'state' | 'yieldsTo'>;
     readonly self: MemberId;
     readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
     readonly size: Pick<ClusterSize, 'votersMin'>;
@@ -78,7 +77,6 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
   #recovered: { readonly createdMs: number | undefined; readonly hasKeys: boolean } | undefined;
   /** The clusters that were found at a `--join` address. */
   readonly #introduced: Set<string> = new Set();
-  readonly #serviceStart: ServiceStart = new ServiceStart();
   #status: MergeStatus = { mode: 'ranked', origin: '' };
   #clusterId: ClusterId | undefined;
   #startedAt: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -121,12 +119,6 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
     return Math.abs(ageMs) < newForMs ? 'new' : 'shards';
   }
 
-  /** See {@link ClusterClaim.service}. */
-  get service(): ClusterClaim['service'] {
-    const { sinceMs } = this.#serviceStart;
-    return sinceMs === undefined ? undefined : { sinceMs, lastIndex: this.lastIndex as LogIndex };
-  }
-
   /** The description of this cluster for a process that has the same node name. */
   get ownClaim(): NameClaim['cluster'] {
     const claim = this.#context.ownMember.claim(this.#now);
@@ -139,14 +131,12 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
     this.#now = now;
     this.#startedAt = Math.min(this.#startedAt, now);
     if (!this.#hasRival(ours)) this.#unrivaledAt = now;
-    this.#trackService(now);
-    const status = { ...this.#currentStatus(), sinceMs: this.#serviceStart.sinceMs };
+    const status = this.#currentStatus();
     const hasChanged = status.mode !== this.#status.mode || status.origin !== this.#status.origin;
     const mustReview = hasChanged || ours !== this.#clusterId;
-    const mustPublish = hasChanged || status.sinceMs !== this.#status.sinceMs;
     this.#status = status;
     this.#clusterId = ours;
-    if (mustPublish) {
+    if (hasChanged) {
       const tags = new Map([[TAG_MERGE, formatMergeStatus(status)]]);
       if (status.mode === 'creating') gossip.publishUrgently(tags, now, effects);
       else gossip.changeTags(tags, now, effects);
@@ -215,11 +205,12 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
     this.namesakeCluster = theirs;
     // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
     const hasLost = areRelated(this.#status, cluster) && losesToRelated(this, ours, claim);
-    const willDecide = areRelated(this.#status, cluster) && claim.contents !== undefined && ours.contents !== undefined;
-    // Beside an older version, the sizes decide, and a lagging member may not know how many voters it has by now.
+    // A lagging member of a restored cluster may not know how many voters it has by now.
     const isSuccessor = claim.replaces.includes(ours.clusterId) || claim.lowestEpoch > this.lastIndex;
-    const mayDecide = willDecide || isSuccessor || isOnlyVoter(ownMember.replica.configuration, ownMember.self);
+    const mayDecide = isSuccessor || isOnlyVoter(ownMember.replica.configuration, ownMember.self);
     const mustYield = hasLost && mayDecide && claim.isLed && claim.yieldsTo === undefined;
+    // An older version, whose claims lack `contents`, yields only to a successor.
+    const willDecide = areRelated(this.#status, cluster) && claim.contents !== undefined && ours.contents !== undefined;
     if (mustYield && ours.voters > 0)
       clusterIdentity.onReplaced({ ours: ours.clusterId, to: theirs, node: config.nodeId, gossip }, this.#now);
     else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined && !willDecide)
@@ -259,19 +250,6 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
     if (yieldsTo !== undefined) return { mode: 'open', origin };
     if (published?.mode === 'closed' || !clusterIdentity.isBound) return { mode: published?.mode ?? 'open', origin };
     return { mode: this.#modeFromLog(), origin };
-  }
-
-  #trackService(now: MonotonicMs): void {
-    const { clusterIdentity, nodeState, ownMember, peers } = this.#context;
-    const { clusterId, configuration, isLeader } = ownMember.replica;
-    if (!clusterIdentity.isBound || clusterId !== this.#clusterId) this.#serviceStart.reset();
-    else if (nodeState.leader === undefined) this.#serviceStart.onLeaderless(now);
-    else {
-      const published = [...configuration.voters, ...configuration.learners]
-        .map((member) => peers.peer(member))
-        .flatMap((peer) => (peer?.isAlive && peer.clusterId === clusterId ? (peer.merge?.sinceMs ?? []) : []));
-      this.#serviceStart.onLed(published, isLeader ? Math.floor(this.#context.wallMs(now)) : undefined, now);
-    }
   }
 
   #hasRival(ours: ClusterId | undefined): boolean {

@@ -9,7 +9,6 @@ import type { ClusterId, MemberId } from '../../../model/ids.ts';
 import { areRelated, type MergeStatus } from '../../../model/merge-status.ts';
 import type { Yielded } from '../../../model/yielded-cluster.ts';
 import type { Peer } from '../peers/peers.ts';
-import { hasServedLonger } from './related-clusters.ts';
 
 const CLAIM_REQUEST_INTERVAL_MS = 500;
 /** The request interval once it is clear which cluster prevails. */
@@ -25,7 +24,7 @@ const CLAIM_MAX_AGE_MS = 3_000;
 const RECENT_RESPONSE_MS = 20_000;
 /** The maximum number of clusters to track. Beyond this limit, the oldest entry is evicted. */
 const CLUSTERS_MAX = 16;
-/** With this many voters, a restored cluster with a declared size does not yield to an older version. */
+/** With this many voters, a restored cluster is meant to replace the old one. */
 const REPLACEMENT_VOTERS_MIN = 3;
 
 interface OtherClusterState {
@@ -70,20 +69,19 @@ export interface OwnCluster {
   readonly lastIndex: number;
 }
 
-/** Returns true if this cluster must yield to one with the same origin. */
+/**
+ * Returns true if this cluster must yield to one with the same origin. A restored cluster with several voters may have
+ * taken writes for weeks, so it wins when the old machines are powered on again, however many they are. A single member
+ * that was restored while the others kept running loses by its size.
+ */
 export function losesToRelated({ status, lastIndex }: OwnCluster, ours: ClusterClaim, theirs: ClusterClaim): boolean {
   if (ours.replaces.includes(theirs.clusterId) || theirs.replaces.includes(ours.clusterId))
     return prevails(theirs, ours);
-  if (ours.contents !== undefined && theirs.contents !== undefined) {
-    // A member that has restarted or is cut off would otherwise stop its whole cluster, which may be serving.
-    if (ours.service === undefined || theirs.service === undefined) return false;
-    if (ours.service.lastIndex === theirs.service.lastIndex) return prevails(theirs, ours);
-    return hasServedLonger(theirs.service, ours.service);
-  }
-  // A version before 0.8.0 may yield whenever this cluster prevails, so this one must then continue.
+  const haveSameRules = ours.contents !== undefined && theirs.contents !== undefined;
+  if (haveSameRules && theirs.voters >= REPLACEMENT_VOTERS_MIN && theirs.lowestEpoch > lastIndex) return true;
   const isReplacement =
     ours.voters >= REPLACEMENT_VOTERS_MIN && lastIndex > Math.max(theirs.highestEpoch, theirs.lowestEpoch);
-  return isReplacement && status.mode === 'closed' ? false : prevails(theirs, ours);
+  return isReplacement && (haveSameRules || status.mode === 'closed') ? false : prevails(theirs, ours);
 }
 
 export class OtherClusters {

@@ -14,7 +14,7 @@ import { IS_SOAK } from '../../../budget.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { form } from '../../../sim/scenarios.ts';
-import { hostOf, type Machine, Simulation } from '../../../sim/simulation.ts';
+import { type Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
 
@@ -261,13 +261,13 @@ function setAside({ directory }: Machine): void {
 }
 
 /** Applies `funknode recover force-new-cluster` to the simulated disk. */
-function forceNewCluster({ directory, nodeId }: Machine, isRestore = false, floorMs = Date.UTC(2027, 0)): void {
+function forceNewCluster({ directory, nodeId }: Machine, isRestore = false): void {
   const image = directory.durable;
   const { hardState, snapshot, entries, commitHint, clusterId } = image;
   const log: RecoveredLog = { hardState, snapshot, entries, commitHint, tornTail: undefined };
   const copy = copyOfLog(log, clusterId);
   assert.ok(copy !== undefined);
-  const forced = forcedState(logOfCopy(copy), isRestore ? undefined : clusterId, floorMs);
+  const forced = forcedState(logOfCopy(copy), isRestore ? undefined : clusterId, Date.UTC(2027, 0));
   const dataId = 'f'.repeat(16) as DataId;
   const configuration = { ...EMPTY_CONFIGURATION, voters: [memberId(nodeId, dataId)] };
   const { base } = forced;
@@ -454,94 +454,6 @@ describe('a cluster with a declared size', () => {
         for (const machine of lost) assert.equal(simulation.view(machine)?.waiting?.reason, 'conflict');
         assert.ok([survivor, ...added].every(serves));
       });
-});
-
-describe('a cluster and its restored copy', () => {
-  /** Returns a running cluster of three, and a copy on another network that has just been restored and started. */
-  function withCopy(size: number, hasSameIds: boolean, votersMin: number): [Simulation, Machine[], Machine[]] {
-    const simulation = new Simulation(quietOptions(3, { votersMin, clockDrift: 0 }), new Trace());
-    const original = Array.from({ length: 3 }, () => simulation.addMachine('voter'));
-    const source = original[0] as Machine;
-    form(simulation);
-    put(simulation, source, 'k');
-    simulation.run(3_000);
-    const copy = Array.from({ length: size }, (_, at) =>
-      simulation.addMachine('voter', hasSameIds ? original[at]?.nodeId : undefined),
-    );
-    const first = copy[0] as Machine;
-    Object.assign(first.directory.durable, source.directory.durable.copy());
-    forceNewCluster(first, true, source.process?.clock.wall());
-    partitionMachines(simulation, original, copy);
-    startAll(simulation, copy);
-    return [simulation, original, copy];
-  }
-
-  function startAll(simulation: Simulation, machines: readonly Machine[]): void {
-    for (const machine of machines) simulation.start(machine);
-    simulation.run(5_000);
-    mustBecome(simulation, 'serving', () => machines.find((machine) => !serves(machine))?.nodeId, 60_000);
-  }
-
-  function powerOff(simulation: Simulation, machines: readonly Machine[]): void {
-    for (const machine of machines) simulation.crash(machine, 'poweredOff');
-  }
-
-  function assertWins(simulation: Simulation, winners: readonly Machine[], losers: readonly Machine[]): void {
-    simulation.network.heal();
-    simulation.run(15_000);
-    assert.deepEqual(simulation.running().filter(serves).map(hostOf), winners.map(hostOf));
-    for (const machine of losers) assert.match(simulation.view(machine)?.waiting?.advice ?? '', /takes precedence/);
-  }
-
-  for (const [size, hasSameIds, votersMin] of [
-    [3, false, 3],
-    [3, true, 3],
-    [5, false, 0],
-    [1, true, 0],
-  ] as const)
-    describe(`of ${size} with ${hasSameIds ? 'the same' : 'other'} IDs and a minimum of ${votersMin}`, () => {
-      it('the original continues if it kept running, even through a rolling restart', () => {
-        const [simulation, original, copy] = withCopy(size, hasSameIds, votersMin);
-        for (const machine of original) {
-          powerOff(simulation, [machine]);
-          startAll(simulation, [machine]);
-        }
-        assertWins(simulation, original, copy);
-      });
-
-      it('the copy continues if the old machines are powered on again', () => {
-        const [simulation, original, copy] = withCopy(size, hasSameIds, votersMin);
-        powerOff(simulation, original);
-        for (const machine of original) simulation.start(machine);
-        assertWins(simulation, copy, original);
-      });
-    });
-
-  it('the copy continues if the old machines boot first after a power cut', () => {
-    const [simulation, original, copy] = withCopy(3, false, 3);
-    powerOff(simulation, simulation.machines);
-    for (const group of [original, copy]) startAll(simulation, group);
-    assertWins(simulation, copy, original);
-  });
-
-  it('the copy continues if one old machine has kept running without a quorum', () => {
-    const [simulation, original, copy] = withCopy(1, false, 3);
-    powerOff(simulation, original.slice(1));
-    simulation.run(310_000);
-    startAll(simulation, original.slice(1));
-    assertWins(simulation, copy, original);
-  });
-
-  it("the original continues if one of its members restarts on the copy's network", () => {
-    const [simulation, original, copy] = withCopy(3, false, 3);
-    const [stray, ...rest] = original as [Machine, ...Machine[]];
-    powerOff(simulation, [stray]);
-    simulation.network.heal();
-    partitionMachines(simulation, rest, [stray, ...copy]);
-    simulation.start(stray);
-    simulation.run(15_000);
-    assertWins(simulation, original, copy);
-  });
 });
 
 describe('a first start with slow disks', () => {
