@@ -74,7 +74,10 @@ export function addOperationsVerbs(funkctl: Command): void {
     .option('--lease <duration>', 'duration of a shard lease, from 300ms to 60s', parseTimeout)
     .option('--heartbeat <duration>', 'heartbeat interval, from 20ms to a fifth of the election timeout', parseTimeout)
     .option('--election-timeout <duration>', 'election timeout, from 150ms to 10s', parseTimeout)
-    .option('--adaptive', 'let the cluster adapt its timing to overload and distance; without it, the timing stays fixed')
+    .option(
+      '--adaptive',
+      'let the cluster adapt its timing to overload and distance; without it, the timing stays fixed',
+    )
     .option('--fixed', 'stop adapting, and keep the current values')
     .action(async (flags: TimingFlags, command) => {
       const { showOrSetTiming } = await import('./commands/operations.ts');
