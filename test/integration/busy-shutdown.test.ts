@@ -26,7 +26,7 @@ async function startService(t: TestContext, options: NodeOptions): Promise<Servi
   const server = createServer(
     routing.handler(
       ({ url = '' }) => Number(url.slice(1)),
-      async (request, response) => response.end(`${options.nodeId} got ${await text(request)}`),
+      (request, response) => void text(request).then((body) => response.end(`${options.nodeId} got ${body}`)),
     ),
   );
   const shutDown = (): Promise<void> => routing.shutDown(server, { drainMs: 0 });

@@ -37,7 +37,8 @@ class Cart extends Entity {
     void this.#callOther();
   }
   lateCall(): void {
-    setTimeout(this.entities.get(Cart, 'other').fail);
+    const other = this.entities.get(Cart, 'other');
+    setTimeout(() => void other.fail());
   }
   async abortListener(): Promise<void> {
     this.signal.addEventListener('abort', fail);
