@@ -27,6 +27,8 @@ const DISTANT_MS = 2_000;
  * lost retransmission, so on a lossy link, one more loss would have cost the lease.
  */
 const LATE_FRACTION = 0.5;
+/** With the default lease, such gaps are too rare to warn in time, so two lost retransmissions already count. */
+const DEFAULT_LATE_MS = 810;
 /** This many late renewals within `LATE_WINDOW_MS` slow the cluster down. Those within one lease count once. */
 const LATE_TO_SLOW = 5;
 const LATE_WINDOW_MS = 60_000;
@@ -72,6 +74,7 @@ export class Adaptation {
   #stableSince: MonotonicMs;
   #distantSince: MonotonicMs | undefined;
   #late: LateRenewal[] = [];
+  #leaderLateAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The one node whose delays do not keep the cluster from speeding up. */
   #excused: NodeId | undefined;
   #stableMs: number = STABLE_MS;
@@ -121,9 +124,13 @@ export class Adaptation {
     return now - this.#stableSince >= this.#stableMs ? { step: faster, cause: 'recovery' } : undefined;
   }
 
-  #recordLate({ renewalMs, renewalNode: node, timing: { leaseMs } }: Observation, now: MonotonicMs): void {
+  #recordLate({ renewalMs, renewalNode: node, roundMs, timing }: Observation, now: MonotonicMs): void {
+    const { leaseMs, electionMs } = timing;
+    // A short pause of the leader delays all renewals, but is no sign of packet loss.
+    if (roundMs > electionMs / 2) this.#leaderLateAt = now;
+    const isStrict = leaseMs === DEFAULT_TIMING.leaseMs && now - this.#leaderLateAt > electionMs;
     this.#late = this.#late.filter(({ at }) => now - at <= LATE_WINDOW_MS);
-    if (renewalMs <= LATE_FRACTION * leaseMs) return;
+    if (renewalMs <= (isStrict ? DEFAULT_LATE_MS : LATE_FRACTION * leaseMs)) return;
     const last = this.#late.at(-1);
     if (last === undefined || now - last.at > leaseMs) this.#late.push({ at: now, node });
     else if (last.node !== node) last.node = undefined;
