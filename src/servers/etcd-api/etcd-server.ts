@@ -75,7 +75,7 @@ export class EtcdServer {
     const writer = new MessageWriter();
     const view = handle.view();
     const header = new ReplyHeader(view);
-    const leader = new LeaderRequirement();
+    const leader = new LeaderRequirement(() => handle.view().leader !== undefined);
     leader.update(view.leader !== undefined);
     this.#leaderChanges = Number(view.leader !== undefined);
     const context = { handle, store, header, writer, logins: access, identity, requestBytesMax, progressIntervalMs };

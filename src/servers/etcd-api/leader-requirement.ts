@@ -17,10 +17,19 @@ const STREAM_GRACE_MS = 3_000;
 const NO_LEADER: GrpcStatus = { code: STATUS.unavailable, message: 'etcdserver: no leader' };
 
 export class LeaderRequirement {
+  readonly #hasLeader: () => boolean;
   readonly #streams: OpenCalls = new OpenCalls();
   #rejects: 'nothing' | 'unary' | 'all' = 'nothing';
   /** The timers that run from the loss of the leader. The list is empty while there is a leader. */
   #timers: NodeJS.Timeout[] = [];
+
+  /**
+   * A node that joins the Raft group briefly knows no leader, and no event follows when it finds the same one again.
+   * `hasLeader` is therefore consulted before any call is rejected.
+   */
+  constructor(hasLeader: () => boolean) {
+    this.#hasLeader = hasLeader;
+  }
 
   /** Call this at the start, and whenever the leader may have changed. */
   update(hasLeader: boolean): void {
@@ -29,11 +38,11 @@ export class LeaderRequirement {
       this.#rejects = 'nothing';
     } else if (this.#timers.length === 0) {
       const rejectUnary = (): void => {
-        this.#rejects = 'unary';
+        if (this.#isLeaderless()) this.#rejects = 'unary';
       };
       const rejectAll = (): void => {
         this.#rejects = 'all';
-        this.#streams.endAll(NO_LEADER);
+        if (this.#isLeaderless()) this.#streams.endAll(NO_LEADER);
       };
       this.#timers = [setTimeout(rejectUnary, UNARY_GRACE_MS).unref(), setTimeout(rejectAll, STREAM_GRACE_MS).unref()];
     }
@@ -61,15 +70,21 @@ export class LeaderRequirement {
     };
   }
 
+  #isLeaderless(): boolean {
+    const hasLeader = this.#hasLeader();
+    this.update(hasLeader);
+    return !hasLeader;
+  }
+
   #admitUnary(call: GrpcCall): boolean {
-    if (this.#rejects === 'nothing' || !requiresLeader(call)) return true;
+    if (this.#rejects === 'nothing' || !requiresLeader(call) || !this.#isLeaderless()) return true;
     call.end(NO_LEADER);
     return false;
   }
 
   #admitStream(call: GrpcCall): boolean {
     if (!requiresLeader(call)) return true;
-    if (this.#rejects === 'all') call.end(NO_LEADER);
+    if (this.#rejects === 'all' && this.#isLeaderless()) call.end(NO_LEADER);
     else this.#streams.add(call);
     return !call.isOver;
   }

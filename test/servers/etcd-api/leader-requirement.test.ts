@@ -15,7 +15,8 @@ test('calls that require a leader fail only once it has been missing for longer 
   const open = (call: GrpcCall): void => {
     call.onCancel = () => (cancellations += 1);
   };
-  const leader = new LeaderRequirement();
+  let isFoundAgain = false;
+  const leader = new LeaderRequirement(() => isFoundAgain);
   const methods = leader.guard(
     new Map<string, GrpcMethod>([
       [RANGE, { kind: 'unary', handle: open }],
@@ -53,4 +54,15 @@ test('calls that require a leader fail only once it has been missing for longer 
 
   leader.update(true);
   assert.deepEqual([start(RANGE).isOver, start(OBSERVE).isOver], [false, false]);
+
+  // The node finds its leader again without an event, as when it joins the Raft group.
+  for (const gapMs of [10, 2_000, 4_000]) {
+    isFoundAgain = false;
+    leader.update(false);
+    t.mock.timers.tick(gapMs);
+    isFoundAgain = true;
+    const watch = start(KEEP_ALIVE);
+    t.mock.timers.tick(5_000);
+    assert.deepEqual([watch.isOver, start(RANGE).isOver], [false, false]);
+  }
 });
