@@ -39,8 +39,8 @@ describe('funkctl', () => {
       await featureLine(true, ['n1']),
     ];
     assert.deepEqual(lines.slice(0, 2), [undefined, 'store: on']);
-    assert.match(lines[2] ?? '', /^store: off .*0\.2\.0.*: n1$/);
-    assert.match(lines[3] ?? '', /^store: on; .*0\.2\.0.*: n1$/);
+    assert.match(lines[2] ?? '', /^store: off .*0\.2\.0.*: n1 at 10\.0\.0\.1:7946$/);
+    assert.match(lines[3] ?? '', /^store: on; .*0\.2\.0.*: n1 at 10\.0\.0\.1:7946$/);
   });
 
   it('leader: prints the ID, or exits with 1 if there is no leader', async () => {

@@ -56,7 +56,7 @@ If the data of a majority of the voters is permanently lost (so are writes that 
   3. On each other node, run "funknode recover rejoin DATA_DIR --yes" and start it with --join.
 
 If you have saved a stopped cluster's keys in keys.json:
-  Delete unwanted entries from the file: a copied lock never expires, and keys from a backup may have
+  Delete unwanted entries first: a copied lock never expires, and keys from a backup may have
   been deleted since. Then run this on a node of the other cluster. Existing keys keep their values.
     node -e 'for (const { key, valueBase64 } of require("./keys.json").kvs)
       child_process.spawnSync("funkctl", ["kv", "cas", "--expect-absent", "--", key, "-"],
