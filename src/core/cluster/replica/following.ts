@@ -368,6 +368,14 @@ export class FollowClient {
   }
 }
 
+/**
+ * Returns true for entries that the voter announces with its commit index. Otherwise, a follower on a slow link would
+ * take their transfer for silence, and fetch them again from another voter.
+ */
+export function isBulk(entries: readonly Entry[]): boolean {
+  return entries.reduce((bytes, { data }) => bytes + data.length, 0) > TRIAL_BYTES;
+}
+
 /** Returns the entries after `appliedIndex`, or an empty array if there is a gap. */
 export function entriesAfterApplied(entries: readonly Entry[], appliedIndex: LogIndex): readonly Entry[] {
   const start = entries.findIndex((entry) => entry.index === appliedIndex + 1);

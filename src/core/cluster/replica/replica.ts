@@ -31,7 +31,7 @@ import type { ClusterTiming } from '../timing/cluster-timing.ts';
 import { CatchUp } from './catch-up.ts';
 import type { Consensus, ConsensusEffect } from './consensus.ts';
 import type { Features } from './features.ts';
-import { entriesAfterApplied, type FollowChoice, FollowClient, FollowServer } from './following.ts';
+import { entriesAfterApplied, isBulk, type FollowChoice, FollowClient, FollowServer } from './following.ts';
 import {
   type Applied,
   findCreationRecord,
@@ -669,6 +669,7 @@ export class Replica {
       commitIndex,
       entries: entries ?? [],
     } as const;
+    if (isBulk(message.entries)) this.#context.router.send(to, { ...message, entries: [] }, effects, when);
     this.#context.router.send(to, message, effects, when);
   }
 
