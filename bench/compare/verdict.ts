@@ -38,7 +38,7 @@ export interface Verdict {
   readonly candidate: Counts;
   readonly ratios: Readonly<Partial<Record<Figure, Ratio>>>;
   readonly marked: readonly Figure[];
-  /** Whether a mark has stayed: it was repeated, and most rounds have shown it. */
+  /** Whether a mark has stayed, so that further rounds could not outvote it. */
   readonly isSlower: boolean;
   readonly needsRepeat: boolean;
 }
@@ -123,7 +123,7 @@ export function judge(
   const alwaysFails = fails && candidates.every(({ errors }) => Object.keys(errors).length > 0);
   const rounds = candidates.length;
   const highRounds = Math.max(0, ...marked.map((figure) => ratios[figure]?.highRounds ?? 0));
-  const isSlower = (runsOnce || rounds > 1) && highRounds > rounds / 2;
+  const isSlower = highRounds > (runsOnce ? 0 : MARKED_ROUNDS_MAX / 2);
   const isOpen = fails
     ? rounds < FAILED_ROUNDS_MAX && !(alwaysFails && rounds > 1)
     : rounds < MARKED_ROUNDS_MAX && marked.length > 0 && highRounds < MARKED_ROUNDS_MAX / 2;

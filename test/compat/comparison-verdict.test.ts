@@ -48,7 +48,7 @@ describe('the verdict of a comparison', () => {
     [[2, 1], false, false],
     [[4, 1], false, true],
     [[9, 1, 1], false, false],
-    [[2, 2], true, true],
+    [[2, 2], false, true],
     [[2, 2, 2], true, false],
     [[3, 0.9, 3, 3], true, false],
     [[3, 3, 1, 1], false, true],
