@@ -231,8 +231,10 @@ function checkVoters(
     else if (spare === 0) sentences.push(rules.noToleranceText(voterCount));
   }
   const machines = rules.onMachines(down, members);
+  const removal = rules.removalAdvice(down, leader);
   if (!hasLeader && first.waiting) sentences.push(rules.sentence(first.waiting.advice));
-  else if (machines !== '') sentences.push(`Restart ${down.length === 1 ? 'the voter' : 'the voters'}${machines}.`);
+  else if (machines !== '')
+    sentences.push(`Restart ${down.length === 1 ? 'the voter' : 'the voters'}${machines}.${removal}`);
   const text = joinSentences(sentences) || `${Math.max(0, spare)} of ${voterCount} voters can fail`;
   // An older leader does not report that it is the last voter.
   const hasShrunk = redundancy.length > 0 || (first.shrunkFrom > 2 && first.minVoters !== 1);

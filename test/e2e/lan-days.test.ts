@@ -117,6 +117,11 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
         const directory = advice.includes('a new, empty --data-dir') ? ['--data-dir', 'new'] : [];
         await lan.serve(3, [...declared, ...directory, '--join', address]);
         await lan.expect(1, 'kv get color', /blue/);
+        if (directory.length > 0) {
+          const [, removal = ''] = await lan.expect(1, 'check', /If it will not return: funkctl (node rm \w+)/);
+          await lan.run(1, 'funkctl', ...removal.split(' '));
+        }
+        await lan.expect(1, 'check', THREE_VOTERS);
         assert.doesNotMatch(first.output, /takes precedence|recover rejoin/);
       });
   }

@@ -58,13 +58,15 @@ export class Lan implements AsyncDisposable {
     return command.output;
   }
 
-  /** Repeats a `funkctl` command until its output matches. */
-  async expect(at: number, command: string, expected: RegExp): Promise<void> {
+  /** Repeats a `funkctl` command until its output matches, and returns the match. */
+  async expect(at: number, command: string, expected: RegExp): Promise<string[]> {
+    let output = '';
     const matches = async (): Promise<true | string> => {
-      const output = await this.run(at, 'funkctl', ...command.split(' '));
+      output = await this.run(at, 'funkctl', ...command.split(' '));
       return expected.test(output) || output;
     };
     await until(`funkctl ${command} on pc${at} prints ${expected}`, matches, TIMEOUT_MS);
+    return expected.exec(output) ?? [];
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -235,10 +235,6 @@ export function downVoterFindings(
   // Loss of quorum is reported separately.
   if (down.length === 0 || spare < 0) return [];
   const left = toleranceText(spare);
-  const [again, they] = down.length === 1 ? ['it', 'it'] : ['them', 'one'];
-  // A removal needs a leader, and without one, this voter may have the only current data.
-  const removal =
-    facts.leader === '' ? '' : ` If ${they} will not return: funkctl node rm ${shellOperand(down[0] ?? '')}`;
   const successor = facts.leader === '' ? '' : `: ${facts.leader} is now the leader`;
   const who =
     down.length === 1 && down[0] === facts.formerLeader
@@ -247,9 +243,15 @@ export function downVoterFindings(
   return [
     {
       ...findingFor('NodeDown', `${who}. ${left}.`, down),
-      advice: `Restart ${again}${onMachines(down, facts.members)}.${removal}`,
+      advice: `Restart ${down.length === 1 ? 'it' : 'them'}${onMachines(down, facts.members)}.${removalAdvice(down, facts.leader)}`,
     },
   ];
+}
+
+/** A removal needs a leader, and without one, a voter that is down may have the only current data. */
+export function removalAdvice(down: readonly string[], leader: string): string {
+  if (leader === '') return '';
+  return ` If ${down.length === 1 ? 'it' : 'one'} will not return: funkctl node rm ${shellOperand(down[0] ?? '')}`;
 }
 
 /** Returns a phrase such as ` on kitchen (10.0.0.3)`, or an empty string if the nodes' machines are unknown. */
@@ -259,7 +261,7 @@ export function onMachines(nodes: readonly string[], members: readonly MemberFac
   return machines.size === 0 ? '' : ` on ${list([...machines])}`;
 }
 
-function withMachines(finding: Finding, members: readonly MemberFacts[]): Finding {
+export function withMachines(finding: Finding, members: readonly MemberFacts[]): Finding {
   const sentences = machineSentences(affectedNodes([finding], members), members);
   return { ...finding, advice: [finding.advice, ...sentences].join(' ') };
 }

@@ -1,7 +1,7 @@
 /** Builds this node's health report from replication progress, leases, the quota and tests of its peers' ports. */
 import type { PortState } from '../../io/transport/tcp-probe.ts';
 import { endpointTag } from '../../model/cluster-source.ts';
-import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
+import { type Endpoint, parseEndpoint, sameEndpoint } from '../../model/endpoint.ts';
 import {
   type HealthReport,
   type JobProblems,
@@ -240,7 +240,9 @@ export class HealthObserver {
     if (isFailed) {
       // A process that has exited is not a network problem. The wait ensures that its ports have been tested since.
       const hasExited = tcp.some(({ service, state }) => service === 'raft' && state === 'refused');
-      if (!this.#persists(`failed ${node}`, now, 2 * SUSPECT_MS) || hasExited) return [];
+      // A reinstalled machine responds on the same ports, under a new ID.
+      const isReplaced = view.members.some((one) => one.status === 'alive' && sameEndpoint(one.address, address));
+      if (!this.#persists(`failed ${node}`, now, 2 * SUSPECT_MS) || hasExited || isReplaced) return [];
     }
     if (isFailed || (contact.missesGossipPings && this.#persists(`ping ${node}`, now)))
       ports.push({ node, service: 'ping', port: address.port });

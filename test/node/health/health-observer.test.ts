@@ -107,6 +107,17 @@ describe('the health report', () => {
     assert.match(await new Leader({ status: 'failed' }).after(5), /^responsive=n3 ping=n3:/);
   });
 
+  it('does not blame the network for a failed voter whose address a new node has taken', async () => {
+    const leader = Object.assign(new Leader({ status: 'failed' }), { contact: SILENT });
+    assert.equal(await leader.after(15), 'ping=n3:7946');
+    const { members } = leader.view;
+    const successors = members
+      .slice(2)
+      .map((n3) => ({ ...n3, name: 'n4', memberId: undefined, status: 'alive', raft: '' }) as const);
+    leader.view = { ...leader.view, members: [...members, ...successors] };
+    assert.equal(await leader.after(1), '');
+  });
+
   it('names a spare only if the data does not fit in its memory', async () => {
     assert.equal(await new Leader({ raft: '', tags: { 'fn.capacity': '16777216' } }).after(1), 'small=n3');
     assert.equal(await new Leader({ raft: '', tags: { 'fn.capacity': '33554432' } }).after(1), '');
