@@ -1,7 +1,7 @@
 /** Tests what `funkctl` reports when it is given the wrong endpoint. It must not change anything there. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { logOfNewCluster } from '../../src/core/cluster/identity/cluster-creation.ts';
@@ -75,7 +75,7 @@ describe('funkctl with the wrong endpoint', () => {
 });
 
 describe('funkctl without a leader', () => {
-  it('warns that a backup may lack the latest changes, in JSON output too', async () => {
+  it('warns that a backup may lack the latest changes, in JSON too, or refuses it with --require-leader', async () => {
     const folder = tempDir('funkctl-backup');
     const creation = { clusterName: 'demo', createdMs: 1_700_000_000_000, shardCount: 64 };
     const log = logOfNewCluster(fakeMemberId('n1'), creation);
@@ -87,6 +87,9 @@ describe('funkctl without a leader', () => {
       ['n2', false],
     ] as const) {
       served.handle.answers.copy = () => ({ ...copy, takenBy: 'n1' as NodeId, takenAt: 1, ledBy: leader as NodeId });
+      const strictFile = join(folder, `strict-${leader}`);
+      const strict = await runHosted(['-e', served.address, 'backup', '--require-leader', strictFile]);
+      assert.deepEqual([strict.code, existsSync(strictFile)], isWarned ? [1, false] : [0, true], strict.err);
       for (const more of [[], ['--json']]) {
         const file = join(folder, `by-${leader}${more.join('')}`);
         const { code, out, err } = await runHosted(['-e', served.address, 'backup', file, ...more]);

@@ -10,21 +10,6 @@ import { IDS } from './three-voters.ts';
 
 const LEASE_MS = 12_000;
 
-describe('a stopping voter that the quorum depends on', () => {
-  it('ends with exit code 75 if the replacement never catches up', async () => {
-    await using scratch = new Scratch();
-    const cluster = freshClusterName();
-    const old = scratch.start({ id: 'old', cluster, args: ['--bootstrap', '--replacement-timeout=5s'] });
-    await old.waitForState('Operational');
-    const unreachable = `--raft-endpoint-advertise=127.0.0.1:${await freePort()}`;
-    scratch.start({ id: 'new', cluster, args: ['--join', await old.endpoint('ep.serf'), unreachable] });
-    await old.waitFor('the learner', ({ fields }) => String(fields['learners']) === 'new');
-    old.signal('SIGTERM');
-    assert.deepEqual(await old.ended, { code: 75, signal: null }, old.output);
-    assert.match(old.output, /no spare node took over the vote in time/);
-  });
-});
-
 describe('a voter that returns after kill -9', () => {
   it('shows etcd clients no older revision while it has no leader', async () => {
     await using scratch = new Scratch();

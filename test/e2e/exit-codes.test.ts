@@ -1,6 +1,6 @@
 /**
  * Tests that failures outside the core do not exit with code 70, and that running out of file descriptors is not
- * reported as a disk error.
+ * reported as a disk error. A voter that stops before it is replaced has its own code.
  */
 import assert from 'node:assert/strict';
 import { Agent, request } from 'node:http';
@@ -79,5 +79,20 @@ describe('a node’s exit code', () => {
       E2E_TIMEOUT_MS,
     );
     assert.doesNotMatch(node.output, /state on disk is unknown|free space/);
+  });
+});
+
+describe('a stopping voter that the quorum depends on', () => {
+  it('ends with exit code 75 if the replacement never catches up', async () => {
+    await using scratch = new Scratch();
+    const cluster = freshClusterName();
+    const old = scratch.start({ id: 'old', cluster, args: ['--bootstrap', '--replacement-timeout=5s'] });
+    await old.waitForState('Operational');
+    const unreachable = `--raft-endpoint-advertise=127.0.0.1:${await freePort()}`;
+    scratch.start({ id: 'new', cluster, args: ['--join', await old.endpoint('ep.serf'), unreachable] });
+    await old.waitFor('the learner', ({ fields }) => String(fields['learners']) === 'new');
+    old.signal('SIGTERM');
+    assert.deepEqual(await old.ended, { code: 75, signal: null }, old.output);
+    assert.match(old.output, /no spare node took over the vote in time/);
   });
 });

@@ -4,7 +4,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { it } from 'node:test';
-import { budget, IS_SOAK } from '../budget.ts';
+import { budget } from '../budget.ts';
 import { until } from '../support/until.ts';
 import { E2E_TIMEOUT_MS, freshClusterName, type NodeProcess, Scratch } from './node-process.ts';
 import type { CounterSettings, Increments } from './programs/counter-application.ts';
@@ -114,19 +114,23 @@ class Service implements AsyncDisposable {
   }
 }
 
-for (const kind of ['embedded', 'attached'])
-  for (const security of IS_SOAK ? ['plain', 'secured'] : ['plain'])
-    for (const cap of IS_SOAK ? ['50', '0'] : ['50'])
-      it(`${kind}, ${security}, with --move-cap ${cap}: ${ROUNDS} rolling restarts lose no counter`, async () => {
-        await using service = new Service(kind === 'attached', security === 'secured');
-        if (security === 'secured') await service.secure();
-        for (const id of IDS) await service.start(id);
+// These cases cover every pair of settings.
+for (const [kind, security, cap] of [
+  ['embedded', 'plain', '50'],
+  ['embedded', 'secured', '0'],
+  ['attached', 'plain', '0'],
+  ['attached', 'secured', '50'],
+] as const)
+  it(`${kind}, ${security}, with --move-cap ${cap}: ${ROUNDS} rolling restarts lose no counter`, async () => {
+    await using service = new Service(kind === 'attached', security === 'secured');
+    if (security === 'secured') await service.secure();
+    for (const id of IDS) await service.start(id);
+    await service.workUntilBalanced();
+    await service.funkctl('shards', 'set', '--move-cap', cap);
+    for (let round = 0; round < ROUNDS; round++)
+      for (const [i, id] of IDS.entries()) {
+        await service.stop(id, (round + i) % 2 === 0);
+        await service.start(id);
         await service.workUntilBalanced();
-        await service.funkctl('shards', 'set', '--move-cap', cap);
-        for (let round = 0; round < ROUNDS; round++)
-          for (const [i, id] of IDS.entries()) {
-            await service.stop(id, (round + i) % 2 === 0);
-            await service.start(id);
-            await service.workUntilBalanced();
-          }
-      });
+      }
+  });

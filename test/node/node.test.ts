@@ -14,6 +14,14 @@ describe('a node', () => {
     assert.throws(() => node.events, NotRunningError);
   });
 
+  it('installs no signal handlers', async () => {
+    const counts = (): number[] => ['SIGINT', 'SIGTERM', 'SIGHUP'].map((signal) => process.listenerCount(signal));
+    const before = counts();
+    await using node = new FunkNode({ bootstrap: true, inMemory: true, interface: '127.0.0.1', thread: 'caller' });
+    await node.start();
+    assert.deepEqual(counts(), before);
+  });
+
   it('keeps the tags that are set while it is still opening its servers', async (t) => {
     let early: Promise<void> | undefined;
     const config = resolveNodeConfig({ bootstrap: true, inMemory: true, interface: '127.0.0.1', tag: ['old=yes'] });

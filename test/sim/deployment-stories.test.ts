@@ -9,7 +9,8 @@ import { playScenario } from './scenarios.ts';
 import { seedRangeStart } from './seed-ranges.ts';
 
 const SEEDS = budget({ quick: 1, full: 4, long: 200 });
-const STORIES = IS_SOAK ? DEPLOYMENT_STORIES : [storyNamed('rolling replacement')];
+const IN_GATE = ['rolling restart', 'rolling replacement', 'surge', 'blue/green', 'host replacement', 'rescheduling'];
+const STORIES = IS_SOAK ? DEPLOYMENT_STORIES : IN_GATE.map(storyNamed);
 
 function storyNamed(prefix: string): (typeof DEPLOYMENT_STORIES)[number] {
   return DEPLOYMENT_STORIES.find(({ name }) => name.startsWith(prefix)) ?? assert.fail(prefix);

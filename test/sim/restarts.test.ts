@@ -82,7 +82,7 @@ function play(name: string, voters: number, act: (simulation: Simulation) => voi
 
 describe('a drain', () => {
   for (const who of ['follower', 'leader'] as const) {
-    itInSoak(`O-23: removes all shards from the ${who}, and lasts across leader changes until it is undone`, () => {
+    it(`O-23: removes all shards from the ${who}, and lasts across leader changes until it is undone`, () => {
       play('drain', 3, (simulation) => {
         const drained = who === 'leader' ? leaderOf(simulation) : followerOf(simulation);
         assert.equal(ask(simulation, drained, { kind: 'drain' }), 'done');
@@ -210,7 +210,7 @@ describe('a restart permit', () => {
     });
   });
 
-  itInSoak('is denied while a voter is down or shards are moving, and granted afterward', () => {
+  it('is denied while a voter is down or shards are moving, and granted afterward', () => {
     play('permit', 3, (simulation) => {
       const [a] = simulation.machines as [Machine];
       const leader = leaderOf(simulation);

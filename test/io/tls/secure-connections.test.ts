@@ -4,6 +4,7 @@ import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
+import { connect as connectTls, type SecureVersion } from 'node:tls';
 import { parseCertificate } from '../../../src/io/tls/node-certificates.ts';
 import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import { SecureAccept } from '../../../src/io/tls/secure-accept.ts';
@@ -171,6 +172,21 @@ describe('a secured port', () => {
         assert.deepEqual(found, { kind: 'user', domain: ours.domain, user: 'root' });
       }
     }
+  });
+
+  it('requires TLS 1.3', async (t) => {
+    using accept = new SecureAccept({ identity: n1, protocols: ['test'], accept: (socket) => socket.destroy() });
+    const listening = createServer((socket) => accept.take(socket)).listen(0, '127.0.0.1');
+    t.after(() => listening.close());
+    await once(listening, 'listening');
+    const { port } = listening.address() as AddressInfo;
+    const handshake = (maxVersion: SecureVersion): Promise<unknown> => {
+      const options = { host: '127.0.0.1', port, maxVersion, ALPNProtocols: ['test'], rejectUnauthorized: false };
+      const client = connectTls(options).on('error', () => undefined);
+      return once(client, 'secureConnect').finally(() => client.destroy());
+    };
+    await handshake('TLSv1.3');
+    await assert.rejects(handshake('TLSv1.2'), /protocol version/);
   });
 
   it('rejects connections without TLS', async () => {

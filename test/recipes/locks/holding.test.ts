@@ -32,6 +32,16 @@ describe('locks', () => {
     assert.deepEqual(order, [1, 2, 3]);
   });
 
+  it('are not reentrant', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    const first = await shared.lock('a');
+    const second = shared.lock('a');
+    assert.equal(await Promise.race([second, settled().then(() => 'waiting')]), 'waiting');
+    await first.release();
+    assert.ok((await second).token > first.token);
+  });
+
   it('are lost when the holder’s event loop stalls for longer than its lease, which it detects before any other code runs', async () => {
     await using world = new FakeWorld();
     const lock = await world.start().shared.lock('a');

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { provideParts } from '../../../src/api/node-parts.ts';
 import { until } from '../../support/until.ts';
 import { type HttpNode, httpPair } from './http-rig.ts';
+import { headerOf } from './raw-http.ts';
 
 const LONG_GRACE = { drainMs: 0, graceMs: 120_000 };
 /** Timers fire in order, so a shutdown that did not wait has taken its next step by then, even on a slow machine. */
@@ -33,6 +34,30 @@ async function startBusyNode(t: TestContext): Promise<BusyNode> {
 }
 
 describe('shutDown', () => {
+  it('keeps the node running for drainMs, even without requests', async (t) => {
+    const { routing, server, response, received, hasStopped } = await startBusyNode(t);
+    response.end();
+    await received;
+    const settled = sleep(SETTLE_MS);
+    const shutdown = routing.shutDown(server, { ...LONG_GRACE, drainMs: 4 * SETTLE_MS });
+    await settled;
+    assert.deepEqual([hasStopped(), server.listening], [false, true]);
+    await shutdown;
+    assert.equal(hasStopped(), true);
+  });
+
+  it('serves new requests until the node stops, and asks their clients to reconnect', async (t) => {
+    const { routing, server, response, raw } = await startBusyNode(t);
+    assert.equal(routing.isShuttingDown, false);
+    const shutdown = routing.shutDown(server, LONG_GRACE);
+    assert.equal(routing.isShuttingDown, true);
+    server.once('request', (_request, late) => late.end());
+    const reply = await raw('GET / HTTP/1.1');
+    response.end();
+    await shutdown;
+    assert.deepEqual([reply.status, headerOf(reply, 'connection')], [200, 'close']);
+  });
+
   it('stops the node once a request has responded, and closes its connection once it has finished', async (t) => {
     const { routing, server, response, received, hasStopped } = await startBusyNode(t);
     const shutdown = routing.shutDown(server, LONG_GRACE);
