@@ -265,6 +265,11 @@ describe('settings', () => {
     );
   });
 
+  it('name the remaining step while a running cluster is being secured', () => {
+    assert.match(configWarnings(resolve({})).join(), /create it with --secure/);
+    assert.match(configWarnings(resolve({ secure: true })).join(), /run `funkctl secure` once all nodes/);
+  });
+
   it('warn about a lease that is too short to outlast an election', () => {
     const warnings = configWarnings(resolve({ interface: 'lo', lease: '400ms' }));
     assert.match(warnings.join(), /lease 400ms is too short for an election/);

@@ -42,7 +42,7 @@ async function scrapeWithPrometheus(cluster: EveryKind): Promise<void> {
   const guide = readFileSync(join(ROOT, 'docs/guides/monitoring.md'), 'utf8');
   const [, yaml = ''] = /# Secured clusters\n.*?```yaml\n(.*?)```/s.exec(guide) ?? [];
   const config = yaml.replace('10.0.0.1:7950', `127.0.0.1:${cluster.node('service').ports.http}`);
-  writeFileSync(join(directory, 'prometheus.yml'), `global: { scrape_interval: 5s }\n${config}`);
+  writeFileSync(join(directory, 'prometheus.yml'), config.replaceAll('15s', '5s'));
   writeFileSync(join(directory, 'token'), await cluster.token('prometheus', '--permission', 'read', '--for', '8760h'));
   if (!cluster.hasOwnCa) await cluster.funkctl('service', 'certificate', directory);
   const address = `127.0.0.1:${await freePort()}`;
@@ -53,6 +53,7 @@ async function scrapeWithPrometheus(cluster: EveryKind): Promise<void> {
   ]);
   const areAllUp = async (): Promise<string | true> => {
     const text = await fetch(`http://${address}/api/v1/targets`).then((response) => response.text(), String);
+    assert.doesNotMatch(text, /"scrapeUrl":"http:/, 'the token is sent without TLS');
     return text.match(/"health":"up"/g)?.length === nodes.size || String(text.match(/"lastError":"[^"]+"/g));
   };
   await until('Prometheus scrapes every node', areAllUp, WAIT_MS);
@@ -125,6 +126,7 @@ describe("the guides' procedures", { skip: skipWithout('openssl') || skipWithout
     await t.test('securing a running cluster', async () => {
       cluster.security = 'the built-in CA';
       await restartEach(cluster);
+      await scrapeWithPrometheus(cluster);
       await untilSucceeds(cluster, 'secure');
       await untilAllWork(cluster);
     });

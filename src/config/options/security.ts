@@ -279,7 +279,9 @@ export function exposureWarning(config: NodeConfig): string | undefined {
   );
   if (open.length === 0) return undefined;
   const where = open.map((name) => `${name} on ${config.endpoints[name].bind.host}`).join(', ');
-  return `anyone who can reach these ports can control the cluster: create it with --secure, or use a firewall to restrict them to nodes and operators: ${where}`;
+  const isBeingSecured = config.secure || config.token !== undefined || config.caFile !== undefined;
+  const remedy = isBeingSecured ? 'run `funkctl secure` once all nodes have a certificate' : 'create it with --secure';
+  return `anyone who can reach these ports can control the cluster: ${remedy}, or use a firewall to restrict them to nodes and operators: ${where}`;
 }
 
 export function gossipKeyWarning({ caFile, encrypt, keyringFile }: NodeConfig): string | undefined {
