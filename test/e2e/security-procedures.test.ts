@@ -37,11 +37,11 @@ function untilSucceeds(cluster: EveryKind, ...args: string[]): Promise<void> {
   return until(args.join(' '), () => cluster.funkctl('n1', ...args).then(() => true, String), WAIT_MS);
 }
 
-async function scrapeWithPrometheus(cluster: EveryKind): Promise<void> {
+async function scrapeWithPrometheus(cluster: EveryKind, omitted = ''): Promise<void> {
   const { directory, nodes } = cluster;
   const guide = readFileSync(join(ROOT, 'docs/guides/monitoring.md'), 'utf8');
   const [, yaml = ''] = /# Secured clusters\n.*?```yaml\n(.*?)```/s.exec(guide) ?? [];
-  const config = yaml.replace('10.0.0.1:7950', `127.0.0.1:${cluster.node('service').ports.http}`);
+  const config = yaml.replace(omitted, '').replace('10.0.0.1:7950', `127.0.0.1:${cluster.node('service').ports.http}`);
   writeFileSync(join(directory, 'prometheus.yml'), config.replaceAll('15s', '5s'));
   writeFileSync(join(directory, 'token'), await cluster.token('prometheus', '--permission', 'read', '--for', '8760h'));
   if (!cluster.hasOwnCa) await cluster.funkctl('service', 'certificate', directory);
@@ -126,7 +126,8 @@ describe("the guides' procedures", { skip: skipWithout('openssl') || skipWithout
     await t.test('securing a running cluster', async () => {
       cluster.security = 'the built-in CA';
       await restartEach(cluster);
-      await scrapeWithPrometheus(cluster);
+      // Earlier manuals left the scheme to /sd.
+      await scrapeWithPrometheus(cluster, 'scheme: https');
       await untilSucceeds(cluster, 'secure');
       await untilAllWork(cluster);
     });

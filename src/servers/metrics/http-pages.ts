@@ -30,6 +30,11 @@ export interface PageSources {
   readonly identity: TlsIdentity | undefined;
 }
 
+interface PageCaller {
+  readonly tokenEndsAt?: number | undefined;
+  readonly usesTls?: boolean;
+}
+
 const TEXT = 'text/plain; charset=utf-8';
 const JSON_TYPE = 'application/json';
 const PATHS: readonly HttpPath[] = [
@@ -52,7 +57,7 @@ export async function renderPage(
   path: HttpPath,
   accept: string,
   sources: PageSources,
-  tokenEndsAt?: number,
+  { tokenEndsAt, usesTls = false }: PageCaller = {},
 ): Promise<Page> {
   switch (path) {
     case '/':
@@ -67,7 +72,7 @@ export async function renderPage(
     case '/readyz':
       return readyPage(sources.handle, sources.identity);
     case '/sd':
-      return discoveryPage(sources);
+      return discoveryPage(sources, usesTls);
     case '/console':
     case 'other':
       return notFound('not found; see /');
@@ -177,8 +182,9 @@ function statusJson(handle: NodeHandle): Page {
   return { status: 200, contentType: JSON_TYPE, body: `${JSON.stringify(reading, null, 2)}\n` };
 }
 
-function discoveryPage({ scrapeList, identity }: PageSources): Page {
-  const scheme = identity === undefined || identity.plain === 'sent' ? {} : { __scheme__: 'https' };
+/** While the cluster is being secured, a scraper that already uses TLS must not send its token without it. */
+function discoveryPage({ scrapeList, identity }: PageSources, usesTls: boolean): Page {
+  const scheme = identity === undefined || (identity.plain === 'sent' && !usesTls) ? {} : { __scheme__: 'https' };
   const targets = scrapeList.targets().map((target) => ({ ...target, labels: { ...target.labels, ...scheme } }));
   return { status: 200, contentType: JSON_TYPE, body: JSON.stringify(targets) };
 }

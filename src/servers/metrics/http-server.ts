@@ -240,7 +240,8 @@ class RunningServer implements HttpServer {
     if (path === '/readyz' && !maySeeAll(access, peer, headers)) return minimalReadyPage(this.#sources);
     const refused = isProbe(path) ? undefined : await checkPageAccess(access, peer, headers, path);
     if (refused !== undefined) return { ...refused, contentType: 'text/plain; charset=utf-8' };
-    return await renderPage(path, headers.accept ?? '', this.#sources, tokenExpiry(access, peer, headers));
+    const caller = { tokenEndsAt: tokenExpiry(access, peer, headers), usesTls: 'encrypted' in socket };
+    return await renderPage(path, headers.accept ?? '', this.#sources, caller);
   }
 
   #onClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
