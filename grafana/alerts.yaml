@@ -125,7 +125,7 @@ groups:
         labels: { severity: warning, problem: NodeDown, node: '{{ $labels.subject }}' }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The voter {{ $labels.subject }} is down or cut off'
-          description: 'Restart it. If it will not return: funkctl node rm {{ $labels.subject }}'
+          description: 'Restart it. If it will not return, revoke its membership and any certificate: funkctl node rm {{ $labels.subject }}'
 
       - alert: FunknodeNodeDown
         expr: >-

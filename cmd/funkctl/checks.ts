@@ -231,7 +231,7 @@ function checkVoters(
     else if (spare === 0) sentences.push(rules.noToleranceText(voterCount));
   }
   const machines = rules.onMachines(down, members);
-  const removal = rules.removalAdvice(down, leader);
+  const removal = spare < 0 ? '' : rules.removalAdvice(down, leader);
   if (!hasLeader && first.waiting) sentences.push(rules.sentence(first.waiting.advice));
   else if (machines !== '')
     sentences.push(`Restart ${down.length === 1 ? 'the voter' : 'the voters'}${machines}.${removal}`);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { factsFromTags, type MemberFacts } from '../../src/model/health/member-facts.ts';
 import { TAG_EP_RAFT } from '../../src/model/tags.ts';
-import { type ClusterFacts, diagnoseCluster } from '../../src/model/health/verdict.ts';
+import { type ClusterFacts, diagnoseCluster, observedProblems } from '../../src/model/health/verdict.ts';
 
 function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
   return { name, status: 'alive', isVoter: true, diskSpace: '', unfitReason: '', ...given };
@@ -69,6 +69,12 @@ describe('the cluster health verdict', () => {
       diagnoseCluster(facts({ members: [member('n1', { host }), member('n2', { host }), low] }))[0].advice;
     assert.equal(advice('10.0.0.1'), 'Free up disk space. n3 runs on kitchen (10.0.0.3).');
     assert.equal(advice('10.0.0.3'), 'Free up disk space.');
+  });
+
+  it('names the machine in the problems that a node logs', () => {
+    const stalled = member('n3', { isStalled: true, host: '10.0.0.3', hostName: 'kitchen' });
+    const problems = observedProblems([member('n1', { host: '10.0.0.1' }), member('n2'), stalled]);
+    assert.match(problems.join(), /not replicating .* n3 runs on kitchen \(10\.0\.0\.3\)\.$/);
   });
 
   it('does not advise removing a voter while there is no leader', () => {

@@ -119,7 +119,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'warning',
     check: 'voters',
     summary: `The voter ${SUBJECT} is down or cut off`,
-    advice: `Restart it. If it will not return: funkctl node rm ${SUBJECT}`,
+    advice: `Restart it. If it will not return, revoke its membership and any certificate: funkctl node rm ${SUBJECT}`,
     alertPer: 'node',
     causes: STOPPED,
     localCauses: ['NodeFlapping'],

@@ -113,8 +113,13 @@ export function redundancyFindings({ members, leader }: Pick<ClusterFacts, 'memb
 }
 
 /** Returns the problems that the nodes have observed and gossip alone does not show. */
-export function observedFindings(members: readonly MemberFacts[]): Finding[] {
+function observedFindings(members: readonly MemberFacts[]): Finding[] {
   return [...replicationFindings(members), ...reportedFindings(members)];
+}
+
+/** Formats the observed problems with their advice and machines, for the log and the status. */
+export function observedProblems(members: readonly MemberFacts[]): string[] {
+  return observedFindings(members).map((finding) => `${finding.text} ${withMachines(finding, members).advice}`);
 }
 
 /** Returns true if this node has no leader although the cluster has one, whose report names this node. */
@@ -251,7 +256,7 @@ export function downVoterFindings(
 /** A removal needs a leader, and without one, a voter that is down may have the only current data. */
 export function removalAdvice(down: readonly string[], leader: string): string {
   if (leader === '') return '';
-  return ` If ${down.length === 1 ? 'it' : 'one'} will not return: funkctl node rm ${shellOperand(down[0] ?? '')}`;
+  return ` If ${down.length === 1 ? 'it' : 'one'} will not return, revoke its membership and any certificate: funkctl node rm ${shellOperand(down[0] ?? '')}`;
 }
 
 /** Returns a phrase such as ` on kitchen (10.0.0.3)`, or an empty string if the nodes' machines are unknown. */
@@ -261,7 +266,7 @@ export function onMachines(nodes: readonly string[], members: readonly MemberFac
   return machines.size === 0 ? '' : ` on ${list([...machines])}`;
 }
 
-export function withMachines(finding: Finding, members: readonly MemberFacts[]): Finding {
+function withMachines(finding: Finding, members: readonly MemberFacts[]): Finding {
   const sentences = machineSentences(affectedNodes([finding], members), members);
   return { ...finding, advice: [finding.advice, ...sentences].join(' ') };
 }

@@ -8,7 +8,7 @@ import { memberFactsOf } from '../../model/health/member-facts.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_HEALTH } from '../../model/tags.ts';
-import { observedFindings, withMachines } from '../../model/health/verdict.ts';
+import { observedProblems } from '../../model/health/verdict.ts';
 import type { PeerDiscovery } from './discovered-peers.ts';
 import { HealthObserver, type HealthSample } from './health-observer.ts';
 import { PortChecks } from './port-checks.ts';
@@ -104,8 +104,7 @@ export class HealthMonitor implements Disposable {
   #log(view: NodeView): void {
     const { logger } = this.#options;
     const members = memberFactsOf(view).map((one) => (one.name === view.id ? one : { ...one, report: undefined }));
-    const found = this.#published === undefined ? [] : observedFindings(members);
-    const texts = found.map((finding) => `${finding.text} ${withMachines(finding, members).advice}`);
+    const texts = this.#published === undefined ? [] : observedProblems(members);
     for (const text of texts) if (!this.#logged.includes(text)) logger.log('warn', 'health', { text });
     if (texts.length === 0 && this.#logged.length > 0)
       logger.log('info', 'health', { text: 'this node no longer observes the problems that it reported' });

@@ -10,7 +10,7 @@ import { SystemClock } from '../../../io/system-clock.ts';
 import { exchangeProgress } from '../../../io/tls/authority-exchange.ts';
 import { certificateTime } from '../../../io/tls/certificate-time.ts';
 import { memberFactsOf } from '../../../model/health/member-facts.ts';
-import { observedFindings } from '../../../model/health/verdict.ts';
+import { observedProblems } from '../../../model/health/verdict.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { lookUpEndpoints } from '../endpoint-directory.ts';
 import { memberMessages, statusMessage } from '../node-messages.ts';
@@ -54,7 +54,7 @@ export async function getStatus(
 function ownStatus({ handle, identity, securing, store, issuer }: HandlerContext, view: NodeView): Status {
   const nowMs = new SystemClock().wall();
   const own = { version: packageVersion(), loopDelayMs: handle.stats().loop.delayP99Ms, nowMs };
-  const problems = observedFindings(memberFactsOf(view)).map(({ text, advice }) => `${text} ${advice}`);
+  const problems = observedProblems(memberFactsOf(view));
   const status = { ...statusMessage(view, handle.now()), ...own, problems };
   if (identity === undefined) return status;
   const { leftMs: certificateEndsInMs, isOverdue, lifetimeMs, expiringCa } = certificateTime(identity.material, nowMs);
