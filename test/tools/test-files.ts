@@ -15,8 +15,8 @@ const COMMAND_LINE = /^\/\/ Command: npm (?:run )?test(?::(proofs|real))?$/m;
 const IMPORTS_BUDGET = /^import .* from '(?:\.\.?\/)+budget\.ts';$/m;
 /** These files start first in their stage, so that shorter ones fill the remaining time. */
 const SLOW = /^test\/(?:sim\/(?:many-seeds|planted-bugs)|examples\/matrix|smoke)/;
-/** These files run alone, because what they check does not hold on a saturated machine. */
-const NEEDS_IDLE_MACHINE = /^test\/(?:e2e\/slow-links|compat\/comparison)\./;
+/** These files run alone, because they saturate the machine, or what they check does not hold on a saturated one. */
+const NEEDS_IDLE_MACHINE = /^test\/(?:e2e\/(?:many-clients|slow-links)|compat\/comparison)\./;
 const OWN_PROCESS_LINE = /^\/\/ Runs in its own process, because /m;
 /** In `npm test`, files share the process of the first pattern that they match. They use mostly the same modules. */
 const SHARED_PROCESSES: readonly RegExp[] = [
