@@ -88,7 +88,7 @@ export const GATE_SIMULATIONS: readonly string[] = [
   'io/storage/beginning-crash',
 ];
 
-/** Tests with real processes. They should take about six minutes, two at a time. */
+/** Tests with real processes. They take about ten minutes, two at a time. */
 export const GATE_PROCESSES: readonly string[] = [
   'servers/metrics/alerts',
   'examples/matrix',
