@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { factsFromTags, type MemberFacts } from '../../src/model/health/member-facts.ts';
 import { TAG_EP_RAFT } from '../../src/model/tags.ts';
-import { type ClusterFacts, diagnoseCluster, observedProblems } from '../../src/model/health/verdict.ts';
+import { type ClusterFacts, diagnoseCluster, diskFindings, observedProblems } from '../../src/model/health/verdict.ts';
 
 function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
   return { name, status: 'alive', isVoter: true, diskSpace: '', unfitReason: '', ...given };
@@ -116,6 +116,13 @@ describe('the cluster health verdict', () => {
     assert.match(worst({ certificate: { leftMs: 3 * 86_400_000, isOverdue: true } }), /^warning: .*expires in 3d/);
     assert.match(worst({ certificate: { leftMs: -1, isOverdue: true } }), /^fault: .*has expired/);
     assert.match(worst({ certificate: { leftMs: 9e9, isOverdue: false } }), /^well/);
+  });
+
+  it('does not report a full disk as a stalling one too', () => {
+    const problemsWith = (diskSpace: 'low' | 'full'): unknown[] =>
+      diskFindings([member('n1', { diskSpace, unfitReason: 'disk' })]).map(({ problem }) => problem);
+    assert.deepEqual(problemsWith('full'), ['DiskFull']);
+    assert.deepEqual(problemsWith('low'), ['DiskLow', 'DiskStalled']);
   });
 
   it('does not list thousands of names', () => {

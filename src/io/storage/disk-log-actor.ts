@@ -53,6 +53,8 @@ export class LogActor {
   #closed = false;
   /** Whether the first queued batch is blocked because the last check found no space for it. */
   #isBlocked = false;
+  /** Whether that batch was still blocked at a periodic check. The disk is then full, even if a smaller one would fit. */
+  #isOverdue = false;
   #reportedDiskSpace: DiskSpace = 'enough';
   /** The size of a local snapshot that was rejected for lack of space. */
   #refusedBytes: number | undefined;
@@ -95,6 +97,7 @@ export class LogActor {
   checkFreeSpace(): void {
     if (this.#failure !== undefined || this.#closed) return;
     this.#wal.pollFreeSpace();
+    this.#isOverdue ||= this.#isBlocked;
     this.#isBlocked = false;
     if (this.#reportedDiskSpace === 'enough' || this.#refusedBytes === undefined) return;
     if (!this.#wal.hasSpaceForSnapshot(this.#refusedBytes) || !this.#spaceBackoff.isDue()) return;
@@ -148,7 +151,7 @@ export class LogActor {
   }
 
   #reportDiskSpace(): void {
-    const { diskSpace } = this.#wal;
+    const diskSpace = this.#isOverdue ? 'full' : this.#wal.diskSpace;
     if (diskSpace === this.#reportedDiskSpace) return;
     this.#reportedDiskSpace = diskSpace;
     this.#host.reply({ kind: 'diskSpace', diskSpace });
@@ -247,6 +250,7 @@ export class LogActor {
       merged.length = 1;
       if (!this.#admits(merged)) return false;
     }
+    this.#isOverdue = false;
     this.#queue.splice(0, merged.length);
     const ids = merged.map(({ id }) => id);
     const start = this.#host.now();

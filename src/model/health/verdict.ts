@@ -334,7 +334,7 @@ export function diskFindings(members: readonly MemberFacts[]): Finding[] {
     ...about(
       members,
       'DiskStalled',
-      ({ unfitReason }) => unfitReason === 'disk',
+      ({ unfitReason, diskSpace }) => unfitReason === 'disk' && diskSpace !== 'full',
       (nodes) => `Disk writes are stalling for several seconds on ${nodes}.`,
     ),
   ];

@@ -165,9 +165,21 @@ export const STATES: readonly State[] = [
   },
   {
     name: 'one full disk',
+    only: 'program',
     grade: 'warning',
     alerts: ['DiskFull', 'NextLossStopsCluster'],
     says: /The disk on n3 is full/,
+    cause: (cluster) => fillDisks(cluster, [3]),
+  },
+  {
+    // The entities read their alarms through their own node, which can no longer serve reads.
+    name: 'one full disk on a node with entities',
+    only: 'embedded',
+    grade: 'critical',
+    alerts: ['DiskFull', 'NextLossStopsCluster', 'StoreRequestsFailing'],
+    alertsMax: 3,
+    says: /The disk on n3 is full/,
+    summary: /Key-value requests are failing on n3/,
     warning: /is full: free disk space/,
     cause: (cluster) => fillDisks(cluster, [3]),
   },

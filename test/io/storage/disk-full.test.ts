@@ -86,6 +86,22 @@ describe('the log on a full device', () => {
     assertState(new DrivenLog(log.disk.afterCrash(LOSE_ALL), SEGMENT).recovered, stateAfter(acknowledged));
   });
 
+  it('reports no space while a large batch keeps waiting, although a small one would fit', () => {
+    const log = fullLog();
+    log.submit([append(1, 1, 60 * KIB)]);
+    assert.deepEqual(reportedSpaceLevels(log), ['low'], 'a snapshot may still free enough space');
+    for (let second = 0; second < 3; second++) {
+      log.actor.checkFreeSpace();
+      log.submit([]);
+      assert.deepEqual(reportedSpaceLevels(log), ['low', 'full']);
+    }
+    log.disk.capacityBytes = 1024 * KIB;
+    log.actor.checkFreeSpace();
+    log.submit([quiet]);
+    assert.equal(log.done.length, 2);
+    assert.deepEqual(reportedSpaceLevels(log), ['low', 'full', 'enough']);
+  });
+
   it('leaves space for other programs by creating no file that would fill the device', () => {
     const log = fullLog();
     const before = log.disk.freeBytes();
