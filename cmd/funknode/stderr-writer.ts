@@ -88,7 +88,7 @@ export class StderrWriter {
  */
 function openNonBlocking(): number {
   try {
-    if (isatty(STDERR) || fstatSync(STDERR).isFIFO())
+    if (process.platform === 'linux' && (isatty(STDERR) || fstatSync(STDERR).isFIFO()))
       return openSync(`/proc/self/fd/${STDERR}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
     // There is no /proc, or stderr belongs to another user.
