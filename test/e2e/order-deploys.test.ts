@@ -16,7 +16,7 @@ import { ROOT } from '../tools/source-tree.ts';
 import { OrderService, REPORT_PERIOD_MS } from './order-service.ts';
 import { HOSTS } from './shop-processes.ts';
 
-const DEPLOYS = budget({ quick: 1, full: 10 });
+const DEPLOYS = budget({ full: 3, long: 10 });
 const CUSTOMERS = 4;
 const WARM_UP_MS = 12_000;
 /** Jobs take this long, so that most stops interrupt one. */

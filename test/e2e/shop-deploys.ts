@@ -1,11 +1,13 @@
 /** Rolls an order-and-wallet service between two versions, while a web tier on a non-member keeps calling it. */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
+import { budget } from '../budget.ts';
 import { until } from '../support/until.ts';
 import type { Shop } from './shop-cluster.ts';
 import { HOSTS } from './shop-processes.ts';
 
-const DEPLOYS = 10;
+/** Two deploys are a rollback and an upgrade. */
+const DEPLOYS = budget({ full: 2, long: 10 });
 
 /** Checks that no call fails, no money is lost and every alarm fires. */
 export async function checkDeploys(t: TestContext, shop: Shop): Promise<void> {
