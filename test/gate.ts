@@ -84,8 +84,10 @@ export const GATE_SIMULATIONS: readonly string[] = [
   'sim/restarts',
   'sim/deployment-stories',
   'sim/stop-stories',
+  'node/security/revocation-year',
   'io/storage/disk-log-crash',
   'io/storage/beginning-crash',
+  'tools/mutants/mutants',
 ];
 
 /** Tests with real processes. They take about ten minutes, two at a time. */
@@ -100,6 +102,9 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/stopping',
   'install/tarball-cluster',
   'e2e/any-node-access',
+  'examples/demo',
+  'e2e/example-servers',
+  'e2e/entity-commands',
   'e2e/lost-writes',
   'e2e/shard-writers',
   'e2e/own-shards',
@@ -109,6 +114,8 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/certificate-expiry',
   'entities/real-nodes',
   'e2e/backup',
+  'e2e/rehearsal',
+  'e2e/python-service',
   'e2e/local-development',
   'e2e/copied-data',
   'integration/routing',
@@ -136,6 +143,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'client/process-lifetime',
   'client/routing/shard-fetch',
   'integration/arguments',
+  'servers/console/view/actions',
   'servers/management/contracts',
   'servers/management/users',
   'servers/metrics/dashboard',

@@ -76,7 +76,9 @@ for (const secure of [false, true])
       );
     });
 
-    it('lets a user who may only read list dead letters, but not change them', { skip: !secure }, async () => {
+    it('lets a user who may only read list dead letters, but not change them', {
+      skip: !secure && 'has no users',
+    }, async () => {
       await funkctl(['role', 'add', 'viewer']);
       await funkctl(['role', 'grant', 'viewer', 'read', 'shop/', '--prefix']);
       const { token } = JSON.parse((await funkctl(['token', 'create', 'ann', '--role', 'viewer', '--json'])).out);

@@ -15,7 +15,6 @@ import type { NodeId } from '../../src/model/ids.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import { restoreBackup, storeBackup } from '../../src/offline.ts';
 import { coordination } from '../../src/recipes.ts';
-import { IS_SOAK } from '../budget.ts';
 import { freePort } from '../support/ports.ts';
 import { until } from '../support/until.ts';
 import { E2E_TIMEOUT_MS, type NodeProcess, Scratch } from './node-process.ts';
@@ -178,7 +177,6 @@ interface Story {
   /** Runs when the first cluster, which the name lists at address 1, has stopped. `poke` uses the idle clients once. */
   readonly run: (site: Site, poke: () => Promise<unknown>) => Promise<unknown>;
   readonly endsAt?: Cluster;
-  readonly isInGate?: true;
 }
 
 const STORIES: Readonly<Record<string, Story>> = {
@@ -189,7 +187,6 @@ const STORIES: Readonly<Record<string, Story>> = {
     },
   },
   'it swaps addresses with another cluster': {
-    isInGate: true,
     run: (site) => {
       site.list([2]);
       return Promise.all([site.start('other', 1), site.start('home', 2)]);
@@ -332,11 +329,10 @@ async function assertUntouched(node: NodeProcess | undefined): Promise<void> {
 
 describe('every client', { concurrency: 2, timeout: 900_000, skip: process.platform === 'darwin' }, () => {
   for (const [change, story] of Object.entries(STORIES)) {
-    const skip = !IS_SOAK && !story.isInGate && 'runs in the soak';
-    it(`${story.endsAt ? 'follows' : 'stays with'} its cluster when ${change}`, { skip }, () => runStory(story));
+    it(`${story.endsAt ? 'follows' : 'stays with'} its cluster when ${change}`, () => runStory(story));
   }
 
-  it('returns to its cluster after DNS has led it to another', { skip: !IS_SOAK && 'runs in the soak' }, async () => {
+  it('returns to its cluster after DNS has led it to another', async () => {
     await using site = new Site();
     site.list([1]);
     await Promise.all([site.start('home', 1), site.start('other', 2)]);

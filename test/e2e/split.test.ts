@@ -38,7 +38,7 @@ describe('a five-node network that is partitioned 2|3', { skip: skipWithoutNames
 
   it(
     'is one cluster again after a partition that lasts until gossip has given up',
-    { skip: budget({ full: true, long: false }) },
+    { skip: budget({ full: true, long: false }) && 'runs in the long soak' },
     async (t) => splits(t, 'zeroconf', 2, 60_000),
   );
 });

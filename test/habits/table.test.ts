@@ -2,7 +2,7 @@
 // Command: npm run test:real
 import { join } from 'node:path';
 import { describe } from 'node:test';
-import { IS_SOAK, TEST_SEED } from '../budget.ts';
+import { TEST_SEED } from '../budget.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { assertPasses, bundleCases, onEachStore } from './stores.ts';
@@ -15,8 +15,7 @@ const FLAGS: readonly string[] = ['--expose-gc', '--no-flush-bytecode', '--test-
 
 /** The heap cases take minutes, so each pass of the soak runs them on one store. `HABITS=.` runs everything. */
 const SOAK_CASES: string = `^(?!.*heap level)|^${['etcd', 'embedded', 'remote'][TEST_SEED % 3]}`;
-const GATE_CASES = '^embedded (kv|recipes).*(fake timers|context|any value)|^etcd.*Queue.put.*order';
-process.env['HABITS'] ??= IS_SOAK ? SOAK_CASES : GATE_CASES;
+process.env['HABITS'] ??= SOAK_CASES;
 
 describe('the habits', () => {
   onEachStore(async (remote) => {

@@ -77,8 +77,7 @@ function load(through: Pick<WordServer, 'endpoint'>): {
 
 describe('routing on real nodes', { timeout: 120_000 }, () => {
   for (const thread of ['own', 'caller'] as const) {
-    // Running three nodes, their servers and the load in one thread needs an otherwise idle machine.
-    const skip = thread === 'caller' && budget({ full: true, long: false });
+    const skip = thread === 'caller' && budget({ full: true, long: false }) && 'needs an idle machine and --long';
     it(`loses no calls while nodes join and leave gracefully (thread: ${thread})`, { skip }, async (context) => {
       const started: RoutedWordNode[] = [];
       context.after(() => Promise.all(started.map((node) => node.stop())));
