@@ -190,8 +190,8 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await page.goto(`http://${await (nodes.get(own) as NodeProcess).endpoint('ep.http')}/`);
     await page.locator('.verdict.well').waitFor();
     nodes.get(leader)?.signal('SIGKILL');
-    // On a busy machine, the page may observe the interval without a leader.
-    await page.locator(`.recent:text-matches("replacing ${leader}|${leader} is no longer the leader")`).waitFor();
+    // Only the last three events are shown, so the loss of the old leader may already be gone.
+    await page.locator(`.recent:text-matches("(${own}|${last}) was elected leader")`).waitFor();
     await page.getByText(new RegExp(`${leader}, is down|is down: ${leader}`)).waitFor();
     nodes.get(own)?.signal('SIGKILL');
     const address = await (nodes.get(last) as NodeProcess).endpoint('ep.http');
