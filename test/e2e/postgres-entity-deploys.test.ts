@@ -1,4 +1,4 @@
-/** Tests rolling deploys of entities in PostgreSQL. One file for both stores would exceed the runner's time limit. */
+/** Tests rolling deploys of entities in PostgreSQL. */
 import { describe, it } from 'node:test';
 import { skipWithoutPostgres, startPostgres } from '../peers/postgres.ts';
 import { Shop } from './shop-cluster.ts';
