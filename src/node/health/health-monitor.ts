@@ -45,9 +45,8 @@ export class HealthMonitor implements Disposable {
     this.#options = options;
     this.#observer = new HealthObserver(this.#ports, options.discovery);
     setMaxListeners(0, this.#stop.signal);
-    const unsubscribe = options.handle.subscribe((event) => {
-      if (event.kind === 'memberFailed') this.#observer.activity.onFailure(event.member.name, options.handle.now());
-    });
+    const { failures } = this.#observer.activity;
+    const unsubscribe = options.handle.subscribe((event) => failures.onEvent(event, options.handle.now()));
     this.#stop.signal.addEventListener('abort', unsubscribe);
     this.#sampleEvery(HEALTHY_SAMPLE_MS);
   }

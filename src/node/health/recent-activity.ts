@@ -3,6 +3,7 @@ import { IS_FAILURE } from '../../api/routing/route-failures.ts';
 import type { HealthReport, NodePort } from '../../model/health/health-report.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { NodeView } from '../../model/node-view.ts';
+import { RepeatedFailures } from './repeated-failures.ts';
 
 const SLOW_MS = 500;
 /** The number of consecutive slow or fast samples that change the verdict. Samples without operations do not count. */
@@ -14,27 +15,19 @@ const ERRORS_WINDOW_MS = 60_000;
 const ERRORS_SPAN_MS = 20_000;
 const ERRORS_SHARE = 0.05;
 const ERRORS_MIN = 5;
-const FLAPS = 4;
-const FLAPS_WINDOW_MS = 600_000;
-const FAILURES_MAX = 1_024;
 
 type ActivityReport = Pick<HealthReport, 'flapping' | 'slowDisk' | 'slowWrites' | 'routingErrors' | 'storeErrors'>;
 
 export class RecentActivity {
+  readonly failures: RepeatedFailures = new RepeatedFailures();
   readonly #syncs: Latency = new Latency();
   readonly #commits: Latency = new Latency();
   readonly #routed: ErrorRate = new ErrorRate();
   readonly #stored: ErrorRate = new ErrorRate();
-  #failures: { readonly node: string; readonly at: number }[] = [];
-
-  onFailure(node: string, at: number): void {
-    this.#failures.push({ node, at });
-    if (this.#failures.length > FAILURES_MAX) this.#failures.shift();
-  }
 
   /** `unreachable` has the ports of other nodes that this node cannot reach. */
   observe(
-    { id, role, leader, holdsLease }: NodeView,
+    { id, role, leader, holdsLease, shardMap }: NodeView,
     { storage, kv, routing }: NodeStats,
     now: number,
     unreachable: readonly NodePort[] = [],
@@ -51,20 +44,15 @@ export class RecentActivity {
     // A node that cannot reach a leader is not ready for requests, and is reported for that.
     const isCutOff = !holdsLease && unreachable.some(({ node, service }) => node === leader && service === 'raft');
     const reachesLeader = leader !== undefined && !isCutOff;
+    // Until it has a lease, a starting node may be replaying old maps.
+    if (holdsLease) this.failures.onOwners(shardMap?.owners ?? [], now);
     return {
-      flapping: isLeader ? this.#flapping(now) : [],
+      flapping: isLeader ? this.failures.flapping(now) : [],
       slowDisk: isDiskSlow ? [id] : [],
       slowWrites: areWritesSlow && isLeader ? [id] : [],
       routingErrors: isRoutingFailing && reachesLeader ? [id] : [],
       storeErrors: isStoreFailing && reachesLeader ? [id] : [],
     };
-  }
-
-  #flapping(now: number): string[] {
-    this.#failures = this.#failures.filter(({ at }) => now - at < FLAPS_WINDOW_MS);
-    const counts = new Map<string, number>();
-    for (const { node } of this.#failures) counts.set(node, (counts.get(node) ?? 0) + 1);
-    return [...counts].flatMap(([node, count]) => (count >= FLAPS ? [node] : []));
   }
 }
 

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Service } from '../../../src/model/health/health-report.ts';
+import { type Boot, nextBoot } from '../../../src/model/ids.ts';
+import type { Member } from '../../../src/model/member.ts';
+import type { NodeEvent } from '../../../src/model/node-event.ts';
 import type { NodeStats } from '../../../src/model/node-stats.ts';
+import type { ShardMap } from '../../../src/model/shard-map.ts';
 import { RecentActivity } from '../../../src/node/health/recent-activity.ts';
 import { fakeView } from '../../fake-node-handle.ts';
 import { zeroStats } from '../../fake-node-stats.ts';
@@ -16,6 +20,23 @@ function syncs(syncCount: number, syncMsSum: number): Partial<NodeStats> {
 function routed(delivered: number, reason: string, count: number): Partial<NodeStats> {
   const requests = [{ service: 's', destination: 'n2', method: 'GET', count: delivered }];
   return { routing: { ...ZERO.routing, requests, refusals: [{ service: 's', reason, count }] } };
+}
+
+function gossip(kind: 'memberFailed' | 'memberLeft'): NodeEvent {
+  return { kind, member: { name: 'n3' } as Member };
+}
+
+/** Shows the leader a map with each of n3's boot IDs in turn, and returns whether it then reports n3. */
+function isFlappingAfter(steps: readonly (number | NodeEvent)[], holdsLease = true): boolean {
+  const activity = new RecentActivity();
+  for (const [at, step] of steps.entries()) {
+    if (typeof step !== 'number') activity.failures.onEvent(step, at);
+    else {
+      const shardMap = { owners: [{ node: 'n3', boot: step }] } as unknown as ShardMap;
+      activity.observe({ ...VIEW, holdsLease, shardMap }, ZERO, at);
+    }
+  }
+  return activity.failures.flapping(steps.length).includes('n3');
 }
 
 describe('recent activity', () => {
@@ -76,9 +97,25 @@ describe('recent activity', () => {
   it('reports a node for its fourth failure in ten minutes', () => {
     const activity = new RecentActivity();
     const reports = [0, 1, 2, 3, 20].map((minute) => {
-      activity.onFailure('n3', minute * 60_000);
+      activity.failures.onEvent(gossip('memberFailed'), minute * 60_000);
       return activity.observe(VIEW, ZERO, minute * 60_000).flapping;
     });
     assert.deepEqual(reports, [[], [], [], ['n3'], []]);
+  });
+
+  it('counts a crash that gossip misses, and counts each crash once', () => {
+    const failed = gossip('memberFailed');
+    assert.equal(isFlappingAfter([1, 2, 3, 4, 5]), true);
+    assert.equal(isFlappingAfter([1, failed, 2, 2, 3, failed, 3, 4]), false);
+    assert.equal(isFlappingAfter([1, failed, 2, 2, 3, failed, 3, 4, 5]), true);
+  });
+
+  it('counts no failure for a graceful restart, a newly attached application, or a replayed map', () => {
+    const boots = [1, 2, 3, 4, 5, 6];
+    assert.equal(isFlappingAfter(boots.flatMap((boot) => [boot, gossip('memberLeft'), boot])), false);
+    const attached = [1 as Boot];
+    while (attached.length < 6) attached.push(nextBoot(attached.at(-1) as Boot, true));
+    assert.equal(isFlappingAfter(attached), false);
+    assert.equal(isFlappingAfter(boots, false), false);
   });
 });
