@@ -10,7 +10,7 @@
  * same trace hashes for the simulator's seeds.
  */
 import { spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -47,14 +47,9 @@ function run(binary) {
   const version = spawnSync(binary, ['--version'], { encoding: 'utf8' }).stdout.trim();
   const env = { FUNKNODE_TESTS: 'all', ...process.env, PATH: `${dirname(binary)}${delimiter}${process.env.PATH}` };
   const args = ['--enable-source-maps', join(root, 'dist/test/run.js'), ...parts];
-  const done = spawnSync(binary, args, { cwd: root, env, encoding: 'utf8', maxBuffer: 2 ** 28 });
-  const count = (what) => Number(new RegExp(`^ℹ ${what} (\\d+)$`, 'm').exec(done.stdout)?.[1] ?? Number.NaN);
-  const log = join(tmpdir(), `funknode-matrix-${version}.log`);
-  writeFileSync(log, done.stdout + done.stderr);
-  const isGood = done.status === 0 && count('fail') === 0 && count('pass') > 0;
-  const counts = `${count('pass')} passed, ${count('fail')} failed, ${count('skipped')} skipped`;
-  console.log(`${version}: ${counts}${isGood ? '' : `; the output is in ${log}`}`);
-  return isGood;
+  console.log(`\nNode.js ${version}`);
+  const { status } = spawnSync(binary, args, { cwd: root, env, stdio: 'inherit' });
+  return { version, hasPassed: status === 0 };
 }
 
 /** Returns the seeds and trace hashes of simulated clusters, as computed by this version (I-32). */
@@ -79,7 +74,8 @@ try {
   const binaries = versions.map((word) => (isPath(word) ? word : fetched(word)));
   const isSame = areHistoriesEqual([process.execPath, ...binaries]);
   const results = binaries.map(run);
-  process.exitCode = isSame && results.every(Boolean) ? 0 : 1;
+  for (const { version, hasPassed } of results) console.log(`${version}: ${hasPassed ? 'passed' : 'FAILED'}`);
+  process.exitCode = isSame && results.every(({ hasPassed }) => hasPassed) ? 0 : 1;
 } finally {
   rmSync(scratch, { recursive: true, force: true });
 }

@@ -6,10 +6,11 @@
  * - `--part K/N` selects one of N parts of the files.
  * - `--minutes N` starts no file after N minutes.
  * - `--long` selects the largest budget.
- * - `--resume` continues the previous soak, or the given part, with the files that it has not finished.
+ * - `--resume` continues the previous soak that had the same part and filters.
  * - Other arguments select the files whose path contains one of them.
  */
-import { randomInt } from 'node:crypto';
+import { spawnSync } from 'node:child_process';
+import { createHash, randomInt } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -31,6 +32,8 @@ interface Progress {
   readonly finished: string[];
   readonly failures: Failure[];
   readonly skipped: string[];
+  /** The number of finished files for each commit, which can change before a soak is resumed. */
+  readonly commits: Record<string, number>;
 }
 
 function parseCommandLine(): { readonly progress: Progress; readonly minutes: number } {
@@ -47,33 +50,37 @@ function parseCommandLine(): { readonly progress: Progress; readonly minutes: nu
   const minutes = Number(values.minutes);
   if (!(minutes > 0)) throw new Error(`--minutes must be a positive number, but is "${values.minutes}"`);
   const part = parsePart(values.part);
-  if (values.resume && (values.seed !== undefined || values.long || filters.length > 0))
-    throw new Error(
-      '--resume keeps the seed and the files of the previous soak, so it accepts only --minutes and --part',
-    );
-  if (values.resume) return { progress: loadProgress(part), minutes };
+  if (values.resume && (values.seed !== undefined || values.long))
+    throw new Error('--resume keeps the seed and the budget, so it accepts only --minutes, --part and filters');
+  if (values.resume) return { progress: loadProgress(progressPath({ part, filters })), minutes };
 
   const seed = values.seed === undefined ? randomInt(SEED_MAX) : parseSeed(values.seed);
   const selection = values.long ? 'long' : 'all';
   for (const filter of filters)
     if (stagesOf(selection, [filter]).length === 0) throw new Error(`no test file has ${filter} in its path`);
-  const progress: Progress = { selection, filters, part, seed, finished: [], failures: [], skipped: [] };
+  const progress: Progress = { selection, filters, part, seed, finished: [], failures: [], skipped: [], commits: {} };
   if (remainingStages(progress).length === 0) throw new Error(`part ${values.part} has none of the selected files`);
   return { progress, minutes };
 }
 
-function progressPath({ number, count }: Part): string {
-  return join(ROOT, `.soak-${number}-of-${count}.json`);
+/** Each selection has its own file, so that checking a fix does not erase the progress of the whole soak. */
+function progressPath({ part, filters }: Pick<Progress, 'part' | 'filters'>): string {
+  const digest = createHash('sha256').update(filters.join(' ')).digest('hex').slice(0, 8);
+  return join(ROOT, `.soak-${part.number}-of-${part.count}-${digest}.json`);
 }
 
-function loadProgress(part: Part): Progress {
-  const path = progressPath(part);
+function currentCommit(): string {
+  const { status, stdout } = spawnSync('git', ['describe', '--always', '--dirty'], { cwd: ROOT, encoding: 'utf8' });
+  return status === 0 ? stdout.trim() : 'an unknown commit';
+}
+
+function loadProgress(path: string): Progress {
   if (!existsSync(path)) throw new Error(`there is no soak to resume: ${path} does not exist`);
   return JSON.parse(readFileSync(path, 'utf8')) as Progress;
 }
 
 function saveProgress(progress: Progress): void {
-  const path = progressPath(progress.part);
+  const path = progressPath(progress);
   writeFileSync(`${path}.new`, JSON.stringify(progress));
   renameSync(`${path}.new`, path);
 }
@@ -88,8 +95,10 @@ function remainingStages({ selection, filters, part, finished }: Progress): Stag
 function soak(progress: Progress, minutes: number): Promise<FileResult[]> {
   const endsAt = performance.now() + minutes * 60_000;
   const isOver = (): boolean => performance.now() >= endsAt;
+  const commit = currentCommit();
   const onResult = (result: FileResult, failure: Failure | undefined): void => {
     progress.finished.push(result.name);
+    progress.commits[commit] = (progress.commits[commit] ?? 0) + 1;
     progress.skipped.push(...skippedTests(result));
     if (failure !== undefined) {
       progress.failures.push(failure);
@@ -103,17 +112,19 @@ function soak(progress: Progress, minutes: number): Promise<FileResult[]> {
 }
 
 function printVerdict(progress: Progress): void {
-  const { part, seed, finished, failures } = progress;
+  const { part, filters, seed, finished, failures, commits } = progress;
   const remaining = remainingStages(progress).flatMap(({ files }) => files);
   const selected = finished.length + remaining.length;
   const total = testFiles().length;
   console.log('');
+  for (const [commit, count] of Object.entries(commits)) console.log(`files tested on ${commit}: ${count}`);
   if (selected < total) console.log(`this is not the whole soak: the arguments select ${selected} of ${total} files`);
   if (remaining.length > 0) {
     console.log('these files have not finished:');
     for (const name of remaining.slice(0, LISTED_FILES_MAX)) console.log(`  ${name}`);
     if (remaining.length > LISTED_FILES_MAX) console.log(`  and ${remaining.length - LISTED_FILES_MAX} more`);
-    console.log(`to continue: npm run soak -- --resume${part.count > 1 ? ` --part ${part.number}/${part.count}` : ''}`);
+    const parts = part.count > 1 ? ['--part', `${part.number}/${part.count}`] : [];
+    console.log(`to continue: npm run soak -- ${['--resume', ...parts, ...filters].join(' ')}`);
   }
   const verdict = failures.length > 0 ? 'FAILED' : remaining.length > 0 ? 'INCOMPLETE' : 'PASSED';
   console.log(

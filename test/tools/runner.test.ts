@@ -1,7 +1,7 @@
 /** Runs the test runner and the soak on a small project whose test files record each run. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -204,6 +204,25 @@ describe('the soak', () => {
     const resumed = run('soak', '--resume');
     assertOutcome(resumed, 0, ['unit/a 5']);
     assert.match(resumed.output, /skipped:\n.*: e2e\/a \(why\)\n.*PASSED: 2 of 2 files/s);
+  });
+
+  it('keeps its progress while a fix is checked, and names the commits that it tested', () => {
+    const root = tempDir('runner');
+    const run = createProject({ 'e2e/a': 'await new Promise((r) => setTimeout(r, 1_300))', 'unit/a': '' }, root);
+    const git = (args: string): string => execFileSync('git', args.split(' '), { cwd: root, encoding: 'utf8' });
+    const commit = (): string => {
+      git('-c user.name=test -c user.email=test@example.com commit -q --no-gpg-sign --allow-empty -m change');
+      return git('rev-parse --short HEAD').trim();
+    };
+    git('init -q');
+    const first = commit();
+    assertOutcome(run('soak', '--seed 5 --minutes 0.02'), 1, ['e2e/a 5']);
+    const second = commit();
+    const check = run('soak', '--seed 6 --minutes 1e-9 unit/');
+    assertOutcome(run('soak', /to continue: npm run soak -- (.*)/.exec(check.output)?.[1]), 0, ['unit/a 6']);
+    const resumed = run('soak', '--resume');
+    assertOutcome(resumed, 0, ['unit/a 5']);
+    assert.match(resumed.output, new RegExp(`tested on ${first}: 1\n.*tested on ${second}: 1\n`));
   });
 
   it('reports the file that a signal has interrupted', { skip: process.platform === 'win32' }, () => {
