@@ -43,7 +43,8 @@ export class EtcdGateway {
         ...(credential && { ca: [...credential.authorities] }),
         ...(credential && token === undefined && { cert: credential.certificate, key: credential.key }),
       };
-      request(options, resolve).on('error', reject).end(JSON.stringify(body));
+      const fail = (cause: Error): void => reject(new Error(`${path} failed: ${cause.message}`, { cause }));
+      request(options, resolve).on('error', fail).end(JSON.stringify(body));
     });
     return { status: response.statusCode, text: await text(response) };
   }

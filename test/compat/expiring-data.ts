@@ -74,6 +74,8 @@ export async function checkExpiringData(build: Build, released: Build, security:
     findings.same('exit code of a graceful stop', await node.stop(), 0);
     if (security === 'plain') await restoreBackup(findings, site, before);
   });
+  if (findings.lines.length > 0)
+    console.error(`version ${node.build.manifest.version} ran last, exit code ${node.exitCode}:\n${node.log}`);
   await node.stop('SIGKILL');
   return findings;
 }

@@ -3,6 +3,9 @@
  * data of released versions, prints one line per breaking change, and exits with code 1 if there are any.
  * `npm run compat -- surface data` runs only the named checks, and `--build FOLDER` checks another built checkout.
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { ROOT } from '../tools/source-tree.ts';
 import { type Build, openBuild } from './build.ts';
@@ -14,7 +17,9 @@ import { type Release, releasedBuild } from './released-build.ts';
 import { checkRollingUpgrade, UPGRADES } from './rolling-upgrade.ts';
 import { checkSurface } from './surface/surface.ts';
 
-const CHECKS: Readonly<Record<string, (build: Build) => Promise<Findings>>> = {
+type Check = (build: Build) => Promise<Findings>;
+
+const CHECKS: Readonly<Record<string, Check>> = {
   surface: checkSurface,
   data: openDataSets,
   postgres: openPostgresData,
@@ -55,14 +60,24 @@ if (unknown.length > 0) {
 
 const build = openBuild(values.build);
 const wanted = Object.entries(CHECKS).filter(([name]) => positionals.length === 0 || positionals.includes(name));
-const counts = await Promise.all(
-  wanted.map(async ([name, check]) => {
-    const begun = performance.now();
-    const { lines, checked } = await check(build);
-    for (const line of lines) console.log(line);
-    const seconds = ((performance.now() - begun) / 1_000).toFixed(0);
-    console.log(`${name}: ${lines.length === 0 ? 'ok' : `${lines.length} broken`}, ${checked} checks, ${seconds} s`);
-    return lines.length;
-  }),
+const results = await Promise.all(
+  wanted.map(([name, check]) => (wanted.length > 1 ? passesInChild(name) : passes(name, check))),
 );
-process.exit(counts.some((count) => count > 0) ? 1 : 0);
+process.exit(results.every(Boolean) ? 0 : 1);
+
+async function passes(name: string, check: Check): Promise<boolean> {
+  const begun = performance.now();
+  const { lines, checked } = await check(build);
+  for (const line of lines) console.log(line);
+  const seconds = ((performance.now() - begun) / 1_000).toFixed(0);
+  console.log(`${name}: ${lines.length === 0 ? 'ok' : `${lines.length} broken`}, ${checked} checks, ${seconds} s`);
+  return lines.length === 0;
+}
+
+/** Some checks block their process for so long that nodes would close the connections of the others. */
+async function passesInChild(name: string): Promise<boolean> {
+  const args = [...process.execArgv, fileURLToPath(import.meta.url), name, '--build', values.build];
+  const [code, signal] = await once(spawn(process.execPath, args, { stdio: 'inherit' }), 'exit');
+  if (signal !== null) console.log(`${name}: ended by ${signal}`);
+  return code === 0;
+}
