@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { describe, it, type TestContext } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { provideParts } from '../../../src/api/node-parts.ts';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { type NodePart, provideParts } from '../../../src/api/node-parts.ts';
 import { until } from '../../support/until.ts';
 import { type HttpNode, httpPair } from './http-rig.ts';
 import { headerOf } from './raw-http.ts';
@@ -21,11 +21,12 @@ interface BusyNode extends HttpNode {
 }
 
 /** Starts a node with one request in progress. The request has no shard, so no release would wait for it. */
-async function startBusyNode(t: TestContext): Promise<BusyNode> {
+async function startBusyNode(t: TestContext, onStop?: (parts: Set<NodePart>) => Promise<void>): Promise<BusyNode> {
   const ignore = (): undefined => undefined;
   const { owner } = await httpPair(t, (routing) => routing.handler(ignore, ignore));
-  const stop = t.mock.fn(async () => undefined);
-  provideParts(Object.assign(owner.router.node, { stop }), new Set());
+  const parts = new Set<NodePart>();
+  const stop = t.mock.fn(async () => onStop?.(parts));
+  provideParts(Object.assign(owner.router.node, { stop }), parts);
   const received = fetch(owner.url)
     .then((one) => one.text())
     .catch(String);
@@ -70,6 +71,22 @@ describe('shutDown', () => {
     assert.equal(await received, 'first last');
     await shutdown;
     assert.equal(server.listening, false);
+  });
+
+  it('keeps the node in the cluster for a request that arrived while its shards were moving', async (t) => {
+    const steps: string[] = [];
+    const { routing, server, response, raw } = await startBusyNode(t, async (parts) => {
+      const reply = raw('GET / HTTP/1.1');
+      const [, late] = (await once(server, 'request')) as [unknown, ServerResponse];
+      const released = Promise.all([...parts].map((part) => part.release())).then(() => steps.push('released'));
+      await nextTurn();
+      steps.push('responded');
+      late.end();
+      await Promise.all([released, reply]);
+    });
+    response.end();
+    await routing.shutDown(server, LONG_GRACE);
+    assert.deepEqual(steps, ['responded', 'released']);
   });
 
   it('cuts off a request that outlasts graceMs, and reports it', async (t) => {
