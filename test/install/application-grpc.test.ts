@@ -59,9 +59,12 @@ for (const version of ['1.10.12', '1.13.7', 'latest'])
       });
   });
 
-it('works under Mocha with mock-fs, whether the package is loaded before or after Mocha', () => {
+it('works under Mocha with mock-fs, whether the package is loaded before or after Mocha', (t) => {
   const project = tempDir('mock-fs');
   createPackedProject(project, ['--ignore-scripts', 'mocha@11', 'mock-fs@5']);
+  // mock-fs 5.5 relies on internals that Node.js 26.8 removed: https://github.com/tschaub/mock-fs/issues/447
+  const alone = spawnSync(process.execPath, ['-e', `require('mock-fs')`], { cwd: project, timeout: 180_000 });
+  if (alone.stderr.includes('patchReadFileContext')) return t.skip(`mock-fs does not load on ${process.version}`);
   const test = `
     const mock = require('mock-fs');
     const { FunkNode, formatEndpoint } = require('funknode');
