@@ -50,6 +50,8 @@ export async function prepareFile(file: string): Promise<void> {
   if (logs !== undefined) {
     const directory = logDirectoryOf(logs, relative(join(ROOT, 'dist'), file));
     process.env[LOGS_VARIABLE] = directory;
+    // By default, npm keeps only the last ten logs of all processes.
+    process.env['npm_config_logs_dir'] = join(directory, 'npm');
     writeFileSync(join(directory, PID_FILE), String(process.pid));
   }
   if (!readFileSync(file, 'utf8').includes("from 'fast-check'")) return;
