@@ -22,6 +22,7 @@ import { programPath, skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
+import { npmOnline } from '../tools/network-isolation.ts';
 import { ROOT, trackedPaths } from '../tools/source-tree.ts';
 import { writeFiles } from './example-application.ts';
 import { assertClusterWorks } from './installed-cluster.ts';
@@ -130,7 +131,7 @@ describe('installing the package', () => {
     run(ROOT, 'npm', ['pack', '--ignore-scripts', '--loglevel=error', '--pack-destination', folder]);
     const tarball = readdirSync(folder).find((name) => name.endsWith('.tgz')) ?? '';
     const project = newProject('from-tarball');
-    run(project, 'npm', [...INSTALL, join(folder, tarball)]);
+    run(project, ...npmOnline([...INSTALL, join(folder, tarball)]));
     await assertUsable(project);
   });
 
@@ -143,7 +144,7 @@ describe('installing the package', () => {
     git('add', '--all');
     git('commit', '--quiet', '--message', 'as it is');
     const project = newProject('from-git');
-    run(project, 'npm', [...INSTALL, `git+file://${repository}`]);
+    run(project, ...npmOnline([...INSTALL, `git+file://${repository}`]));
     await assertUsable(project);
   });
 

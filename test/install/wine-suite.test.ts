@@ -10,6 +10,7 @@ import { it } from 'node:test';
 import { budget } from '../budget.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { tempDir } from '../support/temp-dir.ts';
+import { npmOnline } from '../tools/network-isolation.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { skipWithoutWine, Wine } from './wine.ts';
 
@@ -42,7 +43,7 @@ it('the build and `npm test` pass under Wine', { skip }, async (t) => {
   // Wine has no network, so the Windows packages are installed from outside.
   const checkout = join(directory, 'checkout');
   execFileSync('git', ['clone', '--quiet', ROOT, checkout]);
-  execFileSync('npm', ['ci', '--os=win32', '--cpu=x64', '--ignore-scripts', '--no-audit'], { cwd: checkout });
+  execFileSync(...npmOnline(['ci', '--os=win32', '--cpu=x64', '--ignore-scripts', '--no-audit']), { cwd: checkout });
   await wine.run(['node', 'scripts/build.mjs'], checkout);
   // The filter adds the slow files that `npm test` leaves to the gate.
   const runner = wine.start(['node', '--enable-source-maps', PRELOAD, 'dist/test/run.js', 'test/'], checkout);
