@@ -40,7 +40,9 @@ export function groupRequests(
     { name: `${victim} restarted: unaffected shards`, samples: unmovedOnReturn },
     { name: `${victim} restarted: its new shards`, samples: afterReturn.filter(({ shard }) => gained.has(shard)) },
   ];
-  return { groups, failedUnmoved: [...unmoved, ...unmovedOnReturn].filter(({ error }) => error !== undefined).length };
+  // A slow request can be in the rows of both events.
+  const failed = new Set([...unmoved, ...unmovedOnReturn].filter(({ error }) => error !== undefined));
+  return { groups, failedUnmoved: failed.size };
 }
 
 export function groupTable(groups: readonly Group[]): string {

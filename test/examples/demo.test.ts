@@ -12,14 +12,20 @@ import { groupRequests, groupTable } from '../../examples/demo/figures.ts';
 const ENDS_WITHIN_MS = 180_000;
 
 describe('the demo', { timeout: ENDS_WITHIN_MS }, () => {
+  const timeline = { killedAt: 1_000, returnedAt: 9_000, lost: new Set([1]), gained: new Set([1]), victim: 'ada' };
+
   it('counts the same failures on unaffected shards in its summary as in its table', () => {
-    const timeline = { killedAt: 1_000, returnedAt: 9_000, lost: new Set([1]), gained: new Set([1]), victim: 'ada' };
     const samples = [1_500, 9_500, 9_600].flatMap((at) =>
       [1, 2].map((shard) => ({ shard, at, tookMs: 1, node: undefined, error: 'failed' })),
     );
     const { groups, failedUnmoved } = groupRequests(samples, timeline);
     assert.deepEqual(groupTable(groups).match(/(?<=unaffected shards.* )\d+$/gm), ['1', '2']);
     assert.equal(failedUnmoved, 3);
+  });
+
+  it('counts a failed request once if it spans the kill and the restart', () => {
+    const sample = { shard: 2, at: 1_500, tookMs: 15_000, node: undefined, error: 'timed out' };
+    assert.equal(groupRequests([sample], timeline).failedUnmoved, 1);
   });
 
   it('kills the leader under load, restarts it, and counts every addition exactly once', async (context) => {
