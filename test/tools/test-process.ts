@@ -52,6 +52,7 @@ export async function prepareFile(file: string): Promise<void> {
     process.env[LOGS_VARIABLE] = directory;
     // By default, npm keeps only the last ten logs of all processes.
     process.env['npm_config_logs_dir'] = join(directory, 'npm');
+    process.env['npm_config_logs_max'] = '1000';
     writeFileSync(join(directory, PID_FILE), String(process.pid));
   }
   if (!readFileSync(file, 'utf8').includes("from 'fast-check'")) return;
