@@ -132,6 +132,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'cmd/help',
   'io/tls/node-certificates',
   'integration/busy-shutdown',
+  'e2e/descriptor-shortage',
   'e2e/exit-codes',
   'e2e/client-rules',
   'e2e/everyday-mishaps',

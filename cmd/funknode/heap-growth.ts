@@ -5,6 +5,7 @@
  * frees. An idle node with a small heap keeps V8's default, which uses less memory.
  */
 import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 const FLAG = '--heap-growing-percent';
 /** The garbage that one collection should free. */
@@ -34,12 +35,13 @@ export function tuneHeapGrowth(): void {
   const observer = new PerformanceObserver((list) => {
     const collection = list.getEntries().findLast(isFull);
     if (collection === undefined) return;
-    const { heapUsed } = process.memoryUsage();
+    // `process.memoryUsage` opens a file, so it throws while the process has no free descriptors.
+    const heapUsed = getHeapStatistics().used_heap_size;
     const percent = growthPercent(heapUsed);
     const isNeeded = current !== undefined || heapUsed > LARGE_BYTES || isBusy(collection.startTime);
     if (!isNeeded || percent === current) return;
     current = percent;
-    void import('node:v8').then(({ setFlagsFromString }) => setFlagsFromString(`${FLAG}=${percent}`));
+    setFlagsFromString(`${FLAG}=${percent}`);
   });
   observer.observe({ entryTypes: ['gc'] });
 }

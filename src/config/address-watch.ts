@@ -146,8 +146,8 @@ export class AddressWatch implements AsyncDisposable {
    * is waiting for an address, or a failed move must be retried.
    */
   async #checkAddresses(): Promise<void> {
-    const { host, listed = host === undefined ? networkInterfaces : () => host().interfaces } = this.#host;
-    const seen = JSON.stringify(listed());
+    const seen = this.#listAddresses();
+    if (seen === undefined) return;
     const now = this.#host.now();
     if (seen !== this.#seen) this.#changedAt = now;
     this.#seen = seen;
@@ -156,13 +156,23 @@ export class AddressWatch implements AsyncDisposable {
     const hasProblem = this.#lostAt !== undefined || this.#failure !== '';
     if (isStable && !hasProblem) return;
     try {
-      await this.#decide((host ?? thisHost)(), isSettling);
+      await this.#decide((this.#host.host ?? thisHost)(), isSettling);
       this.#failure = '';
     } catch (error) {
       const text = errorMessage(error);
       if (text !== this.#failure)
         this.#host.report(`this node cannot listen on its new address yet and will retry every second: ${text}`);
       this.#failure = text;
+    }
+  }
+
+  /** Returns undefined if the addresses cannot be listed, as happens while the process has no free file descriptors. */
+  #listAddresses(): string | undefined {
+    const { host, listed = host === undefined ? networkInterfaces : () => host().interfaces } = this.#host;
+    try {
+      return JSON.stringify(listed());
+    } catch {
+      return undefined;
     }
   }
 

@@ -239,6 +239,7 @@ export class TcpStreams implements AsyncDisposable {
 
 /** Returns true if the host is an address of this machine. */
 function isOwnAddress(host: string): boolean {
+  if (isLoopback(host)) return true;
   const own = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
-  return isLoopback(host) || own.some(({ address }) => address === host);
+  return own.some(({ address }) => address === host);
 }
