@@ -67,9 +67,11 @@ export class RenewedCredential {
     this.#readAt = performance.now() + FILE_CHECK_INTERVAL_MS;
     const fingerprint = fileFingerprint(path);
     if (fingerprint === undefined || fingerprint === this.#fingerprint) return;
-    this.#fingerprint = fingerprint;
     const found = readIfValid(path);
-    if (found === undefined || !this.#isSameUser(found)) return;
+    // The read is repeated, because the file can become readable without changing its fingerprint.
+    if (found === undefined) return;
+    this.#fingerprint = fingerprint;
+    if (!this.#isSameUser(found)) return;
     // A read-only file that was only mounted again must not undo a renewal.
     if (this.#isUnsaved && found.certificate === this.#savedCertificate) return;
     this.#savedCertificate = found.certificate;
@@ -167,7 +169,8 @@ async function* nodesOf(
 function fileFingerprint(path: string): string | undefined {
   try {
     const found = statSync(path, { throwIfNoEntry: false });
-    return found && `${found.ino} ${found.mtimeMs} ${found.size}`;
+    // A pipe can be read only once.
+    return found?.isFile() ? `${found.ino} ${found.mtimeMs} ${found.size}` : undefined;
   } catch {
     return undefined;
   }

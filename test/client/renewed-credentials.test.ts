@@ -1,9 +1,10 @@
 /** Tests clients that use a credential from `funkctl login` while the credential file and the cluster's CA change. */
 import assert from 'node:assert/strict';
+import { readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { CallRefusedError, connectKv, connectManagement, openClusterReader, readCredential } from '../../src/client.ts';
-import { FILE_CHECK_INTERVAL_MS } from '../../src/client/renewed-credential.ts';
+import { FILE_CHECK_INTERVAL_MS, RenewedCredential } from '../../src/client/renewed-credential.ts';
 import { credentialExpiry } from '../../src/client/login.ts';
 import { signerOf } from '../../src/io/tls/authority-exchange.ts';
 import { writeCredential } from '../../src/io/tls/credential-file.ts';
@@ -13,6 +14,7 @@ import { TestAuthority } from '../io/tls/test-authority.ts';
 import { serve } from '../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
 import { tempDir } from '../support/temp-dir.ts';
+import { until } from '../support/until.ts';
 
 /** Generous timeouts for busy machines. */
 const LONG_TIMEOUTS = { timeoutMs: 100_000, connectTimeoutMs: 100_000 };
@@ -87,6 +89,22 @@ describe('the credentials of a long-running client', { timeout: 120_000 }, () =>
     await using reader = openClusterReader(refusing.address, { credentials });
     await reader.ready();
     assert.match(String(await warning), /credential for root in .* is valid only until .* cannot be renewed/);
+  });
+
+  it('are read again after a failed read, even if the file’s size and time stay the same', async () => {
+    const [old, next] = [ours.user('root').material, ours.user('root').material];
+    keep(old);
+    const credential = new RenewedCredential(readCredential(path));
+    keep(next);
+    const content = readFileSync(path);
+    const overwrite = (bytes: Buffer): void => {
+      writeFileSync(path, bytes);
+      utimesSync(path, 1, 1);
+    };
+    overwrite(Buffer.alloc(content.length));
+    assert.equal(credential.value.certificate, old.certificate);
+    overwrite(content);
+    await until('the file is read again', () => credential.value.certificate === next.certificate || 'unchanged');
   });
 
   it('are renewed when the CA is rotated', async () => {

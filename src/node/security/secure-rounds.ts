@@ -5,7 +5,7 @@
  *
  * Each node advertises its round in a gossip tag, and advances when it sees that another node has advanced.
  */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RefusedError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -156,7 +156,7 @@ export function readSavedRound(dataDir: string | undefined): PlainConnections | 
 
 /** Saves the round. The file is not created for a cluster that was secured from the start. */
 export function saveRound(dataDir: string | undefined, round: PlainConnections): void {
-  if (dataDir === undefined || (round === 'refused' && readSavedRound(dataDir) === undefined)) return;
+  if (dataDir === undefined || (round === 'refused' && !existsSync(join(dataDir, FILE)))) return;
   makeDirectoryDurablySync(dataDir);
   writeDurablySync(join(dataDir, FILE), `${round}\n`);
 }

@@ -27,13 +27,18 @@ export interface AuditLogOptions {
   readonly onRefused?: (record: AuditRecord) => void;
 }
 
+interface PendingLine {
+  readonly time: string;
+  readonly fields: Parameters<Logger['log']>[2];
+}
+
 export class AuditLog {
   readonly #options: AuditLogOptions;
   readonly #newest: AuditRecord[] = [];
   #second = 0;
   #linesInSecond = 0;
   #unwritten = 0;
-  #text = '';
+  readonly #pending: PendingLine[] = [];
   #writing: Promise<void> | undefined;
 
   constructor(options: AuditLogOptions) {
@@ -80,17 +85,20 @@ export class AuditLog {
     const fields = { ...record, ...(this.#unwritten > 0 && { notWritten: this.#unwritten }) };
     this.#unwritten = 0;
     if (file === undefined) return logger.log('info', 'audit', fields);
-    this.#text += `${JSON.stringify({ time: new Date(at).toISOString(), ...fields })}\n`;
+    this.#pending.push({ time: new Date(at).toISOString(), fields });
     this.#writing ??= this.#append(file);
   }
 
+  /** Records that cannot be written to the file go to the node's log instead. */
   async #append(file: string): Promise<void> {
-    while (this.#text !== '') {
-      const text = this.#text;
-      this.#text = '';
-      await appendFile(file, text, { mode: 0o600 }).catch((error: unknown) =>
-        this.#options.logger.log('error', 'auditFailed', { file, error: String(error) }),
-      );
+    const { logger } = this.#options;
+    while (this.#pending.length > 0) {
+      const lines = this.#pending.splice(0);
+      const text = lines.map(({ time, fields }) => `${JSON.stringify({ time, ...fields })}\n`).join('');
+      await appendFile(file, text, { mode: 0o600 }).catch((error: unknown) => {
+        logger.log('error', 'auditFailed', { file, error: String(error) });
+        for (const { fields } of lines) logger.log('info', 'audit', fields);
+      });
     }
     this.#writing = undefined;
   }

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { PlainConnections } from '../../../src/io/tls/tls-identity.ts';
@@ -122,6 +124,14 @@ describe('securing a running cluster', () => {
     saveRound(folder, 'refused');
     assert.equal(readSavedRound(folder), undefined, 'it was created secured');
     saveRound(folder, 'sent');
+    saveRound(folder, 'refused');
+    assert.equal(readSavedRound(folder), 'refused');
+  });
+
+  it('saves the last round even if it cannot read the previous one', () => {
+    const folder = tempDir('rounds');
+    saveRound(folder, 'accepted');
+    for (const name of readdirSync(folder)) writeFileSync(join(folder, name), '');
     saveRound(folder, 'refused');
     assert.equal(readSavedRound(folder), 'refused');
   });

@@ -30,8 +30,8 @@ test('entries go to the node’s log, and a flood is reported only as a count', 
 test('a dedicated audit file has one JSON line per entry, and is readable only by its owner', async () => {
   const folder = tempDir('audit');
   const file = join(folder, 'audit.json');
-  const failures: string[] = [];
-  const logger: Logger = { log: (_level, event) => void failures.push(event), child: () => logger };
+  const logged: unknown[] = [];
+  const logger: Logger = { log: (_level, event, { method }) => void logged.push(method ?? event), child: () => logger };
   const audit = new AuditLog({ file, logger, wall: () => 0, appliedIndex: () => 7 });
   for (const method of ['S/A', 'S/B']) audit.add(certified('ann'), ANN, method, REFUSAL);
   await audit.written();
@@ -43,5 +43,5 @@ test('a dedicated audit file has one JSON line per entry, and is readable only b
   await rm(folder, { recursive: true });
   audit.add(certified('ann'), ANN, 'S/C', REFUSAL);
   await audit.written();
-  assert.deepEqual(failures, ['auditFailed']);
+  assert.deepEqual(logged, ['auditFailed', 'S/C'], 'an entry that the file cannot take goes to the node’s log');
 });
