@@ -165,11 +165,13 @@ async function* nodesOf(
   yield* endpoints.flatMap((endpoint) => parseEndpoint(endpoint) ?? []);
 }
 
-/** Returns a fingerprint of the file, or undefined if it is inaccessible or missing, as after `funkctl logout`. */
+/**
+ * Returns a fingerprint of the file. Returns undefined for a pipe, which can be read only once, and for a file that is
+ * inaccessible or missing, as after `funkctl logout`.
+ */
 function fileFingerprint(path: string): string | undefined {
   try {
     const found = statSync(path, { throwIfNoEntry: false });
-    // A pipe can be read only once.
     return found?.isFile() ? `${found.ino} ${found.mtimeMs} ${found.size}` : undefined;
   } catch {
     return undefined;

@@ -20,7 +20,8 @@ async function survivesShortage(address: string, inside: readonly string[]): Pro
   });
   await node.operationalUnder({ owners: 2 });
   node.signal('SIGURG');
-  await node.waitFor('the end of the shortage', ({ event }) => event === 'shortageEnded');
+  const { fields } = await node.waitFor('the end of the shortage', ({ event }) => event === 'shortageEnded');
+  assert.equal(fields['cause'], 'EMFILE');
   node.signal('SIGTERM');
   assert.equal((await node.ended).code, 0, node.output);
   assert.doesNotMatch(node.output, /"level":"error"/);

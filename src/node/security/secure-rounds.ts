@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { RefusedError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Securing } from '../../api/securing.ts';
+import { backoffMs } from '../../base/backoff.ts';
 import { makeDirectoryDurablySync, writeDurablySync } from '../../io/storage/durable-files.ts';
 import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
 import type { PlainConnections } from '../../io/tls/tls-identity.ts';
@@ -28,6 +29,8 @@ const ROUNDS: readonly PlainConnections[] = ['sent', 'accepted', 'refused'];
 const FILE = 'SECURING';
 /** The time that gossip needs to converge after a node has joined or left. */
 const SETTLED_MS = 3_000;
+const RETRY_MS_MIN = 250;
+const RETRY_MS_MAX = 30_000;
 
 export interface RoundsOptions {
   readonly identity: CurrentIdentity;
@@ -48,6 +51,7 @@ export class SecureRounds implements Securing, Disposable {
   #unsubscribe: () => void = () => undefined;
   #isWanted = false;
   #isAdvancing = false;
+  #isDisposed = false;
   #text = '';
   #reportTimer: NodeJS.Timeout | undefined;
   /** The callbacks to invoke when all nodes have finished. */
@@ -84,6 +88,7 @@ export class SecureRounds implements Securing, Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#isDisposed = true;
     this.#unsubscribe();
     clearTimeout(this.#reportTimer);
   }
@@ -111,7 +116,9 @@ export class SecureRounds implements Securing, Disposable {
     else this.#reportProgress(notReady);
   }
 
-  async #enter(node: RunningNode, round: PlainConnections): Promise<void> {
+  /** The round is advertised only once it is saved, and the other nodes wait for that, so a failure is retried. */
+  async #enter(node: RunningNode, round: PlainConnections, retries = 0): Promise<void> {
+    if (this.#isDisposed) return;
     const { identity, dataDir, logger } = this.#options;
     this.#isAdvancing = true;
     try {
@@ -126,6 +133,9 @@ export class SecureRounds implements Securing, Disposable {
       }
     } catch (error) {
       logger.log('warn', 'security', { text: `the cluster is not secured yet: ${String(error)}` });
+      const delayMs = backoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX);
+      setTimeout(() => void this.#enter(node, round, retries + 1), delayMs).unref();
+      return;
     }
     this.#isAdvancing = false;
     this.#check();

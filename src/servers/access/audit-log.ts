@@ -89,7 +89,7 @@ export class AuditLog {
     this.#writing ??= this.#append(file);
   }
 
-  /** Records that cannot be written to the file go to the node's log instead. */
+  /** Records that cannot be written to the file go to the node's log, as errors so that every log level has them. */
   async #append(file: string): Promise<void> {
     const { logger } = this.#options;
     while (this.#pending.length > 0) {
@@ -97,7 +97,7 @@ export class AuditLog {
       const text = lines.map(({ time, fields }) => `${JSON.stringify({ time, ...fields })}\n`).join('');
       await appendFile(file, text, { mode: 0o600 }).catch((error: unknown) => {
         logger.log('error', 'auditFailed', { file, error: String(error) });
-        for (const { fields } of lines) logger.log('info', 'audit', fields);
+        for (const { fields } of lines) logger.log('error', 'audit', fields);
       });
     }
     this.#writing = undefined;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
@@ -13,6 +13,7 @@ import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts'
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
 import { tempDir } from '../../support/temp-dir.ts';
+import { until } from '../../support/until.ts';
 
 const authority = new TestAuthority();
 
@@ -24,6 +25,7 @@ class Cluster {
   readonly steps: string[] = [];
   readonly #handles: FakeNodeHandle[] = [];
   #members: MemberView[] = [];
+  readonly dataDirs: Map<string, string> = new Map();
   shardMap: NodeView['shardMap'];
 
   /** Adds a node. `round` is undefined for a node without a certificate. */
@@ -47,7 +49,7 @@ class Cluster {
       },
     });
     this.#handles.push(handle);
-    const rounds = new SecureRounds({ identity, dataDir: undefined, logger: new RecordingLogger() });
+    const rounds = new SecureRounds({ identity, dataDir: this.dataDirs.get(id), logger: new RecordingLogger() });
     this.rounds.set(id, rounds);
     this.identities.set(id, identity);
     handle.change({ members: this.#members, configuration: EMPTY_CONFIGURATION, shardMap: this.shardMap });
@@ -128,11 +130,26 @@ describe('securing a running cluster', () => {
     assert.equal(readSavedRound(folder), 'refused');
   });
 
-  it('saves the last round even if it cannot read the previous one', () => {
-    const folder = tempDir('rounds');
-    saveRound(folder, 'accepted');
-    for (const name of readdirSync(folder)) writeFileSync(join(folder, name), '');
-    saveRound(folder, 'refused');
-    assert.equal(readSavedRound(folder), 'refused');
-  });
+  for (const [from, to] of [
+    ['sent', 'accepted'],
+    ['accepted', 'refused'],
+  ] as const)
+    it(`retries the round "${to}" until it can be saved`, async () => {
+      const folder = tempDir('rounds');
+      // A directory in the file's place can be neither read nor replaced.
+      mkdirSync(join(folder, 'SECURING'));
+      const cluster = new Cluster();
+      cluster.dataDirs.set('b', folder);
+      for (const id of ['a', 'b']) cluster.add(id, from);
+      let isFinished = false;
+      void (cluster.rounds.get('a') ?? assert.fail()).finish(signal).then(() => {
+        isFinished = true;
+      });
+      await until('b retries', () => cluster.steps.filter((step) => step === `b ${to}`).length > 1 || 'one attempt');
+      assert.deepEqual([isFinished, cluster.identities.get('b')?.plain], [false, to]);
+      rmdirSync(join(folder, 'SECURING'));
+      saveRound(folder, from);
+      await until('the cluster is secured', () => isFinished || cluster.steps.join());
+      assert.equal(readSavedRound(folder), 'refused');
+    });
 });
