@@ -149,6 +149,8 @@ const QUEUE_ROWS: readonly Row<Subject>[] = [
       const queue = shared.queue(name + index);
       await Promise.all([queue.put('a'), queue.clear(), queue.put('b'), queue.clear(), queue.put('c')]);
       assert.equal((await queue.counts()).waiting, 1);
+      // An embedded node would report the job as stalled minutes later, during an unrelated case.
+      await queue.clear();
     },
   },
   {
