@@ -102,6 +102,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/stopping',
   'install/tarball-cluster',
   'e2e/any-node-access',
+  'e2e/unsaved-access-rules',
   'examples/demo',
   'e2e/example-servers',
   'e2e/entity-commands',

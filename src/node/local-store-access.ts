@@ -11,6 +11,7 @@ import type { Revision } from '../model/kv.ts';
 import type { StoreResponse, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import { removeDurably, writeDurably } from '../io/storage/durable-files.ts';
+import { StateWriter } from '../io/storage/state-writer.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { Logger } from '../model/ports/logger.ts';
@@ -22,7 +23,7 @@ import type { NodeLoop } from './node-loop.ts';
 export function createUserAccess(
   store: LocalStoreAccess,
   { kind, auditFile: file, clientCertAuth, authTokenTtl }: NodeConfig,
-  dataDir: string | undefined,
+  memory: EnforcementMemory | undefined,
   parts: {
     readonly identity: TlsIdentity | undefined;
     readonly logger: Logger;
@@ -57,7 +58,7 @@ export function createUserAccess(
     wall,
     audit,
     onConfirmed,
-    memory: dataDir === undefined ? undefined : openEnforcementMemory(dataDir, logger),
+    memory,
   });
   store.onAuthChange(() => access.onLeaderKnown());
   handle.subscribe((event) => event.kind === 'leaderChanged' && event.leader !== undefined && access.onLeaderKnown());
@@ -84,17 +85,16 @@ function warnOfLostIdentity(store: LocalStoreAccess, logger: Logger): void {
 }
 
 /** Persists whether authentication is enforced, using a file that exists only while it is. */
-function openEnforcementMemory(dataDir: string, logger: Logger): EnforcementMemory {
+export function openEnforcementMemory(dataDir: string, logger: Logger): EnforcementMemory & AsyncDisposable {
   const path = join(dataDir, 'ENFORCED');
-  let saved = Promise.resolve();
+  const writer = new StateWriter<boolean>(
+    (isEnforced) => (isEnforced ? writeDurably(path, '') : removeDurably(path)),
+    (error) => logger.log('warn', 'enforcedNotKept', { path, error: String(error) }),
+  );
   return {
     wasEnforced: existsSync(path),
-    remember: (isEnforced) => {
-      // Serialize the writes, so that the file reflects the latest change.
-      saved = saved
-        .then(() => (isEnforced ? writeDurably(path, '') : removeDurably(path)))
-        .catch((error: unknown) => logger.log('warn', 'enforcedNotKept', { path, error: String(error) }));
-    },
+    remember: (isEnforced) => writer.save(isEnforced),
+    [Symbol.asyncDispose]: () => writer.close(),
   };
 }
 

@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { makeDirectoryDurablySync, writeDurably } from '../../io/storage/durable-files.ts';
+import { StateWriter } from '../../io/storage/state-writer.ts';
 import { hasCode } from '../../io/platform/system-error.ts';
 import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
 import type { AuthView, ShutOutNode } from '../../model/auth.ts';
@@ -32,7 +33,10 @@ export class RevocationList {
   #clusterId: string | undefined;
   /** The auth revision of the list, or undefined until a leader has confirmed one. */
   #revision: number | undefined;
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writer: StateWriter<Saved> = new StateWriter(
+    (saved) => this.#write(saved),
+    (error) => this.#warn('write', error),
+  );
 
   constructor(identity: CurrentIdentity, dataDir: string | undefined, logger: Logger) {
     this.#identity = identity;
@@ -47,9 +51,9 @@ export class RevocationList {
     return this.#saved.validAt;
   }
 
-  /** Resolves when the file is up to date. */
-  get written(): Promise<void> {
-    return this.#writing;
+  /** See {@link StateWriter.close}. */
+  close(): Promise<void> {
+    return this.#writer.close();
   }
 
   setValidAt(validAt: number): void {
@@ -87,17 +91,16 @@ export class RevocationList {
   }
 
   #save(next: Saved): void {
-    const path = this.#path;
-    const text = JSON.stringify(next);
     if (isDeepStrictEqual(next, this.#saved)) return;
     this.#saved = next;
-    if (path === undefined) return;
-    // The writes run in order, and skip a list that has been replaced in the meantime.
-    this.#writing = this.#writing
-      // Nothing else creates the data directory of a non-voter that has a certificate from the operator's CA.
-      .then(() => makeDirectoryDurablySync(dirname(path)))
-      .then(() => (this.#saved === next ? writeDurably(path, `${text}\n`) : undefined))
-      .catch((error: unknown) => this.#warn('write', error));
+    this.#writer.save(next);
+  }
+
+  async #write(saved: Saved): Promise<void> {
+    if (this.#path === undefined) return;
+    // Nothing else creates the data directory of a non-voter that has a certificate from the operator's CA.
+    makeDirectoryDurablySync(dirname(this.#path));
+    await writeDurably(this.#path, `${JSON.stringify(saved)}\n`);
   }
 
   #load(): Saved {

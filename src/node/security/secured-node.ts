@@ -309,6 +309,6 @@ export class SecuredNode implements AsyncDisposable {
     this.#renewal?.[Symbol.dispose]();
     this.#foreign?.[Symbol.dispose]();
     this.#endSecuring();
-    await this.#revoked.written;
+    await this.#revoked.close();
   }
 }
