@@ -48,7 +48,7 @@ import { GossipSnapshot } from './gossip-snapshot.ts';
 import { HealthMonitor } from './health/health-monitor.ts';
 import { JobMonitor } from './health/job-monitor.ts';
 import { LocalNodeHandle } from './local-node-handle.ts';
-import { createUserAccess, LocalStoreAccess, openEnforcementMemory } from './local-store-access.ts';
+import { createUserAccess, LocalStoreAccess } from './local-store-access.ts';
 import { LoopDelay } from '../io/loop-delay.ts';
 import { onBacklog } from '../io/pacing/time-budget.ts';
 import { StallMeter } from '../io/stall-meter.ts';
@@ -396,14 +396,13 @@ export class LocalNode implements NodeRunner {
     const { history, close } = openHistory(handle, this.dataDir, this.#logger('history'));
     this.#history = history;
     this.#closers.push(close);
-    const memory = this.dataDir === undefined ? undefined : openEnforcementMemory(this.dataDir, this.#logger('access'));
-    this.#closers.push(async () => await memory?.[Symbol.asyncDispose]());
-    this.#access = createUserAccess(this.#store, this.#config, memory, {
+    this.#access = createUserAccess(this.#store, this.#config, this.dataDir, {
       identity: this.#secured?.identity,
       logger: this.#logger('access'),
       handle,
       history: this.#history,
       onConfirmed: (auth) => this.#secured?.onConfirmed(auth),
+      closers: this.#closers,
     });
     this.#connectApplication(loop, handle);
     this.#hooks.onRunning?.(this.#handle);

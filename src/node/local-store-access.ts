@@ -23,16 +23,17 @@ import type { NodeLoop } from './node-loop.ts';
 export function createUserAccess(
   store: LocalStoreAccess,
   { kind, auditFile: file, clientCertAuth, authTokenTtl }: NodeConfig,
-  memory: EnforcementMemory | undefined,
+  dataDir: string | undefined,
   parts: {
     readonly identity: TlsIdentity | undefined;
     readonly logger: Logger;
     readonly handle: NodeHandle;
     readonly history: History | undefined;
     readonly onConfirmed: (auth: AuthView) => void;
+    readonly closers: (() => Promise<void>)[];
   },
 ): UserAccess {
-  const { identity, logger, handle, history, onConfirmed } = parts;
+  const { identity, logger, handle, history, onConfirmed, closers } = parts;
   const clock = new SystemClock();
   const wall = (): number => clock.wall();
   if (identity === undefined) warnOfLostIdentity(store, logger);
@@ -44,6 +45,9 @@ export function createUserAccess(
     onRefused: ({ method, outcome, user, node, address }) =>
       history?.note({ kind: 'refusal', text: `${method}: ${outcome}`, by: user ?? node ?? address }),
   });
+  closers.push(() => audit.written());
+  const memory = dataDir === undefined ? undefined : openEnforcementMemory(dataDir, logger);
+  if (memory !== undefined) closers.push(() => memory.close());
   const access = new UserAccess({
     store,
     followsStore: kind !== 'non-member',
@@ -85,7 +89,7 @@ function warnOfLostIdentity(store: LocalStoreAccess, logger: Logger): void {
 }
 
 /** Persists whether authentication is enforced, using a file that exists only while it is. */
-export function openEnforcementMemory(dataDir: string, logger: Logger): EnforcementMemory & AsyncDisposable {
+function openEnforcementMemory(dataDir: string, logger: Logger): EnforcementMemory & { close(): Promise<void> } {
   const path = join(dataDir, 'ENFORCED');
   const writer = new StateWriter<boolean>(
     (isEnforced) => (isEnforced ? writeDurably(path, '') : removeDurably(path)),
@@ -94,7 +98,7 @@ export function openEnforcementMemory(dataDir: string, logger: Logger): Enforcem
   return {
     wasEnforced: existsSync(path),
     remember: (isEnforced) => writer.save(isEnforced),
-    [Symbol.asyncDispose]: () => writer.close(),
+    close: () => writer.close(),
   };
 }
 

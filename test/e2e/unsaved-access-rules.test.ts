@@ -22,6 +22,7 @@ it('rejects a removed node', async () => {
   const n1 = await cluster.create();
   const [n2, n3] = await Promise.all([cluster.join('n2', n1), cluster.join('n3', n1)]);
   const certificate = certificateOf(n3);
+  const valid = certificateOf(n1);
   const unblock = blockWrites(n2, 'REVOKED');
   await n1.handle.removeNode(n3.id);
   await until('n2 rejects n3', async () => (await servingListeners(n2, certificate)).length === 0);
@@ -29,7 +30,9 @@ it('rejects a removed node', async () => {
   unblock();
   await n2.stop();
   await n1.stop();
-  assert.deepEqual(await servingListeners(await cluster.restart(n2), certificate), []);
+  const alone = await cluster.restart(n2);
+  assert.deepEqual(await servingListeners(alone, certificate), []);
+  assert.deepEqual(await servingListeners(alone, valid), ['Raft']);
 });
 
 it('requires a login in an unsecured cluster with authentication', async (t) => {

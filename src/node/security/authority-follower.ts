@@ -246,7 +246,11 @@ export class AuthorityFollower implements Disposable {
           "that the cluster has a leader, and that this node has its --cluster-name and can reach the voters' Raft port",
       });
     const text = `this node cannot take part in the CA rotation yet: ${String(error)}`;
-    if (text !== this.#logged && this.#seen.exchange !== undefined) this.#deps.logger.log('warn', 'security', { text });
+    const { renewal, security, logger } = this.#deps;
+    // A rotation that has ended in the store continues on this node until it has dropped the previous CA.
+    const trustsPreviousCa = renewal !== undefined && security.identity.material.authorities.length > 1;
+    const isRotating = this.#seen.exchange !== undefined || trustsPreviousCa;
+    if (text !== this.#logged && isRotating) logger.log('warn', 'security', { text });
     this.#logged = text;
   }
 }

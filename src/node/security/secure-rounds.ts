@@ -77,7 +77,7 @@ export class SecureRounds implements Securing, Disposable {
 
   async finish(signal: AbortSignal): Promise<void> {
     const { notReady } = this;
-    if (notReady === undefined) throw new RefusedError('this cluster is already secured');
+    if (notReady === undefined) throw new RefusedError(this.#describeLastRound());
     if (notReady.length > 0) throw new RefusedError(`not all nodes are ready: ${notReady.join('; ')}`);
     this.#isWanted = true;
     await new Promise<void>((resolve, reject) => {
@@ -97,6 +97,15 @@ export class SecureRounds implements Securing, Disposable {
   get #isOver(): boolean {
     const { members } = this.#node?.handle.view() ?? { members: [] };
     return this.#options.identity.plain === 'refused' && members.every((one) => !isUp(one) || roundOf(one) === 2);
+  }
+
+  /** A node that has not saved the last round could accept plaintext again after a restart. */
+  #describeLastRound(): string {
+    const members = this.#node?.handle.view().members ?? [];
+    const unfinished = members.filter((one) => isUp(one) && one.tags.get(TAG_PLAIN) === 'accepted');
+    if (unfinished.length === 0) return 'this cluster is already secured';
+    const names = unfinished.map(({ name }) => describeMember(name, members)).join(', ');
+    return `the cluster is not secured yet: waiting for ${names} (see their logs)`;
   }
 
   #check(): void {

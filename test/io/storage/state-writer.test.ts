@@ -47,6 +47,15 @@ it('never retries a value that has been replaced or saved', async (t) => {
   assert.deepEqual(disk.saved, ['b']);
 });
 
+it('saves while closing, without waiting for the next retry', async (t) => {
+  const { disk, writer, advance } = setUp(t);
+  writer.save('a');
+  await advance(1);
+  disk.isFull = false;
+  await writer.close();
+  assert.deepEqual(disk.saved, ['a']);
+});
+
 it('reports a failure while closing, and then stops retrying', async (t) => {
   const { disk, writer, advance } = setUp(t);
   writer.save('a');

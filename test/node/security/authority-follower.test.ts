@@ -132,7 +132,7 @@ after(async () => {
 });
 
 describe('a CA rotation', { timeout: 120_000 }, () => {
-  it('waits for every node in each phase, and keeps old credentials valid exactly until the old CA is dropped', async () => {
+  it('waits for every node in each phase, and keeps old credentials valid exactly until the old CA is dropped', async (t) => {
     for (const [id, kind] of Object.entries(ROLES)) await start(id, kind);
     gossip();
     const former = ours.user('root').material;
@@ -163,6 +163,8 @@ describe('a CA rotation', { timeout: 120_000 }, () => {
     (await connect('n3', former)).close();
 
     const { id } = await client.createToken({ nodeRole: 'voter' });
+    const failToSave = (): never => assert.fail('the disk is full');
+    t.mock.method(n3.keys, 'dropBridge', failToSave, { times: 1 });
     await client.rotateCa({ exchange, dropsFormer: true }).catch(() => undefined);
     await Promise.all(
       [...nodes.values()].map(async ({ identity, cluster }) => {
@@ -177,6 +179,7 @@ describe('a CA rotation', { timeout: 120_000 }, () => {
         assert.equal(cluster.gossipKeys.length, 1);
       }),
     );
+    assert.match(JSON.stringify(logger.lines), /CA rotation yet: [^"]*the disk is full/);
     await assert.rejects(connect('n1', former));
     using later = await connect('n1', n2.identity.material);
     assert.equal((await later.rotateCa({ exchange })).phase, 'ended');

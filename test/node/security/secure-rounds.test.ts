@@ -147,6 +147,9 @@ describe('securing a running cluster', () => {
       });
       await until('b retries', () => cluster.steps.filter((step) => step === `b ${to}`).length > 1 || 'one attempt');
       assert.deepEqual([isFinished, cluster.identities.get('b')?.plain], [false, to]);
+      if (to === 'refused')
+        for (const rounds of cluster.rounds.values())
+          await assert.rejects(rounds.finish(signal), /not secured yet: waiting for b at /);
       rmdirSync(join(folder, 'SECURING'));
       saveRound(folder, from);
       await until('the cluster is secured', () => isFinished || cluster.steps.join());

@@ -31,7 +31,10 @@ test('a dedicated audit file has one JSON line per entry, and is readable only b
   const folder = tempDir('audit');
   const file = join(folder, 'audit.json');
   const logged: unknown[] = [];
-  const logger: Logger = { log: (_level, event, { method }) => void logged.push(method ?? event), child: () => logger };
+  const logger: Logger = {
+    log: (level, event, { method }) => void (level === 'error' && logged.push(method ?? event)),
+    child: () => logger,
+  };
   const audit = new AuditLog({ file, logger, wall: () => 0, appliedIndex: () => 7 });
   for (const method of ['S/A', 'S/B']) audit.add(certified('ann'), ANN, method, REFUSAL);
   await audit.written();
