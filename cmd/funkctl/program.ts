@@ -29,9 +29,10 @@ export function program(): Command {
       true,
     )
     .addOption(
-      new Option('--timeout <duration>', 'request timeout (default: 10s; drain and backup: 2m; keys: 1m)').argParser(
-        parseRequestTimeout,
-      ),
+      new Option(
+        '--timeout <duration>',
+        'request timeout (default: 10s; drain, backup and secure: 2m; keys: 1m)',
+      ).argParser(parseRequestTimeout),
     )
     .option('--json', 'print JSON', false)
     .addOption(

@@ -5,6 +5,9 @@ import type { UserFlags } from './commands/users.ts';
 import { parseCount, parseTimeout } from './options.ts';
 import { collectValues, globals, verb, withPermission } from './verbs.ts';
 
+/** In each of the two rounds, a node can miss a gossip message, and then waits for the next full state sync. */
+const SECURE_TIMEOUT_MS = 120_000;
+
 interface TokenVerbFlags {
   readonly nodeRole?: string;
   readonly permission?: ManagementRight;
@@ -73,7 +76,7 @@ export function addSecurityVerbs(funkctl: Command): void {
     .summary('finish securing a running cluster')
     .action(async (_options, command) => {
       const { finishSecuring } = await import('./commands/credentials.ts');
-      await finishSecuring(globals(command));
+      await finishSecuring(globals(command, SECURE_TIMEOUT_MS));
     });
   verb(funkctl, 'audit', 'list the most recent requests that a node allowed or denied, and who made them')
     .summary('list recently allowed and denied requests')

@@ -483,6 +483,7 @@ export class ManagementClient implements Disposable {
   /**
    * Finishes securing a running cluster. Afterward, all nodes reject connections without TLS, and every caller needs a
    * credential. If some nodes do not have a certificate yet, the call rejects with a CallRefusedError that lists them.
+   * It occasionally waits a minute for gossip, so set `timeoutMs`.
    */
   async finishSecuring(options?: ManagementCallOptions): Promise<void> {
     await this.#call(this.#security.FinishSecuring, {}, options);

@@ -125,7 +125,7 @@ export const METHODS: MethodTable = {
     RevokeTokens: { permission: 'admin', mutates: true, console: 'own-node' },
     ExchangeAuthority: { permission: 'admin', mutates: true },
     ReadAudit: { permission: 'admin', mutates: false, console: 'own-node' },
-    FinishSecuring: { permission: 'admin', mutates: true },
+    FinishSecuring: { permission: 'admin', mutates: true, timeoutMs: 300_000 },
     ListUsers: { permission: 'admin', mutates: false, console: 'own-node' },
     ChangeUser: { permission: 'admin', mutates: true },
     ChangeRole: { permission: 'admin', mutates: true },

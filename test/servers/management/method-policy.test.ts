@@ -64,7 +64,7 @@ funk.v1.Security/ChangeRole                     admin    audit  history  -      
 funk.v1.Security/ChangeUser                     admin    audit  history  -               9000
 funk.v1.Security/CreateToken                    admin    audit  history  -               9000
 funk.v1.Security/ExchangeAuthority              admin    audit  history  -               9000
-funk.v1.Security/FinishSecuring                 admin    audit  history  -               9000
+funk.v1.Security/FinishSecuring                 admin    audit  history  -               300000
 funk.v1.Security/IssueCertificate               anybody  -      -        -               9000
 funk.v1.Security/ListTokens                     admin    audit  -        reads           9000
 funk.v1.Security/ListUsers                      admin    audit  -        reads           9000
