@@ -52,6 +52,7 @@ export class SecureRounds implements Securing, Disposable {
   #isWanted = false;
   #isAdvancing = false;
   #isDisposed = false;
+  #unsavedRound: PlainConnections | undefined;
   #text = '';
   #reportTimer: NodeJS.Timeout | undefined;
   /** The callbacks to invoke when all nodes have finished. */
@@ -91,6 +92,12 @@ export class SecureRounds implements Securing, Disposable {
     this.#isDisposed = true;
     this.#unsubscribe();
     clearTimeout(this.#reportTimer);
+    try {
+      if (this.#unsavedRound !== undefined) this.#save(this.#unsavedRound);
+    } catch (error) {
+      const text = `could not save ${FILE}, so this node may accept plaintext after a restart: ${String(error)}`;
+      this.#options.logger.log('warn', 'security', { text });
+    }
   }
 
   /** Whether all live nodes have reached the last round. */
@@ -128,12 +135,12 @@ export class SecureRounds implements Securing, Disposable {
   /** The round is advertised only once it is saved, and the other nodes wait for that, so a failure is retried. */
   async #enter(node: RunningNode, round: PlainConnections, retries = 0): Promise<void> {
     if (this.#isDisposed) return;
-    const { identity, dataDir, logger } = this.#options;
+    const { identity, logger } = this.#options;
     this.#isAdvancing = true;
     try {
       await node.onRound(round);
       identity.setPlaintextMode(round);
-      saveRound(dataDir, round);
+      this.#save(round);
       await node.handle.setTags(new Map([[TAG_PLAIN, round]]));
       if (round === 'refused') {
         clearTimeout(this.#reportTimer);
@@ -148,6 +155,12 @@ export class SecureRounds implements Securing, Disposable {
     }
     this.#isAdvancing = false;
     this.#check();
+  }
+
+  #save(round: PlainConnections): void {
+    this.#unsavedRound = round;
+    saveRound(this.#options.dataDir, round);
+    this.#unsavedRound = undefined;
   }
 
   #reportProgress(notReady: readonly string[]): void {

@@ -130,6 +130,20 @@ describe('securing a running cluster', () => {
     assert.equal(readSavedRound(folder), 'refused');
   });
 
+  it('saves its round when it stops before the next retry', async () => {
+    const folder = tempDir('rounds');
+    mkdirSync(join(folder, 'SECURING'));
+    const cluster = new Cluster();
+    cluster.dataDirs.set('b', folder);
+    cluster.add('a', 'refused');
+    cluster.add('b', 'accepted');
+    await until('b rejects plaintext', () => cluster.identities.get('b')?.plain === 'refused' || 'it accepts it');
+    rmdirSync(join(folder, 'SECURING'));
+    saveRound(folder, 'accepted');
+    cluster.rounds.get('b')?.[Symbol.dispose]();
+    assert.equal(readSavedRound(folder), 'refused');
+  });
+
   for (const [from, to] of [
     ['sent', 'accepted'],
     ['accepted', 'refused'],
