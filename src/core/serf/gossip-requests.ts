@@ -173,5 +173,6 @@ function toOwnQuery(parameters: QueryParameters): OwnQuery {
   const { name, payload, nodes, tags, wantsAck = false, relayFactor = 0, timeoutMs } = parameters;
   const filters: QueryFilter[] = [...(tags ?? [])].map(([tag, expression]) => ({ kind: 'tag', tag, expression }));
   if (nodes !== undefined && nodes.length > 0) filters.unshift({ kind: 'nodes', names: nodes });
-  return { name, payload, filters, wantsAck, isSpread: true, relayFactor, timeoutMs };
+  const expectsAll = name === PING && wantsAck && filters.length === 0;
+  return { name, payload, filters, wantsAck, isSpread: true, expectsAll, relayFactor, timeoutMs };
 }

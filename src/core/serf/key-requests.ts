@@ -60,7 +60,16 @@ function toKeyQuery({ operation, key, relayFactor = 0 }: KeysRequest): OwnQuery 
   if (bytes === undefined) return 'the key is not base64';
   const payload = encodeQueryPayload({ kind: 'keyRequest', key: bytes });
   const name = KEY_QUERIES[operation];
-  return { name, payload, filters: [], wantsAck: false, isSpread: true, relayFactor, timeoutMs: undefined };
+  return {
+    name,
+    payload,
+    filters: [],
+    wantsAck: false,
+    isSpread: true,
+    expectsAll: true,
+    relayFactor,
+    timeoutMs: undefined,
+  };
 }
 
 /** Aggregates the responses, like Serf's KeyResponse. */

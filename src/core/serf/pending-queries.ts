@@ -19,6 +19,7 @@ import {
 } from '../../wire/serf/messages.ts';
 import type { SerfConfig } from './config.ts';
 import type { MemberRecords } from './member-records.ts';
+import type { SendDirect } from './query-handler.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
 /**
@@ -31,6 +32,8 @@ const OPEN_QUERIES_MAX = 1_024;
  * later.
  */
 const LATECOMERS = 16;
+/** The maximum number of members to which one query is resent. */
+const RESENDS_MAX = 32;
 /** The exclusive upper bound for query IDs, which are non-negative Go int32 values in Serf. */
 const ID_BELOW = 2 ** 31;
 export const RELAY_FACTOR_MAX = 5;
@@ -43,6 +46,11 @@ export interface OwnQuery {
   readonly wantsAck: boolean;
   /** Whether members rebroadcast the query. */
   readonly isSpread: boolean;
+  /**
+   * Whether every member should reply. Gossip can miss a healthy member, so halfway through the timeout the query is
+   * resent directly to the silent ones. A member that already has it drops the duplicate.
+   */
+  readonly expectsAll?: boolean;
   readonly relayFactor: number;
   /** The timeout, or undefined for Serf's default. */
   readonly timeoutMs: number | undefined;
@@ -66,6 +74,9 @@ export type Opened =
 interface OpenQuery {
   readonly lamportTime: number;
   readonly id: number;
+  readonly bytes: Uint8Array;
+  /** The members that should reply. It excludes later ones, whose replies could hide a missing one in the count. */
+  readonly expected: readonly string[];
   readonly listener: QueryListener;
   readonly responsesMax: number;
   readonly acks: Set<string>;
@@ -76,22 +87,26 @@ export interface PendingQueriesOptions {
   readonly config: SerfConfig;
   readonly memberRecords: MemberRecords;
   readonly random: Random;
+  readonly send: SendDirect;
 }
 
 export class PendingQueries {
   readonly #config: SerfConfig;
   readonly #memberRecords: MemberRecords;
   readonly #random: Random;
+  readonly #send: SendDirect;
   readonly #open: Map<QueryKey, OpenQuery> = new Map();
   /** The keys of the open queries, indexed by the Lamport time and ID that responses carry. */
   readonly #keys: Map<string, QueryKey> = new Map();
   readonly #deadlines: DeadlineHeap<QueryKey> = new DeadlineHeap();
+  readonly #resends: DeadlineHeap<QueryKey> = new DeadlineHeap();
   #nextKey: QueryKey = 1;
 
-  constructor({ config, memberRecords, random }: PendingQueriesOptions) {
+  constructor({ config, memberRecords, random, send }: PendingQueriesOptions) {
     this.#config = config;
     this.#memberRecords = memberRecords;
     this.#random = random;
+    this.#send = send;
   }
 
   /**
@@ -125,11 +140,23 @@ export class PendingQueries {
     }
     const key = this.#nextKey;
     this.#nextKey += 1;
-    const responsesMax = this.#memberRecords.withStatus('alive').length + LATECOMERS;
+    const alive = this.#memberRecords.withStatus('alive');
+    const responsesMax = alive.length + LATECOMERS;
+    const expected = ownQuery.expectsAll ? alive.map(({ name }) => name).filter((name) => name !== self.name) : [];
     const { id } = query;
-    this.#open.set(key, { lamportTime, id, listener, responsesMax, acks: new Set(), responses: new Set() });
+    this.#open.set(key, {
+      lamportTime,
+      id,
+      bytes,
+      expected,
+      listener,
+      responsesMax,
+      acks: new Set(),
+      responses: new Set(),
+    });
     this.#keys.set(`${lamportTime} ${id}`, key);
     this.#deadlines.set(key, now + timeoutMs);
+    if (expected.length > 0) this.#resends.set(key, now + timeoutMs / 2);
     return { kind: 'opened', key, query, bytes };
   }
 
@@ -161,16 +188,18 @@ export class PendingQueries {
     this.#open.delete(key);
     this.#keys.delete(`${open.lamportTime} ${open.id}`);
     this.#deadlines.delete(key);
+    this.#resends.delete(key);
     open.listener.onEnd({ acks: open.acks.size, responses: open.responses.size });
     return true;
   }
 
   tick(now: MonotonicMs): void {
     for (let key = this.#deadlines.popDue(now); key !== undefined; key = this.#deadlines.popDue(now)) this.close(key);
+    for (let key = this.#resends.popDue(now); key !== undefined; key = this.#resends.popDue(now)) this.#resend(key);
   }
 
   nextDeadline(): MonotonicMs {
-    return this.#deadlines.next();
+    return Math.min(this.#deadlines.next(), this.#resends.next());
   }
 
   check(): void {
@@ -181,6 +210,16 @@ export class PendingQueries {
         acks.size <= responsesMax && responses.size <= responsesMax,
         'the number of responses must not exceed its limit',
       );
+  }
+
+  #resend(key: QueryKey): void {
+    const open = this.#open.get(key);
+    assert(open !== undefined, 'only an open query may be resent');
+    const silent = open.expected.filter((name) => !open.acks.has(name) && !open.responses.has(name));
+    for (const name of silent.slice(0, RESENDS_MAX)) {
+      const member = this.#memberRecords.get(name);
+      if (member?.status === 'alive') this.#send(member.address, open.bytes);
+    }
   }
 
   #validate({ relayFactor, timeoutMs }: OwnQuery): string | undefined {

@@ -117,7 +117,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     });
     const memberRecords = this.#memberRecords;
     const send: SendDirect = (to, message) => this.#swim.sendUserMessage(to, message, this.#swimEffects);
-    this.#ownQueries = new PendingQueries({ config, memberRecords, random });
+    this.#ownQueries = new PendingQueries({ config, memberRecords, random, send });
     this.#keys = new KeyQueryHandler({
       config,
       keyring: () => this.#swim.keyring,

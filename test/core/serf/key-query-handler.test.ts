@@ -203,6 +203,23 @@ describe('key management', () => {
     );
   });
 
+  it('reaches each healthy member exactly once, even when gossip misses one, and so does a ping', () => {
+    const net = new SerfWorld(26);
+    const nodes = net.cluster(8, { swim, config: { hasKeyringFile: true } });
+    const [n1] = nodes as [SerfNode];
+    net.run(60_000);
+    const parameters = { name: '_serf_ping', payload: new Uint8Array(0), wantsAck: true };
+    const incomplete = { keys: 0, pings: 0 };
+    for (let query = 0; query < 100; query++) {
+      const ping = net.ask(n1, (requestId) => ({ kind: 'query', requestId, query, parameters }));
+      if (keys(net, n1, query % 2 === 0 ? 'install' : 'remove', B2).responses !== 8) incomplete.keys += 1;
+      const outcome = n1.replies.get(ping);
+      if (outcome?.kind !== 'queryEnded' || outcome.acks !== 8) incomplete.pings += 1;
+    }
+    assert.deepEqual(incomplete, { keys: 0, pings: 0 });
+    for (const node of nodes) assert.equal(node.heard('keysChanged').length, 100);
+  });
+
   it('reports the members that failed because of a missing key or a disk error', () => {
     const net = new SerfWorld(22);
     const [n1, n2, n3] = net.cluster(3, { swim, config: { hasKeyringFile: true } }) as [SerfNode, SerfNode, SerfNode];
