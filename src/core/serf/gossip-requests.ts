@@ -34,8 +34,8 @@ export interface GossipRequestsHost {
   readonly coordinates: Coordinates | undefined;
   readonly selfName: string;
   readonly send: SendDirect;
-  /** Returns the number of current members, including this node. */
-  presentCount(): number;
+  /** Returns the names of the current members, including this node. */
+  presentNames(): readonly string[];
   notify(event: GossipEvent): void;
   reply(requestId: RequestId, outcome: GossipOutcome): void;
 }
@@ -72,7 +72,7 @@ export class GossipRequests {
         break;
       case 'keys':
         requestKeys(request, {
-          members: this.#host.presentCount(),
+          members: this.#host.presentNames(),
           openQuery: (ownQuery, listener) => this.openQuery(ownQuery, listener, now),
           close: (key) => this.#host.pendingQueries.close(key),
           reply: (outcome) => this.#host.reply(requestId, outcome),

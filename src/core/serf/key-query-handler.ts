@@ -25,6 +25,8 @@ const OPERATIONS: ReadonlyMap<string, KeyOperation> = new Map(
 
 /** The maximum number of changes that are waiting to be written to disk. Further changes are rejected. */
 const SAVES_MAX = 64;
+/** The number of removal requests that are remembered. */
+const REMOVALS_MAX = 64;
 /**
  * The minimum encoded length of a key (Serf's minEncodedKeyLength). It gives an upper bound on the number of keys that
  * fit in one response.
@@ -56,6 +58,8 @@ export class KeyQueryHandler {
   readonly #options: KeyQueryHandlerOptions;
   /** The changes in their order of arrival. The first one is being written. */
   readonly #pending: PendingChange[] = [];
+  /** Gossip can reorder requests, and a delayed install must not restore one of these keys (in base64). */
+  readonly #removals: { readonly key: string; readonly lamportTime: number }[] = [];
   #lastSave = 0;
 
   constructor(options: KeyQueryHandlerOptions) {
@@ -67,7 +71,7 @@ export class KeyQueryHandler {
     const operation = OPERATIONS.get(query.name);
     if (operation === undefined) return false;
     if (operation === 'list') response(this.#list(query));
-    else this.#change(operation, query.payload, response);
+    else this.#change(operation, query, response);
     return true;
   }
 
@@ -90,13 +94,20 @@ export class KeyQueryHandler {
     );
   }
 
-  #change(operation: Change, payload: Uint8Array | undefined, reply: KeyQueryResponder): void {
+  #change(operation: Change, { payload, lamportTime }: Query, reply: KeyQueryResponder): void {
     const { config, keyring } = this.#options;
     if (keyring().isEmpty) return reply(response(false, 'No keyring to modify (encryption not enabled)'));
     if (this.#pending.length >= SAVES_MAX) return reply(response(false, 'too many keyring changes are in progress'));
     const request = payload === undefined ? undefined : decodeQueryPayload(payload);
     // Serf does not respond at all in this case.
     if (request?.kind !== 'keyRequest') return reply(response(false, 'the key request could not be decoded'));
+    const key = encodeBase64(request.key);
+    if (operation === 'install' && this.#removals.some((one) => one.key === key && one.lamportTime >= lamportTime))
+      return reply(
+        response(false, 'this request overlaps a removal of the same key: repeat it if the key is still needed'),
+      );
+    if (operation === 'remove') this.#removals.push({ key, lamportTime });
+    if (this.#removals.length > REMOVALS_MAX) this.#removals.shift();
     const change = { operation, key: request.key, reply };
     if (!config.hasKeyringFile) this.#apply(change);
     else if (this.#pending.push(change) === 1) this.#saveNext();

@@ -19,8 +19,8 @@ type KeysRequest = Extract<GossipRequest, { kind: 'keys' }>;
 const KEYS_COUNTED_MAX = 1_024;
 
 export interface KeyRequestHost {
-  /** The number of current members, which is the number of expected responses. */
-  readonly members: number;
+  /** The names of the current members, all of which should respond. */
+  readonly members: readonly string[];
   openQuery(ownQuery: OwnQuery, listener: QueryListener): QueryKey | string;
   close(key: QueryKey): void;
   reply(outcome: GossipOutcome): void;
@@ -74,22 +74,24 @@ function toKeyQuery({ operation, key, relayFactor = 0 }: KeysRequest): OwnQuery 
 
 /** Aggregates the responses, like Serf's KeyResponse. */
 class KeyTally {
-  readonly #members: number;
+  readonly #members: Set<string>;
   #responses = 0;
   #failures = 0;
   readonly #messages: Map<string, string> = new Map();
   readonly #keys: Map<string, number> = new Map();
   readonly #primaryKeys: Map<string, number> = new Map();
 
-  constructor(members: number) {
-    this.#members = members;
+  constructor(members: readonly string[]) {
+    this.#members = new Set(members);
   }
 
   get isComplete(): boolean {
-    return this.#responses >= this.#members;
+    return this.#responses >= this.#members.size;
   }
 
   add(from: string, payload: Uint8Array): void {
+    // A member that has just joined raises both counts, so that its response cannot hide a missing one.
+    this.#members.add(from);
     this.#responses += 1;
     const response = decodeQueryPayload(payload);
     if (response.kind !== 'keyResponse') {
@@ -108,7 +110,7 @@ class KeyTally {
   outcome(): KeysOutcome {
     return {
       kind: 'keys',
-      members: this.#members,
+      members: this.#members.size,
       responses: this.#responses,
       failures: this.#failures,
       messages: this.#messages,

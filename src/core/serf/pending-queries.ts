@@ -75,7 +75,7 @@ interface OpenQuery {
   readonly lamportTime: number;
   readonly id: number;
   readonly bytes: Uint8Array;
-  /** The members that should reply. It excludes later ones, whose replies could hide a missing one in the count. */
+  /** The members to which the query is resent if they are silent. */
   readonly expected: readonly string[];
   readonly listener: QueryListener;
   readonly responsesMax: number;

@@ -150,7 +150,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       coordinates: this.#coordinates,
       selfName: config.swim.name,
       send,
-      presentCount: () => this.#swim.presentCount,
+      presentNames: () => [...memberRecords.records()].filter(isPresent).map(({ name }) => name),
       notify: (event) => this.#notify(event),
       reply: (requestId, outcome) => this.#reply(requestId, outcome),
     });

@@ -15,6 +15,7 @@ const K2 = new Uint8Array(32).fill(2);
 const K3 = new Uint8Array(24).fill(3);
 const B1 = encodeBase64(K1);
 const B2 = encodeBase64(K2);
+const B3 = encodeBase64(K3);
 
 function outcomeOf(net: SerfWorld, node: SerfNode, operation: KeyOperation, key?: string): unknown {
   const request = { kind: 'keys', operation, ...(key === undefined ? {} : { key }) } as const;
@@ -218,6 +219,59 @@ describe('key management', () => {
     }
     assert.deepEqual(incomplete, { keys: 0, pings: 0 });
     for (const node of nodes) assert.equal(node.heard('keysChanged').length, 100);
+  });
+
+  it('does not let a member that joins during an operation hide one that did not respond', () => {
+    const net = new SerfWorld(27);
+    const [n1, , n3] = net.cluster(3, { swim }) as [SerfNode, SerfNode, SerfNode];
+    net.pause(n3);
+    const late = net.add('late', { swim });
+    net.join(late, n1);
+    const { members, responses } = keys(net, n1, 'install', B2);
+    assert.equal(late.heard('keysChanged').length, 1);
+    assert.deepEqual({ members, responses }, { members: 4, responses: 3 });
+  });
+
+  for (const hasKeyringFile of [true, false]) {
+    it(`does not let a delayed install restore a removed key, ${hasKeyringFile ? 'with' : 'without'} a keyring file`, () => {
+      const net = new SerfWorld(28);
+      const [n1, n2, n3] = net.cluster(3, { swim, config: { hasKeyringFile } }) as [SerfNode, SerfNode, SerfNode];
+      net.isCut = (_from, to) => to === n3;
+      const installs = [B2, B3].map((key) =>
+        net.ask(n1, (requestId) => ({ kind: 'keys', requestId, operation: 'install', key })),
+      );
+      net.run(1_000);
+      net.heal();
+      const removed = keys(net, n2, 'remove', B2);
+      assert.deepEqual([removed.responses, removed.failures], [3, 0]);
+      assert.deepEqual(Object.fromEntries(keys(net, n1, 'list').keys), { [B1]: 3, [B3]: 3 });
+      assert.deepEqual(n3.keyringFile, hasKeyringFile ? [B1, B3] : undefined);
+      assert.deepEqual(
+        installs.map((id) => [...(n1.replies.get(id) as KeysOutcome).messages]),
+        [[['n3', 'this request overlaps a removal of the same key: repeat it if the key is still needed']], []],
+      );
+      assert.equal(keys(net, n1, 'install', B2).failures, 0);
+      assert.equal(keys(net, n1, 'list').keys.get(B2), 3);
+    });
+  }
+
+  it('removes a key everywhere if another member installs it at the same Lamport time', () => {
+    const net = new SerfWorld(29);
+    const [n1, n2] = net.cluster(3, { swim }) as [SerfNode, SerfNode];
+    net.ask(n1, (requestId) => ({ kind: 'keys', requestId, operation: 'install', key: B2 }));
+    assert.equal(keys(net, n2, 'remove', B2).failures, 0);
+    assert.deepEqual([...keys(net, n1, 'list').keys], [[B1, 3]]);
+  });
+
+  it('accepts a removal from a member that missed the install, and whose Lamport clock is behind', () => {
+    const net = new SerfWorld(30);
+    const [n1, n2] = net.cluster(3, { swim }) as [SerfNode, SerfNode];
+    net.isCut = (_from, to) => to === n1;
+    net.ask(n2, (requestId) => ({ kind: 'keys', requestId, operation: 'list' }));
+    assert.equal(keys(net, n2, 'install', B2).responses, 2);
+    net.heal();
+    assert.equal(keys(net, n1, 'remove', B2).failures, 0);
+    assert.deepEqual([...keys(net, n1, 'list').keys], [[B1, 3]]);
   });
 
   it('reports the members that failed because of a missing key or a disk error', () => {
