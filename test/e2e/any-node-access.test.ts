@@ -1,6 +1,7 @@
 /** Calls each kind of node as each kind of caller. No node may allow what a voter refuses. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadProtos } from '../../src/api/management/protos.ts';
 import { type ClusterCredentials, connectManagement, type ManagementClient } from '../../src/client.ts';
@@ -14,6 +15,8 @@ import { EveryKind, fetchPage, type KindOfNode, type Security, WAIT_MS } from '.
 type Access = 'nothing' | 'read' | 'everything';
 type Rows = Readonly<Record<string, readonly [ClusterCredentials, Access]>>;
 
+/** Longer than a node relies on one confirmation of the users. */
+const CONFIRMATION_MS = 300;
 const DENIED = /lacks the|may not|does not exist in this cluster|requires a certificate|was removed|invalid, expired/;
 const CALLS: Readonly<Record<string, readonly [Access, (client: ManagementClient) => Promise<unknown>]>> = {
   members: ['read', (client) => client.members()],
@@ -83,6 +86,41 @@ async function checkTable(cluster: EveryKind, rows: Rows): Promise<void> {
       );
     }
   }
+}
+
+/** A node that cannot confirm the users must refuse every privileged call. */
+async function checkUnconfirmed(node: KindOfNode, credentials: ClusterCredentials): Promise<void> {
+  const refusal = /cannot check credentials|etcdserver: no leader/;
+  using client = await connectManagement(node.management, { credentials, timeoutMs: WAIT_MS });
+  const checks = Object.entries(CALLS)
+    .filter(([, [need]]) => need === 'everything')
+    .map(([name, [, call]]) => assert.rejects(call(client), refusal, `${name} on ${node.name}`));
+  if (node.clientPort !== undefined) {
+    const snapshot = fetchPage(node.clientPort, '/v3/maintenance/snapshot', credentials, '{}');
+    checks.push(snapshot.then((response) => assert.match(response, refusal)));
+  }
+  await Promise.all(checks);
+}
+
+/** Pauses a majority of the voters, which the other nodes cannot tell from a blocked Raft port. */
+async function checkCutOff(cluster: EveryKind, administrator: ClusterCredentials): Promise<void> {
+  const nodes = [...cluster.nodes.values()].filter(({ name }) => name !== 'seed');
+  const paused = nodes.filter(({ name }) => ['n1', 'n2', 'n3'].includes(name));
+  for (const node of paused) node.signal('SIGSTOP');
+  try {
+    await sleep(CONFIRMATION_MS);
+    const checks = nodes
+      .filter((node) => !paused.includes(node))
+      .map(async (node) => {
+        await checkUnconfirmed(node, administrator);
+        using root = await connectManagement(node.management, { credentials: cluster.root, timeoutMs: WAIT_MS });
+        await root.audit();
+      });
+    await Promise.all(checks);
+  } finally {
+    for (const node of paused) node.signal('SIGCONT');
+  }
+  await checkTable(cluster, { 'an administrator': [administrator, 'everything'] });
 }
 
 /** Restarts the nodes without enough voters to elect a leader. */
@@ -168,13 +206,15 @@ describe('every kind of node enforces the same permissions', { skip: skipWithout
         }, DENIED);
       });
       await t.test('with authentication', () => checkTable(cluster, rows));
-      await t.test('a removed service node makes no changes for users that it still knows', async () => {
+      await t.test('cut off', () => checkCutOff(cluster, rows['an administrator'][0]));
+      await t.test('removed but running', async () => {
         const credentials = await cluster.addUser('kim', 'admin');
-        using client = await connectManagement(cluster.node('service').management, { credentials });
-        await client.keys('list');
-        await cluster.funkctl('n1', 'node', 'rm', 'service');
+        const ids = [...(IS_SOAK ? ['n4'] : []), 'non-voter', 'non-member', 'service'];
+        const nodes = ids.map((id) => cluster.node(id));
+        await checkTable(cluster, { 'a new administrator': [credentials, 'everything'] });
+        for (const id of ids) await cluster.funkctl('n1', 'node', 'rm', id);
         await cluster.funkctl('n1', 'user', 'delete', 'kim');
-        await assert.rejects(client.keys('list'), /cannot check credentials/);
+        await Promise.all(nodes.map((node) => checkUnconfirmed(node, credentials)));
       });
       await t.test('after a start without a leader', () => checkWithoutLeader(cluster, rows));
     });

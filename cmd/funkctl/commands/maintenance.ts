@@ -207,6 +207,7 @@ export async function releasePermit(holder: string | undefined, options: GlobalO
 
 const RETRYABLE: ReadonlySet<string> = new Set([
   'FUNK_REFUSED',
+  'FUNK_NO_LEADER',
   'FUNK_NOT_LEADER',
   'FUNK_LEADER_UNREACHABLE',
   'FUNK_NODE_UNREACHABLE',

@@ -26,7 +26,7 @@ export interface AccessControl {
    */
   record(caller: Caller, method: string, refusal: Refusal | undefined): void;
   /** Returns true if the cached users are too old to allow this request without calling `settle` first. */
-  isOutdated?(need: AccessRequirement): boolean;
+  isOutdated?(caller: Caller, need: AccessRequirement): boolean;
   /** Returns the most recent records, oldest first. */
   audit(limit: number): readonly AuditRecord[];
   /**
@@ -94,6 +94,11 @@ export const OPEN_ACCESS: AccessControl = {
   onChange: () => () => undefined,
 };
 
+/** Returns true for the `operate` and `admin` permissions. */
+export function isPrivileged(need: AccessRequirement): boolean {
+  return need.kind === 'manage' && need.right !== 'read';
+}
+
 /** Checks several requirements, and returns the refusal for the first one that is not met. */
 export function firstRefusal(
   access: AccessControl,
@@ -116,7 +121,7 @@ export async function decide(
   caller: Caller,
   needs: readonly AccessRequirement[],
 ): Promise<Refusal | undefined> {
-  const isOutdated = needs.some((need) => access.isOutdated?.(need));
+  const isOutdated = needs.some((need) => access.isOutdated?.(caller, need));
   if (!isOutdated && firstRefusal(access, caller, needs) === undefined) return undefined;
   await access.settle(caller, needs);
   return firstRefusal(access, caller, needs);

@@ -67,7 +67,7 @@ export class SecurityStateTracker {
 
   /** Why the state is unknown, or why the last read has failed. */
   get failureCause(): string {
-    if (this.#options.followsStore) return 'it has had no leader since it started';
+    if (this.#options.followsStore && this.state.kind === 'unknown') return 'it has had no leader since it started';
     return this.#refusalReason ?? "it cannot reach a leader through the voters' Raft port";
   }
 

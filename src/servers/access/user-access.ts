@@ -2,7 +2,7 @@
 import { settledWithin } from '../../io/with-timeout.ts';
 import { whenBudgetAllows } from '../../io/pacing/job-queues.ts';
 import type { AccessControl, AuditRecord, Logins } from '../../api/access/access-control.ts';
-import { ANONYMOUS } from '../../api/access/access-control.ts';
+import { ANONYMOUS, isPrivileged } from '../../api/access/access-control.ts';
 import { toAccessError } from '../../api/access/access-errors.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
 import { changeAuth } from '../../api/access/auth-store.ts';
@@ -62,6 +62,8 @@ export interface UserAccessOptions extends SecurityStateOptions {
 const OUTDATED_MS = 10_000;
 /** How long a management call waits for a refresh during an outage. Operators need a prompt response then. */
 const OUTAGE_WAIT_MS = 250;
+/** On a node that replicates the store, a burst of privileged calls shares one confirmation for this long. */
+const CONFIRMED_MS = 250;
 
 export class UserAccess implements AccessControl, Logins {
   readonly #options: UserAccessOptions;
@@ -85,9 +87,10 @@ export class UserAccess implements AccessControl, Logins {
     this.#tracker = new SecurityStateTracker(options, () => this.#onStateChange());
   }
 
-  /** Has the leader confirm the users once, so that the node can still check credentials if it loses its leader. */
+  /** Has the leader confirm the users, so that the node can still check credentials if it loses its leader. */
   onLeaderKnown(): void {
-    if (this.#view === undefined && this.#requiresCredentials()) void this.#tracker.refresh();
+    const isUnconfirmed = this.#view === undefined || this.#tracker.hasReadFailed;
+    if (isUnconfirmed && this.#requiresCredentials()) void this.#tracker.refresh();
   }
 
   /** See {@link SecurityStateTracker.onRead}. */
@@ -128,14 +131,22 @@ export class UserAccess implements AccessControl, Logins {
   }
 
   /**
-   * A non-member that cannot read the state any more may still reach gossip and the voters' management ports. It must
-   * not act there for a caller whose access has been revoked since, or vouch for such a caller's certificate.
+   * A node that is cut off from the leader, or has been removed, may still reach gossip and the voters' management
+   * ports. It must not act there for a caller whose access has been revoked since, or hand out a backup. A non-member
+   * must not vouch for such a caller's certificate either.
    */
   #isTooStale(caller: Caller, need: AccessRequirement, isTrusted: boolean): boolean {
-    const view = this.#view;
-    if (this.#options.followsStore || !this.#tracker.hasReadFailed || view === undefined) return false;
-    const isPrivileged = need.kind === 'manage' ? need.right !== 'read' : isTrusted;
-    return isPrivileged && this.#options.isSecured && irrevocableCredential(caller, view) === undefined;
+    if (!this.#tracker.hasReadFailed || this.#view === undefined) return false;
+    const { followsStore, isSecured } = this.#options;
+    const isVouching = isTrusted && isSecured && !followsStore && need.kind !== 'manage';
+    return (isPrivileged(need) || isVouching) && !this.#isIrrevocable(caller);
+  }
+
+  /** In an unsecured cluster, `root` has no certificate, and logs in with a password. */
+  #isIrrevocable(caller: Caller): boolean {
+    const { isSecured, store } = this.#options;
+    if (irrevocableCredential(caller, this.#view ?? store.auth) !== undefined) return true;
+    return !isSecured && this.userOf(caller) === ROOT;
   }
 
   #credentialOf(caller: Caller): Credential | undefined {
@@ -155,8 +166,10 @@ export class UserAccess implements AccessControl, Logins {
     return { kind: 'forbidden', reason: `user ${credential.user.name} ${describeMissingPermission(need)}` };
   }
 
-  isOutdated(need: AccessRequirement): boolean {
-    if (this.#options.followsStore || this.#view === undefined || !this.#requiresCredentials()) return false;
+  isOutdated(caller: Caller, need: AccessRequirement): boolean {
+    if (this.#view === undefined || !this.#requiresCredentials()) return false;
+    if (this.#options.followsStore)
+      return isPrivileged(need) && this.#tracker.readAgeMs > CONFIRMED_MS && !this.#isIrrevocable(caller);
     const { readAgeMs, hasReadFailed } = this.#tracker;
     // During an outage, every request would otherwise wait for a leader.
     if (hasReadFailed || isReadOnly(need)) return readAgeMs > OUTDATED_MS;

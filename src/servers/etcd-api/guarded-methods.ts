@@ -137,7 +137,8 @@ export function guardedMethods(
     }
     if (need === undefined) return go();
     const isChange = need.kind === 'manage';
-    if (access.refusal(caller, need) === undefined) {
+    const isOutdated = isChange && access.isOutdated?.(caller, need) === true;
+    if (!isOutdated && access.refusal(caller, need) === undefined) {
       if (isChange) access.record(caller, path.slice(1), undefined);
       return go();
     }

@@ -7,7 +7,7 @@ import {
   ServerListenerBuilder,
 } from '@grpc/grpc-js';
 import { toAccessError } from '../../api/access/access-errors.ts';
-import { type AccessControl, decide } from '../../api/access/access-control.ts';
+import { type AccessControl, decide, isPrivileged } from '../../api/access/access-control.ts';
 import type { Caller, AccessRequirement, Refusal } from '../../model/access.ts';
 import { findPolicy, indexByMethod, type Permission } from '../../api/management/methods.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
@@ -47,10 +47,6 @@ export function whileAllowed(
   });
 }
 
-function isChange(need: AccessRequirement): boolean {
-  return need.kind === 'manage' && need.right !== 'read';
-}
-
 /**
  * Authorizes a call, and records denials and changes in the audit log. Resolves with undefined if the call is allowed.
  */
@@ -65,7 +61,7 @@ export async function authorizeMethod(
   // Without a leader, an unsecured node cannot know whether the cluster has users. Allow the call, because a cluster
   // without users must remain manageable.
   const refusal = decided?.kind === 'unready' && need.kind === 'manage' ? undefined : decided;
-  const isAudited = isChange(need) && findPolicy(path.slice(1))?.isRoutine !== true;
+  const isAudited = isPrivileged(need) && findPolicy(path.slice(1))?.isRoutine !== true;
   if (refusal !== undefined || isAudited) access.record(caller, path.slice(1), refusal);
   return refusal;
 }

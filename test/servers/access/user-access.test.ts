@@ -249,6 +249,45 @@ test('a non-member that can no longer read the users allows changes only for roo
   }
 });
 
+test('a replica that is cut off grants privileged calls only to root, from the first call on', async () => {
+  for (const isSecured of [false, true]) {
+    const users = new Users();
+    await users.add('ann', '@root');
+    await users.enforce();
+    await users.setPassword('root', 'secret');
+    const access = users.node({ isSecured });
+    const rootLogin = bearer(await access.logIn('root', 'secret'));
+    assert.equal(await outcome(access, certified('ann'), OPERATE), 'allowed');
+    const submit = users.store.submit.bind(users.store);
+    users.loseLeader();
+    users.now += 300;
+    assert.equal(await outcome(access, certified('ann'), OPERATE), 'unverified');
+    assert.equal(await outcome(access, certified('ann'), { kind: 'manage', right: 'admin' }), 'unverified');
+    assert.equal(await outcome(access, certified('ann'), { kind: 'manage', right: 'read' }), 'allowed');
+    assert.equal(await outcome(access, certified('root'), OPERATE), 'allowed');
+    assert.equal(await outcome(access, rootLogin, OPERATE), isSecured ? 'unverified' : 'allowed');
+    users.store.submit = submit;
+    assert.equal(await outcome(access, certified('ann'), OPERATE), 'allowed');
+  }
+});
+
+test("an administrator's call waits for an election, and root's does not", async () => {
+  const users = new Users();
+  await users.add('ann', '@root');
+  await users.enforce();
+  const access = users.node({ isSecured: true });
+  await access.settle(certified('ann'));
+  const submit = users.store.submit.bind(users.store);
+  const held: Parameters<typeof submit>[] = [];
+  users.store.submit = (...call) => void held.push(call);
+  users.now += 300;
+  const pending = outcome(access, certified('ann'), OPERATE);
+  assert.equal(await outcome(access, certified('root'), OPERATE), 'allowed');
+  assert.equal(held.length, 1);
+  for (const call of held) submit(...call);
+  assert.equal(await pending, 'allowed');
+});
+
 test('during an outage, a management call does not wait for a leader', async () => {
   const users = new Users();
   users.store.submit = () => undefined;
