@@ -30,6 +30,8 @@ export const EXPIRING_CASES: readonly (readonly [Release, Security])[] = [
   ['0.6.0', 'secured'],
   ['0.7.0', 'plain'],
   ['0.7.0', 'secured'],
+  ['0.8.0', 'plain'],
+  ['0.8.0', 'secured'],
 ];
 
 const ROOT_PASSWORD = 'root-secret';

@@ -56,6 +56,11 @@ async function ctl(node: NodeRun, ...args: readonly string[]): Promise<void> {
   if (code !== 0) throw new Error(`funkctl ${args.join(' ')} ended with ${code}: ${err}${out}`);
 }
 
+/** The command is refused until the new shards have owners. */
+async function finishResize(node: NodeRun): Promise<void> {
+  await until('the resize is finished', async () => (await node.ctl(['shards', 'resize', '--done'])).code === 0);
+}
+
 async function funknode(...args: readonly string[]): Promise<string> {
   const { code, err, out } = await run(build.funknode, args);
   if (code !== 0) throw new Error(`funknode ${args.join(' ')} ended with ${code}: ${err}${out}`);
@@ -108,7 +113,7 @@ async function recordSingle(folder: string): Promise<ExpectedSet> {
   await ctl(node, 'event', 'deploy', 'v1');
   // Resizing discards costs and pins, so they are set afterwards.
   await ctl(node, 'shards', 'resize', '768');
-  await ctl(node, 'shards', 'resize', '--done');
+  await finishResize(node);
   await ctl(node, 'shards', 'set', '--cost', '18=51', '--pin', '30-39=ada', '--avoid', '40-49=elsewhere');
   await ctl(node, 'backup', join(folder, 'running.backup'));
   const expected = { ...(await expectedOf(kv, [node])), shards: await readShardFacts(node) };
@@ -125,7 +130,7 @@ async function recordResized(set: SetName, folder: string): Promise<ExpectedSet>
   const kv = await connectKvWithBuild(build, node.management);
   await kv.put('before', 'the resize');
   await ctl(node, 'shards', 'resize', '96');
-  await ctl(node, 'shards', 'resize', '--done');
+  await finishResize(node);
   await ctl(node, 'shards', 'set', '--avoid', '40-49=node.kubernetes.io/instance-type=memory-optimized-16xlarge');
   if (set === 'resized-snapshot') await putUntilSnapshot(kv, join(folder, 'ada'));
   await kv.put('after', 'the resize');

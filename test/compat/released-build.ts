@@ -21,6 +21,7 @@ export const RELEASES = {
   '0.5.0': 'b017455',
   '0.6.0': 'ceb0fbb',
   '0.7.0': 'b049af2',
+  '0.8.0': 'ea5ac7b',
 } as const;
 export type Release = keyof typeof RELEASES;
 export const LATEST_RELEASE: Release = Object.keys(RELEASES).at(-1) as Release;

@@ -43,6 +43,8 @@ export const UPGRADES: readonly (readonly [Release, Security])[] = [
   ['0.6.0', 'secured'],
   ['0.7.0', 'plain'],
   ['0.7.0', 'secured'],
+  ['0.8.0', 'plain'],
+  ['0.8.0', 'secured'],
 ];
 
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
