@@ -29,6 +29,7 @@ export function parseLogin(text: string): { readonly user: string; readonly pass
 
 export interface TlsFiles {
   readonly caFile: string;
+  readonly serverName?: string | undefined;
   readonly certFile?: string | undefined;
   readonly keyFile?: string | undefined;
 }

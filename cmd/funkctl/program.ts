@@ -41,6 +41,12 @@ export function program(): Command {
         'CA certificate for verifying the nodes, if the cluster uses your own certificates',
       ).env('FUNKCTL_CA_FILE'),
     )
+    .addOption(
+      new Option(
+        '--server-name <names>',
+        "with --ca-file: the name that a node's certificate must have, or several separated by commas; without it, any server certificate from that CA is accepted",
+      ).env('FUNKCTL_SERVER_NAME'),
+    )
     .addOption(new Option('--cert-file <path>', 'your client certificate, signed by that CA').env('FUNKCTL_CERT_FILE'))
     .addOption(new Option('--key-file <path>', 'private key for --cert-file').env('FUNKCTL_KEY_FILE'))
     .addOption(

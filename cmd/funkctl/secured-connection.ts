@@ -167,12 +167,13 @@ async function renewIfDue(
   }
 }
 
-function readTlsFiles({ caFile, certFile, keyFile }: TlsFiles): ClusterCredentials {
+function readTlsFiles({ caFile, certFile, keyFile, serverName }: TlsFiles): ClusterCredentials {
   if ((certFile === undefined) !== (keyFile === undefined))
     throw new ExitError(EXIT_USAGE, '--cert-file and --key-file must be used together');
   return {
     authorities: [readPemFile('--ca-file', caFile)],
     domain: undefined,
+    serverName: serverName?.split(',').map((name) => name.trim()),
     ...(certFile !== undefined && { certificate: readPemFile('--cert-file', certFile) }),
     ...(keyFile !== undefined && { key: readPemFile('--key-file', keyFile) }),
   };

@@ -47,15 +47,18 @@ export function globals(command: Command, timeoutMs = 10_000): GlobalOptions {
     timeout?: number;
     json: boolean;
     caFile?: string;
+    serverName?: string;
     certFile?: string;
     keyFile?: string;
     user?: GlobalOptions['login'];
   }>();
-  const { caFile, certFile, keyFile, user } = rest;
+  const { caFile, certFile, keyFile, serverName, user } = rest;
   if (caFile === undefined && (certFile ?? keyFile) !== undefined)
     command.error('error: --cert-file and --key-file require --ca-file', {
       exitCode: EXIT_USAGE,
     });
+  if (caFile === undefined && serverName !== undefined)
+    command.error('error: --server-name requires --ca-file', { exitCode: EXIT_USAGE });
   const at = server?.replace(/^https?:\/\/(.*?)\/?$/, '$1') ?? endpoint;
   return {
     ...(at === undefined || at === '' ? {} : { endpoint: at }),
@@ -64,7 +67,7 @@ export function globals(command: Command, timeoutMs = 10_000): GlobalOptions {
     zeroconf,
     timeoutMs: timeout ?? timeoutMs,
     json,
-    ...(caFile === undefined ? {} : { files: { caFile, certFile, keyFile } }),
+    ...(caFile === undefined ? {} : { files: { caFile, certFile, keyFile, serverName } }),
     ...(user === undefined ? {} : { login: user }),
   };
 }

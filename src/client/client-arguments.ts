@@ -1,4 +1,5 @@
 /** Validates the client's arguments. Without these checks, protobuf would silently coerce invalid values. */
+import { isIP } from 'node:net';
 import {
   type ArgumentChecks,
   type Check,
@@ -41,9 +42,20 @@ const token: Check = (value, name) => {
     throw new InvalidArgumentError(`${name} must not contain line breaks or other characters outside printable ASCII`);
 };
 
+/** An empty value, as from an unset variable, must not turn the check off. OpenSSL takes a leading dot as a wildcard. */
+const serverName: Check = (value, name) => {
+  const names: readonly unknown[] = [value].flat();
+  if (
+    names.length === 0 ||
+    !names.every((one) => typeof one === 'string' && (isIP(one) !== 0 || /^\w[\w.-]*$/.test(one)) && !one.includes('%'))
+  )
+    throw new InvalidArgumentError(`${name} must be a DNS name or an IP address without a port, or a list of them`);
+};
+
 export const CREDENTIALS: Check = fields({
   authorities: listOf(text),
   domain: optional(text),
+  serverName: optional(serverName),
   certificate: optional(text),
   key: optional(text),
   token: optional(token),

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { connect, type DetailedPeerCertificate, type TLSSocket } from 'node:tls';
 import { SystemClock } from '../io/system-clock.ts';
 import { buildChain, subjectOf } from '../io/tls/certificate-time.ts';
-import { clusterTls } from '../io/tls/secure-options.ts';
+import { clusterTls, serverNameError } from '../io/tls/secure-options.ts';
 import { parseAuthorities } from '../io/tls/trust-anchors.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { ClusterCredentials } from './client-options.ts';
@@ -16,13 +16,18 @@ const PROBE_TIMEOUT_MS = 2_000;
  */
 export function serverCertificateProblem(
   { host, port }: Endpoint,
-  { authorities = [] }: Partial<ClusterCredentials> = {},
+  credentials: Partial<ClusterCredentials> = {},
 ): Promise<string | undefined> {
+  const { authorities = [] } = credentials;
   if (authorities.length === 0) return Promise.resolve(undefined);
   return new Promise((resolve) => {
     const options = { ...clusterTls({ authorities }), host, port, ALPNProtocols: ['h2'], rejectUnauthorized: false };
     const socket = connect(options, () => {
-      resolve(socket.authorized ? undefined : describeFailure(socket, authorities));
+      resolve(
+        socket.authorized
+          ? serverNameError(socket.getPeerCertificate(), credentials)?.message
+          : describeFailure(socket, authorities),
+      );
       // A reset would make the node log a failed handshake.
       socket.resume().end();
     });

@@ -7,7 +7,7 @@ import type { ConnectionOptions, PeerCertificate } from 'node:tls';
 import { identityIn } from './secure-names.ts';
 import type { TlsMaterial } from './tls-identity.ts';
 import { trustAnchors } from './trust-anchors.ts';
-import { meetsPeerRules } from './node-certificates.ts';
+import { isValidForHost, meetsPeerRules } from './node-certificates.ts';
 
 /**
  * The server name (SNI) that clients send. It is fixed because IP addresses are not allowed in SNI, and nodes have many
@@ -16,7 +16,14 @@ import { meetsPeerRules } from './node-certificates.ts';
 export const SERVER_NAME = 'funknode';
 
 /** A client's certificate and key, and the CAs that it trusts. They can belong to a node or to a user. */
-export type ClientMaterial = Pick<TlsMaterial, 'authorities'> & Partial<TlsMaterial>;
+export type ClientMaterial = Pick<TlsMaterial, 'authorities'> &
+  Partial<TlsMaterial> & {
+    /**
+     * With your own CA, the DNS name or IP address that a node's certificate must be valid for, or a list from which it
+     * needs one. Default: none, so any server certificate from the CA is accepted.
+     */
+    readonly serverName?: string | readonly string[] | undefined;
+  };
 
 /**
  * TLS options that work for both servers and clients. Each side uses only the fields that it needs. Clients accept any
@@ -39,7 +46,7 @@ export function clusterTls(material: ClientMaterial): ClusterTls {
     minVersion: 'TLSv1.3',
     servername: SERVER_NAME,
     checkServerIdentity: (_host, certificate) =>
-      isNodeCertificate(certificate, material) ? undefined : notNodeError(),
+      isNodeCertificate(certificate, material) ? serverNameError(certificate, material) : notNodeError(),
   };
 }
 
@@ -48,6 +55,18 @@ function isNodeCertificate(certificate: PeerCertificate, { domain, peerRules, fo
   if (meetsPeerRules(certificate, peerRules)) return true;
   // Recipes on an embedded node connect to the node's own etcd port.
   return forClients !== undefined && new X509Certificate(forClients.certificate).raw.equals(certificate.raw);
+}
+
+export function serverNameError(
+  { raw, subjectaltname }: PeerCertificate,
+  { domain, serverName }: Partial<ClientMaterial>,
+): Error | undefined {
+  if (domain !== undefined || serverName === undefined) return undefined;
+  const names = [serverName].flat();
+  if (names.some((name) => isValidForHost(raw, name))) return undefined;
+  return new Error(
+    `the server's certificate is for ${subjectaltname ?? 'no host name'}, not for ${names.join(' or ')}`,
+  );
 }
 
 export function notNodeError(): Error {
