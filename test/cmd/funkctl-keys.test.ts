@@ -33,6 +33,12 @@ describe('funkctl keys', () => {
     );
     const request = { kind: 'keys', operation: 'use', relayFactor: 0, key: 'AA==' };
     assert.deepEqual(calls.at(-1), { name: 'gossip', input: { request } });
+    const unknown = await runHosted(['-e', cluster.leader.address, 'keys', 'remove', 'AA==']);
+    assert.deepEqual([unknown.code, unknown.out], [0, '']);
+    assert.match(unknown.err, /No node had this key/);
+    answers.gossip = async () => ({ ...base, keys: new Map([['AA==', 3]]), primaryKeys: new Map() });
+    const removed = await runHosted(['-e', cluster.leader.address, 'keys', 'remove', 'AA==']);
+    assert.equal(removed.out, 'Key removed on 3 of 3 nodes\n');
     const messages = new Map([['n\u001b2', 'removing the primary key is not allowed']]);
     answers.gossip = async () => ({ ...base, failures: 1, messages, primaryKeys: new Map() });
     const failed = await run(['-e', cluster.leader.address, 'keys', 'remove', 'AA==']);

@@ -128,14 +128,17 @@ export async function manageKeys(
   options: GlobalOptions,
 ): Promise<void> {
   const query = key === undefined ? {} : { key };
-  const { response, silent } = await withNode(options, async (client) => {
+  const { response, silent, isUnknownKey } = await withNode(options, async (client) => {
     // List the members first, because one that does not respond may be marked as failed soon afterward.
     const { members } = await client.members({ status: 'alive' });
+    // As in Serf, a member confirms the removal of a key that it never had.
+    const before = operation === 'remove' ? await client.keys('list') : undefined;
     const result = await client.keys(operation, query);
     const isComplete = result.responses >= result.members;
     // The keys have already changed, so print the result even if the unresponsive members cannot be identified.
     return {
       response: result,
+      isUnknownKey: before !== undefined && lacksKey(before, key ?? ''),
       silent: isComplete ? [] : await findUnresponsiveMembers(client, members).catch(() => []),
     };
   });
@@ -144,8 +147,15 @@ export async function manageKeys(
   for (const { nodeId, text } of response.messages) printNotice(`${printable(nodeId)}: ${printable(text) || 'failed'}`);
   const problem = describeProblem(response, silent);
   if (problem !== undefined) throw new ExitError(EXIT_REFUSED, problem);
-  if (operation !== 'list' && !options.json)
+  if (isUnknownKey) printNotice('No node had this key, so nothing was removed: see funkctl keys list');
+  else if (operation !== 'list' && !options.json)
     printLine(`${DONE[operation]} on ${response.responses} of ${response.members} nodes`);
+}
+
+/** Returns true if every member has listed its whole keyring, and none has the key. */
+function lacksKey({ members, responses, messages, keys }: KeysAnswer, wanted: string): boolean {
+  const encoded = Buffer.from(wanted, 'base64').toString('base64');
+  return responses >= members && messages.length === 0 && keys.every(({ key }) => key !== encoded);
 }
 
 /** Returns an error message if any member failed or did not respond, which Serf also treats as an error. */
