@@ -15,6 +15,8 @@ import { DiskFailedError, StorageFullError, StoreBrokenError, StoreClosedError }
 import { writeDurably } from '../io/storage/durable-files.ts';
 import type { EtcdLink } from '../io/etcd-client/etcd-link.ts';
 import { writeKeyringFile } from '../io/storage/keyring-file.ts';
+import { StateWriter } from '../io/storage/state-writer.ts';
+import type { Logger } from '../model/ports/logger.ts';
 import type { IoEffect, Performer } from './node-loop.ts';
 import type { PeerLinks } from '../io/transport/peer-links.ts';
 import { isPortRefused } from '../io/transport/port-refusal.ts';
@@ -80,6 +82,7 @@ export interface IoDependencies {
   /** The liveness socket, or undefined on a node that does not take part in liveness checks. */
   readonly liveness: UdpSocket | undefined;
   readonly links: PeerLinks;
+  readonly logger: Logger;
   /** The connection to a standalone etcd, if one holds the log. */
   readonly etcd: EtcdLink | undefined;
   /** The file that gossip keyring changes are saved to, if any. */
@@ -96,7 +99,7 @@ export interface IoDependencies {
 export class EffectRunner implements Performer {
   readonly #deps: IoDependencies;
   #savedKeyring: Promise<void> = Promise.resolve();
-  #remembered: Promise<void> = Promise.resolve();
+  readonly #writers: Map<string, StateWriter<string>> = new Map();
 
   constructor(deps: IoDependencies) {
     this.#deps = deps;
@@ -167,6 +170,11 @@ export class EffectRunner implements Performer {
     }
   }
 
+  /** Makes a last attempt to write the files that are not saved yet. */
+  async close(): Promise<void> {
+    await Promise.all([...this.#writers.values()].map((writer) => writer.close()));
+  }
+
   flush(): void {
     this.#deps.links.flush();
   }
@@ -210,15 +218,20 @@ export class EffectRunner implements Performer {
       );
   }
 
-  /**
-   * Saves a file on a best-effort basis, keeping writes in order. If these files are missing, a node discovers its
-   * peers in the same way as on its first start.
-   */
+  /** Saves a file in the background. Without `YIELDED`, a stopped cluster would serve again after a restart. */
   #remember(name: string, text: string): void {
     const directory = this.#deps.dataDir();
     if (directory === undefined) return;
     const path = join(directory, name);
-    this.#remembered = this.#remembered.then(() => writeDurably(path, text)).catch(() => undefined);
+    const writer =
+      this.#writers.get(path) ??
+      new StateWriter<string>(
+        (value) => writeDurably(path, value),
+        (error) =>
+          this.#deps.logger.log('warn', 'storage', { text: `failed to write ${path}: ${errorMessage(error)}` }),
+      );
+    this.#writers.set(path, writer);
+    writer.save(text);
   }
 
   async #store(effect: StorageEffect): Promise<ClusterInput> {

@@ -375,6 +375,7 @@ export class LocalNode implements NodeRunner {
       liveness,
       links,
       etcd,
+      logger: this.#logger('storage'),
       keyringFile: this.#config.keyringFile,
       dataDir: () => this.dataDir,
       log: () => this.#currentStorage.current.log,
@@ -382,6 +383,7 @@ export class LocalNode implements NodeRunner {
       post: (input) => this.#loop?.post(input),
       stop: (reason, exitCode) => this.#fail(reason, exitCode),
     });
+    this.#closers.push(() => performer.close());
     const loop = new NodeLoop(cluster, clock, performer, this.#failures, this.#hooks.publish);
     const io = { peers: () => links.stats, storage: () => this.#storage?.stats };
     this.#handle = new LocalNodeHandle(loop, clock, io, this.#hooks.ownerships);
