@@ -180,6 +180,15 @@ groups:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Another cluster has the same name'
           description: 'All but one of the clusters must stop. funkctl status shows which, and how to move their nodes.'
 
+      - alert: FunknodeClustersShareName
+        expr: >-
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="ClustersShareName"})
+        for: 2m
+        labels: { severity: warning, problem: ClustersShareName }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The clusters {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ClustersShareName"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} have the same name, and both keep serving'
+          description: 'If one is a drill or a staging copy, stop it, or restore it with its own --cluster-name. To keep only one, stop the other''s nodes, run funknode recover rejoin DATA_DIR --yes on each, and start them with --join.'
+
       - alert: FunknodeClusterStopped
         expr: >-
           group by (job, namespace, cluster) (funknode:problem:alerting{problem="ClusterStopped"})
@@ -536,7 +545,7 @@ groups:
       # A problem that newer nodes report, and that has no rule above.
       - alert: FunknodeProblem
         expr: >-
-          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
+          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
         for: 2m
         labels: { severity: '{{ $labels.severity }}' }
         annotations:

@@ -86,6 +86,11 @@ async function explainNoLeader(client: ManagementClient, error: unknown): Promis
   return new ExitError(exitCodeOf(error), what, { cause: error });
 }
 
+/** Returns true if a node has refused a call because it has no leader, which it needs to check credentials. */
+export function isLeaderless(error: unknown): error is CallRefusedError {
+  return error instanceof CallRefusedError && error.reason === 'FUNK_NO_LEADER';
+}
+
 function isUnknownCall(error: unknown): boolean {
   if (error instanceof CallRefusedError) return error.status === 'UNIMPLEMENTED';
   return error instanceof UnreachableError && error.message.includes('UNIMPLEMENTED');
@@ -97,12 +102,12 @@ async function connect(
 ): Promise<ManagementClient> {
   if (options.endpoint !== undefined) return await connectToEndpoint(options.endpoint, options);
   const local = await connectLocal(options);
-  if (typeof local !== 'string' && !(local instanceof NoCredentialError)) return local;
+  if (typeof local !== 'string' && !(local instanceof Error)) return local;
   const stored = storedEndpoints(options.clusterName);
   const logged = await connectToFirst(stored, options);
   if (logged !== undefined) return logged;
   if (local instanceof NoCredentialError) throw local;
-  if (!options.zeroconf) throw noNodeError(local);
+  if (!options.zeroconf) throw local instanceof Error ? local : noNodeError(local);
   let isAnotherMeant = stored.length > 0;
   // The first node found is usually sufficient. If it does not respond, search again until the timeout.
   for (const until of ['first', 'timeout'] as const) {
@@ -111,7 +116,7 @@ async function connect(
     const found = await look(options, { forMs: MDNS_SEARCH_MS, wanted: { clusterName }, until }).catch(
       (error: unknown) => {
         if (!(error instanceof ExitError) || error.exitCode === EXIT_USAGE) throw error;
-        throw noNodeError(`${local}, and ${error.message}`, error);
+        throw local instanceof Error ? local : noNodeError(`${local}, and ${error.message}`, error);
       },
     );
     const candidates = found.slice(0, CANDIDATES_MAX).map(({ endpoint }) => endpoint);
@@ -120,6 +125,7 @@ async function connect(
     if (found.length === 0) break;
     isAnotherMeant = true;
   }
+  if (local instanceof Error) throw local;
   const name = options.clusterName ?? DEFAULT_CLUSTER_NAME;
   const tried = `${local}, and mDNS found no reachable node of cluster "${name}"`;
   if (options.clusterName !== undefined) throw noNodeError(tried);
@@ -158,9 +164,10 @@ async function searchOtherClusters(
  * Connects to a node on this machine at the default port, trying the loopback address and the addresses that a node
  * would select automatically. All addresses are tried concurrently, but the first one in the list that responds is
  * used, so that every command reaches the same node. Loopback comes first only for a node that runs there. On failure,
- * it returns a string that describes what was tried, or an error if it found a node that requires a credential.
+ * it returns a string that describes what was tried, or an error if it found a node that requires a credential or
+ * cannot check one.
  */
-async function connectLocal(options: GlobalOptions): Promise<ManagementClient | NoCredentialError | string> {
+async function connectLocal(options: GlobalOptions): Promise<ManagementClient | Error | string> {
   const endpoints = ownAddresses(options.interface).map((host) => ({ host, port: MANAGEMENT_PORT }));
   const tries = endpoints.map((endpoint) => connectAndVerify(endpoint, options, { timeoutMs: LOCAL_TIMEOUT_MS }));
   const results = await Promise.allSettled(tries);
@@ -176,6 +183,8 @@ async function connectLocal(options: GlobalOptions): Promise<ManagementClient | 
   const reasons: readonly unknown[] = results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
   const closed = reasons.find((reason) => reason instanceof NoCredentialError);
   if (closed !== undefined && options.clusterName === undefined) return closed;
+  const leaderless = reasons.find(isLeaderless);
+  if (leaderless !== undefined) return leaderless;
   const others = reasons.flatMap((reason) =>
     isNotInCluster(reason) || reason instanceof TurnedAwayError ? [reason.message] : [],
   );
@@ -269,7 +278,7 @@ async function connectToFirst(
   const aborter = new AbortController();
   const { timeoutMs } = options;
   const tries = candidates.map((candidate) =>
-    connectAndVerify(candidate, options, { timeoutMs, signal: aborter.signal }),
+    connectAndVerify(candidate, options, { timeoutMs, signal: aborter.signal }, { skipsCopy: true }),
   );
   try {
     const first = await Promise.any(tries);
@@ -277,7 +286,7 @@ async function connectToFirst(
     return first;
   } catch (error) {
     const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [];
-    const refusal = errors.find((one) => one instanceof NoCredentialError);
+    const refusal = errors.find((one) => one instanceof NoCredentialError) ?? errors.find(isLeaderless);
     if (refusal !== undefined) throw refusal;
     return undefined; // No candidate responded.
   } finally {
@@ -292,12 +301,13 @@ interface CallLimits {
 
 /**
  * Connects and checks the node's status, because the address may belong to another program or to a node in another
- * cluster.
+ * cluster. With `skipsCopy`, a restored copy that runs beside its original is rejected too.
  */
 async function connectAndVerify(
   address: string | Endpoint,
   options: GlobalOptions,
   limits: CallLimits,
+  { skipsCopy = false } = {},
 ): Promise<ManagementClient> {
   const client = await connectAt(address, options, {
     ...limits,
@@ -305,7 +315,8 @@ async function connectAndVerify(
     connectTimeoutMs: Math.min(limits.timeoutMs, 3_000),
   });
   try {
-    const { clusterName, isRemoved = false } = await identifyCluster(client, limits);
+    const { clusterName, isRemoved, isBesideOriginal } = await identifyCluster(client, limits);
+    if (skipsCopy && isBesideOriginal) throw new WrongClusterError(`${client.address} is a node of a restored copy`);
     if (isRemoved) throw new RemovedNodeError(`the node at ${client.address} was removed from its cluster`);
     if (options.clusterName !== undefined && clusterName !== options.clusterName)
       throw new WrongClusterError(`${client.address} is a node of cluster "${printable(clusterName)}"`);
@@ -323,7 +334,7 @@ async function connectAndVerify(
 async function identifyCluster(
   client: ManagementClient,
   limits?: CallLimits,
-): Promise<{ readonly clusterName: string; readonly isRemoved?: boolean }> {
+): Promise<{ readonly clusterName: string; readonly isRemoved?: boolean; readonly isBesideOriginal?: boolean }> {
   try {
     return (await client.status(limits)).status;
   } catch (error) {

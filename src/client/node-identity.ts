@@ -1,6 +1,13 @@
 /** Finds out which cluster a management endpoint belongs to. */
 import { type Client, status } from '@grpc/grpc-js';
-import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, NOW_KEY, TERM_KEY } from '../api/management/grpc-options.ts';
+import {
+  BESIDE_ORIGINAL_KEY,
+  CLUSTER_ID_KEY,
+  CREATED_KEY,
+  HAS_LEADER_KEY,
+  NOW_KEY,
+  TERM_KEY,
+} from '../api/management/grpc-options.ts';
 import { loadProtos } from '../api/management/protos.ts';
 import { callUnary } from '../api/management/unary-call.ts';
 import { callEmpty, HEALTH_CHECK } from '../io/channels/dial.ts';
@@ -60,6 +67,7 @@ async function fromHealthCheck(client: Client, signal: AbortSignal): Promise<Nod
   return {
     id: String(headers[CLUSTER_ID_KEY] ?? ''),
     hasLeader: headers[HAS_LEADER_KEY] === 'true',
+    isBesideOriginal: headers[BESIDE_ORIGINAL_KEY] === 'true',
     createdMs: Number(headers[CREATED_KEY] ?? 0),
     recoveredAt: recoveryTime(Number(headers[TERM_KEY] ?? 0), Number(headers[NOW_KEY] ?? 0)),
   };
@@ -81,6 +89,7 @@ async function fromStatus(
   return {
     id: node.clusterId,
     hasLeader: node.leaderId !== '',
+    isBesideOriginal: node.isBesideOriginal,
     createdMs: node.createdMs,
     recoveredAt: recoveryTime(node.term, node.nowMs),
   };

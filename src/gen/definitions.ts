@@ -1223,6 +1223,10 @@ export const DEFINITIONS: object = {
         "expiringCa": {
          "type": "string",
          "id": 52
+        },
+        "isBesideOriginal": {
+         "type": "bool",
+         "id": 53
         }
        }
       },

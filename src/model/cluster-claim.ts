@@ -26,7 +26,7 @@ export interface ClusterClaim {
   readonly highestEpoch: number;
   /** The lowest fencing token that any of the cluster's shards has now or can have in the future. */
   readonly lowestEpoch: number;
-  /** The clusters that an operator has replaced with this one (`funknode recover force-new-cluster`). */
+  /** The clusters that an operator has replaced with this one (`force-new-cluster` or `restore --replace`). */
   readonly replaces: readonly ClusterId[];
   /** The cluster that this one has yielded to, if any. A cluster stops serving once it has yielded. */
   readonly yieldsTo: ClusterId | undefined;

@@ -96,3 +96,6 @@ export function nextBoot(boot: Boot, isAttached: boolean): Boot {
 export function isSameProcess(a: Boot, b: Boot): boolean {
   return a % BOOT_STEP === b % BOOT_STEP;
 }
+
+/** The form of cluster names, service names and the node IDs that users choose. */
+export const NAME_PATTERN: RegExp = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;

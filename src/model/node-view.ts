@@ -27,6 +27,10 @@ export interface NodeView {
   readonly clusterId: ClusterId | undefined;
   /** The time at which the cluster was created, in Unix milliseconds. */
   readonly clusterCreatedMs: number | undefined;
+  /** The running clusters with the same name that this node ignores. It is absent if there are none. */
+  readonly ignoredClusters?: readonly IgnoredCluster[];
+  /** Set if the cluster is a restored copy that has recently seen its original running. */
+  readonly isBesideOriginal?: boolean;
   readonly state: NodeState;
   /** The time at which the node entered `state`, in monotonic milliseconds. */
   readonly stateSince: number;
@@ -120,4 +124,11 @@ export interface Waiting {
   readonly since: number;
   /** A one-sentence description of what the operator can do. */
   readonly advice: string;
+}
+
+/** Another cluster with the same name, which keeps running beside this one. */
+export interface IgnoredCluster {
+  readonly clusterId: ClusterId;
+  /** The gossip address of one of its nodes, as `host:port`. */
+  readonly address: string;
 }

@@ -127,7 +127,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
   }
 
   for (const when of ['was cut off', 'is powered on again', 'runs 0.7.0'])
-    it(`continues only the three restored voters if the original ${when}`, async (t) => {
+    it(`continues only the voters that were restored with --replace if the original ${when}`, async (t) => {
       const build = when === 'runs 0.7.0' ? releasedBuildOrSkip(t, '0.7.0') : BUILD;
       if (build === undefined) return;
       await using lan = new Lan(6);
@@ -143,7 +143,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
       let original = await serveAll(old, build);
       await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
       await lan.run(1, 'funkctl', 'backup', 'backup');
-      await lan.run(4, 'funknode', 'restore', `${lan.home(1)}/backup`, '--data-dir', 'data');
+      await lan.run(4, 'funknode', 'restore', `${lan.home(1)}/backup`, '--data-dir', 'data', '--replace');
       const copy = await serveAll(added);
       if (when === 'is powered on again') {
         await Promise.all(original.map((node) => node[Symbol.asyncDispose]()));

@@ -1,6 +1,6 @@
 /** Restarts a node without a leader, after its first attempt to save an access rule has failed. */
 import assert from 'node:assert/strict';
-import { mkdirSync, rmdirSync } from 'node:fs';
+import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { connectManagement } from '../../src/client.ts';
@@ -33,6 +33,16 @@ it('rejects a removed node', async () => {
   const alone = await cluster.restart(n2);
   assert.deepEqual(await servingListeners(alone, certificate), []);
   assert.deepEqual(await servingListeners(alone, valid), ['Raft']);
+});
+
+it('reports and retries a failed save of the cluster that a node belongs to', async () => {
+  await using cluster = new SecuredCluster('the built-in CA');
+  const n1 = await cluster.create();
+  const unblock = blockWrites(n1, 'FOLLOWED');
+  await Promise.all([cluster.join('n2', n1), cluster.join('n3', n1)]);
+  await until(() => cluster.logged.some((text) => /^failed to write .*FOLLOWED/u.test(text)));
+  unblock();
+  await until(() => existsSync(join(n1.config.dataDir as string, 'FOLLOWED')));
 });
 
 it('requires a login in an unsecured cluster with authentication', async (t) => {

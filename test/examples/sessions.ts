@@ -471,7 +471,7 @@ export const SESSIONS: readonly Session[] = [
       new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes'
       $new -subj /CN=ca -keyout ca.key -out ca.crt
       $new -subj /CN=root -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE \\
-        -addext extendedKeyUsage=serverAuth,clientAuth -addext subjectAltName=IP:10.0.0.1`,
+        -addext extendedKeyUsage=serverAuth,clientAuth -addext subjectAltName=IP:10.0.0.1,DNS:shop.example`,
     steps: [
       {
         page: 'docs/guides/certificates.md',
@@ -479,6 +479,7 @@ export const SESSIONS: readonly Session[] = [
         background: 'own',
         after: `${awaitReady('own')}; funkctl status`,
       },
+      { page: 'docs/guides/certificates.md', block: '--server-name', replace: { 'root.': 'tls.' }, prints: /shop/u },
     ],
   },
   {
@@ -520,6 +521,11 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
   { page: TOUR, block: '$ npm start', because: 'it needs a checkout; test/smoke.test.ts starts such nodes' },
   { page: 'docs/internals/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
   { page: 'docs/internals/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
+  {
+    page: 'docs/guides/backup-restore.md',
+    block: 'staging',
+    because: 'test/e2e/restore-drill.test.ts runs these commands',
+  },
   { page: 'docs/guides/backup-restore.md', block: 'unshare', because: 'test/e2e/rehearsal.test.ts runs it' },
   { page: 'docs/guides/start-and-stop.md', block: 'NestFactory', because: 'it needs a NestJS project' },
   { page: 'docs/guides/workers.md', block: 'pm2 start', because: 'test/install/pm2.test.ts runs these commands' },

@@ -6,7 +6,7 @@ import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 import { type CheckResult, runChecks, type Grade, GRADES, type Thresholds, worstGrade } from '../checks.ts';
 import { ClusterSurvey, REQUEST_TIMEOUT_MS } from '../cluster-survey.ts';
-import { withNode } from '../connection.ts';
+import { isLeaderless, withNode } from '../connection.ts';
 import { EXIT_TIMED_OUT, EXIT_UNREACHABLE, ExitError, exitCodeOf } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printJson, printLine } from '../output.ts';
@@ -23,7 +23,7 @@ const SETTLING_MS = 2_000;
 /** Runs the checks. The exit code is 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). */
 export async function checkCluster(thresholds: Thresholds, format: CheckFormat, options: GlobalOptions): Promise<void> {
   const findings = await collectFindings(thresholds, options).catch((error: unknown): readonly CheckResult[] => [
-    { name: 'cluster', grade: 'unknown', text: abbreviated(errorMessage(error)) },
+    { name: 'cluster', grade: isLeaderless(error) ? 'critical' : 'unknown', text: abbreviated(errorMessage(error)) },
   ]);
   const grade = worstGrade(findings);
   if (format === 'json') printJson({ grade, findings });
@@ -51,7 +51,8 @@ async function collectFindings(thresholds: Thresholds, options: GlobalOptions): 
     try {
       return await withNode({ ...options, endpoint, timeoutMs }, check);
     } catch (error) {
-      if (exitCodeOf(error) !== EXIT_UNREACHABLE && exitCodeOf(error) !== EXIT_TIMED_OUT) throw error;
+      const isSilent = exitCodeOf(error) === EXIT_UNREACHABLE || exitCodeOf(error) === EXIT_TIMED_OUT;
+      if (!isSilent && !isLeaderless(error)) throw error;
       reasons.push(errorMessage(error));
     }
   const text = abbreviated(`none of the ${endpoints.length} nodes responds: ${reasons.join('; ')}`);

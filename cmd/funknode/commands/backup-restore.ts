@@ -3,6 +3,7 @@
  * from it. See raft.md 14, R-4 and R-5.
  */
 import type { Command } from 'commander';
+import { InvalidArgumentError } from '../../../src/base/arguments.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import {
   type Backup,
@@ -54,6 +55,7 @@ interface RestoreFlags {
   readonly clusterName?: string;
   readonly shardHash?: string;
   readonly raiseRevisions?: boolean;
+  readonly replace?: boolean;
   readonly peers?: string;
 }
 
@@ -102,7 +104,11 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     .requiredOption('--data-dir <path>', 'data directory of the new node; it must be empty')
     .option('--node-id <id>', 'ID of the new node; default: the node ID in the backup, or random for an etcd snapshot')
     .option('--peers <file>', 'JSON file with the IDs of all nodes that are restored from this backup')
-    .option('--cluster-name <name>', `for an etcd snapshot: name of the new cluster; default: ${DEFAULT_CLUSTER_NAME}`)
+    .option('--replace', "stop the backup's cluster for good if its machines return; never use this for a drill")
+    .option(
+      '--cluster-name <name>',
+      `name of the new cluster, for a drill or a staging copy; default: the name in the backup, or ${DEFAULT_CLUSTER_NAME} for an etcd snapshot`,
+    )
     .option(
       '--shard-hash <hash>',
       'for an etcd snapshot: key hash of the new cluster, crc64 or murmur3; default: crc64',
@@ -110,7 +116,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     .option('--raise-revisions', 'for an etcd snapshot: start above any revision that etcd reached, without history')
     .option(...TOKEN_FLOOR_FLAG)
     .action(async (file: string, flags: RestoreFlags) => {
-      const { dataDir, nodeId, peers, clusterName, shardHash, raiseRevisions } = flags;
+      const { dataDir, nodeId, peers, clusterName, shardHash, raiseRevisions, replace } = flags;
       if (shardHash !== undefined && shardHash !== 'crc64' && shardHash !== 'murmur3')
         throw new ConfigError([`--shard-hash: ${JSON.stringify(shardHash)} is not crc64 or murmur3`]);
       const own = nodeId === undefined ? undefined : parseNodeId(nodeId, '--node-id');
@@ -118,17 +124,20 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
       const options = { nodeId: own, peers: together, tokenFloor: parseTokenFloor(flags.tokenFloor) };
       const snapshot = isEtcdSnapshot(file) ? readEtcdSnapshot(file, { clusterName, shardHash }) : undefined;
       const source = snapshot ?? (await verifyBackup(file));
-      if (clusterName !== undefined && clusterName !== source.clusterName)
-        throw new ConfigError([
-          `--cluster-name: ${file} is a backup of cluster "${source.clusterName}", whose name cannot be changed`,
-        ]);
       if (shardHash !== undefined && snapshot === undefined)
         throw new ConfigError([`--shard-hash: ${file} is a backup, which keeps its cluster's hash: remove the option`]);
-      const outcome = await restoreBackup(dataDir, source, { ...options, raiseRevisions });
+      const outcome = await restoreBackup(dataDir, source, { ...options, raiseRevisions, replace, clusterName }).catch(
+        (error: unknown) => {
+          throw error instanceof InvalidArgumentError ? new ConfigError([error.message]) : error;
+        },
+      );
       if (snapshot !== undefined && outcome.kind === 'begun')
         for (const line of storeLines(snapshot.etcd)) printLine(line);
       for (const line of outcomeLines(outcome, dataDir)) printLine(line);
-      if (snapshot === undefined) printLine(RESTORE_WARNING);
+      if (clusterName !== undefined && clusterName !== source.clusterName)
+        printLine(`start its nodes with --cluster-name ${clusterName}`);
+      else if (snapshot === undefined)
+        for (const line of replace ? [RESTORE_WARNING] : [COPY_NOTICE, RESTORE_WARNING]) printLine(line);
       onCode(EXIT_DONE);
     });
 }
@@ -160,6 +169,9 @@ function parseTokenFloor(text: string | undefined): Date | undefined {
     throw new ConfigError([`--token-floor: ${JSON.stringify(text)} is not ${meta.expected}`]);
   return new Date(text);
 }
+
+const COPY_NOTICE =
+  'this copy never stops the old cluster: if the old machines might return, restore with --replace instead; for a drill, give it its own --cluster-name';
 
 const RESTORE_WARNING =
   'if the old cluster still has a leader, do not start from this data, which lacks every write since the backup: start the node with an empty data directory, and it copies the current data';

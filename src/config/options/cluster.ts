@@ -1,6 +1,6 @@
 /** Options for naming a node and its cluster, and for configuring Raft. */
 import type { RaftProfile } from '../../core/raft/config.ts';
-import type { NodeId } from '../../model/ids.ts';
+import { NAME_PATTERN, type NodeId } from '../../model/ids.ts';
 import type { NodeKind } from '../../model/node-state.ts';
 import { mdnsNameProblem } from '../config-error.ts';
 import type { NodeConfig } from '../node-config.ts';
@@ -84,10 +84,9 @@ export interface ClusterValues {
 }
 
 export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
-const NAME = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
 
 export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
-  clusterName: option(matching(NAME).default(DEFAULT_CLUSTER_NAME), {
+  clusterName: option(matching(NAME_PATTERN).default(DEFAULT_CLUSTER_NAME), {
     group: 'Cluster',
     text: 'name of the cluster; nodes with a different cluster name cannot join',
     expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',
@@ -95,7 +94,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
     fallback: DEFAULT_CLUSTER_NAME,
     aliases: [{ name: 'initial-cluster-token' }],
   }),
-  nodeId: option((matching(NAME) as Schema<NodeId>).optional(), {
+  nodeId: option((matching(NAME_PATTERN) as Schema<NodeId>).optional(), {
     group: 'Cluster',
     text: 'unique name for this node',
     expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',
@@ -126,7 +125,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
       ],
     },
   ),
-  serviceName: option(matching(NAME).optional(), {
+  serviceName: option(matching(NAME_PATTERN).optional(), {
     group: 'Cluster',
     text: 'run as a gossip-only non-member that publishes endpoints under this service name',
     expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',

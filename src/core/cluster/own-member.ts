@@ -141,7 +141,7 @@ export class OwnMember {
       learners: configuration.learners.length,
       // Entries that have not been applied yet may contain keys.
       hasKeys: lastIndex > state.appliedIndex || !state.isStoreUnused || sharding.settings.version > 0,
-      contents: this.#context.boundary.contents,
+      contents: this.#context.boundary.own.contents,
       highestEpoch: map?.committedAt ?? 0,
       // If there is no map yet, the first one will be committed after the current end of the log.
       lowestEpoch: map?.epochs.reduce((least, epoch) => Math.min(least, epoch), map.committedAt) ?? lastIndex + 1,

@@ -17,6 +17,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
   const { configuration } = replica;
   const known = replica.knownLeader(self, now);
   const hasSettings = replica.state.creation !== undefined && !context.startCheck.isReplaying;
+  const { ignored, own } = context.boundary;
   return {
     id: config.nodeId,
     stamp: dataIdOf(self),
@@ -25,6 +26,8 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     clusterName: config.clusterName,
     clusterId: replica.clusterId,
     clusterCreatedMs: replica.state.creation?.createdMs,
+    ...(ignored.length > 0 && { ignoredClusters: ignored }),
+    ...(own.status.profile?.isBesideOriginal && { isBesideOriginal: true }),
     state: nodeState.state,
     stateSince: nodeState.stateSince,
     role: nodeState.role,

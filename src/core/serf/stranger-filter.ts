@@ -24,6 +24,9 @@ export interface ClusterRelations {
   relationTo(tags: Tags): Relation;
   /** Called for each live member in the response to a push/pull that this node started, before it is classified. */
   onListed(tags: Tags, dialed: Endpoint): void;
+  /** Called for a member that is not a stranger, although it may have been one. */
+  onAccepted(address: Endpoint): void;
+  /** Called for a stranger that is reported to be alive. */
   onStranger(tags: Tags, name: string, address: Endpoint): void;
   /** Handles a process that has this node's name. Returns true if it competes for the name in the same cluster. */
   onNameClaim(claim: NameClaim): boolean;
@@ -62,7 +65,7 @@ export class StrangerFilter {
     const address = addressOf(claim);
     const held = records.get(claim.name)?.gossipedTags;
     if (relation !== 'stranger') {
-      this.#addresses.delete(formatEndpoint(address));
+      if (this.#addresses.delete(formatEndpoint(address))) relations.onAccepted(address);
       if (relation === 'own' && held !== undefined && this.#isNameTaken(claim, held)) this.evictions.add(claim.name);
       return undefined;
     }
@@ -92,12 +95,13 @@ export class StrangerFilter {
 
   /** Finds the members that have become strangers because this node has changed. */
   review(): void {
-    const { relations, records } = this.#dependencies;
+    const { relations, records, held } = this.#dependencies;
     for (const { name, gossipedTags, address } of records.records()) {
       if (relations.relationTo(gossipedTags) !== 'stranger') continue;
       this.#ignore(address);
       this.evictions.add(name);
-      relations.onStranger(gossipedTags, name, address);
+      const member = held(name);
+      if (member !== undefined && isLive(member)) relations.onStranger(gossipedTags, name, address);
     }
   }
 

@@ -323,7 +323,8 @@ export class HomeCluster {
     }
     const isUnanimous = seen.every((one) => one.id === id || isUnusedFamily(one, seen));
     const mayFollow = !this.#isReachable && others.length === 0 && this.#options.stayAdvice === undefined;
-    const isCandidate = id !== undefined && mayFollow && (isUnanimous || !this.#neighbors.has(id));
+    const isNeighbor = this.#neighbors.has(id ?? '') || seen.some(({ lineage }) => lineage?.isBesideOriginal);
+    const isCandidate = id !== undefined && mayFollow && (isUnanimous || !isNeighbor);
     if (!isCandidate) this.#successor = undefined;
     else {
       if (this.#successor?.id !== id) this.#successor = { id, since: performance.now() };

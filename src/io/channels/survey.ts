@@ -11,6 +11,8 @@ export interface Lineage {
   /** Approximately when the cluster was restored or force-created, if it was, on the clock of `performance.now()`. */
   readonly recoveredAt: number;
   readonly hasLeader: boolean;
+  /** Whether the cluster is a restored copy that has recently seen its original running. */
+  readonly isBesideOriginal?: boolean;
 }
 
 export interface Identity {

@@ -57,14 +57,19 @@ export function generateClusterIds(nodeId: NodeId): NewClusterIds {
 
 /**
  * Derives the IDs from a backup and a list of peers. The same backup and peers always give the same result, regardless
- * of the order of the list.
+ * of the order of the list. `variant` names the options that make a different cluster from them, so that a drill never
+ * gets the IDs of a replacement.
  */
-export function deriveClusterIds({ sha256 }: BackupFile, peers: readonly NodeId[]): NewClusterIds {
+export function deriveClusterIds(
+  { sha256 }: BackupFile,
+  peers: readonly NodeId[],
+  variant: readonly string[] = [],
+): NewClusterIds {
   const sorted = [...new Set(peers)].sort();
   const draw = (what: string, size: number): Buffer =>
     createHash('sha256')
       .update(sha256)
-      .update(JSON.stringify([DERIVATION, what, sorted]))
+      .update(JSON.stringify([DERIVATION, what, sorted, ...variant]))
       .digest()
       .subarray(0, size);
   const clusterId = draw('cluster', CLUSTER_ID_BYTES).toString('base64url') as ClusterId;
@@ -85,7 +90,7 @@ export interface RecoveredCluster {
    * `firstIndex` and `firstRevision` are replaced by this voter's values.
    */
   readonly firstLeader: NodeId;
-  /** The ID of the cluster that the new one replaces, or undefined after a restore. */
+  /** The ID of the cluster that the new one replaces, or undefined after a restore without `replace`. */
   readonly replaces: ClusterId | undefined;
   /**
    * The number of entries that the new cluster treats as committed, although the old cluster may not have committed
@@ -98,6 +103,8 @@ export interface RecoveredCluster {
 export interface BegunCluster extends RecoveredCluster {}
 
 export interface NewClusterOptions {
+  /** Default: the name in `copy`. */
+  readonly clusterName?: string | undefined;
   readonly nodeId: NodeId;
   readonly copy: AgreedCopy;
   readonly names: NewClusterIds;
@@ -126,7 +133,7 @@ export function initializeNewCluster(
   clusterOptions: NewClusterOptions,
   aside: string | undefined,
 ): RecoveredCluster {
-  const { nodeId, copy, names, replacesOld, now, floor, earlierIndex, keepsRevision, segmentBytes } = clusterOptions;
+  const { nodeId, copy, names, replacesOld, now, floor, earlierIndex, segmentBytes } = clusterOptions;
   const dataId = names.voters.get(nodeId);
   const voters = [...names.voters.keys()];
   if (dataId === undefined)
@@ -134,7 +141,7 @@ export function initializeNewCluster(
   const replaces = replacesOld ? copy.meta.clusterId : undefined;
   const [firstLeader, firstDataId] = present([...names.voters][0], 'a new cluster must have a voter');
   const floorMs = nodeId === firstLeader ? floor.timeMs : undefined;
-  const forced = forcedState(logOfCopy(copy), replaces, floorMs, keepsRevision);
+  const forced = forcedState(logOfCopy(copy), replaces, floorMs, clusterOptions);
   if (nodeId === firstLeader) checkFloor(floor, forced, earlierIndex);
   const { base, image, revision } = forced;
   const members = [...names.voters].map(([voter, own]) => memberId(voter, own)).sort();

@@ -3,12 +3,12 @@
  * the data with the initial state of a new cluster. Commands that modify the directory hold its lock. See raft.md 14,
  * R-1, R-2, R-4 and R-5.
  */
-import { booleanValue, checkCall, fields, listOf, optional, text } from '../../base/arguments.ts';
+import { booleanValue, checkCall, fields, InvalidArgumentError, listOf, optional, text } from '../../base/arguments.ts';
 import { existsSync, readdirSync } from 'node:fs';
 import { FunkError } from '../../base/errors.ts';
 import { copyOfLog, type RecoveredState, recoveredState } from '../../core/cluster/cluster.ts';
 import type { Backup } from '../../model/backup.ts';
-import type { ClusterId, LogIndex, NodeId, DataId, Term } from '../../model/ids.ts';
+import { type ClusterId, type DataId, type LogIndex, NAME_PATTERN, type NodeId, type Term } from '../../model/ids.ts';
 import type { BackupFile } from '../../wire/raft/backup-file.ts';
 import { optionFields } from '../option-fields.ts';
 import { finishMovingAside, isMoveInProgress } from '../storage/quarantine.ts';
@@ -208,6 +208,13 @@ export interface RestoreOptions extends TokenFloorOptions {
    * backup always does. Set it if etcd accepted writes after the snapshot was taken. Default: false.
    */
   readonly raiseRevisions?: boolean | undefined;
+  /**
+   * Whether the cluster that the backup came from stops for good when it meets the new one. Set it if the old machines
+   * might return, and never for a drill. Default: false.
+   */
+  readonly replace?: boolean | undefined;
+  /** The name of the new cluster, such as that of a staging copy. Default: the name in the backup. */
+  readonly clusterName?: string | undefined;
 }
 
 /**
@@ -228,13 +235,19 @@ export async function restoreBackup(
         peers: optional(listOf(text)),
         tokenFloor: optional(VALID_DATE),
         raiseRevisions: optional(booleanValue),
+        replace: optional(booleanValue),
+        clusterName: optional(text),
       }),
     },
     directory,
     backup,
     options,
   );
-  const { nodeId = backup.takenBy, peers, tokenFloor, raiseRevisions = false } = options;
+  const { nodeId = backup.takenBy, peers, tokenFloor, raiseRevisions = false, replace = false } = options;
+  const problem = restoreProblem(backup, options);
+  if (problem !== undefined) throw new InvalidArgumentError(problem);
+  const clusterName = options.clusterName === backup.clusterName ? undefined : options.clusterName;
+  const variant = replace ? ['replace'] : clusterName === undefined ? [] : ['name', clusterName];
   const keepsRevision = isFromEtcd(backup) && !raiseRevisions;
   // Check this before creating any file in the directory, even the lock file.
   if (!isMoveInProgress(new SystemDisk(), directory)) requireNoData(directory);
@@ -245,11 +258,30 @@ export async function restoreBackup(
     requireNoData(directory);
     const now = Date.now();
     const floor = chooseFloor({ nowMs: now, stated: tokenFloor, takenAtMs: backup.takenAt });
-    const names = peers === undefined ? generateClusterIds(nodeId) : deriveClusterIds(backup, peers);
+    const names = peers === undefined ? generateClusterIds(nodeId) : deriveClusterIds(backup, peers, variant);
     const earlierIndex = highestSnapshotIndex(directory);
-    const clusterOptions = { nodeId, copy: backup, names, replacesOld: false, now, floor, earlierIndex, keepsRevision };
+    const clusterOptions = {
+      nodeId,
+      copy: backup,
+      names,
+      replacesOld: replace,
+      clusterName,
+      now,
+      floor,
+      earlierIndex,
+      keepsRevision,
+    };
     return { kind: 'begun', ...initializeNewCluster(disk, directory, clusterOptions, undefined) };
   });
+}
+
+function restoreProblem(backup: BackupFile, { clusterName, replace }: RestoreOptions): string | undefined {
+  if (clusterName !== undefined && !NAME_PATTERN.test(clusterName))
+    return `${JSON.stringify(clusterName)} is not a cluster name: use 1 to 64 letters, digits, "-", "_" and ".", and do not start with "."`;
+  if (replace !== true) return undefined;
+  if (isFromEtcd(backup)) return 'a restore from an etcd snapshot cannot replace a cluster: stop etcd yourself';
+  if (clusterName === undefined || clusterName === backup.clusterName) return undefined;
+  return `a cluster with another name cannot replace "${backup.clusterName}", because the two never meet`;
 }
 
 async function holdingLock<T>(directory: string, work: () => T): Promise<T> {

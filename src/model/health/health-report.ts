@@ -3,7 +3,7 @@
  * `stalled=n3 raft=n3:7947`, so that every node can assess the whole cluster. A healthy node has no such tag.
  */
 import { utf8 } from '../../base/bytes.ts';
-import { isNodeId, type NodeId } from '../ids.ts';
+import { isClusterId, isNodeId, type NodeId } from '../ids.ts';
 import { isRuleTarget } from '../node-selector.ts';
 import type { ShardRule } from '../shard-settings.ts';
 import type { JobName } from '../recipe-keys.ts';
@@ -38,6 +38,14 @@ export interface MissingEndpoint {
 export interface DiscoveredNode {
   readonly node: string;
   /** Its gossip address, as `host:port`. */
+  readonly address: string;
+}
+
+/** Two running clusters with the same name that ignore each other. */
+export interface ClusterPair {
+  readonly ours: string;
+  readonly theirs: string;
+  /** A gossip address in the other cluster, as `host:port`. */
   readonly address: string;
 }
 
@@ -99,6 +107,7 @@ export interface HealthReport extends Readonly<Record<NodeList, readonly string[
   readonly noEndpoint: readonly MissingEndpoint[];
   /** The nodes that respond to mDNS queries, but that this node cannot join. */
   readonly discovered: readonly DiscoveredNode[];
+  readonly otherClusters: readonly ClusterPair[];
   /** The number of shards that this node's application has failed to load, or has been loading for a while. */
   readonly loading: number;
   /** From the leader, whose quota is the one in force. */
@@ -115,6 +124,7 @@ const ITEMS_MAX = 8;
 const TAG_BYTES_MAX = 1_024;
 /** The maximum encoded length of a job's namespace, and of its name. */
 const NAME_BYTES_MAX = 80;
+const ADDRESS = /^[\w.:[\]-]{1,255}:\d{1,5}$/;
 
 /** Returns the value of the tag, or undefined if there is nothing to report. */
 export function formatHealthReport(report: HealthReport): string | undefined {
@@ -144,6 +154,10 @@ function formatFields(report: HealthReport, itemsMax: number): string | undefine
     ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
     ...RULE_PROBLEMS.flatMap((name) => field(name, rulesWith(name))),
     ...field(
+      'clusters',
+      report.otherClusters.map(({ ours, theirs, address }) => `${ours}@${theirs}@${address}`),
+    ),
+    ...field(
       'discovered',
       report.discovered.filter(isWellFormed).map(({ node, address }) => `${node}@${address}`),
     ),
@@ -170,6 +184,10 @@ export function parseHealthReport(text: string): HealthReport {
       .map((item) => item.split('@'))
       .map(([node = '', address = '']) => ({ node, address }))
       .filter(isWellFormed),
+    otherClusters: items('clusters')
+      .map((item) => item.split('@'))
+      .map(([ours = '', theirs = '', address = '']) => ({ ours, theirs, address }))
+      .filter(({ ours, theirs, address }) => isClusterId(ours) && isClusterId(theirs) && ADDRESS.test(address)),
     unmetRules: RULE_PROBLEMS.flatMap((problem) =>
       items(problem).flatMap((item) => {
         const [, from, to, node = ''] = /^(\d{1,5})-(\d{1,5}):(.+)$/.exec(item) ?? [];
@@ -209,5 +227,5 @@ function parseJob(item: string): JobName[] {
 
 /** Anyone on the link can advertise any name and host. */
 function isWellFormed({ node, address }: DiscoveredNode): boolean {
-  return isNodeId(node) && /^[\w.:[\]-]{1,255}:\d{1,5}$/.test(address);
+  return isNodeId(node) && ADDRESS.test(address);
 }

@@ -30,6 +30,7 @@ export type ProblemName =
   | 'VoterNotReplicating'
   | 'Waiting'
   | 'SeveralClusters'
+  | 'ClustersShareName'
   | 'ClusterStopped'
   | 'ShardsNotReassigned'
   | 'ShardsUnserved'
@@ -172,6 +173,14 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'progress',
     summary: 'Another cluster has the same name',
     advice: 'All but one of the clusters must stop. funkctl status shows which, and how to move their nodes.',
+  },
+  ClustersShareName: {
+    severity: 'warning',
+    check: 'progress',
+    summary: `The clusters ${SUBJECT} have the same name, and both keep serving`,
+    advice:
+      'If one is a drill or a staging copy, stop it, or restore it with its own --cluster-name. To keep only one, stop ' +
+      "the other's nodes, run funknode recover rejoin DATA_DIR --yes on each, and start them with --join.",
   },
   ClusterStopped: {
     severity: 'fault',

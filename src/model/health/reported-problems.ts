@@ -116,6 +116,7 @@ export function reportedFindings(members: readonly MemberFacts[]): Finding[] {
   if (reports.length === 0) return [];
   const discovered = [...new Set(reports.flatMap((report) => report.discovered.map(({ node }) => node)))];
   return [
+    ...clusterFindings(reports),
     ...storeFindings(reports),
     ...NODE_PROBLEMS.flatMap((problem) => describe(problem, members)),
     ...endpointFindings(members, reports),
@@ -125,6 +126,17 @@ export function reportedFindings(members: readonly MemberFacts[]): Finding[] {
     ...ruleFindings(reports.flatMap(({ unmetRules }) => unmetRules)),
     ...JOB_LISTS.flatMap((field) => jobFindings(field, reports)),
   ];
+}
+
+function clusterFindings(reports: readonly HealthReport[]): Finding[] {
+  const pairs = new Map(reports.flatMap(({ otherClusters }) => otherClusters).map((pair) => [pair.theirs, pair]));
+  const [first] = pairs.values();
+  if (first === undefined) return [];
+  const others = [...pairs.values()].map(({ theirs, address }) => `${theirs} (at ${address})`);
+  const text = summarize('ClustersShareName', [`${first.ours} (this one)`, ...others]);
+  const finding = findingAbout('ClustersShareName', text, [first.ours, ...pairs.keys()]);
+  // `funkctl check` prints only the text, and this is the operator's one sign of the other cluster.
+  return [{ ...finding, text: `${text} ${finding.advice}`, advice: '' }];
 }
 
 function storeFindings(reports: readonly HealthReport[]): Finding[] {

@@ -3,6 +3,7 @@ import type { PortState } from '../../io/transport/tcp-probe.ts';
 import { endpointTag } from '../../model/cluster-source.ts';
 import { type Endpoint, parseEndpoint, sameEndpoint } from '../../model/endpoint.ts';
 import {
+  type ClusterPair,
   type HealthReport,
   type JobProblems,
   type MissingEndpoint,
@@ -117,6 +118,7 @@ export class HealthObserver {
       isMostlyHistory: chargedBytes > 2 * bytes,
       unreachable,
       discovered: discovered.filter(({ node }) => !unreachable.some((port) => port.node === node)),
+      otherClusters: this.#otherClusters(sample),
       stalled: isLeader ? this.#stalledVoters(sample) : [],
       responsive: responsive.map(({ name }) => name),
       small: isLeader ? smallNodes(sample) : [],
@@ -141,6 +143,14 @@ export class HealthObserver {
     const reported = members.find(({ name }) => name === leader)?.tags.get(TAG_HEALTH);
     if (reported !== undefined && parseHealthReport(reported).lastVoter.length > 0) this.#wasRedundant = true;
     return this.#wasRedundant || shrunkFrom > 2 || minVoters > 1;
+  }
+
+  #otherClusters({ view, now }: HealthSample): ClusterPair[] {
+    const { clusterId: ours, ignoredClusters = [], role, members } = view;
+    if (ours === undefined || (role !== 'Leader' && role !== 'Follower' && members.length > REPORTERS_MAX)) return [];
+    return ignoredClusters
+      .filter(({ clusterId }) => this.#persists(`cluster ${clusterId}`, now))
+      .map(({ clusterId: theirs, address }) => ({ ours, theirs, address }));
   }
 
   #unmetRules(view: NodeView): readonly UnmetRule[] {

@@ -3,7 +3,14 @@ import { Metadata, type sendUnaryData, type ServerUnaryCall, type ServerWritable
 import { SystemClock } from '../../io/system-clock.ts';
 import type { NodeState } from '../../model/node-state.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, NOW_KEY, TERM_KEY } from '../../api/management/grpc-options.ts';
+import {
+  BESIDE_ORIGINAL_KEY,
+  CLUSTER_ID_KEY,
+  CREATED_KEY,
+  HAS_LEADER_KEY,
+  NOW_KEY,
+  TERM_KEY,
+} from '../../api/management/grpc-options.ts';
 import { serviceDefinition } from '../../api/management/service-definition.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { ServiceHost } from './contained-service.ts';
@@ -82,12 +89,13 @@ function toServingStatus(state: NodeState): 'SERVING' | 'NOT_SERVING' {
 }
 
 function identityHeaders(handle: NodeHandle): Metadata {
-  const { clusterId, clusterCreatedMs = 0, leader, term } = handle.view();
+  const { clusterId, clusterCreatedMs = 0, leader, term, isBesideOriginal } = handle.view();
   const headers = new Metadata();
   if (clusterId !== undefined) headers.set(CLUSTER_ID_KEY, clusterId);
   headers.set(HAS_LEADER_KEY, String(leader !== undefined));
   headers.set(CREATED_KEY, String(clusterCreatedMs));
   headers.set(NOW_KEY, String(new SystemClock().wall()));
   headers.set(TERM_KEY, String(term));
+  if (isBesideOriginal) headers.set(BESIDE_ORIGINAL_KEY, 'true');
   return headers;
 }

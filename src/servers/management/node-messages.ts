@@ -66,6 +66,7 @@ export function statusMessage(view: NodeView, now: number): Status {
     ailment: view.ailment ?? '',
     features: (view.features ?? []).map((feature) => ({ ...feature, lagging: [...feature.lagging] })),
     isRemoved: view.isRemoved === true,
+    isBesideOriginal: view.isBesideOriginal === true,
     isDrained: drainedNodes.includes(view.id),
     drainedNodes,
     waiting: view.waiting === undefined ? null : waitingMessage(view.waiting, now),

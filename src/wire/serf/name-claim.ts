@@ -25,11 +25,12 @@ export const NAME_CLAIM_BYTES_MAX: number = 4_096;
 
 export function encodeNameClaim({ kind, claim, to }: NameClaimMessage): Uint8Array {
   const { node, clusterName, run, dataId, stage, lastIndex, term, address, cluster } = claim;
-  const out = new MsgpackWriter().u8(TYPES[kind]).mapHeader(cluster === undefined ? 10 : 12);
+  const out = new MsgpackWriter().u8(TYPES[kind]).mapHeader(cluster === undefined ? 10 : 13);
   if (cluster !== undefined) {
     const encoded = new ByteWriter();
     writeClaim(encoded, cluster.claim);
     out.text('Claim').bytes(encoded.finish()).text('Origin').text(cluster.origin);
+    out.text('Status').text(cluster.status ?? '');
   }
   out
     .text('Cluster')
@@ -47,6 +48,7 @@ export function encodeNameClaim({ kind, claim, to }: NameClaimMessage): Uint8Arr
 interface RawClaim {
   readonly Claim: Uint8Array | undefined;
   readonly Origin: string;
+  readonly Status: string;
   readonly Cluster: string;
   readonly Host: string;
   readonly LastIndex: number;
@@ -71,6 +73,7 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
     const zero: RawClaim = {
       Claim: undefined,
       Origin: '',
+      Status: '',
       Cluster: '',
       Host: '',
       LastIndex: 0,
@@ -88,6 +91,7 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
       {
         Claim: (r) => r.bytesOrNil(FIELD_BYTES_MAX),
         Origin: text,
+        Status: text,
         Cluster: text,
         Host: text,
         LastIndex: count,
@@ -104,7 +108,13 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
     const claim = {
       node: raw.Node,
       clusterName: raw.Cluster,
-      ...(raw.Claim && { cluster: { claim: readClaim(new ByteReader(raw.Claim)), origin: raw.Origin } }),
+      ...(raw.Claim && {
+        cluster: {
+          claim: readClaim(new ByteReader(raw.Claim)),
+          origin: raw.Origin,
+          ...(raw.Status && { status: raw.Status }),
+        },
+      }),
       run: raw.Run,
       dataId: raw.Stamp,
       stage: raw.Standing,

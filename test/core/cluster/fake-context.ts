@@ -56,7 +56,7 @@ export function fakeContext(parts: Stub<ClusterContext>): ClusterContext {
     },
     timing: TIMING,
     startCheck: { isReplaying: false },
-    boundary: { status: { mode: 'ranked', origin: '' } },
+    boundary: { own: { status: { mode: 'ranked', origin: '' } }, ignored: [], isDisplaced: false },
     locations: NO_LOCATIONS,
     ...parts,
   });

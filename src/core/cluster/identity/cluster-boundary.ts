@@ -1,38 +1,31 @@
 /**
- * Decides which other clusters this node ignores, publishes the status that lets them make the same decision, and
- * reports them. See "Two clusters with the same name" in duplicates.md.
+ * Applies merge-rules.ts to gossip: it publishes this cluster's status, decides which members belong to a cluster that
+ * this node ignores, and reports those clusters.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
-import type { Endpoint } from '../../../model/endpoint.ts';
-import { type ClusterId, isClusterId, isNodeId, type MemberId } from '../../../model/ids.ts';
+import { type Endpoint, formatEndpoint } from '../../../model/endpoint.ts';
+import { type ClusterId, isClusterId, isNodeId } from '../../../model/ids.ts';
 import {
   areRelated,
-  areStrangers,
+  ESTABLISHED_VOTERS,
   formatMergeStatus,
-  type MergeMode,
-  type MergeStatus,
   mergeStatusOf,
+  parseMergeStatus,
 } from '../../../model/merge-status.ts';
 import type { NameClaim } from '../../../model/name-claim.ts';
-import { TAG_CLUSTER_ID, TAG_EP_RAFT, TAG_MERGE, TAG_SERVICE_NAME } from '../../../model/tags.ts';
-import { isKvCommand } from '../../../wire/command/command.ts';
+import type { IgnoredCluster } from '../../../model/node-view.ts';
+import { TAG_CLUSTER_ID, TAG_EP_RAFT, TAG_MERGE, TAG_ROLE, TAG_SERVICE_NAME, TAG_YIELDS } from '../../../model/tags.ts';
 import type { ClusterRelations, Relation } from '../../serf/serf.ts';
-import type { BaseContext } from '../base-context.ts';
-import { notify } from '../effects.ts';
+import { notify, warn } from '../effects.ts';
 import type { NodeStateTracker } from '../health/node-state-tracker.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Gossip } from '../peers/gossip.ts';
-import type { Peer, Peers } from '../peers/peers.ts';
-import type { Replica } from '../replica/replica.ts';
-import { findCreationRecord } from '../replica/replicated-state.ts';
-import type { ShardingDriver } from '../shards/sharding-driver.ts';
-import type { ClusterSize } from '../voters/cluster-size.ts';
-import { type ClusterIdentity, type Conflict, isOnlyVoter } from './cluster-identity.ts';
-import type { ClusterJoin } from './cluster-join.ts';
-import { strangerAdvice } from './conflict-advice.ts';
-import { losesToRelated, type OwnCluster } from './other-clusters.ts';
-import type { StartCheck } from './start-check.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { ClusterIdentity, Conflict } from './cluster-identity.ts';
+import { avoidedCopyAdvice, strangerAdvice } from './conflict-advice.ts';
+import { isCopyOf, isRestoredCopy, mustYield, verdictFor } from './merge-rules.ts';
+import { OwnStatus, type OwnStatusContext } from './own-status.ts';
 
 type Tags = ReadonlyMap<string, string>;
 
@@ -40,49 +33,41 @@ type Tags = ReadonlyMap<string, string>;
 const JOIN_TIMEOUT_MS = 5_000;
 const REPORT_INTERVAL_MS = 60_000;
 const INTRODUCED_MAX = 16;
-/** In every version, a restored or forced cluster starts above this log index. */
-const RESTORED_INDEX_MIN = 1_000_000;
-/**
- * How long a cluster without data counts as new, and yields to a smaller one with data. Machines that start before the
- * one with the data create such a cluster. Later, applications may depend on its shards, and an old laptop must not
- * take it over. Three machines are unlikely to be a cluster by accident, so their time is shorter.
- */
-const NEW_WITH_ONE_VOTER_MS = 24 * 3_600_000;
-const NEW_WITH_MORE_VOTERS_MS = 300_000;
+const SIGHTINGS_MAX = 256;
+/** This outlasts two retries of a join. */
+const SIGHTING_MS = 35_000;
+/** How long a copy assumes that its original is only restarting, and warns new nodes and clients away. */
+const BESIDE_ORIGINAL_MS = 600_000;
 
-interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered' | 'wallMs'> {
-  readonly clusterIdentity: Pick<ClusterIdentity, 'clusterId' | 'hasLeft' | 'isBound' | 'mayCreate' | 'onReplaced'>;
-  readonly clusterJoin: Pick<ClusterJoin, 'isCreating'>;
-  readonly gossip: Pick<Gossip, 'changeTags' | 'publishUrgently' | 'step'>;
-  readonly nodeState: Pick<NodeStateTracker, 'leader' | 'state'>;
-  readonly ownMember: {
-    claim(now: MonotonicMs): ClusterClaim | undefined;
-    readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'raft' | 'state' | 'yieldsTo'>;
-    readonly self: MemberId;
-    readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
-    readonly size: Pick<ClusterSize, 'votersMin'>;
-  };
-  readonly peers: Pick<
-    Peers,
-    'hasOtherCluster' | 'isFirstJoinPending' | 'isJoinAddress' | 'peer' | 'synchronizeSoon' | 'withVoterRole'
-  >;
-  readonly startCheck: Pick<StartCheck, 'isOver' | 'isReplaying'>;
+/** A node with the `voter` role in an ignored cluster. */
+interface Sighting {
+  readonly theirs: ClusterId;
+  readonly isBesideOriginal: boolean;
+  readonly at: MonotonicMs;
 }
 
-export class ClusterBoundary implements ClusterRelations, OwnCluster {
+type ClusterBoundaryContext = OwnStatusContext & {
+  readonly clusterIdentity: Pick<ClusterIdentity, 'clusterId' | 'evaluateSoon' | 'hasLeft' | 'onReplaced'>;
+  readonly gossip: Pick<Gossip, 'changeTags' | 'publishUrgently' | 'step'>;
+  readonly nodeState: Pick<NodeStateTracker, 'leader' | 'state'>;
+  readonly ownMember: { claim(now: MonotonicMs): ClusterClaim | undefined };
+  readonly peers: Pick<Peers, 'gossipOf' | 'isFirstJoinPending' | 'joinAddresses' | 'onDiscovered' | 'synchronizeSoon'>;
+};
+
+export class ClusterBoundary implements ClusterRelations {
+  readonly own: OwnStatus;
   /** The last other cluster in which a node with this node's ID was found. */
   namesakeCluster: ClusterId | undefined;
   readonly #context: ClusterBoundaryContext;
-  /** What the log on disk shows before it has been applied, which requires a leader. */
-  #recovered: { readonly createdMs: number | undefined; readonly hasKeys: boolean } | undefined;
-  /** The clusters that were found at a `--join` address. */
-  readonly #introduced: Set<string> = new Set();
-  #status: MergeStatus = { mode: 'ranked', origin: '' };
+  /** The clusters that were found at a `--join` address, each with those addresses. */
+  readonly #introduced: Map<string, readonly string[]> = new Map();
+  /** The keys are gossip addresses. */
+  readonly #sightings: Map<string, Sighting> = new Map();
+  #published: string;
   #clusterId: ClusterId | undefined;
   #startedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #now: MonotonicMs = 0;
-  /** The last time without a rival. A cluster does not age while it waits for its rival to elect a leader. */
-  #unrivaledAt: MonotonicMs = 0;
+  #originalSeenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #unreported: Pick<Conflict, 'theirs' | 'node' | 'gossip'> | undefined;
   /** Whether members may have refused this node's name because a process outside the cluster responds to it. */
   #hasNamesake = false;
@@ -90,39 +75,40 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
 
   constructor(context: ClusterBoundaryContext) {
     this.#context = context;
-    const hasKeys = context.recovered.entries.some(({ kind, data }) => kind === 'command' && isKvCommand(data));
-    this.#recovered = { createdMs: findCreationRecord(context.recovered)?.createdMs, hasKeys };
-  }
-
-  get status(): MergeStatus {
-    return this.#status;
-  }
-
-  get lastIndex(): number {
-    const { ownMember, recovered, startCheck } = this.#context;
-    const { raft, state } = ownMember.replica;
-    const onDisk = startCheck.isReplaying ? (recovered.entries.at(-1) ?? recovered.snapshot?.meta.lastLog) : undefined;
-    return Math.max(raft?.lastIndex ?? 0, state.appliedIndex, onDisk?.index ?? 0);
-  }
-
-  /** See {@link ClusterClaim.contents}. */
-  get contents(): ClusterClaim['contents'] {
-    const { ownMember, peers, startCheck } = this.#context;
-    const { clusterId, configuration } = ownMember.replica;
-    const members = peers.withVoterRole().filter((peer) => peer.isAlive && peer.clusterId === clusterId);
-    if (members.some(({ merge }) => merge?.comparesAge !== true)) return undefined;
-    if (this.#hasAppliedData() || (startCheck.isReplaying && this.#recovered?.hasKeys === true)) return 'data';
-    const { origin } = this.#status;
-    const ageMs = origin === '' ? 0 : this.#context.wallMs(this.#unrivaledAt) - Number.parseInt(origin, 36);
-    // A clock that was reset to 1970 must not make the cluster new forever.
-    const newForMs = configuration.voters.length > 1 ? NEW_WITH_MORE_VOTERS_MS : NEW_WITH_ONE_VOTER_MS;
-    return Math.abs(ageMs) < newForMs ? 'new' : 'shards';
+    this.own = new OwnStatus(context);
+    this.#published = formatMergeStatus(this.own.status);
   }
 
   /** The description of this cluster for a process that has the same node name. */
   get ownClaim(): NameClaim['cluster'] {
     const claim = this.#context.ownMember.claim(this.#now);
-    return claim && { claim, origin: this.#status.origin };
+    const { status } = this.own;
+    // An older version reads only `origin`, and would yield to a copy that has its own.
+    return claim && { claim, origin: isRestoredCopy(status) ? '' : status.origin, status: this.#published };
+  }
+
+  /** The clusters with this name that were recently seen running, and that this node ignores. */
+  get ignored(): IgnoredCluster[] {
+    const addresses = new Map([...this.#sightings].map(([address, { theirs }]) => [theirs, address]));
+    return [...addresses].map(([clusterId, address]) => ({ clusterId, address }));
+  }
+
+  /**
+   * Whether this node's voters are gone, and an ignored cluster has most of their addresses or of the `--join`
+   * addresses. A restore without `--replace` has then been made on the same machines, or under the same DNS name.
+   */
+  get isDisplaced(): boolean {
+    if (this.#sightings.size === 0 || this.own.status.profile?.voters) return false;
+    const { peers, config } = this.#context;
+    const voters = peers
+      .withVoterRole()
+      .filter(({ clusterId, node }) => clusterId === this.#clusterId && node !== config.nodeId);
+    if (voters.some(({ isAlive }) => isAlive)) return false;
+    const former = voters.flatMap(({ node }) => peers.gossipOf(node) ?? []).map(formatEndpoint);
+    return [...this.#sightings.values()].some(
+      ({ theirs, isBesideOriginal }) =>
+        !isBesideOriginal && (this.#isJoinTarget(theirs) || hasMost(this.#addressesOf(theirs), former)),
+    );
   }
 
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -130,60 +116,90 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
     const ours = ownMember.replica.clusterId;
     this.#now = now;
     this.#startedAt = Math.min(this.#startedAt, now);
-    if (!this.#hasRival(ours)) this.#unrivaledAt = now;
-    const status = this.#currentStatus();
-    const hasChanged = status.mode !== this.#status.mode || status.origin !== this.#status.origin;
-    const mustReview = hasChanged || ours !== this.#clusterId;
-    this.#status = status;
+    if (ours !== this.#clusterId) this.#sightings.clear();
+    for (const [address, { at }] of this.#sightings) if (now - at > SIGHTING_MS) this.#sightings.delete(address);
+    if (ours !== (this.#clusterId ?? ours)) {
+      this.own.forget();
+      this.#originalSeenAt = Number.NEGATIVE_INFINITY;
+    }
+    this.own.update(now, now - this.#originalSeenAt < BESIDE_ORIGINAL_MS);
+    const text = formatMergeStatus(this.own.status);
+    const mustReview = text !== this.#published || ours !== this.#clusterId;
     this.#clusterId = ours;
-    if (hasChanged) {
-      const tags = new Map([[TAG_MERGE, formatMergeStatus(status)]]);
-      if (status.mode === 'creating') gossip.publishUrgently(tags, now, effects);
+    if (text !== this.#published) {
+      const tags = new Map([[TAG_MERGE, text]]);
+      this.#published = text;
+      if (this.own.status.mode === 'creating') gossip.publishUrgently(tags, now, effects);
       else gossip.changeTags(tags, now, effects);
     }
     this.#hasNamesake &&= nodeState.leader === undefined && nodeState.state !== 'Operational';
     if (this.#hasNamesake) peers.synchronizeSoon(now);
-    if (ours === undefined) return;
-    if (mustReview) gossip.step({ kind: 'reviewMembers' }, now, effects);
+    if (mustReview && ours !== undefined) gossip.step({ kind: 'reviewMembers' }, now, effects);
     const stranger = this.#unreported;
     this.#unreported = undefined;
     if (stranger === undefined || now < this.#reportAt) return;
     this.#reportAt = now + REPORT_INTERVAL_MS;
+    if (ours === undefined) return warn(avoidedCopyAdvice(stranger), effects);
     const { theirs, node } = stranger;
-    notify(
-      { kind: 'clusterConflict', ours, theirs, node, goesOn: undefined, advice: strangerAdvice(stranger) },
-      effects,
-    );
+    const advice = strangerAdvice(stranger);
+    notify({ kind: 'clusterConflict', ours, theirs, node, goesOn: undefined, advice }, effects);
   }
 
   relationTo(tags: Tags): Relation {
     const { config, ownMember } = this.#context;
     const theirs = tags.get(TAG_CLUSTER_ID);
-    const ours = ownMember.replica.clusterId;
+    const { clusterId: ours, yieldsTo } = ownMember.replica;
     if (theirs === undefined) return 'none';
     if (theirs === ours) return 'own';
     // A service node does not publish its cluster's name, so it can be judged only once this node has a cluster ID.
     if (tags.get(TAG_SERVICE_NAME) !== config.clusterName)
       return ours === undefined && !tags.has(TAG_EP_RAFT) ? 'none' : 'stranger';
-    const status = mergeStatusOf(tags);
-    if (status.mode === 'closed' && !areRelated(this.#status, status) && this.#isUninvited(theirs)) return 'stranger';
-    return ours !== undefined && areStrangers(this.#status, status) ? 'stranger' : 'rival';
+    const they = { ...mergeStatusOf(tags), clusterId: theirs, hasYielded: tags.has(TAG_YIELDS) };
+    if (they.mode === 'closed' && !areRelated(this.own.status, they) && this.#isUninvited(theirs)) return 'stranger';
+    // A non-voter of the original has no record of it after a restart, and may start before the original's voters.
+    const isAvoided = (): boolean =>
+      they.profile?.isBesideOriginal === true && theirs !== config.followed && !this.#isJoinTarget(theirs);
+    const isIgnored =
+      ours === undefined
+        ? isAvoided()
+        : verdictFor({ ...this.own.status, clusterId: ours, hasYielded: yieldsTo !== undefined }, they) === 'ignore';
+    return isIgnored ? 'stranger' : 'rival';
   }
 
   onListed(tags: Tags, dialed: Endpoint): void {
     const clusterId = tags.get(TAG_CLUSTER_ID);
-    if (clusterId === undefined || this.#introduced.has(clusterId) || !this.#context.peers.isJoinAddress(dialed))
-      return;
+    const address = formatEndpoint(dialed);
+    const known = this.#introduced.get(clusterId ?? '') ?? [];
+    if (clusterId === undefined || known.includes(address)) return;
+    const listed = this.#context.peers.joinAddresses();
+    if (!listed.includes(address)) return;
     if (this.#introduced.size >= INTRODUCED_MAX) this.#introduced.clear();
-    this.#introduced.add(clusterId);
+    this.#introduced.set(clusterId, [...known.filter((one) => listed.includes(one)), address]);
+  }
+
+  onAccepted(address: Endpoint): void {
+    this.#sightings.delete(formatEndpoint(address));
   }
 
   onStranger(tags: Tags, node: string, gossip: Endpoint): void {
+    const { config, clusterIdentity, peers } = this.#context;
     const theirs = tags.get(TAG_CLUSTER_ID) ?? '';
-    if (this.#clusterId === undefined || tags.get(TAG_SERVICE_NAME) !== this.#context.config.clusterName) return;
+    if (tags.get(TAG_SERVICE_NAME) !== config.clusterName || !isClusterId(theirs) || !isNodeId(node)) return;
+    const status = mergeStatusOf(tags);
+    const isBesideOriginal = status.profile?.isBesideOriginal === true;
     // Gossip about a cluster that has merged into this one can circulate for a while.
-    if (isClusterId(theirs) && isNodeId(node) && !this.#context.clusterIdentity.hasLeft(theirs))
-      this.#unreported = { theirs, node, gossip };
+    if (this.#clusterId === undefined ? !isBesideOriginal : clusterIdentity.hasLeft(theirs)) return;
+    // The verdict can still change while a starting voter has not opened its log.
+    if (status.profile?.voters !== 0 && this.#context.startCheck.isOver) this.#unreported = { theirs, node, gossip };
+    if (tags.get(TAG_ROLE) !== 'voter') return;
+    if (this.#sightings.size >= SIGHTINGS_MAX) this.#sightings.clear();
+    this.#sightings.set(formatEndpoint(gossip), { theirs, isBesideOriginal, at: this.#now });
+    const hasQuorum = 2 * this.#addressesOf(theirs).length > (status.profile?.voters || ESTABLISHED_VOTERS);
+    if (hasQuorum && isCopyOf(this.own.status, status)) this.#originalSeenAt = this.#now;
+    // mDNS does not announce a former member again, and only further joins show that its cluster is still there.
+    if (config.creation.isZeroconf && clusterIdentity.isBound)
+      peers.onDiscovered({ gossip: [gossip], searched: false }, this.#now);
+    clusterIdentity.evaluateSoon(this.#now);
   }
 
   onNameClaim(claim: NameClaim): boolean {
@@ -193,7 +209,7 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
   }
 
   #isRival({ cluster, stage, address: gossip }: NameClaim): boolean {
-    const { config, clusterIdentity, ownMember } = this.#context;
+    const { config, clusterIdentity } = this.#context;
     // Two new nodes may be joining different clusters. If they are not, they meet again after they have joined.
     if (cluster === undefined) return stage > 0 || !this.#isUninvited('');
     const { claim } = cluster;
@@ -204,16 +220,11 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
     if (ours.clusterId === theirs) return true;
     this.namesakeCluster = theirs;
     // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
-    const hasLost = areRelated(this.#status, cluster) && losesToRelated(this, ours, claim);
-    // A lagging member of a restored cluster may not know how many voters it has by now.
-    const isSuccessor = claim.replaces.includes(ours.clusterId) || claim.lowestEpoch > this.lastIndex;
-    const mayDecide = isSuccessor || isOnlyVoter(ownMember.replica.configuration, ownMember.self);
-    const mustYield = hasLost && mayDecide && claim.isLed && claim.yieldsTo === undefined;
-    // An older version, whose claims lack `contents`, yields only to a successor.
-    const willDecide = areRelated(this.#status, cluster) && claim.contents !== undefined && ours.contents !== undefined;
-    if (mustYield && ours.voters > 0)
+    const status = parseMergeStatus(cluster.status || `:${cluster.origin}`);
+    const isRelated = areRelated(this.own.status, status);
+    if (isRelated && ours.voters > 0 && mustYield(this.own, ours, status, claim))
       clusterIdentity.onReplaced({ ours: ours.clusterId, to: theirs, node: config.nodeId, gossip }, this.#now);
-    else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined && !willDecide)
+    else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined && !(isRelated && status.profile))
       this.#unreported = { theirs, node: config.nodeId, gossip };
     return false;
   }
@@ -230,53 +241,16 @@ export class ClusterBoundary implements ClusterRelations, OwnCluster {
     return this.#now < this.#startedAt + JOIN_TIMEOUT_MS && (this.#introduced.size > 0 || peers.isFirstJoinPending);
   }
 
-  #currentStatus(): MergeStatus {
-    const { clusterIdentity, clusterJoin, ownMember, peers } = this.#context;
-    const { clusterId, configuration, state, yieldsTo } = ownMember.replica;
-    if (clusterId === undefined) {
-      this.#recovered = undefined;
-      if (clusterJoin.isCreating) return { mode: 'creating', origin: '' };
-      return { mode: clusterIdentity.mayCreate ? 'eligible' : 'ranked', origin: '' };
-    }
-    // A node that is catching up, or does not follow the log, relies on the voters.
-    const isOtherVoter = (peer: Peer | undefined): peer is Peer =>
-      peer?.isAlive === true && peer.clusterId === clusterId && peer.member !== ownMember.self;
-    const known = configuration.voters.map((voter) => peers.peer(voter)).filter(isOtherVoter);
-    const isCurrent = configuration.voters.length > 0 && (known.length > 0 || !clusterIdentity.isBound);
-    const voters = isCurrent ? known : peers.withVoterRole().filter(isOtherVoter);
-    const published = (voters.find(({ merge }) => merge?.mode === 'closed') ?? voters[0])?.merge;
-    const createdMs = state.creation?.createdMs ?? this.#recovered?.createdMs;
-    const origin = createdMs?.toString(36) ?? published?.origin ?? '';
-    if (yieldsTo !== undefined) return { mode: 'open', origin };
-    if (published?.mode === 'closed' || !clusterIdentity.isBound) return { mode: published?.mode ?? 'open', origin };
-    return { mode: this.#modeFromLog(), origin };
+  /** One of several `--join` addresses is not enough, because it may have been reused. */
+  #isJoinTarget(clusterId: string): boolean {
+    return hasMost(this.#introduced.get(clusterId) ?? [], this.#context.peers.joinAddresses());
   }
 
-  #hasRival(ours: ClusterId | undefined): boolean {
-    const { peers } = this.#context;
-    if (ours === undefined || !peers.hasOtherCluster(ours)) return false;
-    return peers
-      .withVoterRole()
-      .some(({ isAlive, clusterId = ours, yieldsTo }) => isAlive && clusterId !== ours && yieldsTo === undefined);
+  #addressesOf(clusterId: ClusterId): string[] {
+    return [...this.#sightings].flatMap(([address, { theirs }]) => (theirs === clusterId ? [address] : []));
   }
+}
 
-  #hasAppliedData(): boolean {
-    const { replica, shardingDriver } = this.#context.ownMember;
-    return !replica.state.isStoreUnused || shardingDriver.sharding.settings.version > 0;
-  }
-
-  #modeFromLog(): MergeMode {
-    const { config, ownMember, startCheck } = this.#context;
-    const { replica, size } = ownMember;
-    if (!startCheck.isOver) return 'ranked';
-    const hasData = this.#recovered?.hasKeys === true || this.#hasAppliedData();
-    const { votersMin } = size;
-    // A first start can split. With mDNS, all nodes on the network that share a name are meant to be one cluster.
-    const mayBeSplit = config.creation.isZeroconf || replica.configuration.voters.length < Math.max(2, votersMin);
-    if (!hasData && mayBeSplit) return 'open';
-    // A node with an empty disk that could not reach its peers has created this cluster. It must not serve beside them.
-    const isAlone = replica.configuration.voters.length === 1 && votersMin > 1;
-    if (isAlone && config.creation.isZeroconf && replica.state.appliedIndex < RESTORED_INDEX_MIN) return 'open';
-    return votersMin > 0 ? 'closed' : 'ranked';
-  }
+function hasMost(found: readonly string[], addresses: readonly string[]): boolean {
+  return 2 * addresses.filter((address) => found.includes(address)).length > addresses.length;
 }

@@ -16,7 +16,8 @@ import type { BaseContext } from '../base-context.ts';
 import type { Peers, Peer } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { ClusterCreation } from './cluster-creation.ts';
-import { type ClaimRequest, type ClusterDescription, OtherClusters, type OwnCluster } from './other-clusters.ts';
+import { isCopyOf, type OwnCluster } from './merge-rules.ts';
+import { type ClaimRequest, type ClusterDescription, OtherClusters } from './other-clusters.ts';
 
 /**
  * How long a second cluster must be visible before any decision is made. When a node switches clusters, its updated
@@ -81,7 +82,10 @@ export interface Conflict {
 }
 
 interface ClusterIdentityContext extends Pick<BaseContext, 'config'> {
-  readonly boundary: OwnCluster & {
+  readonly boundary: {
+    readonly own: OwnCluster;
+    readonly ignored: readonly unknown[];
+    readonly isDisplaced: boolean;
     readonly namesakeCluster: ClusterId | undefined;
   };
   readonly clusterCreation: Pick<ClusterCreation, 'evaluate' | 'isBootstrap' | 'mayCreate'>;
@@ -252,7 +256,7 @@ export class ClusterIdentity {
   evaluate(now: MonotonicMs): ClusterIdentityStep | undefined {
     if (now < this.#nextAt) return undefined;
     this.#nextAt = now + EVALUATE_MS;
-    const { peers, ownMember, config } = this.#context;
+    const { boundary, peers, ownMember, config } = this.#context;
     // This runs after every member change, so a non-voter must not pass over all members unless it has to.
     const others = (): Peer[] => peers.alive().filter((peer) => peer.member !== ownMember.self);
     if (this.#clusterId === undefined) return this.#decide(others(), now);
@@ -260,7 +264,7 @@ export class ClusterIdentity {
     const yieldStep = this.#isBound ? this.#checkYielded(this.#clusterId, others()) : undefined;
     if (yieldStep !== undefined) return yieldStep;
     const { voters } = ownMember.replica.configuration;
-    const haveVotersMoved = !this.#isBound && haveAllMoved(voters, peers, this.#clusterId);
+    const haveVotersMoved = !this.#isBound && (haveAllMoved(voters, peers, this.#clusterId) || boundary.isDisplaced);
     if (foreignPeers.length === 0 && !haveVotersMoved) {
       this.#conflictSince = undefined;
       if (this.#others.yielded === undefined) this.#conflict = undefined;
@@ -308,7 +312,7 @@ export class ClusterIdentity {
 
   /** Decides whether a node without a cluster should follow one or create one. */
   #decide(others: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
-    const { clusterCreation, ownMember, peers } = this.#context;
+    const { boundary, clusterCreation, ownMember, peers } = this.#context;
     const members = inActiveClusters(others).filter((peer) => !this.hasLeft(peer.clusterId));
     // Prefer clusters that have a voter. Non-voters keep their cluster ID after all its voters are gone, and may
     // outnumber the voters of the cluster that replaces it.
@@ -316,7 +320,7 @@ export class ClusterIdentity {
     const served = members.filter(({ clusterId }) => hasVoter(clusterId, voters));
     const largest = largestCluster(served.length > 0 ? served : members);
     if (largest !== undefined) return { kind: 'follow', clusterId: largest };
-    if (others.some(({ clusterId }) => clusterId !== undefined)) return undefined;
+    if (boundary.ignored.length > 0 || others.some(({ clusterId }) => clusterId !== undefined)) return undefined;
     if (!this.mayCreate || others.some(({ merge }) => merge?.mode === 'creating')) return undefined;
     const self = nodeIdOf(ownMember.self);
     const undecided = others.filter((peer) => peer.kind === 'voter').map((peer) => peer.node);
@@ -341,7 +345,10 @@ export class ClusterIdentity {
   #reconsider(others: readonly Peer[], haveVotersMoved: boolean): ClusterIdentityStep | undefined {
     // Ignore nodes that cannot vote. Otherwise, two of them would each stay in the cluster because of the other.
     const isServed = hasVoter(this.#clusterId, others);
-    const hasChoice = others.some((peer) => peer.kind === 'voter' && isInOtherCluster(peer, this.#clusterId));
+    const { status } = this.#context.boundary.own;
+    const hasChoice = inActiveClusters(others)
+      .filter((peer) => peer.kind === 'voter' && isInOtherCluster(peer, this.#clusterId))
+      .some(({ merge }) => merge === undefined || !isCopyOf(merge, status));
     const isOver = hasYielded(this.#clusterId, others) && inActiveClusters(others).length > 0;
     const hasBetterCluster = !isServed && hasChoice;
     return hasBetterCluster || haveVotersMoved || isOver ? { kind: 'forget' } : undefined;
@@ -355,7 +362,7 @@ export class ClusterIdentity {
     const { voters, votersOutgoing } = replica.configuration;
     // A newly added member that has not received a configuration yet cannot make a claim on behalf of its cluster.
     this.#claim = voters.length === 0 ? undefined : ownMember.claim(now);
-    const winner = this.#claim && this.#others.winnerOver(this.#claim, this.#context.boundary, foreignPeers, now);
+    const winner = this.#claim && this.#others.winnerOver(this.#claim, this.#context.boundary.own, foreignPeers, now);
     const isReplaced = winner !== undefined && this.#claim !== undefined && replaces(winner, this.#claim);
     if (seenMs < CONFLICT_DELAY_MS && !isReplaced) return this.#requestClaim(foreignPeers, now);
     const foreignPeer =

@@ -44,6 +44,7 @@ export class ClusterJoin {
   /** The cluster whose ID is being written to disk. `log` is set if this node is creating the cluster. */
   #pending: { readonly clusterId: ClusterId; readonly log: RecoveredLog | undefined } | undefined;
   #isResetting = false;
+  #remembered: ClusterId | undefined;
   /** The record to store for the cluster that is being abandoned. It is set only if this node was the only voter. */
   #abandoned: AbandonedCluster | undefined;
 
@@ -70,6 +71,9 @@ export class ClusterJoin {
     if (this.#pending !== undefined || this.#isResetting) return;
     this.#epochLift.evaluate(now, effects);
     const { config, clusterIdentity, locations, ownMember, router } = this.#context;
+    const { voters, learners } = ownMember.replica.configuration;
+    // A node that has always been alone has no cluster to wait for once its data is gone.
+    if (voters.length + learners.length > 1) this.#remember(clusterIdentity.clusterId, effects);
     const step = clusterIdentity.evaluate(now);
     if (step === undefined) return;
     switch (step.kind) {
@@ -78,7 +82,7 @@ export class ClusterJoin {
         return;
       case 'follow':
         clusterIdentity.follow(step.clusterId);
-        if (config.kind === 'voter') effects.push({ kind: 'rememberCluster', clusterId: step.clusterId });
+        this.#remember(step.clusterId, effects);
         ownMember.setClusterId(step.clusterId, now, effects);
         return;
       case 'forget':
@@ -108,6 +112,14 @@ export class ClusterJoin {
       default:
         unreachable(step);
     }
+  }
+
+  /** Saves the cluster's ID, so that the node waits for it instead of creating another after `recover rejoin`. */
+  #remember(clusterId: ClusterId | undefined, effects: ClusterEffect[]): void {
+    const { kind, followed } = this.#context.config;
+    if (kind !== 'voter' || clusterId === undefined || clusterId === (this.#remembered ?? followed)) return;
+    this.#remembered = clusterId;
+    effects.push({ kind: 'rememberCluster', clusterId });
   }
 
   onResponse(from: MemberId, response: PeerResponse, now: MonotonicMs): void {

@@ -64,9 +64,17 @@ export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }:
 export function strangerAdvice({ theirs, node, gossip }: Pick<Conflict, 'theirs' | 'node' | 'gossip'>): string {
   return (
     `node ${describeNode(node, gossip && formatEndpoint(gossip), undefined)} belongs to another cluster with the same name, ${theirs}. ` +
-    'The two clusters ignore each other, and both keep serving. If they are meant to be separate, this is harmless: ' +
-    `an address was probably reused. Otherwise, one cluster has to give up its keys: save them with ${saveKeysCommand()}, ` +
-    'stop its nodes, run `funknode recover rejoin DATA_DIR --yes` on each, and restart them'
+    'The two clusters ignore each other, and both keep serving. If they are meant to be separate, as in a restore ' +
+    `drill, this is harmless. Otherwise, one cluster has to give up its keys: save them with ${saveKeysCommand()}, ` +
+    'stop all its nodes, run `funknode recover rejoin DATA_DIR --yes` on each voter, and restart them with --join ' +
+    'and an address in the other cluster'
+  );
+}
+
+export function avoidedCopyAdvice({ theirs, gossip }: Pick<Conflict, 'theirs' | 'gossip'>): string {
+  return (
+    `cluster ${theirs} is a restored copy whose original was recently running, so this node looks for the original: ` +
+    `to join the copy instead, restart it with --join ${gossip ? shellWord(formatEndpoint(gossip)) : 'ADDRESS'}`
   );
 }
 

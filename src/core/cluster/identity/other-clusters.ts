@@ -6,9 +6,10 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
 import type { ClusterId, MemberId } from '../../../model/ids.ts';
-import { areRelated, type MergeStatus } from '../../../model/merge-status.ts';
+import { parseMergeStatus } from '../../../model/merge-status.ts';
 import type { Yielded } from '../../../model/yielded-cluster.ts';
 import type { Peer } from '../peers/peers.ts';
+import { mustYield, type OwnCluster, prevails } from './merge-rules.ts';
 
 const CLAIM_REQUEST_INTERVAL_MS = 500;
 /** The request interval once it is clear which cluster prevails. */
@@ -24,8 +25,6 @@ const CLAIM_MAX_AGE_MS = 3_000;
 const RECENT_RESPONSE_MS = 20_000;
 /** The maximum number of clusters to track. Beyond this limit, the oldest entry is evicted. */
 const CLUSTERS_MAX = 16;
-/** With this many voters, a restored cluster is meant to replace the old one. */
-const REPLACEMENT_VOTERS_MIN = 3;
 
 interface OtherClusterState {
   claim: ClusterClaim | undefined;
@@ -47,41 +46,6 @@ export interface ClusterDescription {
   readonly clusterId: ClusterId | undefined;
   readonly voters: number;
   readonly isEmpty: boolean;
-}
-
-/** Returns true if `one` prevails and `other` yields. For any two different clusters, exactly one prevails. */
-export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
-  const isReplaced = one.replaces.includes(other.clusterId);
-  if (isReplaced !== other.replaces.includes(one.clusterId)) return isReplaced;
-  const contents = [one.contents, other.contents];
-  if (contents.includes('data') && contents.includes('new')) return one.contents === 'data';
-  if (one.voters !== other.voters) return one.voters > other.voters;
-  if (one.learners !== other.learners) return one.learners > other.learners;
-  if (one.hasKeys !== other.hasKeys) return one.hasKeys;
-  if (one.highestEpoch !== other.highestEpoch) return one.highestEpoch > other.highestEpoch;
-  return one.clusterId < other.clusterId;
-}
-
-/** What a node knows about its own cluster, apart from its claim. */
-export interface OwnCluster {
-  readonly status: MergeStatus;
-  /** The end of the log. A restore or a forced start raises it, and all fencing tokens, far above the old cluster's. */
-  readonly lastIndex: number;
-}
-
-/**
- * Returns true if this cluster must yield to one with the same origin. A restored cluster with several voters may have
- * taken writes for weeks, so it wins when the old machines are powered on again, however many they are. A single member
- * that was restored while the others kept running loses by its size.
- */
-export function losesToRelated({ status, lastIndex }: OwnCluster, ours: ClusterClaim, theirs: ClusterClaim): boolean {
-  if (ours.replaces.includes(theirs.clusterId) || theirs.replaces.includes(ours.clusterId))
-    return prevails(theirs, ours);
-  const haveSameRules = ours.contents !== undefined && theirs.contents !== undefined;
-  if (haveSameRules && theirs.voters >= REPLACEMENT_VOTERS_MIN && theirs.lowestEpoch > lastIndex) return true;
-  const isReplacement =
-    ours.voters >= REPLACEMENT_VOTERS_MIN && lastIndex > Math.max(theirs.highestEpoch, theirs.lowestEpoch);
-  return isReplacement && (haveSameRules || status.mode === 'closed') ? false : prevails(theirs, ours);
 }
 
 export class OtherClusters {
@@ -191,19 +155,15 @@ export class OtherClusters {
     foreignPeers: readonly Peer[],
     now: MonotonicMs,
   ): ClusterClaim | undefined {
-    const own = cluster.status;
     let best: ClusterClaim | undefined;
-    for (const { clusterId, merge } of foreignPeers) {
-      const other = clusterId === undefined ? undefined : this.#others.get(clusterId);
-      const claim = other?.claim;
-      if (other === undefined || claim === undefined || now - other.heardAt > CLAIM_MAX_AGE_MS) continue;
-      if (!claim.isLed || claim.yieldsTo !== undefined) continue;
-      const isRelated = claim.replaces.includes(ours.clusterId) || (merge !== undefined && areRelated(own, merge));
-      if (own.mode === 'closed' && !isRelated) continue;
-      // A cluster that has yielded stays stopped, even if it has gained voters since.
-      const hasLost = this.#yielded !== undefined || (own.mode === 'open' && merge?.mode === 'closed' && !isRelated);
-      const beatsOurs = hasLost || (isRelated ? losesToRelated(cluster, ours, claim) : prevails(claim, ours));
-      if (beatsOurs && (best === undefined || prevails(claim, best))) best = claim;
+    for (const [clusterId, { claim, heardAt }] of this.#others) {
+      if (claim === undefined || now - heardAt > CLAIM_MAX_AGE_MS) continue;
+      const nodes = foreignPeers.filter((peer) => peer.clusterId === clusterId);
+      const beatsOurs = ({ merge = parseMergeStatus('') }: Peer): boolean => mustYield(cluster, ours, merge, claim);
+      // Any one voter can make its cluster yield, and one that runs an older version applies other rules.
+      const voters = nodes.filter(({ isAlive, kind }) => isAlive && kind === 'voter');
+      if (nodes.some(beatsOurs) && voters.every(beatsOurs) && (best === undefined || prevails(claim, best)))
+        best = claim;
     }
     return best;
   }

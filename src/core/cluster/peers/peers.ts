@@ -370,8 +370,11 @@ export class Peers {
     return this.alive().length <= 1 && (!this.areJoinNamesResolved || this.hasPendingJoins);
   }
 
-  isJoinAddress(endpoint: Endpoint): boolean {
-    return this.#joinNames?.some(({ addresses }) => addresses.some((at) => sameEndpoint(at, endpoint))) ?? false;
+  /** Returns the addresses that `--join` leads to, other than this node's. */
+  joinAddresses(): string[] {
+    const own = this.gossipOf(this.#self);
+    const all = this.#joinNames?.flatMap(({ addresses }) => addresses) ?? [];
+    return all.filter((at) => own === undefined || !sameEndpoint(at, own)).map(formatEndpoint);
   }
 
   /** Whether any discovered address has neither responded nor failed yet. */

@@ -39,6 +39,13 @@ export interface ForcedState extends RecoveredState {
   readonly floorNeededMs: number;
 }
 
+export interface ForcedOptions {
+  /** Whether the store keeps its revision and its history, instead of starting at the floor. */
+  readonly keepsRevision?: boolean | undefined;
+  /** Default: the old cluster's name. */
+  readonly clusterName?: string | undefined;
+}
+
 export function recoveredState(log: RecoveredLog): RecoveredState {
   return summarizeReplay(log, replay(log));
 }
@@ -47,13 +54,13 @@ export function recoveredState(log: RecoveredLog): RecoveredState {
  * Computes the initial state of a new cluster. `replaced` is the cluster that it replaces, or undefined if the old
  * cluster may keep running (as with a restored copy). The counters start at the floors derived from the time `floorMs`
  * (raft.md I-29). If `floorMs` is omitted, the state is only a placeholder, with a lower index than any state that has
- * a floor. With `keepsRevision`, the store keeps its revision and its history instead.
+ * a floor.
  */
 export function forcedState(
   log: RecoveredLog,
   replaced?: ClusterId,
   floorMs?: number,
-  keepsRevision = false,
+  { keepsRevision = false, clusterName }: ForcedOptions = {},
 ): ForcedState {
   const { state, map } = replay(log);
   const found = summarizeReplay(log, { state, map });
@@ -72,7 +79,10 @@ export function forcedState(
     state.apply({ index, term: base.term, kind: 'command', data });
   }
   // The new cluster keeps the declared minimum number of voters, but does not inherit the `shrunk-from` record.
-  for (const member of recordMembers('shrunk-from').filter((one) => state.isExcluded(one))) {
+  const dropped = recordMembers('shrunk-from').filter((one) => state.isExcluded(one));
+  // A copy stops no cluster, not even one that its original has replaced.
+  if (replaced === undefined) dropped.push(...state.replaces.map(replacedMember));
+  for (const member of dropped) {
     index = (index + 1) as LogIndex;
     state.apply({ index, term: base.term, kind: 'command', data: encodeCommand({ kind: 'include', member }) });
   }
@@ -82,6 +92,7 @@ export function forcedState(
     const data = encodeCommand({ kind: 'givePermit', index: state.permit.index });
     state.apply({ index, term: base.term, kind: 'command', data });
   }
+  if (clusterName !== undefined) state.rename(clusterName);
   if (!keepsRevision) state.kv.jump(Math.max(floors.revision - state.kv.revision, 1), base.index);
   return { ...found, base, image: state.image(map.image()), revision: state.kv.revision, floorNeededMs };
 }

@@ -138,6 +138,12 @@ export class ReplicatedState {
     return this.#creation;
   }
 
+  /** Only for the initial state of a restored cluster, because no log entry records the change. */
+  rename(clusterName: string): void {
+    this.#creation &&= { ...this.#creation, clusterName };
+    this.#baseDigest = undefined;
+  }
+
   /** Whether the store is as it was when the cluster was created, with or without `--raise-tokens`. */
   get isStoreUnused(): boolean {
     return this.kv.isUntouched || this.kv.isUntouchedAt(floorsAt(this.#creation?.createdMs ?? 0).revision);
@@ -614,4 +620,10 @@ export function findCreationRecord({ snapshot, entries }: RecoveredLog): Creatio
     if (error instanceof DecodeError) return undefined;
     throw error;
   }
+}
+
+/** Returns the replaced clusters of a log for which {@link findCreationRecord} has succeeded. */
+export function findReplaced({ snapshot }: RecoveredLog): ClusterId[] {
+  const excluded = snapshot === undefined ? [] : readBase(new ByteReader(snapshot.bytes)).excluded;
+  return excluded.flatMap((member) => replacedBy(member) ?? []);
 }

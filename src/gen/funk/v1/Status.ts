@@ -57,6 +57,7 @@ export interface Status {
   'problems'?: (string)[];
   'certificateLifetimeMs'?: (number | string | Long);
   'expiringCa'?: (string);
+  'isBesideOriginal'?: (boolean);
 }
 
 export interface Status__Output {
@@ -107,4 +108,5 @@ export interface Status__Output {
   'problems': (string)[];
   'certificateLifetimeMs': (number);
   'expiringCa': (string);
+  'isBesideOriginal': (boolean);
 }

@@ -1,15 +1,7 @@
-/**
- * Tests two clusters with the same name that meet, on the simulated network of test/sim. One continues, and all nodes
- * of the other stop and stay stopped. Operator commands are modeled by their effect on the disk.
- */
+/** Tests two clusters with the same name that meet, on the simulated network of test/sim. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { utf8 } from '../../../../src/base/bytes.ts';
-import { copyOfLog, forcedState, logOfCopy } from '../../../../src/core/cluster/cluster.ts';
-import type { ClusterId, ShardId, DataId } from '../../../../src/model/ids.ts';
-import { memberId } from '../../../../src/model/ids.ts';
-import type { KvResponse, KvRequest } from '../../../../src/model/kv.ts';
-import { EMPTY_CONFIGURATION, type RecoveredLog } from '../../../../src/model/log.ts';
+import type { ShardId } from '../../../../src/model/ids.ts';
 import { IS_SOAK } from '../../../budget.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
@@ -17,108 +9,22 @@ import { form } from '../../../sim/scenarios.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
-
-const SHARDS = 48;
-const FORCED = 'FFFFFFFFFFFFFFFFFFFFFA' as ClusterId;
-
-function partitionMachines(simulation: Simulation, one: readonly Machine[], other: readonly Machine[]): void {
-  for (const a of one)
-    for (const b of other) {
-      simulation.network.cut(a.number, b.number, ['gossip', 'peer']);
-      simulation.network.cut(b.number, a.number, ['gossip', 'peer']);
-    }
-}
-
-function ask(simulation: Simulation, machine: Machine, request: KvRequest): KvResponse {
-  let told: KvResponse | undefined;
-  machine.process?.callKv(request, (answer) => {
-    told = answer;
-  });
-  simulation.runUntil(() => told !== undefined, 10_000);
-  assert.ok(told !== undefined, `${machine.nodeId} answers`);
-  return told;
-}
-
-function put(simulation: Simulation, machine: Machine, key: string): KvResponse {
-  const mutation = { kind: 'put', key: utf8(key), value: utf8('1'), prevKv: false } as const;
-  return ask(simulation, machine, { kind: 'mutate', mutation, session: undefined });
-}
-
-function read(simulation: Simulation, machine: Machine, key: string): number {
-  const query = { key: utf8(key), rangeEnd: new Uint8Array(0), limit: 0, keysOnly: false, countOnly: false };
-  const answer = ask(simulation, machine, { kind: 'read', query, consistency: 'linearizable' });
-  assert.equal(answer.kind, 'reply');
-  const { reply } = answer as Extract<KvResponse, { kind: 'reply' }>;
-  return reply.kind === 'done' && reply.result.kind === 'range' ? reply.result.count : -1;
-}
-
-/** Returns the nodes in either cluster that currently serve the shard. */
-function owners(simulation: Simulation, shard: number): string[] {
-  return simulation
-    .running()
-    .filter(({ process }) => process?.owns(shard as ShardId) === true)
-    .map(({ nodeId }) => nodeId);
-}
-
-/** Returns the fencing token under which a shard is currently served. */
-function epochOf(simulation: Simulation, shard: number): number {
-  const owner = simulation.running().find(({ process }) => process?.owns(shard as ShardId) === true);
-  return owner?.process?.cluster.serving(shard as ShardId) ?? 0;
-}
-
-function servedTwice(simulation: Simulation): string | undefined {
-  for (let shard = 0; shard < SHARDS; shard++) {
-    const found = owners(simulation, shard);
-    if (found.length > 1) return `shard ${shard} is served by ${found.join(' and ')}`;
-  }
-  return undefined;
-}
-
-/** Runs for `forMs`, and checks that no shard is served by two nodes. */
-function assertSingleOwner(simulation: Simulation, forMs: number): void {
-  let found: string | undefined;
-  const isBroken = (): boolean => {
-    found = servedTwice(simulation);
-    return found !== undefined;
-  };
-  simulation.runUntil(isBroken, forMs, 20);
-  assert.equal(found, undefined);
-}
-
-function clusterOf(machine: Machine): ClusterId | undefined {
-  return machine.process?.cluster.clusterId;
-}
-
-function serves(machine: Machine): boolean {
-  return Array.from({ length: SHARDS }, (_, shard) => shard).some((shard) => machine.process?.owns(shard as ShardId));
-}
-
-/** Creates two separate clusters with the given numbers of voters. Each stores a key unless `hasKeys` is false. */
-function twoClusters(
-  seed: number,
-  sizes: readonly [number, number],
-  hasKeys = true,
-  votersMin: readonly [number, number] = [0, 0],
-): [Simulation, Machine[], Machine[]] {
-  const simulation = new Simulation(quietOptions(seed, { votersWanted: 3, shards: SHARDS }), new Trace());
-  const groups = sizes.map((size) => Array.from({ length: size }, () => simulation.addMachine('voter')));
-  const [ours, theirs] = groups as [Machine[], Machine[]];
-  for (const [at, group] of groups.entries()) for (const machine of group) machine.votersMin = votersMin[at] ?? 0;
-  partitionMachines(simulation, ours, theirs);
-  for (const machine of simulation.machines) simulation.start(machine);
-  const isFormed = (group: readonly Machine[]): boolean =>
-    group.every((machine) => {
-      const view = simulation.view(machine);
-      return view?.state === 'Operational' && view.configuration.voters.length === group.length;
-    });
-  mustBecome(simulation, 'creation', () => (groups.every(isFormed) ? undefined : 'not yet'), 90_000);
-  if (hasKeys) for (const [group] of groups) assert.equal(put(simulation, group as Machine, 'k').kind, 'reply');
-  return [simulation, ours, theirs];
-}
-
-function mustStop(simulation: Simulation, machines: readonly Machine[], withinMs: number): void {
-  mustBecome(simulation, 'stopping', () => machines.find(serves)?.nodeId ?? servedTwice(simulation), withinMs);
-}
+import {
+  assertSingleOwner,
+  clusterOf,
+  epochOf,
+  FORCED,
+  forceNewCluster,
+  mustStop,
+  partitionMachines,
+  put,
+  read,
+  servedTwice,
+  serves,
+  setAside,
+  SHARDS,
+  twoClusters,
+} from './meeting-clusters.ts';
 
 describe('when two clusters with the same name meet', () => {
   it('one of two single voters stops within two seconds, and stays stopped through network faults and restarts', () => {
@@ -171,7 +77,7 @@ describe('when two clusters with the same name meet', () => {
   });
 
   it('every node of the yielding cluster stops, and a non-voter joins the other cluster', () => {
-    const [simulation, ours, theirs] = twoClusters(3, [3, 3]);
+    const [simulation, ours, theirs] = twoClusters(3, [3, 1]);
     const one = simulation.addMachine('non-voter');
     const other = simulation.addMachine('non-voter');
     const followers = [one, other];
@@ -253,33 +159,6 @@ describe('a machine with a key that returns to an empty cluster', () => {
       for (const machine of added) assert.match(simulation.view(machine)?.waiting?.advice ?? '', /Change nothing/);
     });
 });
-
-/** Applies `funknode recover rejoin` to the simulated disk. */
-function setAside({ directory }: Machine): void {
-  directory.durable.apply({ kind: 'resetLog', abandoned: undefined }, 'e'.repeat(16) as DataId);
-  directory.written = directory.durable.copy();
-}
-
-/** Applies `funknode recover force-new-cluster` to the simulated disk. */
-function forceNewCluster({ directory, nodeId }: Machine, isRestore = false): void {
-  const image = directory.durable;
-  const { hardState, snapshot, entries, commitHint, clusterId } = image;
-  const log: RecoveredLog = { hardState, snapshot, entries, commitHint, tornTail: undefined };
-  const copy = copyOfLog(log, clusterId);
-  assert.ok(copy !== undefined);
-  const forced = forcedState(logOfCopy(copy), isRestore ? undefined : clusterId, Date.UTC(2027, 0));
-  const dataId = 'f'.repeat(16) as DataId;
-  const configuration = { ...EMPTY_CONFIGURATION, voters: [memberId(nodeId, dataId)] };
-  const { base } = forced;
-  image.dataId = dataId;
-  image.clusterId = FORCED;
-  image.hardState = { term: base.term, vote: null };
-  const meta = { clusterId: FORCED, lastLog: base, configuration, configurationIndex: base.index };
-  image.snapshot = { meta, bytes: forced.image };
-  image.entries = [];
-  image.commitHint = base.index;
-  directory.written = image.copy();
-}
 
 describe('lost machines that return after a new cluster was forced', () => {
   function forcedBeside(seed: number, hasKey: boolean): [Simulation, Machine, Machine[]] {
@@ -388,7 +267,7 @@ describe('a cluster with a declared size', () => {
     });
 
   for (const names of ['the same', 'other'])
-    it(`keeps serving after a restore with ${names} IDs when more numerous old voters return`, () => {
+    it(`stops more numerous old voters after a restore with --replace and ${names} IDs`, () => {
       const simulation = new Simulation(quietOptions(3, { votersMin: 3 }), new Trace());
       const [first, ...lost] = Array.from({ length: 5 }, () => simulation.addMachine('voter')) as [
         Machine,
@@ -397,7 +276,7 @@ describe('a cluster with a declared size', () => {
       form(simulation);
       put(simulation, first, 'k');
       for (const machine of simulation.machines) simulation.crash(machine, 'killed');
-      forceNewCluster(first, true);
+      forceNewCluster(first);
       const restored = [
         first,
         ...lost.slice(2).map(({ nodeId }) => simulation.addMachine('voter', names === 'other' ? undefined : nodeId)),
@@ -409,7 +288,7 @@ describe('a cluster with a declared size', () => {
       assert.ok(restored.every(serves) && !lost.some(serves));
     });
 
-  it('leaves one cluster serving if the old voters return while the restored cluster grows', {
+  it('keeps serving if it meets a restored copy that is still growing', {
     skip: !IS_SOAK && 'runs in the soak',
   }, () => {
     for (let step = 0; step < 16; step++) {
@@ -431,29 +310,28 @@ describe('a cluster with a declared size', () => {
       simulation.run(step * 20);
       simulation.network.heal();
       simulation.run(20_000);
-      assert.equal(new Set(simulation.running().filter(serves).map(clusterOf)).size, 1, `step ${step}`);
+      assert.ok(old.every(serves), `step ${step}`);
     }
   });
 
-  for (const kind of ['forced', 'restored'] as const)
-    for (const names of ['the same', 'other'] as const)
-      it(`yields to its ${kind} successor, whose nodes have ${names} IDs`, () => {
-        const simulation = new Simulation(quietOptions(3, { votersWanted: 3, votersMin: 3 }), new Trace());
-        const all = Array.from({ length: 3 }, () => simulation.addMachine('voter'));
-        const [survivor, ...lost] = all as [Machine, ...Machine[]];
-        form(simulation);
-        put(simulation, survivor, 'k');
-        for (const machine of all) simulation.crash(machine, 'killed');
-        forceNewCluster(survivor, kind === 'restored');
-        const added = lost.map(({ nodeId }) => simulation.addMachine('voter', names === 'other' ? undefined : nodeId));
-        for (const machine of [survivor, ...added]) simulation.start(machine);
-        mustBecome(simulation, 'the successor', () => missing(simulation) ?? missingVoters(simulation), 60_000);
-        for (const machine of lost) simulation.start(machine);
-        simulation.run(10_000);
-        assertSingleOwner(simulation, 10_000);
-        for (const machine of lost) assert.equal(simulation.view(machine)?.waiting?.reason, 'conflict');
-        assert.ok([survivor, ...added].every(serves));
-      });
+  for (const names of ['the same', 'other'] as const)
+    it(`yields to its successor, whose nodes have ${names} IDs`, () => {
+      const simulation = new Simulation(quietOptions(3, { votersWanted: 3, votersMin: 3 }), new Trace());
+      const all = Array.from({ length: 3 }, () => simulation.addMachine('voter'));
+      const [survivor, ...lost] = all as [Machine, ...Machine[]];
+      form(simulation);
+      put(simulation, survivor, 'k');
+      for (const machine of all) simulation.crash(machine, 'killed');
+      forceNewCluster(survivor);
+      const added = lost.map(({ nodeId }) => simulation.addMachine('voter', names === 'other' ? undefined : nodeId));
+      for (const machine of [survivor, ...added]) simulation.start(machine);
+      mustBecome(simulation, 'the successor', () => missing(simulation) ?? missingVoters(simulation), 60_000);
+      for (const machine of lost) simulation.start(machine);
+      simulation.run(10_000);
+      assertSingleOwner(simulation, 10_000);
+      for (const machine of lost) assert.equal(simulation.view(machine)?.waiting?.reason, 'conflict');
+      assert.ok([survivor, ...added].every(serves));
+    });
 });
 
 describe('a first start with slow disks', () => {
