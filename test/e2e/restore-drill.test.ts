@@ -32,7 +32,8 @@ class Site extends Lan {
   /** Each `--join` list has one address that the other cluster has reused. */
   launch(at: number, extra: readonly string[] = [], build: Build = BUILD): SpawnedProcess {
     const join = (SPARES.includes(at) ? [...SPARES, 3] : [...VOTERS, 4]).map(addressOf).join();
-    const discovery = this.#discovery === '--join' ? ['--join', join] : ['--zeroconf'];
+    const joining = extra.includes('--bootstrap') ? [] : ['--join', join];
+    const discovery = this.#discovery === '--join' ? joining : ['--zeroconf'];
     const role = at === NON_VOTER ? ['--role', 'non-voter'] : ['--min-voters', '3'];
     const common = ['--log-format', 'text', '--data-dir', 'data', '--node-id', `n${at > 3 && at < 7 ? at - 3 : at}`];
     const node = this.spawn(at, [build.funknode, ...discovery, ...role, ...common, ...extra]);

@@ -39,7 +39,7 @@ it('reports and retries a failed save of the cluster that a node belongs to', as
   await using cluster = new SecuredCluster('the built-in CA');
   const n1 = await cluster.create();
   const unblock = blockWrites(n1, 'FOLLOWED');
-  await Promise.all([cluster.join('n2', n1), cluster.join('n3', n1)]);
+  await cluster.join('n2', n1, { role: 'voter' });
   await until(() => cluster.logged.some((text) => /^failed to write .*FOLLOWED/u.test(text)));
   unblock();
   await until(() => existsSync(join(n1.config.dataDir as string, 'FOLLOWED')));
