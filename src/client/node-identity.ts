@@ -1,16 +1,9 @@
 /** Finds out which cluster a management endpoint belongs to. */
 import { type Client, status } from '@grpc/grpc-js';
-import {
-  BESIDE_ORIGINAL_KEY,
-  CLUSTER_ID_KEY,
-  CREATED_KEY,
-  HAS_LEADER_KEY,
-  NOW_KEY,
-  TERM_KEY,
-} from '../api/management/grpc-options.ts';
+import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, NOW_KEY, TERM_KEY } from '../api/management/grpc-options.ts';
 import { loadProtos } from '../api/management/protos.ts';
 import { callUnary } from '../api/management/unary-call.ts';
-import { callEmpty, HEALTH_CHECK } from '../io/channels/dial.ts';
+import { checkHealth } from '../io/channels/dial.ts';
 import type { Identify } from '../io/channels/home-cluster.ts';
 import type { Lineage } from '../io/channels/survey.ts';
 import { deadlineIn } from '../io/deadlines.ts';
@@ -62,12 +55,11 @@ export function identifyNode(
 async function fromHealthCheck(client: Client, signal: AbortSignal): Promise<NodeIdentity | undefined> {
   const request = authorizationMetadata();
   request.set(CLUSTER_ID_KEY, '?');
-  const headers = (await callEmpty(client, HEALTH_CHECK, request, signal)).getMap();
+  const headers = (await checkHealth(client, request, signal)).headers.getMap();
   if (headers[HAS_LEADER_KEY] === undefined) return undefined;
   return {
     id: String(headers[CLUSTER_ID_KEY] ?? ''),
     hasLeader: headers[HAS_LEADER_KEY] === 'true',
-    isBesideOriginal: headers[BESIDE_ORIGINAL_KEY] === 'true',
     createdMs: Number(headers[CREATED_KEY] ?? 0),
     recoveredAt: recoveryTime(Number(headers[TERM_KEY] ?? 0), Number(headers[NOW_KEY] ?? 0)),
   };
@@ -89,7 +81,6 @@ async function fromStatus(
   return {
     id: node.clusterId,
     hasLeader: node.leaderId !== '',
-    isBesideOriginal: node.isBesideOriginal,
     createdMs: node.createdMs,
     recoveredAt: recoveryTime(node.term, node.nowMs),
   };

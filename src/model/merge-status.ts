@@ -41,6 +41,8 @@ export interface ClusterProfile {
 }
 
 export const ESTABLISHED_VOTERS = 3;
+/** The management and etcd ports pass a gRPC health check of this service only while `isBesideOriginal` is set. */
+export const BESIDE_ORIGINAL_SERVICE = 'funk.BesideOriginal';
 
 /** Tags have little space. A match only lets two clusters exchange claims, which contain the whole IDs. */
 export function fingerprintOf(clusterId: string): string {

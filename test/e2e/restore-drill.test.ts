@@ -81,7 +81,8 @@ describe('a restore drill', { skip: skipWithoutNamespaces() }, () => {
         await site.startProduction();
         const credential = isSecured ? [`${site.home(1)}/.config/funkctl/clusterfunk.json`] : [];
         const writer = site.spawn(1, [WRITER, [NON_VOTER, ...VOTERS, 4].map(addressOf).join(), ...credential]);
-        const writes = (): Promise<unknown> => logs(writer, /^written/m, writer.output.length);
+        const writes = (): Promise<unknown> =>
+          Promise.all([/^written\/kv/m, /^written\/recipe/m].map((line) => logs(writer, line, writer.output.length)));
         await writes();
         await site.startCopy();
         await site.expect(
@@ -131,6 +132,20 @@ describe('a restore drill', { skip: skipWithoutNamespaces() }, () => {
       await site.expectColor(NON_VOTER, /red/);
       for (const at of VOTERS) assert.doesNotMatch(site.node(at).output, STOPPED);
     });
+
+  it('does not stop a single node that runs 0.8.0', async (t) => {
+    const released = releasedBuildOrSkip(t, '0.8.0');
+    if (released === undefined) return;
+    await using lan = new Lan(2);
+    const production = await lan.serve(1, [], released);
+    await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
+    await lan.run(1, 'funkctl', 'backup', 'backup');
+    await lan.run(2, 'funknode', 'restore', `${lan.home(1)}/backup`, '--data-dir', 'data', '--node-id', 'spare');
+    await logs(await lan.serve(2, ['--data-dir', 'data']), /another cluster with the same name/);
+    await sleep(OUTAGE_MS / 2);
+    assert.match(await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'red'), /^Revision/);
+    assert.doesNotMatch(production.output, STOPPED);
+  });
 
   it('stops production with --replace, and its non-voter follows', async () => {
     await using site = new Site('--zeroconf', true);

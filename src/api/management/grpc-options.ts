@@ -22,7 +22,6 @@ export const HAS_LEADER_KEY = 'funk-has-leader';
 export const CREATED_KEY = 'funk-cluster-created';
 export const NOW_KEY = 'funk-now';
 export const TERM_KEY = 'funk-term';
-export const BESIDE_ORIGINAL_KEY = 'funk-beside-original';
 
 export const CHANNEL_OPTIONS: ChannelOptions = {
   ...keepaliveOptions({ timeMs: 10_000, timeoutMs: 3_000 }),

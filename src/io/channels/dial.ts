@@ -4,6 +4,8 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { openAddressChannel } from './address-channel.ts';
 
 export const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
+/** The encoded HealthCheckResponse. */
+const SERVING: Uint8Array = Uint8Array.of(8, 1);
 
 export interface DialOptions {
   readonly credentials: grpc.ChannelCredentials;
@@ -29,25 +31,27 @@ export function dial(at: Endpoint, address: string, how: DialOptions, signal: Ab
       else if (state !== grpc.connectivityState.TRANSIENT_FAILURE)
         channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, check);
       // grpc-js reveals why a connection failed only in the error of a call.
-      else callEmpty(client, HEALTH_CHECK, new grpc.Metadata(), signal).then(() => resolve(client), reject);
+      else checkHealth(client, new grpc.Metadata(), signal).then(() => resolve(client), reject);
     };
     check();
   });
 }
 
-/** Sends an empty request, and resolves with the response's headers. */
-export function callEmpty(
+/** Sends a health check. Rejects if the server does not know the service. */
+export function checkHealth(
   client: grpc.Client,
-  path: string,
   metadata: grpc.Metadata,
   signal: AbortSignal,
-): Promise<grpc.Metadata> {
+  service = '',
+): Promise<{ readonly isServing: boolean; readonly headers: grpc.Metadata }> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     let headers = new grpc.Metadata();
+    // The name is field 1 of the request, and is short enough for a one-byte length.
+    const request = Buffer.from([0x0a, service.length, ...Buffer.from(service)]);
     const same = (bytes: Buffer): Buffer => bytes;
-    const call = client.makeUnaryRequest(path, same, same, Buffer.alloc(0), metadata, (error) =>
-      error ? reject(error) : resolve(headers),
+    const call = client.makeUnaryRequest(HEALTH_CHECK, same, same, request, metadata, (error, response) =>
+      error ? reject(error) : resolve({ isServing: response?.equals(SERVING) === true, headers }),
     );
     call.on('metadata', (received: grpc.Metadata) => {
       headers = received;

@@ -4,11 +4,12 @@
  * cluster only if they lead there. The manual states the rule in docs/reference/clients.md.
  */
 import { isIP } from 'node:net';
-import type { Client } from '@grpc/grpc-js';
+import { type Client, Metadata } from '@grpc/grpc-js';
 import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { BESIDE_ORIGINAL_SERVICE } from '../../model/merge-status.ts';
 import { settledWithin } from '../with-timeout.ts';
-import { dial, type DialOptions } from './dial.ts';
+import { checkHealth, dial, type DialOptions } from './dial.ts';
 import type { Handshake } from './handshake.ts';
 import { type Identity, type Sighting, Survey } from './survey.ts';
 
@@ -323,7 +324,7 @@ export class HomeCluster {
     }
     const isUnanimous = seen.every((one) => one.id === id || isUnusedFamily(one, seen));
     const mayFollow = !this.#isReachable && others.length === 0 && this.#options.stayAdvice === undefined;
-    const isNeighbor = this.#neighbors.has(id ?? '') || seen.some(({ lineage }) => lineage?.isBesideOriginal);
+    const isNeighbor = this.#neighbors.has(id ?? '') || seen.some((one) => one.isBesideOriginal);
     const isCandidate = id !== undefined && mayFollow && (isUnanimous || !isNeighbor);
     if (!isCandidate) this.#successor = undefined;
     else {
@@ -402,13 +403,23 @@ export class HomeCluster {
     // A node that a recovery has left behind keeps the old ID, and must not hold the client back.
     if (id !== undefined && (id === this.id || id === this.#formerId))
       await this.#options.identify(client, signal, true);
-    return id === NO_CLUSTER ? {} : { id, lineage };
+    if (id === NO_CLUSTER) return {};
+    const isForeign = id !== undefined && id !== (this.id ?? id);
+    return { id, lineage, isBesideOriginal: isForeign && (await isBesideOriginal(client, signal)) };
   }
 
   #warn(text: string): void {
     if (this.#options.warn === undefined) process.emitWarning(text, 'FunknodeWarning');
     else this.#options.warn(text);
   }
+}
+
+/** Servers that are not such a copy, including etcd and older nodes, do not know the service. */
+function isBesideOriginal(client: Client, signal: AbortSignal): Promise<boolean> {
+  return checkHealth(client, new Metadata(), signal, BESIDE_ORIGINAL_SERVICE).then(
+    ({ isServing }) => isServing,
+    () => false,
+  );
 }
 
 function count(seen: readonly Sighting[], id: string): number {

@@ -11,8 +11,6 @@ export interface Lineage {
   /** Approximately when the cluster was restored or force-created, if it was, on the clock of `performance.now()`. */
   readonly recoveredAt: number;
   readonly hasLeader: boolean;
-  /** Whether the cluster is a restored copy that has recently seen its original running. */
-  readonly isBesideOriginal?: boolean;
 }
 
 export interface Identity {
@@ -20,6 +18,8 @@ export interface Identity {
   readonly id?: string | undefined;
   /** etcd reveals no lineage. */
   readonly lineage?: Lineage | undefined;
+  /** Whether it is a restored copy that has recently seen its original running. Only a survey finds that out. */
+  readonly isBesideOriginal?: boolean;
 }
 
 /** It has no ID unless the address has responded with one. */

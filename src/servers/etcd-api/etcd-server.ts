@@ -80,7 +80,7 @@ export class EtcdServer {
     this.#leaderChanges = Number(view.leader !== undefined);
     const context = { handle, store, header, writer, logins: access, identity, requestBytesMax, progressIntervalMs };
     const guarded = guardedMethods({ ...context, leaderClients: new Map() }, access, SERVICES);
-    const all = [...leader.guard(guarded), ...healthMethods()];
+    const all = [...leader.guard(guarded), ...healthMethods(() => handle.view().isBesideOriginal === true)];
     const methods = new Map(
       all.map(([path, method]) => {
         const isLongLived = method.kind === 'stream' || WAITING_METHODS.has(path);

@@ -4,6 +4,7 @@
  */
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
 import { STATUS } from '../../io/grpc/status.ts';
+import { BESIDE_ORIGINAL_SERVICE } from '../../model/merge-status.ts';
 import { FieldReader } from '../../wire/etcd/field-reader.ts';
 import { endWithError } from './etcd-error.ts';
 
@@ -13,12 +14,14 @@ export const HEALTH_WATCH = '/grpc.health.v1.Health/Watch';
 const SERVING: Uint8Array = Uint8Array.of(8, 1);
 const SERVICE_UNKNOWN: Uint8Array = Uint8Array.of(8, 3);
 
-export function healthMethods(): GrpcMethods {
+export function healthMethods(isBesideOriginal: () => boolean): GrpcMethods {
+  const isServing = (service: string): boolean =>
+    service === '' || (service === BESIDE_ORIGINAL_SERVICE && isBesideOriginal());
   return new Map([
     [
       '/grpc.health.v1.Health/Check',
       healthMethod((call, service) =>
-        service === '' ? call.reply(SERVING) : call.end({ code: STATUS.notFound, message: 'unknown service' }),
+        isServing(service) ? call.reply(SERVING) : call.end({ code: STATUS.notFound, message: 'unknown service' }),
       ),
     ],
     // The status never changes, so the call stays open until the client cancels it or the server stops.

@@ -1,16 +1,10 @@
 /** Implements grpc.health.v1. The server and its services are SERVING while the node is Operational. */
 import { Metadata, type sendUnaryData, type ServerUnaryCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import { SystemClock } from '../../io/system-clock.ts';
+import { BESIDE_ORIGINAL_SERVICE } from '../../model/merge-status.ts';
 import type { NodeState } from '../../model/node-state.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import {
-  BESIDE_ORIGINAL_KEY,
-  CLUSTER_ID_KEY,
-  CREATED_KEY,
-  HAS_LEADER_KEY,
-  NOW_KEY,
-  TERM_KEY,
-} from '../../api/management/grpc-options.ts';
+import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, NOW_KEY, TERM_KEY } from '../../api/management/grpc-options.ts';
 import { serviceDefinition } from '../../api/management/service-definition.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { ServiceHost } from './contained-service.ts';
@@ -56,6 +50,8 @@ export function addHealth(options: {
       const { service } = call.request;
       if (call.metadata.get(CLUSTER_ID_KEY).length > 0) call.sendMetadata(identityHeaders(handle));
       if (names.has(service)) callback(null, { status: statusOf(service) });
+      else if (service === BESIDE_ORIGINAL_SERVICE && handle.view().isBesideOriginal)
+        callback(null, { status: 'SERVING' });
       else
         callback({ code: status.NOT_FOUND, details: boundedDetails(`Health status unknown for service ${service}`) });
     },
@@ -89,13 +85,12 @@ function toServingStatus(state: NodeState): 'SERVING' | 'NOT_SERVING' {
 }
 
 function identityHeaders(handle: NodeHandle): Metadata {
-  const { clusterId, clusterCreatedMs = 0, leader, term, isBesideOriginal } = handle.view();
+  const { clusterId, clusterCreatedMs = 0, leader, term } = handle.view();
   const headers = new Metadata();
   if (clusterId !== undefined) headers.set(CLUSTER_ID_KEY, clusterId);
   headers.set(HAS_LEADER_KEY, String(leader !== undefined));
   headers.set(CREATED_KEY, String(clusterCreatedMs));
   headers.set(NOW_KEY, String(new SystemClock().wall()));
   headers.set(TERM_KEY, String(term));
-  if (isBesideOriginal) headers.set(BESIDE_ORIGINAL_KEY, 'true');
   return headers;
 }

@@ -66,6 +66,9 @@ export async function authorizeMethod(
   return refusal;
 }
 
+/** A request that arrives later than this after its headers needs a new confirmation, as the node may be cut off now. */
+const AUTHORIZED_MS = 250;
+
 /**
  * Creates an interceptor that rejects calls before their request is read or decoded. While authentication is not
  * enforced, calls pass through unchanged.
@@ -80,24 +83,31 @@ export function createAuthInterceptor(
     // Return the call unwrapped if no check is needed. The cast only satisfies the return type.
     if (need === undefined) return call as ServerInterceptingCall;
     let caller: Caller | undefined;
+    let authorizedAt = 0;
+    const fail = (error: unknown): void => {
+      reportFailure(error, `authorizing ${path.slice(1)}`);
+      call.sendStatus(INTERNAL_ERROR);
+    };
     const listener = new ServerListenerBuilder()
       .withOnReceiveMetadata((metadata, next) => {
         const check = async (): Promise<void> => {
           caller = callerOf(call, metadata);
           const refusal = await authorizeMethod(access, caller, path);
+          authorizedAt = performance.now();
           if (refusal === undefined) next(metadata);
           else call.sendStatus(statusResponse(toAccessError(refusal)));
         };
-        check().catch((error: unknown) => {
-          reportFailure(error, `authorizing ${path.slice(1)}`);
-          call.sendStatus(INTERNAL_ERROR);
-        });
+        check().catch(fail);
       })
       // The handler of a single request starts now, and the caller may have lost its permission while it was waiting.
       .withOnReceiveHalfClose((next) => {
-        const refusal = !requestStream && caller !== undefined ? access.refusal(caller, need) : undefined;
-        if (refusal === undefined || refusal.kind === 'unready') next();
-        else call.sendStatus(statusResponse(toAccessError(refusal)));
+        const proceed = (refusal: Refusal | undefined): void =>
+          refusal === undefined || refusal.kind === 'unready'
+            ? next()
+            : call.sendStatus(statusResponse(toAccessError(refusal)));
+        if (requestStream || caller === undefined) next();
+        else if (performance.now() - authorizedAt < AUTHORIZED_MS) proceed(access.refusal(caller, need));
+        else decide(access, caller, [need]).then(proceed).catch(fail);
       })
       .build();
     return new ServerInterceptingCall(call, { start: (next) => next(listener) });

@@ -1,5 +1,9 @@
 /** Tests authentication and authorization with certificates, passwords, and tokens that every node accepts. */
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Metadata, type ServerInterceptingCallInterface, type StatusObject } from '@grpc/grpc-js';
+import { createAuthInterceptor } from '../../../src/servers/management/method-permissions.ts';
+import { until } from '../../support/until.ts';
 import { test } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import { decide } from '../../../src/api/access/access-control.ts';
@@ -269,6 +273,34 @@ test('a replica that is cut off grants privileged calls only to root, from the f
     users.store.submit = submit;
     assert.equal(await outcome(access, certified('ann'), OPERATE), 'allowed');
   }
+});
+
+test('a call that holds back its request until the node is cut off is refused', async () => {
+  const users = new Users();
+  await users.add('ann', '@root');
+  await users.enforce();
+  const intercept = createAuthInterceptor(users.node({ isSecured: false }), () => certified('ann'), assert.ifError);
+  const steps: string[] = [];
+  type Listener = Parameters<ServerInterceptingCallInterface['start']>[0];
+  let network: Listener | undefined;
+  const call = {
+    start: (listener: Listener) => (network = listener),
+    sendStatus: ({ details }: StatusObject) => steps.push(details),
+  };
+  const method = { path: '/funk.v1.Node/StepDown', requestStream: false };
+  intercept(method as never, call as never).start({
+    onReceiveMetadata: () => steps.push('authorized'),
+    onReceiveMessage: () => undefined,
+    onReceiveHalfClose: () => steps.push('executed'),
+    onCancel: () => undefined,
+  });
+  network?.onReceiveMetadata(new Metadata());
+  await until(() => steps.length === 1);
+  users.loseLeader();
+  await sleep(300);
+  network?.onReceiveHalfClose();
+  await until(() => steps.length === 2);
+  assert.match(steps.join(), /^authorized,.*cannot check credentials/);
 });
 
 test("an administrator's call waits for an election, and root's does not", async () => {

@@ -148,7 +148,7 @@ function waitingWithoutVoters(input: NodeStateInput, clusterId: ClusterId): Wait
   if (others.length > 0 && others.every(({ kind }) => kind === 'non-voter' || kind === 'non-member')) {
     const advice =
       `only non-voting nodes of cluster ${clusterId} remain: start its voters with their ` +
-      'data; if the data is lost, restore a backup (funknode restore) or start an empty ' +
+      'data; if the data is lost, restore a backup (funknode restore --replace) or start an empty ' +
       'cluster with --bootstrap, which the remaining nodes will join';
     return { reason: 'leader', nodes, since, advice };
   }
@@ -274,7 +274,7 @@ function membersAdvice(input: NodeStateInput): string {
     return (
       `this node belonged to cluster ${awaited}, but cannot find any of its voters: ` +
       'start its voters with their data; if all data is lost, restore a backup ' +
-      `(funknode restore), because --bootstrap creates an empty cluster${also}`
+      `(funknode restore --replace), because --bootstrap creates an empty cluster${also}`
     );
   if (kind === 'voter' && expect > 0) return `${expectedAdvice(input)}${also}`;
   if (kind === 'voter' && founders.length > 0) return `${foundersAdvice(input)}${also}`;

@@ -29,7 +29,7 @@ export function verdictFor(ours: Party, theirs: Party): Verdict {
   if (areCopyAndOriginal(ours, theirs)) {
     if (ours.profile && theirs.profile) return either(isLargerOriginal) ?? 'ignore';
     // An older version would yield to a copy's claim, and only its own claim shows whether it is a replacement.
-    return [ours, theirs].some((one) => isRestoredCopy(one) && one.profile?.voters !== 1) ? 'ignore' : 'compare';
+    return isRestoredCopy(ours) || isRestoredCopy(theirs) ? 'ignore' : 'compare';
   }
   if (mayYield(ours, theirs) && mayYield(theirs, ours)) return 'compare';
   return either((one, other) => mayYield(other, one) && overrules(one, other)) ?? 'ignore';
@@ -74,8 +74,11 @@ export function isRestoredCopy({ profile }: MergeStatus): boolean {
 }
 
 export function isCopyOf(copy: MergeStatus, original: MergeStatus): boolean {
-  const isLater = (copy.profile?.generation ?? 0) > (original.profile?.generation ?? 0);
-  return isRestoredCopy(copy) && isLater && areRelated(copy, original);
+  return isRestoredCopy(copy) && descendsFrom(copy, original);
+}
+
+export function descendsFrom(one: MergeStatus, other: MergeStatus): boolean {
+  return areRelated(one, other) && (one.profile?.generation ?? 0) > (other.profile?.generation ?? 0);
 }
 
 function hasReplaced({ profile }: Party, { clusterId }: Party): boolean {
@@ -105,5 +108,8 @@ function mayYield(one: Party, other: Party): boolean {
 /** Returns true if a cluster that cannot yield stops the other one, instead of ignoring it. */
 function overrules(one: Party, other: Party): boolean {
   if (isClosedTo(one, other)) return other.mode === 'open';
-  return isEstablished(one) || other.profile?.contents === 'new';
+  // An idle laptop with another hash must not dissolve the three machines that were just set up beside it.
+  return (
+    isEstablished(one) || (other.profile?.contents === 'new' && other.profile.voters <= (one.profile?.voters ?? 0))
+  );
 }

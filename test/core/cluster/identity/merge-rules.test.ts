@@ -15,6 +15,7 @@ const ROWS: Readonly<Record<string, readonly [string, string, Verdict]>> = {
   'a lone original that was once restored, and a larger copy': ['ranked:x:2:1dm1:5', 'ranked:x:2:3dm1:6', 'ignore'],
   'an original and a cluster forced from its copy': ['ranked:x:2:1dm1:5:OOOO', 'ranked:x:2:3dm1:7:CCCC', 'ignore'],
   'an original with an older version, and a copy': ['closed:x:2', 'closed:x:2:3dm1:5', 'ignore'],
+  'an original with an older version, and a lone copy': ['ranked:x:2', 'ranked:x:2:1dm1:5', 'ignore'],
   'an original and a lone copy': ['closed:x:2:2dm1', 'closed:x:2:1dm1:5', 'prevail'],
   'a lone original and a lone copy': ['ranked:x:2:1dm1', 'ranked:x:2:1dm1:5', 'ignore'],
   'three voters and a declared laptop': ['ranked:x:2:3sm1', 'closed:y:2:1dm1', 'ignore'],
@@ -24,7 +25,8 @@ const ROWS: Readonly<Record<string, readonly [string, string, Verdict]>> = {
   'three new voters and a declared laptop': ['open:x:2:3nm1', 'closed:y:2:1dc1', 'yield'],
   'a small cluster and one with another hash': ['open:x:2:1sm1', 'ranked:y:2:1dc1', 'ignore'],
   'a small cluster and one with another shard count': ['open:x:2:1sm1', 'closed:y:2:3dm2', 'ignore'],
-  'a small cluster and a new one with another hash': ['open:x:2:1sm1', 'open:y:2:3nc1', 'prevail'],
+  'a small cluster and a new one with another hash': ['open:x:2:1sm1', 'open:y:2:1nc1', 'prevail'],
+  'an idle laptop and three new voters with another hash': ['open:x:2:1sc1', 'open:y:2:3nm1', 'ignore'],
   'two small clusters with the same shards': ['open:x:2:1sm1', 'ranked:y:2:1dm1', 'compare'],
 };
 
