@@ -6,16 +6,10 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
-/**
- * Resolves with the absolute paths of the bundled files. Without esbuild, nothing is built, and the node serves its
- * plain page.
- */
+/** Resolves with the absolute paths of the bundled files. Without esbuild, nothing is built. */
 export async function buildPage(root) {
   const esbuild = await import('esbuild').catch(() => undefined);
-  if (esbuild === undefined) {
-    console.error('the console was not built, because esbuild is not installed: run npm ci');
-    return [];
-  }
+  if (esbuild === undefined) return [];
   const [source, target] = ['src', 'dist/src'].map((folder) => join(root, folder, 'servers', 'console', 'page'));
   const { outputFiles, metafile } = await esbuild.build({
     absWorkingDir: root,

@@ -4,10 +4,11 @@
  * `npx` runs this script every time, so the script checks modification times before it starts the compiler.
  *
  * With `--package`, it builds only what is needed to run the programs and the library, and does not check types.
- * Installation and `npm start` use this flag.
+ * Installation, `npm pack` and `npm start` use this flag.
  *
- * With `--if-possible`, the build is skipped if TypeScript is not installed. This flag is passed by the `prepare`
- * script, which npm runs in a checkout and when installing from a git URL.
+ * With `--if-possible`, the build is skipped if its tools are not installed. This flag is passed by the `prepare`
+ * script, which npm runs in a checkout and when installing from a git URL. `prepack` omits it, so that a tarball never
+ * lacks the programs.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
@@ -80,6 +81,12 @@ function isPackageCurrent() {
   return existsSync(join(root, 'THIRD-PARTY-NOTICES')) && isCurrent(PACKAGE_MARKER, PACKAGE_SOURCES);
 }
 
+/** Returns true if the build may be skipped. */
+function reportMissing(tool) {
+  console.error(`funknode was not built, because ${tool} is not installed: run npm ci first`);
+  return process.argv.includes('--if-possible');
+}
+
 /** Resolves with true if the build succeeded. */
 async function build(tsc, isFull) {
   if (isPackageCurrent() && (!isFull || isCurrent(FULL_MARKER, ALL_SOURCES))) return true;
@@ -88,7 +95,7 @@ async function build(tsc, isFull) {
   removeOrphans();
   if (!isPackageCurrent()) {
     const pageInputs = await buildPage(root);
-    if (!(await buildPackage(root, pageInputs))) return true;
+    if (!(await buildPackage(root, pageInputs))) return reportMissing('esbuild');
     mark(PACKAGE_MARKER, startedAt);
   }
   // `cmd/bundle.ts` runs the bundle only if the compiler has not run since this file was written.
@@ -100,11 +107,5 @@ async function build(tsc, isFull) {
 }
 
 const tsc = findCompiler();
-if (tsc !== undefined) {
-  if (!(await build(tsc, !process.argv.includes('--package')))) process.exitCode = 1;
-} else if (process.argv.includes('--if-possible')) {
-  console.error('funknode was not built, because TypeScript is not installed. Run npm ci, then npm run build.');
-} else {
-  console.error('TypeScript is not installed: run npm ci');
-  process.exitCode = 1;
-}
+const isOk = tsc === undefined ? reportMissing('TypeScript') : await build(tsc, !process.argv.includes('--package'));
+if (!isOk) process.exitCode = 1;

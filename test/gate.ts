@@ -102,6 +102,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/data-sets',
   'compat/stopping',
   'install/tarball-cluster',
+  'install/package-contents',
   'e2e/any-node-access',
   'e2e/unsaved-access-rules',
   'e2e/server-name',
