@@ -42,6 +42,7 @@ const node = new FunkNode({
   shardHash: 'murmur3',
   zeroconf: true,
   interface: process.env['NIC'] ?? '127.0.0.1',
+  minVoters: process.env['NIC'] === undefined ? undefined : 3,
 });
 // Each client has one call waiting in a page's mailbox. With JSON escapes, a page can exceed the default state limit.
 const app = entities(node, { Page }, { mailboxMax: 100_000, stateBytesMax: 1024 * 1024 });

@@ -16,6 +16,7 @@ const node = new FunkNode({
   shardHash: 'murmur3',
   zeroconf: true,
   interface: process.env['NIC'] ?? '127.0.0.1',
+  minVoters: process.env['NIC'] === undefined ? undefined : 3,
   waitForApp: true,
 });
 await node.start();

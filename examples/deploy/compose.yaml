@@ -4,7 +4,12 @@ name: funknode
 
 x-node: &node
   image: funknode
-  command: [--cluster-name, compose, --join, "node1:7946,node2:7946,node3:7946", --bootstrap-expect, "3", --min-voters, "3"]
+  command:
+    - --cluster-name=compose
+    - --shard-hash=murmur3
+    - --join=node1:7946,node2:7946,node3:7946
+    - --bootstrap-expect=3
+    - --min-voters=3
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]

@@ -101,7 +101,7 @@ spec:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 5
             timeoutSeconds: 3
-          # There is no CPU limit, because a leader that is throttled for 190 ms loses its own lease.
+          # There is no CPU limit, because a leader that is throttled for 0.7 s loses its own lease.
           resources:
             requests: { cpu: 100m, memory: 512Mi }
             limits: { memory: 512Mi }

@@ -76,6 +76,7 @@ spec:
           image: funknode
           args:
             - --cluster-name=membership
+            - --shard-hash=murmur3
             - --node-id=$(POD_NAME)
             - --join=membership:7946
             - --bootstrap-expect=3
@@ -108,7 +109,7 @@ spec:
                 # The permit lets one node stop at a time, while all voters are up. If it is not granted, the node still
                 # stops. Its lease is short, because a pod cannot tell whether it is being restarted or scaled away.
                 command: [funkctl, restart-permit, acquire, --wait, 30s, --lease, 30s]
-          # There is no CPU limit, because a leader that is throttled for 190 ms loses its own lease.
+          # There is no CPU limit, because a leader that is throttled for 0.7 s loses its own lease.
           # The store's quota follows the memory limit: 170 MiB with 512Mi, and the full 512 MiB with 1Gi. The request
           # equals the limit, because Kubernetes first evicts pods that use more memory than they requested.
           resources:

@@ -15,7 +15,7 @@ const {
   // Behind a load balancer, set this to more than the time that it takes to remove a server, such as 10000.
   DRAIN_MS = '0',
   REPORT_SCHEDULE = '0 3 * * *',
-  // The node's options as JSON, such as `join`, `dataDir` and `token`.
+  // The node's options as JSON, such as `join`, `dataDir` and `token`. On several machines, set `minVoters` to 3.
   NODE_SETTINGS = '{ "zeroconf": true, "interface": "127.0.0.1" }',
   // Without a URL, the calls to the back office are printed.
   BACK_OFFICE_URL,

@@ -46,7 +46,10 @@ export class EphemeralKey implements AsyncDisposable {
   /** While the key is overloaded, the write of the latest value that follows the backlog. */
   #afterBacklog: Promise<void> | undefined;
 
-  /** Resolves when the key has been created. If another process holds the key, this waits until it is removed. */
+  /**
+   * Resolves when the key has been created. If another process holds the key, this waits until it is removed.
+   * @internal
+   */
   static async make(
     context: Context,
     key: string,

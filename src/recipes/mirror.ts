@@ -24,7 +24,10 @@ export class Mirror implements Disposable {
   #failure: unknown;
   #hasEnded = false;
 
-  /** Resolves when the mirror has loaded the current state. */
+  /**
+   * Resolves when the mirror has loaded the current state.
+   * @internal
+   */
   static async open(context: Context, area: Area, { signal }: FollowOptions = {}): Promise<Mirror> {
     const mirror = new Mirror(context, area);
     const ready = abortable<void>(signal, (resolve) => {

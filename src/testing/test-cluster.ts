@@ -68,7 +68,10 @@ export class TestCluster implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Use {@link startCluster} instead. */
+  /**
+   * Use {@link startCluster} instead.
+   * @internal
+   */
   static async start(options: TestClusterOptions): Promise<TestCluster> {
     const cluster = new TestCluster(options);
     try {

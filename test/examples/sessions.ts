@@ -99,6 +99,7 @@ export const SESSIONS: readonly Session[] = [
     nodes: 3,
     steps: [
       { page: 'README.md', block: '$ funkctl members', prints: /^n3 .*alive/mu },
+      { page: 'README.md', block: '$ funkctl shards show', prints: /^Owner: +n[123] /u },
       { page: TOUR, block: /^\$ npx --no -- funkctl status/u, prints: /^Voters: +3.*n3 +Voter/msu },
       {
         page: TOUR,

@@ -68,7 +68,8 @@ class PageWriter {
     const members = hasMembers ? checker.getPropertiesOfType(type).filter((member) => this.#isPublic(member)) : [];
     if (members.length === 0) return [this.#format(type, EXPAND_ALIAS), comment];
     const list = (some: readonly TypeSymbol[]): string => some.map((member) => this.#member(member)).join('\n');
-    if (symbol.name !== 'NodeOptions') return [this.#formatConstructor(symbol), comment, list(members)];
+    if (symbol.name !== 'NodeOptions')
+      return [this.#formatConstructor(symbol), comment, this.#statics(symbol), list(members)];
     const common = COMMON.flatMap((key) => members.filter(({ name }) => name === key));
     const others = members.filter((member) => !common.includes(member));
     return [comment, '#### Common options', list(common), '#### Other options and tuning', list(others)];
@@ -81,11 +82,19 @@ class PageWriter {
     return parameters.length === 0 ? '' : `\`new ${symbol.name}(${parameters.map(({ name }) => name).join(', ')})\``;
   }
 
-  #member(member: TypeSymbol): string {
+  #statics(symbol: TypeSymbol): string {
+    const type = groupOf(symbol) === 'Classes' ? this.#checker.getTypeOfSymbol(symbol) : undefined;
+    return (type === undefined ? [] : this.#checker.getPropertiesOfType(type))
+      .filter((member) => member.flags & SymbolFlags.Method && this.#isPublic(member))
+      .map((member) => this.#member(member, `${symbol.name}.`))
+      .join('\n');
+  }
+
+  #member(member: TypeSymbol, prefix = ''): string {
     const isOptional = Boolean(member.flags & SymbolFlags.Optional);
     const type = this.#format(this.#checker.getTypeOfSymbol(member));
     const shown = isOptional ? type.replace(/ \| undefined`$/, '`') : type;
-    const head = `- **\`${member.name}${isOptional ? '?' : ''}\`** ${shown}`;
+    const head = `- **\`${prefix}${member.name}${isOptional ? '?' : ''}\`** ${shown}`;
     return `${head} ${this.#comment(member).replace(/\n(?=.)/g, '\n  ')}`.trimEnd();
   }
 
