@@ -38,6 +38,8 @@ class FakeNode {
   /** The number of calls that each of the next connections accepts, including the check of the cluster. */
   limits: number[] = [];
   isDown = false;
+  /** Whether every health check gets the status SERVING, as on a copy that has seen its original. */
+  isBesideOriginal = false;
   handshakeMs = 0;
   checkMs = 0;
   /** The details of an UNAVAILABLE status to respond with. */
@@ -83,7 +85,9 @@ class FakeNode {
       return stream.respond({ ...GRPC, 'grpc-status': 14, 'grpc-message': this.failure }, { endStream: true });
     }
     stream.respond({ ...GRPC, ...this.identity, 'funk-now': NOW_MS }, { waitForTrailers: true });
-    stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': 0 })).pipe(stream);
+    stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': 0 }));
+    if (path === HEALTH_CHECK && this.isBesideOriginal) stream.end(Uint8Array.of(0, 0, 0, 0, 2, 8, 1));
+    else stream.pipe(stream);
   }
 }
 
@@ -213,16 +217,17 @@ describe('a client whose other endpoint is down', () => {
 describe('a client that finds a restored cluster at one of three addresses', () => {
   const cases = [
     { name: 'moves if it has replaced its own', moves: true },
+    { name: 'stays if that cluster has seen its original running', isBesideOriginal: true },
     { name: 'stays during an election', isElecting: true },
     { name: 'stays during a restart if the address never led to its cluster', wasDown: true },
     { name: 'stays during a restart if its cluster has responded since the restore', agoMs: 300 },
   ];
-  for (const { name, moves = false, isElecting = false, wasDown = false, agoMs = 0 } of cases)
+  for (const { name, moves = false, isElecting = false, wasDown = false, agoMs = 0, ...rest } of cases)
     it(name, async (t) => {
       const [a, b, x] = await Promise.all([
         FakeNode.start(t),
         FakeNode.start(t),
-        FakeNode.start(t, { isDown: wasDown }),
+        FakeNode.start(t, { isDown: wasDown, ...rest }),
       ]);
       const home = homeOf([a.at, x.at, b.at]);
       const client = clientOf(t, [a.at], {}, home);
