@@ -117,6 +117,17 @@ async function observer(): Promise<void> {
   clearInterval(buying);
 }
 
+/** A placeholder for a file or a database row that outlives the process. */
+const saved = new Map<string, string>();
+
+async function resumedObserver(): Promise<void> {
+  for await (const change of shared.observe('stock/', { from: saved.get('position') })) {
+    console.log(`${change.kind} at revision ${change.revision}`);
+    saved.set('position', change.position);
+    break;
+  }
+}
+
 async function syncer(): Promise<void> {
   using stock = await shared.sync('stock/');
   console.log(`apples in stock: ${stock.get('stock/apples')?.text}`);
@@ -190,6 +201,9 @@ try {
   await healthMonitor();
   await transaction();
   await observer();
+  await resumedObserver();
+  await transaction();
+  await resumedObserver();
   await syncer();
   await counter();
   await queue();

@@ -25,6 +25,7 @@ export type { Health, HealthOptions } from './recipes/health.ts';
 export type { Hold, Term } from './recipes/hold.ts';
 export type { Mirror } from './recipes/mirror.ts';
 export type { RunCoordinator } from './recipes/schedule/node-cron.ts';
+export type { ObservedChange, ObserveOptions } from './recipes/observer.ts';
 export type { OnceJob, OnceOptions, OnceResult } from './recipes/locks/once.ts';
 export type { FailedItem, Queue, QueueAddResult, QueueOptions, QueuePutOptions } from './recipes/queue/queue.ts';
 export type { ItemAttempt } from './recipes/queue/queue-delivery.ts';

@@ -28,12 +28,13 @@ import type { CronTimes } from './schedule/cron.ts';
 import { type Leader, lead, leaders, type LeadOptions } from './locks/election.ts';
 import { EphemeralKey, type EphemeralOptions } from './ephemeral-key.ts';
 import { EtcdStore } from './store/etcd-store.ts';
-import { type KeyEntry, FOLLOW_OPTIONS, follow, type FollowOptions, type KeyChange } from './follow.ts';
+import { type KeyEntry, FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
 import { type Health, health, type HealthOptions } from './health.ts';
 import { Hold } from './hold.ts';
 import { lock, readLock, semaphore, writeLock } from './locks/locks.ts';
 import { Mirror } from './mirror.ts';
 import { nodeCron, type RunCoordinator } from './schedule/node-cron.ts';
+import { OBSERVE_OPTIONS, observe, type ObservedChange, type ObserveOptions } from './observer.ts';
 import { ONCE_OPTIONS, once, type OnceJob, type OnceOptions, type OnceResult } from './locks/once.ts';
 import { Queue, type QueueOptions } from './queue/queue.ts';
 import { RETRY_CHECKS } from './retry-policy.ts';
@@ -124,7 +125,7 @@ export class Coordination implements AsyncDisposable {
         health: {
           options: optional(optionFields({ signal: optional(signal), everyMs: optional(wholeNumber(10, TTL_MS_MAX)) })),
         },
-        observe: { prefix: text, options: FOLLOW_OPTIONS },
+        observe: { prefix: text, options: OBSERVE_OPTIONS },
         counter: { name: text },
         queue: { name: text, options: optional(optionFields(RETRY_CHECKS)) },
       },
@@ -226,9 +227,9 @@ export class Coordination implements AsyncDisposable {
     return health(this.#context, options);
   }
 
-  /** Yields all keys that start with `prefix`, and then every change to them. */
-  observe(prefix: string, options?: FollowOptions): AsyncGenerator<KeyChange, void, undefined> {
-    return follow(this.#context, this.#area(prefix), options);
+  /** Yields all keys that start with `prefix`, and then every change to them. `from` resumes an earlier observer. */
+  observe(prefix: string, options?: ObserveOptions): AsyncGenerator<ObservedChange, void, undefined> {
+    return observe(this.#context, this.#area(prefix), options);
   }
 
   /** Resolves with a local copy of all keys that start with `prefix`. The copy is kept up to date. */

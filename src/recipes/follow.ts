@@ -11,14 +11,7 @@ import type { KeyValue, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import { retryDuringOutage } from './store/outage-retry.ts';
-import {
-  decodeText,
-  entryBytes,
-  isMissingRevision,
-  type ReadAnswer,
-  reading,
-  type StoreWatchOutcome,
-} from './store/store.ts';
+import { entryBytes, isMissingRevision, type ReadAnswer, reading, type StoreWatchOutcome } from './store/store.ts';
 import { stallReporter } from './stall-reports.ts';
 import { Waiting } from './waiting.ts';
 import { createHash } from 'node:crypto';
@@ -61,34 +54,35 @@ const WAITING_BYTES_MAX = 8 * 1_024 * 1_024;
 const RECIPE_KEY =
   /^\.(?:barrier|counter(?:-turn)?|election|ephemeral|(?:read-write-)?lock|once|queue|schedule(?:-failed)?|semaphore|service|singleton|writes)\//;
 
-/** An `events` batch has all changes of one or more revisions. The area's base is removed from their keys. */
+/**
+ * An `events` batch has all changes of one or more revisions, and the digest of the keys after each revision. The area's
+ * base is removed from their keys.
+ */
 type Batch =
-  | Extract<KeyChange, { readonly kind: 'list' | 'compacted' }>
-  | { readonly kind: 'events'; readonly events: readonly KvEvent[] };
+  | Extract<KeyChange, { readonly kind: 'compacted' }>
+  | (Extract<KeyChange, { readonly kind: 'list' }> & { readonly digest: string })
+  | { readonly kind: 'events'; readonly events: readonly KvEvent[]; readonly digests: ReadonlyMap<Revision, string> };
 
-/** Yields the changes one at a time, until the `Coordination` is closed. */
-export async function* follow(
-  context: Context,
-  area: Area,
-  options?: FollowOptions,
-): AsyncGenerator<KeyChange, void, undefined> {
-  for await (const batch of followBatches(context, area, options)) {
-    if (batch.kind !== 'events') yield batch;
-    else
-      for (const { kind, kv } of batch.events) {
-        const revision = kv.modRevision;
-        yield kind === 'put'
-          ? { kind, entry: toKvEntry(kv), revision }
-          : { kind, keyText: decodeText(kv.key), revision };
-      }
-  }
+/** The point in the store's history that an earlier consumer had reached. */
+export interface Start {
+  readonly revision: Revision;
+  /** The digest of the keys at that revision, if it is known. */
+  readonly digest?: string;
+  /** How many of the revision's changes the consumer has received, unless it has all. They are all yielded again. */
+  readonly reported?: number;
 }
 
-/** Yields the changes in batches, each of which leads to a state that existed in the store. */
+type Read = (query: StoreQuery) => Promise<ReadAnswer | undefined>;
+
+/**
+ * Yields the changes in batches, each of which leads to a state that existed in the store, until the `Coordination` is
+ * closed. With `start`, the first list is omitted if the store still has the history since then.
+ */
 export async function* followBatches(
   context: Context,
   { prefix, base }: Area,
   { signal }: FollowOptions = {},
+  start?: Start,
 ): AsyncGenerator<Batch, void, undefined> {
   const baseLength = utf8(base).length;
   const withoutBase = (kv: KeyValue): KeyValue => ({ ...kv, key: kv.key.subarray(baseLength) });
@@ -97,38 +91,60 @@ export async function* followBatches(
   const what = `watching ${prefix}`;
   const onOutage = stallReporter(context, what);
   const waiting = new Waiting(context, signal && { signal });
-  const read = (query: StoreQuery) => retryDuringOutage(context, () => waiting.read(what, query), signal, onOutage);
-  let compacted: Revision | 'unknown' | undefined;
-  for (;;) {
-    const now = await read(reading({ prefix }));
-    if (now === undefined) return;
-    if (compacted !== undefined)
-      yield { kind: 'compacted', revision: compacted === 'unknown' ? now.revision : compacted };
-    yield { kind: 'list', entries: now.kvs.map(withoutBase).filter(isVisible).map(toKvEntry), revision: now.revision };
-    const reportedState = new ReportedState(now.kvs);
-    const position = { prefix, revision: now.revision };
+  const read: Read = (query) => retryDuringOutage(context, () => waiting.read(what, query), signal, onOutage);
+  let position = start && (await resume(read, prefix, start));
+  let compacted: Revision | 'unknown' | undefined = start && 'unknown';
+  for (; ; position = undefined) {
+    if (position === undefined) {
+      const now = await read(reading({ prefix }));
+      if (now === undefined) return;
+      const { revision, kvs } = now;
+      if (compacted !== undefined)
+        yield { kind: 'compacted', revision: compacted === 'unknown' ? revision : compacted };
+      position = { prefix, revision, next: revision + 1, state: new ReportedState(kvs) };
+      const entries = kvs.map(withoutBase).filter(isVisible).map(toKvEntry);
+      yield { kind: 'list', entries, revision, digest: position.state.digest };
+    }
     for (compacted = undefined; compacted === undefined; ) {
       for await (const outcome of outcomes(context, position, signal, onOutage)) {
         if (outcome.kind === 'ended') throw new StoreRefusedError(outcome.reason);
         if (outcome.kind === 'compacted') compacted = outcome.compacted;
         if (outcome.kind !== 'events') break;
         position.revision = outcome.revision;
-        for (const event of outcome.events) reportedState.apply(event);
+        position.next = outcome.revision + 1;
+        const digests = position.state.apply(outcome.events);
         const events = outcome.events
           .map((event) => ({ ...event, kv: withoutBase(event.kv) }))
           .filter(({ kv }) => isVisible(kv));
-        if (events.length > 0) yield { kind: 'events', events };
+        if (events.length > 0) yield { kind: 'events', events, digests };
       }
       if (context.closed.aborted) return;
-      if (compacted === undefined && !(await isHistoryIntact(read, position, reportedState))) compacted = 'unknown';
+      if (compacted === undefined && !(await isHistoryIntact(read, position))) compacted = 'unknown';
     }
   }
 }
 
 interface Position {
   readonly prefix: string;
-  /** The revision up to which the consumer has received all changes. */
-  readonly revision: Revision;
+  /** The keys at `revision`. */
+  readonly state: ReportedState;
+  revision: Revision;
+  /** The first revision that has changes that the consumer has not received. */
+  next: Revision;
+}
+
+/** Returns undefined if the store has compacted the changes since `start`, or has a different history. */
+async function resume(read: Read, prefix: string, start: Start): Promise<Position | undefined> {
+  const { revision, digest, reported } = start;
+  const next = reported === undefined ? revision + 1 : revision;
+  // A read at revision 0 would return the current keys.
+  if (revision === 0) return undefined;
+  // etcd accepts a watch that starts at the revision of its last compaction, but omits that revision's deletions.
+  if (next === revision && (await readAt(read, prefix, revision - 1)) === undefined) return undefined;
+  const kvs = await readAt(read, { prefix }, revision);
+  if (kvs === undefined) return undefined;
+  const state = new ReportedState(kvs);
+  return digest === undefined || digest === state.digest ? { prefix, state, revision, next } : undefined;
 }
 
 /**
@@ -136,16 +152,21 @@ interface Position {
  * backup. It would wait for revision numbers that have already been used, or continue with changes from a different
  * history.
  */
-async function isHistoryIntact(
-  read: (query: StoreQuery) => Promise<ReadAnswer | undefined>,
-  { prefix, revision }: Position,
-  reportedState: ReportedState,
-): Promise<boolean> {
+async function isHistoryIntact(read: Read, { prefix, revision, state }: Position): Promise<boolean> {
+  const kvs = await readAt(read, { prefix }, revision);
+  return kvs !== undefined && new ReportedState(kvs).digest === state.digest;
+}
+
+/** Returns undefined if the revision has been compacted or is in the future. */
+async function readAt(
+  read: Read,
+  keys: string | { readonly prefix: string },
+  revision: Revision,
+): Promise<readonly KeyValue[] | undefined> {
   try {
-    const stored = await read(reading({ prefix }, { revision }));
-    return stored !== undefined && reportedState.matches(stored.kvs);
+    return (await read(reading(keys, { revision })))?.kvs;
   } catch (error) {
-    if (isMissingRevision(error)) return false;
+    if (isMissingRevision(error)) return undefined;
     throw error;
   }
 }
@@ -156,7 +177,7 @@ async function isHistoryIntact(
  */
 async function* outcomes(
   { store, closed }: Context,
-  { prefix, revision }: Position,
+  { prefix, next }: Position,
   signal: AbortSignal | undefined,
   onOutage: (error: unknown) => void,
 ): AsyncGenerator<StoreWatchOutcome, void, undefined> {
@@ -173,7 +194,7 @@ async function* outcomes(
     if (isFull) unwatch();
     wake();
   };
-  const unwatch = store.watch({ key, rangeEnd, startRevision: revision + 1, prevKv: false }, onOutcome, onOutage);
+  const unwatch = store.watch({ key, rangeEnd, startRevision: next, prevKv: false }, onOutcome, onOutage);
   const listeners = [closed, signal].map((one) => onAbort(one, () => wake()));
   try {
     for (;;) {
@@ -208,23 +229,44 @@ export function nameOf({ key }: KeyValue): string {
  * that the consumer followed.
  */
 class ReportedState {
-  readonly #digests: Map<string, string>;
+  readonly #digests: Map<string, bigint> = new Map();
+  /** The XOR of the keys' digests, which takes constant time to update. */
+  #combined = 0n;
 
   constructor(kvs: readonly KeyValue[]) {
-    this.#digests = new Map(kvs.map((kv) => [binaryText(kv.key), digest(kv)]));
+    for (const kv of kvs) this.#applyOne({ kind: 'put', kv });
   }
 
-  apply({ kind, kv }: KvEvent): void {
-    if (kind === 'put') this.#digests.set(binaryText(kv.key), digest(kv));
-    else this.#digests.delete(binaryText(kv.key));
+  /** Programs save this as part of a position, so a change to its computation makes them all start with a new list. */
+  get digest(): string {
+    return this.#combined.toString(16).padStart(16, '0');
   }
 
-  matches(kvs: readonly KeyValue[]): boolean {
-    return kvs.length === this.#digests.size && kvs.every((kv) => this.#digests.get(binaryText(kv.key)) === digest(kv));
+  /** Returns the digest after each revision. */
+  apply(events: readonly KvEvent[]): ReadonlyMap<Revision, string> {
+    const digests = new Map<Revision, string>();
+    for (const event of events) {
+      this.#applyOne(event);
+      digests.set(event.kv.modRevision, this.digest);
+    }
+    return digests;
+  }
+
+  #applyOne({ kind, kv }: KvEvent): void {
+    const name = nameOf(kv);
+    const digest = kind === 'put' ? digestOf(kv) : 0n;
+    this.#combined ^= (this.#digests.get(name) ?? 0n) ^ digest;
+    if (kind === 'put') this.#digests.set(name, digest);
+    else this.#digests.delete(name);
   }
 }
 
 /** Computes a key's digest. It includes the value, because etcd reuses revisions after a restore. */
-function digest({ modRevision, value }: KeyValue): string {
-  return createHash('sha256').update(`${modRevision} `).update(value).digest('base64');
+function digestOf({ key, modRevision, value }: KeyValue): bigint {
+  return createHash('sha256')
+    .update(`${modRevision} ${key.length} `)
+    .update(key)
+    .update(value)
+    .digest()
+    .readBigUInt64BE();
 }
