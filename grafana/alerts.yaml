@@ -114,7 +114,7 @@ groups:
         labels: { severity: warning, problem: NextLossStopsCluster }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The loss of one more voter would stop the cluster'
-          description: 'Repair or add nodes until at least three voters work. To keep a single voter, give it --min-voters 1.'
+          description: 'Repair any voter that is not working. If the cluster has fewer than three voters, add nodes.'
 
       - alert: FunknodeNodeDown
         expr: >-

@@ -113,7 +113,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'warning',
     check: 'voters',
     summary: 'The loss of one more voter would stop the cluster',
-    advice: 'Repair or add nodes until at least three voters work. To keep a single voter, give it --min-voters 1.',
+    advice: 'Repair any voter that is not working. If the cluster has fewer than three voters, add nodes.',
     causes: STOPPED,
   },
   NodeDown: {

@@ -109,7 +109,9 @@ export function redundancyFindings({ members, leader }: Pick<ClusterFacts, 'memb
     return [findingFor('NoQuorum', `Nothing can be written, because ${list(names)} cannot store writes.`)];
   if (voters.length === 1 && !voters.some(({ name, report }) => report?.lastVoter.includes(name))) return [];
   const working = `Only ${voters.length - broken.length} of ${voters.length} voters can store writes.`;
-  return [findingFor('NextLossStopsCluster', broken.length > 0 ? working : noToleranceText(voters.length), names)];
+  const found = findingFor('NextLossStopsCluster', broken.length > 0 ? working : noToleranceText(voters.length), names);
+  if (voters.length > 1) return [found];
+  return [{ ...found, advice: `${found.advice} To keep a single voter, give it --min-voters 1.` }];
 }
 
 /** Returns the problems that the nodes have observed and gossip alone does not show. */
