@@ -6,7 +6,7 @@ import type { Action } from '../view/actions.ts';
 import { countText } from '../view/times.ts';
 import { usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
-import { usePageState, usePageContext } from './hooks.ts';
+import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
 
 /** Returns true if the user has the permission and is viewing the live state rather than a past one. */
 export function useHasPermission(right: ManagementRight): boolean {
@@ -60,6 +60,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   const { store } = usePageContext();
   const dialog = useRef<HTMLDialogElement>(null);
   const closer = useRef<HTMLButtonElement>(null);
+  const labels = useNodeLabels();
   const [typed, setTyped] = useState('');
   const [progress, setProgress] = useState<Progress>({ kind: 'confirming' });
   useEffect(() => dialog.current?.showModal(), []);
@@ -84,7 +85,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   return (
     <dialog ref={dialog} onClose={onClose} aria-labelledby="action">
       <h2 id="action">{action.name}</h2>
-      <p>{action.text}</p>
+      <p>{labels.inText(action.text)}</p>
       {action.plan !== undefined && progress.kind === 'confirming' && <Plan request={action.plan} />}
       <p class="same">
         Equivalent command: <code>{action.command}</code>
@@ -136,6 +137,7 @@ const PLAN_MS = 4_000;
 const NODES_MAX = 12;
 
 function Plan({ request }: { readonly request: object }): JSX.Element {
+  const labels = useNodeLabels();
   const { clusterState } = usePageState();
   const { response, problem } = usePolled<PlanResponse>(() => callNode('funk.v1.Node/PlanShards', request), {
     inputs: [JSON.stringify(request)],
@@ -168,7 +170,7 @@ function Plan({ request }: { readonly request: object }): JSX.Element {
         <tbody>
           {changed.slice(0, NODES_MAX).map(({ nodeId, before, after }) => (
             <tr key={nodeId}>
-              <th scope="row">{nodeId}</th>
+              <th scope="row">{labels.of(nodeId)}</th>
               <td>{countText(before)}</td>
               <td>{countText(after)}</td>
             </tr>

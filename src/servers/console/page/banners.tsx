@@ -5,7 +5,8 @@ import type { Finding } from '../../../model/health/finding.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { clockText } from '../view/times.ts';
 import { Advice } from './finding.tsx';
-import { usePageState, usePageContext, useElapsedSince } from './hooks.ts';
+import { useNodeLabels, usePageState, usePageContext, useElapsedSince } from './hooks.ts';
+import { NodeLink } from './node-name.tsx';
 import { type PageState, otherConsoleNodes } from './store.ts';
 
 const INDICATORS = {
@@ -28,6 +29,7 @@ function indicatorState(
 
 export function Freshness({ outage }: { readonly outage: Finding | undefined }): JSX.Element {
   const known = usePageState();
+  const labels = useNodeLabels();
   const { clusterState, broken, caller } = known;
   if (clusterState === undefined || broken?.needsLogin === true) return <span class="fresh" />;
   const state = indicatorState(known, outage);
@@ -35,16 +37,17 @@ export function Freshness({ outage }: { readonly outage: Finding | undefined }):
   return (
     <span class={`fresh ${state}`}>
       <i aria-hidden="true" /> <b>{label}</b> {state === 'old' ? 'from' : 'as seen by'}{' '}
-      <a href={`#/member/${encodeURIComponent(clusterState.node.id)}`}>{clusterState.node.id}</a>
+      <NodeLink id={clusterState.node.id} label={labels.of(clusterState.node.id)} />
       {caller !== undefined && caller.user !== '' && ` · logged in as ${caller.user}`}
     </span>
   );
 }
 
 export function OutageBanner({ outage }: { readonly outage: Finding }): JSX.Element {
+  const labels = useNodeLabels();
   return (
     <div class="strip outage" role="alert">
-      <b>{outage.text}</b> <Advice finding={{ advice: outage.advice }} />
+      <b>{labels.inText(outage.text)}</b> <Advice finding={{ advice: outage.advice }} />
     </div>
   );
 }
@@ -54,6 +57,7 @@ export function LinkState(): JSX.Element | null {
   const { store } = usePageContext();
   const { clusterState, broken, heardAt, lookingAt } = usePageState();
   const age = useElapsedSince(heardAt);
+  const labels = useNodeLabels();
   if (broken?.needsLogin === true)
     return (
       <div class="strip old" role="alert">
@@ -76,7 +80,7 @@ export function LinkState(): JSX.Element | null {
             Switch to another node:{' '}
             {others.slice(0, 4).map(({ name, url }) => (
               <a key={name} href={`${url}/${location.hash}`}>
-                {name}
+                {labels.of(name)}
               </a>
             ))}
           </span>

@@ -1,6 +1,7 @@
 /** Hooks that give the views access to the page's state. */
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
+import { type NodeLabels, nodeLabels } from '../view/node-labels.ts';
 import type { OwnerColors } from '../view/owner-colors.ts';
 import type { PageState, PageStore } from './store.ts';
 
@@ -27,6 +28,10 @@ export function usePageState(): PageState {
     return store.subscribe(() => setKnown(store.known));
   }, [store]);
   return known;
+}
+
+export function useNodeLabels(): NodeLabels {
+  return nodeLabels(usePageState().clusterState?.members ?? []);
 }
 
 /**

@@ -5,10 +5,12 @@
 import type { JSX } from 'preact';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
+import type { NodeLabels } from '../view/node-labels.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText, formatExpiry } from '../view/times.ts';
 import { type PolledResult, usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
+import { useNodeLabels } from './hooks.ts';
 
 /** The polling interval. It is long because each request requires a connection between two nodes. */
 const POLL_INTERVAL_MS = 10_000;
@@ -32,6 +34,7 @@ interface Status {
 }
 
 export function SelfReport({ name }: { readonly name: string }): JSX.Element {
+  const labels = useNodeLabels();
   const { response, problem } = usePolled(
     () => callNode<{ status: Status }>('funk.v1.Node/GetStatus', {}, name).then(({ status }) => status),
     { inputs: [name], everyMs: POLL_INTERVAL_MS },
@@ -46,7 +49,7 @@ export function SelfReport({ name }: { readonly name: string }): JSX.Element {
       ) : (
         <table class="pairs">
           <tbody>
-            {statusRows(response).map(([title, text]) => (
+            {statusRows(response, labels).map(([title, text]) => (
               <tr key={title}>
                 <th scope="row">{title}</th>
                 <td>{text}</td>
@@ -59,12 +62,12 @@ export function SelfReport({ name }: { readonly name: string }): JSX.Element {
   );
 }
 
-function statusRows(status: Status): readonly (readonly [title: string, text: string])[] {
+function statusRows(status: Status, labels: NodeLabels): readonly (readonly [title: string, text: string])[] {
   const { room: diskSpace, ailment: problem, certificateEndsInMs: certificateMs } = status;
   return [
     ['State', `${status.state} for ${formatShortDuration(status.stateForMs)}`],
     ['Role', `${status.role}, term ${status.term}`],
-    ['Leader', status.leaderId || 'none'],
+    ['Leader', labels.of(status.leaderId) || 'none'],
     ['Lease', status.holdsLease ? 'held' : 'none (cannot serve shards)'],
     ['Shards', countText(status.shardsOwned)],
     ['Applied log index', countText(status.appliedIndex)],
@@ -135,6 +138,7 @@ export function PeerReports({
   readonly clusterState: ClusterState;
 }): JSX.Element {
   const witnesses = chooseWitnesses(clusterState, name);
+  const labels = useNodeLabels();
   const reports: PolledResult<readonly Witness[]> = usePolled(
     () => Promise.all(witnesses.map((witness) => queryWitness(witness, name))),
     { inputs: [name, witnesses.join()], everyMs: POLL_INTERVAL_MS },
@@ -157,7 +161,7 @@ export function PeerReports({
           <tbody>
             {(reports.response ?? []).map((witness) => (
               <tr key={witness.name}>
-                <th scope="row">{witness.name}</th>
+                <th scope="row">{labels.of(witness.name)}</th>
                 {witness.problem === undefined ? (
                   <>
                     <td>

@@ -12,20 +12,21 @@ import { endpointHealth } from '../../../model/endpoint-health.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton } from './action-button.tsx';
-import { usePageState, useRoute } from './hooks.ts';
+import { useNodeLabels, usePageState, useRoute } from './hooks.ts';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
 import { PeerReports, SelfReport } from './member-reports.tsx';
 
 export function MemberView(): JSX.Element | null {
   const { clusterState } = usePageState();
   const { name } = useRoute();
+  const labels = useNodeLabels();
   if (clusterState === undefined) return null;
   const row = toMemberRows(clusterState).find((one) => one.name === name);
   if (row === undefined)
     return (
       <section class="panel">
         <h1>{name}</h1>
-        <p>{clusterState.node.id} has no record of a member with this name.</p>
+        <p>{labels.of(clusterState.node.id)} has no record of a member with this name.</p>
         <p>
           <a href="#/members">All members</a>
         </p>
@@ -46,7 +47,14 @@ export function MemberView(): JSX.Element | null {
         <a href="#/members">All members</a>
       </p>
       <div class="head">
-        <h1 id="member">{row.name}</h1>
+        <div class="title">
+          <h1 id="member">{row.label}</h1>
+          {row.label !== row.name && (
+            <p class="quiet">
+              Node ID <code>{row.name}</code>
+            </p>
+          )}
+        </div>
         <Actions row={row} clusterState={clusterState} />
       </div>
       <dl class="facts">
@@ -55,7 +63,9 @@ export function MemberView(): JSX.Element | null {
           <dd>
             <span class={`state ${displayedStatus(row)}`}>{displayedStatus(row)}</span>
           </dd>
-          <dd class="note">{isGone ? `last contact ${age} ago` : `known to ${clusterState.node.id} for ${age}`}</dd>
+          <dd class="note">
+            {isGone ? `last contact ${age} ago` : `known to ${labels.of(clusterState.node.id)} for ${age}`}
+          </dd>
         </div>
         <div>
           <dt>Role</dt>

@@ -16,6 +16,7 @@ import { countText, msText } from '../view/times.ts';
 import { bytesText, DASH, leaseText, type Vitals, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { usePageState, useRoute } from './hooks.ts';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
+import { NodeLink } from './node-name.tsx';
 import { Rows } from './rows.tsx';
 import { useVitals } from './use-vitals.ts';
 
@@ -175,7 +176,7 @@ function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JS
   return (
     <>
       <div class="name" role="cell">
-        <a href={`#/member/${encodeURIComponent(row.name)}`}>{row.name}</a>
+        <NodeLink id={row.name} label={row.label} />
       </div>
       <div class="status" role="cell">
         <span class={`state ${displayedStatus(row)}`}>{displayedStatus(row)}</span>

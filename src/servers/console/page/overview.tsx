@@ -9,7 +9,8 @@ import { countText, formatExpiry } from '../view/times.ts';
 import { nextCertificate, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { Fact } from './fact.tsx';
 import { Advice } from './finding.tsx';
-import { usePageState, useElapsedSince } from './hooks.ts';
+import { useNodeLabels, usePageState, useElapsedSince } from './hooks.ts';
+import { NodeLink, NodeName } from './node-name.tsx';
 import { newestTimelineEvents } from './store.ts';
 import { ShardsPanel } from './shards-panel.tsx';
 import { Timeline } from './timeline.tsx';
@@ -43,11 +44,12 @@ const SEVERITY_LABELS: Readonly<Record<Finding['severity'], string>> = {
 
 function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
   const [worst, ...others] = diagnoseCluster(facts);
+  const labels = useNodeLabels();
   return (
     <section class={`verdict ${worst.severity}`} aria-labelledby="verdict">
       <div role="status">
         <p class="word">{SEVERITY_LABELS[worst.severity]}</p>
-        <h1 id="verdict">{worst.text}</h1>
+        <h1 id="verdict">{labels.inText(worst.text)}</h1>
         <Advice finding={worst} />
       </div>
       <Recent />
@@ -55,7 +57,7 @@ function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
         <ul>
           {others.map((finding) => (
             <li key={finding.text} class={finding.severity}>
-              <b>{SEVERITY_LABELS[finding.severity]}:</b> {finding.text} <Advice finding={finding} />
+              <b>{SEVERITY_LABELS[finding.severity]}:</b> {labels.inText(finding.text)} <Advice finding={finding} />
             </li>
           ))}
         </ul>
@@ -66,10 +68,13 @@ function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
 
 /** Replaces the health summary while the page is disconnected, because the last summary may be out of date. */
 function UnknownHealth({ node }: { readonly node: string }): JSX.Element {
+  const labels = useNodeLabels();
   return (
     <section class="verdict unknown" aria-labelledby="verdict">
       <p class="word">Unknown</p>
-      <h1 id="verdict">The health of the cluster is unknown, because this page is not connected to {node}.</h1>
+      <h1 id="verdict">
+        The health of the cluster is unknown, because this page is not connected to {labels.of(node)}.
+      </h1>
     </section>
   );
 }
@@ -79,6 +84,7 @@ function UnknownHealth({ node }: { readonly node: string }): JSX.Element {
  * it, so the user finds out immediately.
  */
 function Recent(): JSX.Element | null {
+  const labels = useNodeLabels();
   const { past, heardAt, clusterState, lookingAt } = usePageState();
   const now = (clusterState?.wall ?? 0) + useElapsedSince(heardAt);
   const recent = newestTimelineEvents(past).filter(({ at }) => now - at < RECENT_MS);
@@ -88,7 +94,7 @@ function Recent(): JSX.Element | null {
       <b>Just now:</b>{' '}
       {recent
         .slice(0, RECENT_MAX)
-        .map(({ text }) => text)
+        .map(({ text }) => labels.inText(text))
         .join('; ')}
       .
     </p>
@@ -103,6 +109,7 @@ function Facts({
   readonly facts: ClusterFacts;
 }): JSX.Element {
   const { node, map } = clusterState;
+  const labels = useNodeLabels();
   const alive = facts.members.filter(({ status }) => status === 'alive').length;
   const failed = facts.members.filter(({ status }) => status === 'failed').length;
   const spare = spareVoters(facts);
@@ -122,7 +129,7 @@ function Facts({
   return (
     <dl class="facts">
       <Fact name="Leader" note={`term ${node.term}`} isBad={leaderless}>
-        {node.leader === '' ? 'none' : <a href={`#/member/${encodeURIComponent(node.leader)}`}>{node.leader}</a>}
+        {node.leader === '' ? 'none' : <NodeLink id={node.leader} label={labels.of(node.leader)} />}
       </Fact>
       <Fact name="Voters" note={formatTolerance(spare)} isBad={spare < 0}>
         {node.voters.length}
@@ -131,8 +138,11 @@ function Facts({
       <Fact name="Shards" note={describeShards(clusterState, facts)} isBad={leaderless || facts.unserved > 0}>
         {map === undefined ? 'none yet' : countText(map.shardCount)}
       </Fact>
-      <Fact name="Restart permit" note={node.permit === null ? 'no planned restart' : `held by ${node.permit.holder}`}>
-        {node.permit?.node ?? 'not held'}
+      <Fact
+        name="Restart permit"
+        note={node.permit === null ? 'no planned restart' : `held by ${labels.of(node.permit.holder)}`}
+      >
+        {node.permit === null ? 'not held' : <NodeName id={node.permit.node} label={labels.of(node.permit.node)} />}
       </Fact>
       <PolledFacts clusterState={clusterState} />
     </dl>
@@ -158,6 +168,7 @@ const VITALS_MS = 60_000;
  * and a subset of the other nodes are queried.
  */
 function PolledFacts({ clusterState: { node, members, wall } }: { readonly clusterState: ClusterState }): JSX.Element {
+  const labels = useNodeLabels();
   const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);
   const older = nodes.filter(({ status, tags }) => status === 'alive' && !(TAG_FEATURES in tags)).length;
   const names = [...new Set([node.id, ...node.voters, ...nodes.slice(0, VITALS_NAMES_MAX).map(({ name }) => name)])];
@@ -180,7 +191,7 @@ function PolledFacts({ clusterState: { node, members, wall } }: { readonly clust
       </Fact>
       <Fact
         name={next === null ? 'TLS' : 'Next certificate expiry'}
-        note={next === null ? 'not encrypted' : `on ${next.name}`}
+        note={next === null ? 'not encrypted' : `on ${labels.of(next.name)}`}
       >
         {next === null ? 'off' : formatExpiry(next.leftMs)}
       </Fact>

@@ -19,7 +19,7 @@ import {
 import { formatDuration } from '../../../model/text/durations.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton, ActionCell, useHasPermission } from './action-button.tsx';
-import { usePageState, useElapsedSince } from './hooks.ts';
+import { useNodeLabels, usePageState, useElapsedSince } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 import { useLoad } from './use-vitals.ts';
 import { shardCountWarning } from '../../../model/shard-count-warning.ts';
@@ -37,6 +37,7 @@ const PAUSE_DURATIONS: Readonly<Record<string, number>> = {
 };
 
 export function PlacementView(): JSX.Element | null {
+  const labels = useNodeLabels();
   const { clusterState } = usePageState();
   if (clusterState === undefined) return null;
   const { settings } = clusterState.node;
@@ -46,7 +47,7 @@ export function PlacementView(): JSX.Element | null {
       <Pauses clusterState={clusterState} />
       {settings === null ? (
         <p class="quiet">
-          {clusterState.node.id} does not store the shard settings. Open the console on a voter to see them.
+          {labels.of(clusterState.node.id)} does not store the shard settings. Open the console on a voter to see them.
         </p>
       ) : (
         <>
@@ -125,6 +126,7 @@ function Pauses({ clusterState: { node, now } }: { readonly clusterState: Cluste
 }
 
 function Load(): JSX.Element {
+  const labels = useNodeLabels();
   const { state, nodes, hottest } = useLoad(true);
   const mean = nodes.reduce((sum, { load }) => sum + load, 0) / nodes.length;
   const cells = (load: number): JSX.Element => (
@@ -142,7 +144,7 @@ function Load(): JSX.Element {
           <PlainTable heads={['Node', ...heads]}>
             {busiest.map(({ nodeId, load }) => (
               <tr key={nodeId}>
-                <th scope="row">{nodeId}</th>
+                <th scope="row">{labels.of(nodeId)}</th>
                 {cells(load)}
               </tr>
             ))}
@@ -151,7 +153,7 @@ function Load(): JSX.Element {
             {hottest.map(({ shard, nodeId, load }) => (
               <tr key={shard}>
                 <th scope="row">{shard}</th>
-                <td>{nodeId}</td>
+                <td>{labels.of(nodeId)}</td>
                 {cells(load)}
               </tr>
             ))}
@@ -213,10 +215,12 @@ function Pins({
 }: SettingsProps & { readonly clusterState: ClusterState }): JSX.Element | null {
   const [text, setText] = useState('');
   const [node, setNode] = useState('');
+  const labels = useNodeLabels();
   const { map, members } = clusterState;
   if (map === undefined) return null;
   const span = parseShardSpan(text, map.shardCount);
-  const isKnown = members.some(({ name }) => name === node);
+  const chosen = members.find(({ name }) => name === node) ?? members.find(({ name }) => labels.of(name) === node);
+  const isKnown = chosen !== undefined;
   return (
     <Part
       title="Pinned shards"
@@ -227,7 +231,7 @@ function Pins({
           {pins.map((pin) => (
             <tr key={pin.from}>
               <th scope="row">{spanText(pin)}</th>
-              <td>{pin.node}</td>
+              <td>{labels.of(pin.node)}</td>
               <ActionCell action={unpinAction(pin)} />
             </tr>
           ))}
@@ -240,15 +244,20 @@ function Pins({
         </label>
         <label>
           Node
-          <input value={node} list="nodes" placeholder={map.owners[0]?.node} onInput={inputHandler(setNode)} />
+          <input
+            value={node}
+            list="nodes"
+            placeholder={labels.of(map.owners[0]?.node ?? '')}
+            onInput={inputHandler(setNode)}
+          />
         </label>
         <datalist id="nodes">
           {map.owners.map((owner) => (
-            <option key={owner.node} value={owner.node} />
+            <option key={owner.node} value={labels.of(owner.node)} />
           ))}
         </datalist>
         <ActionButton
-          action={pinAction(span ?? { from: 0, to: 0 }, node)}
+          action={pinAction(span ?? { from: 0, to: 0 }, chosen?.name ?? '')}
           isDisabled={span === undefined || !isKnown}
         />
         {text !== '' && span === undefined && (
@@ -261,6 +270,7 @@ function Pins({
 }
 
 function Weights({ settings: { weights, excluded } }: SettingsProps): JSX.Element {
+  const labels = useNodeLabels();
   const isEven = weights.length === 0 && excluded.length === 0;
   return (
     <Part
@@ -278,14 +288,14 @@ function Weights({ settings: { weights, excluded } }: SettingsProps): JSX.Elemen
         <List heads={['Node', 'Weight']}>
           {weights.map(({ node, weight }) => (
             <tr key={node}>
-              <th scope="row">{node}</th>
+              <th scope="row">{labels.of(node)}</th>
               <td>{weight}</td>
               <ActionCell action={defaultWeightAction(node)} />
             </tr>
           ))}
           {excluded.map((node) => (
             <tr key={`without ${node}`}>
-              <th scope="row">{node}</th>
+              <th scope="row">{labels.of(node)}</th>
               <td>excluded (receives no shards)</td>
               <ActionCell action={includeAction(node)} />
             </tr>

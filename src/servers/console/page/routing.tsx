@@ -12,7 +12,7 @@ import { DASH } from '../view/vitals.ts';
 import { usePolled } from './use-polled.ts';
 import { fetchFromNode } from './calls.ts';
 import { Fact } from './fact.tsx';
-import { usePageState, useRoute } from './hooks.ts';
+import { useNodeLabels, usePageState, useRoute } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
 
@@ -26,6 +26,7 @@ const HEADS = ['Destination', 'Service', 'Requests/s', 'Requests', 'Waits', 'Mea
 
 export function RoutingView(): JSX.Element | null {
   const { clusterState } = usePageState();
+  const labels = useNodeLabels();
   const from = useRoute().name || (clusterState?.node.id ?? '');
   const options = useMemo(
     () =>
@@ -33,10 +34,10 @@ export function RoutingView(): JSX.Element | null {
         .filter(({ name, status, tags }) => name === from || (status === 'alive' && TAG_FEATURES in tags))
         .map(({ name }) => (
           <option key={name} value={name}>
-            {name}
+            {labels.of(name)}
           </option>
         )),
-    [clusterState?.members, from],
+    [clusterState?.members, from, labels],
   );
   return (
     <section class="panel routing" aria-labelledby="routing">
@@ -61,6 +62,7 @@ export function RoutingView(): JSX.Element | null {
 
 function Flows({ from }: { readonly from: string }): JSX.Element {
   const samples = useRef<readonly RoutingSample[]>([]);
+  const labels = useNodeLabels();
   const { response, problem } = usePolled(
     async () => {
       const stats = await fetchFromNode<RoutingStats>(`console/routing?name=${encodeURIComponent(from)}`);
@@ -73,7 +75,7 @@ function Flows({ from }: { readonly from: string }): JSX.Element {
   if (problem !== undefined) return <p class="failed">Failed to load the request statistics: {problem}.</p>;
   if (response === undefined) return <p class="quiet">Loading…</p>;
   const { stats, flows } = response;
-  if (flows.length === 0) return <p class="quiet">No requests have been routed through {from}.</p>;
+  if (flows.length === 0) return <p class="quiet">No requests have been routed through {labels.of(from)}.</p>;
   const { waiting, waits, retries, refusals } = stats;
   const most = Math.max(1, ...flows.map(({ perSecond = 0 }) => perSecond));
   return (
@@ -106,7 +108,7 @@ function Flows({ from }: { readonly from: string }): JSX.Element {
 
 function FlowRow({ flow, most }: { readonly flow: Flow; readonly most: number }): JSX.Element {
   const { service, count, perSecond, waits, waitedMs, retries, errors, errorsPerSecond = 0, lastError } = flow;
-  const destination = flow.destination || 'no owner';
+  const destination = useNodeLabels().of(flow.destination) || 'no owner';
   return (
     <tr>
       <th scope="row">{destination}</th>

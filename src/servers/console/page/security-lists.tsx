@@ -6,6 +6,7 @@ import type { ClusterState } from '../view/cluster-state.ts';
 import { formatExpiry } from '../view/times.ts';
 import { type PolledResult, usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
+import { useNodeLabels } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 
 /** Every admin request is recorded in the audit log, so these lists are fetched once and then only on demand. */
@@ -111,6 +112,7 @@ async function fetchCertificate(name: string): Promise<Certificate> {
 
 /** Lists the voters' certificates in order of expiry, soonest first. */
 export function CertificateList({ clusterState }: { readonly clusterState: ClusterState }): JSX.Element {
+  const labels = useNodeLabels();
   const polled = usePolled(async () => {
     const found = await Promise.all(clusterState.node.voters.map(fetchCertificate));
     return found.sort((a, b) => a.endsInMs - b.endsInMs);
@@ -119,7 +121,7 @@ export function CertificateList({ clusterState }: { readonly clusterState: Clust
     <ReloadableList title="Voter certificates" polled={polled} heads={['Node', 'Expires', 'Renewal']}>
       {polled.response?.map(({ name, endsInMs, isOverdue, problem }) => (
         <tr key={name}>
-          <th scope="row">{name}</th>
+          <th scope="row">{labels.of(name)}</th>
           <td>{problem === undefined ? formatExpiry(endsInMs) : 'unknown'}</td>
           <td class={isOverdue || problem !== undefined ? 'failed' : ''}>
             {problem ?? (isOverdue ? "overdue; see the node's log" : 'automatic')}

@@ -6,13 +6,14 @@ import { formatExpiry } from '../view/times.ts';
 import { ActionCell, useHasPermission } from './action-button.tsx';
 import { usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
-import { usePageState } from './hooks.ts';
+import { useNodeLabels, usePageState } from './hooks.ts';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
 import { CertificateList, FETCH_ONCE, ReloadableList, UserList } from './security-lists.tsx';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 
 export function SecurityView(): JSX.Element {
   const { caller, clusterState } = usePageState();
+  const labels = useNodeLabels();
   if (caller === undefined || clusterState === undefined) return <p class="quiet pad">Loading…</p>;
   const { certificate, id } = clusterState.node;
   const isAdmin = caller.isEnforced && caller.rights.includes('admin');
@@ -32,7 +33,7 @@ export function SecurityView(): JSX.Element {
           <dd class="note">in this browser</dd>
         </div>
         <div>
-          <dt>Certificate expiry on {id}</dt>
+          <dt>Certificate expiry on {labels.of(id)}</dt>
           <dd>{certificate === null ? 'no certificate' : formatExpiry(certificate.endsAt - clusterState.wall)}</dd>
           <dd class="note">
             {certificate === null
@@ -115,6 +116,7 @@ interface AuditEntry {
 }
 
 function Audit(): JSX.Element {
+  const labels = useNodeLabels();
   const polled = usePolled(
     () =>
       callNode<{ entries: AuditEntry[] }>('funk.v1.Security/ReadAudit', { limit: 100 }).then(({ entries }) => entries),
@@ -126,7 +128,7 @@ function Audit(): JSX.Element {
       {entries.map(({ ageMs, address, user, nodeId, method, outcome }, place) => (
         <tr key={`${entries.length - place}`}>
           <td class="rate">{formatShortDuration(ageMs)} ago</td>
-          <td>{user || nodeId || address}</td>
+          <td>{user || labels.of(nodeId) || address}</td>
           <td>{method}</td>
           <td class={outcome === 'allowed' ? 'outcome' : 'outcome failed'}>{outcome}</td>
         </tr>

@@ -2,6 +2,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { type OwnerColors, unservedColor } from '../view/owner-colors.ts';
+import { useNodeLabels } from './hooks.ts';
 import { type ShardMapState, shardAt, shardsByOwner } from '../view/cluster-state.ts';
 import { countText } from '../view/times.ts';
 
@@ -24,6 +25,7 @@ const DIMMED_OPACITY = 0.18;
 
 export function ShardCanvas(props: CanvasProps): JSX.Element {
   const { map } = props;
+  const labels = useNodeLabels();
   const canvas = useRef<HTMLCanvasElement>(null);
   const width = useWidth(canvas);
   const [hoveredCell, setHoveredCell] = useState<number>();
@@ -49,7 +51,7 @@ export function ShardCanvas(props: CanvasProps): JSX.Element {
           ? props.moved.length === 0
             ? 'Shards are grouped by owner. Hover over one to see its number.'
             : `Half-height cells mark recently moved shards (${countText(props.moved.length)}).`
-          : `Shard ${found.shard}: owned by ${found.owner}, epoch ${found.epoch}`}
+          : `Shard ${found.shard}: owned by ${labels.of(found.owner)}, epoch ${found.epoch}`}
       </p>
     </div>
   );

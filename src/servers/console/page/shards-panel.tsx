@@ -8,7 +8,8 @@ import { movedBetween } from '../view/timeline-events.ts';
 import { relativeLoads, type ClusterState, shardAt, type ShardMapState } from '../view/cluster-state.ts';
 import { TAG_ZONE } from '../../../model/tags.ts';
 import { countText } from '../view/times.ts';
-import { usePageState, usePageContext } from './hooks.ts';
+import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
+import { NodeLink, NodeName } from './node-name.tsx';
 import { ShardCanvas } from './shard-canvas.tsx';
 import { useLoad } from './use-vitals.ts';
 
@@ -28,6 +29,7 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
   const [isInteger, setInteger] = useState(false);
   const [lit, setLit] = useState<string>();
   const { past, broken } = usePageState();
+  const labels = useNodeLabels();
   const { map } = clusterState;
   const measured = useLoad(grouping === 'load' && clusterState.node.settings?.balance === 'load').nodes;
   const before = past.findLast(({ clusterState: { wall } }) => wall <= clusterState.wall - MOVED_MS) ?? past[0];
@@ -47,7 +49,7 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
   const { shard, note } = lookUpKey(map, key, isInteger);
   const counts = new Map<string, number>();
   for (const [owner, group] of groups.entries()) counts.set(group, (counts.get(group) ?? 0) + (map.counts[owner] ?? 0));
-  const names = [...counts].sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1));
+  const names = [...counts].sort((a, b) => b[1] - a[1] || (labels.of(a[0]) < labels.of(b[0]) ? -1 : 1));
   return (
     <section class="panel shards" aria-labelledby="shards">
       <div class="head">
@@ -85,7 +87,7 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
               onBlur={() => setLit(undefined)}
             >
               <i style={{ background: colored.has(name) ? colours.of(name) : unservedColor(groups.indexOf(name)) }} />
-              <span>{name}</span> <b>{countText(count)}</b>
+              <NodeName id={name} label={grouping === 'owner' ? labels.of(name) : name} /> <b>{countText(count)}</b>
             </button>
           </li>
         ))}
@@ -141,6 +143,7 @@ interface LookUpProps extends KeyLookup {
 
 function LookUp({ map, text, shard, note, isInteger, onInteger, onInput }: LookUpProps): JSX.Element {
   const found = shard === undefined ? undefined : shardAt(map, shard);
+  const labels = useNodeLabels();
   return (
     <div class="lookup">
       <label for="key">Find the owner of a key</label>
@@ -164,11 +167,11 @@ function LookUp({ map, text, shard, note, isInteger, onInteger, onInput }: LookU
         ) : (
           <>
             Shard <b>{found.shard}</b>, owned by{' '}
-            <a href={`#/member/${encodeURIComponent(found.owner)}`}>
-              <b>{found.owner}</b>
-            </a>
+            <b>
+              <NodeLink id={found.owner} label={labels.of(found.owner)} />
+            </b>
             , epoch <b>{found.epoch}</b>,{' '}
-            {found.standbys.length === 0 ? 'no standby' : `standby ${found.standbys.join(', ')}`}
+            {found.standbys.length === 0 ? 'no standby' : `standby ${found.standbys.map(labels.of).join(', ')}`}
             {note !== '' && <span class="quiet"> ({note})</span>}
           </>
         )}

@@ -7,7 +7,7 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { isBad, type ReportedEvent, withEvents } from '../view/events.ts';
 import { clockText, dayText, isSameDay } from '../view/times.ts';
 import { fetchFromNode } from './calls.ts';
-import { usePageState, usePageContext } from './hooks.ts';
+import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
 import { newestTimelineEvents, type HistoryEntry } from './store.ts';
 
 /** The history is also polled, because commands and denied requests do not change the cluster state. */
@@ -16,11 +16,14 @@ const POLL_INTERVAL_MS = 15_000;
 const REFETCH_DELAY_MS = 300;
 /** The overlap between the time ranges of consecutive requests. */
 const OVERLAP_MS = 20_000;
+/** The kinds of event that quote a command or give advice, and therefore keep the node IDs. */
+const VERBATIM: readonly string[] = ['command', 'refusal', 'warning'];
 const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 };
 
 export function Timeline(): JSX.Element {
   const { store } = usePageContext();
   const { past, lookingAt } = usePageState();
+  const labels = useNodeLabels();
   const reported = useHistory(past.at(-1)?.clusterState.wall ?? 0);
   const first = past[0]?.clusterState.wall ?? 0;
   const last = past.at(-1)?.clusterState.wall ?? 0;
@@ -35,12 +38,13 @@ export function Timeline(): JSX.Element {
         <EventLine
           key={`${events.length - place}`}
           event={event}
+          text={VERBATIM.includes(event.kind) ? event.text : labels.inText(event.text)}
           isNewDay={place > 0 && !isSameDay(event.atMs, events[place - 1]?.atMs ?? 0)}
           isPressed={lookingAt === event.atMs}
           onChoose={event.atMs < first ? undefined : () => store.lookAt(event.atMs)}
         />
       )),
-    [events, lookingAt, first],
+    [events, lookingAt, first, labels],
   );
   return (
     <section class="panel timeline" aria-labelledby="timeline">
@@ -93,14 +97,15 @@ function observedEvents(past: readonly HistoryEntry[]): readonly ReportedEvent[]
 
 interface LineProps {
   readonly event: ReportedEvent;
+  readonly text: string;
   readonly isNewDay: boolean;
   readonly isPressed: boolean;
   /** Rewinds the page to the time of the event. It is undefined if the page was not open at that time. */
   readonly onChoose: (() => void) | undefined;
 }
 
-function EventLine({ event, isNewDay, isPressed, onChoose }: LineProps): JSX.Element {
-  const { atMs, kind, text, by } = event;
+function EventLine({ event, text, isNewDay, isPressed, onChoose }: LineProps): JSX.Element {
+  const { atMs, kind, by } = event;
   const line = (
     <>
       <time dateTime={new Date(atMs).toISOString()}>{clockText(atMs)}</time> {text}

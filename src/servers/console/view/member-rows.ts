@@ -3,10 +3,13 @@ import { endpointHealth } from '../../../model/endpoint-health.ts';
 import { TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
 import type { ClusterState } from './cluster-state.ts';
+import { nodeLabels } from './node-labels.ts';
 import type { KnownVitals, Vitals } from './vitals.ts';
 
 export interface MemberRow {
   readonly name: string;
+  /** The name to display, which is the host name if the ID was generated. */
+  readonly label: string;
   readonly status: string;
   readonly role: string;
   readonly zone: string;
@@ -42,8 +45,10 @@ export function toMemberRows(clusterState: ClusterState): readonly MemberRow[] {
   const shards = new Map(map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0]));
   const voters = new Set(node.voters);
   const learners = new Set(node.learners);
+  const labels = nodeLabels(members);
   return members.map((member) => ({
     name: member.name,
+    label: labels.of(member.name),
     status: node.silent.includes(member.name) ? 'silent' : member.status,
     role: roleOf(member, { leader: node.leader, voters, learners }),
     zone: member.tags[TAG_ZONE] ?? '',
@@ -62,7 +67,14 @@ export function displayedStatus({ status, tags }: MemberRow): string {
 }
 
 function cellValue(row: MemberRow, column: RowColumn): string | number {
+  if (column === 'name') return row.label;
   return column === 'status' ? displayedStatus(row) : row[column];
+}
+
+/** Returns the lowercase texts that a filter matches in a column. A node is found by its label and by its ID. */
+function searchedTexts(row: MemberRow, column: RowColumn): readonly string[] {
+  const shown = String(cellValue(row, column)).toLowerCase();
+  return column === 'name' ? [shown, row.name.toLowerCase()] : [shown];
 }
 
 interface RaftRoles {
@@ -100,11 +112,11 @@ function parseFilterTerm(word: string): (row: MemberRow) => boolean {
   const [, name = '', sign = '', value = ''] = /^([^:=]+)([:=])(.*)$/.exec(word) ?? [];
   const column = COLUMNS.find((one) => one === name);
   if (sign === ':' && column !== undefined)
-    return (row) => String(cellValue(row, column)).toLowerCase().startsWith(value);
+    return (row) => searchedTexts(row, column).some((text) => text.startsWith(value));
   if (sign === '=')
     return ({ tags }) =>
       Object.entries(tags).some(([tag, held]) => tag.toLowerCase() === name && held.toLowerCase() === value);
-  return (row) => COLUMNS.some((one) => String(cellValue(row, one)).toLowerCase().includes(word));
+  return (row) => COLUMNS.some((one) => searchedTexts(row, one).some((text) => text.includes(word)));
 }
 
 /** Sorts the rows. Rows without a value come last in both directions. */
@@ -123,6 +135,6 @@ export function sortMemberRows(
     const x = valueOf(a);
     const y = valueOf(b);
     if (x === undefined || y === undefined) return Number(x === undefined) - Number(y === undefined);
-    return (x === y ? (a.name < b.name ? -1 : 1) : x < y ? -1 : 1) * sign;
+    return (x === y ? (a.label < b.label ? -1 : 1) : x < y ? -1 : 1) * sign;
   });
 }

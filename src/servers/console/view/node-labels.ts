@@ -1,0 +1,58 @@
+/**
+ * The names under which the page shows nodes. People know their machines by host name, so it replaces a generated ID.
+ * Labels are only for display: links, requests, commands and advice use the ID.
+ */
+import { parseHostName } from '../../../model/node-location.ts';
+import { TAG_HOST } from '../../../model/tags.ts';
+import type { MemberPart } from './messages.ts';
+
+const GENERATED_ID = /^[\da-f]{16}$/;
+/** Matches a generated ID in a sentence, but not as part of a key or a longer name. */
+const ID_IN_TEXT = /(?<![\w./-])[\da-f]{16}(?![\w/-]|\.\w)/g;
+const ID_PREFIX_MIN = 4;
+
+export interface NodeLabels {
+  /** Returns `pi1`, `pi1 (3fa9)` if the host name alone is ambiguous, or else the ID. */
+  readonly of: (id: string) => string;
+  /** Replaces the IDs in a sentence, which must not contain a command. */
+  readonly inText: (text: string) => string;
+}
+
+type Members = readonly Pick<MemberPart, 'name' | 'tags'>[];
+
+/** Many components need the labels, and a cluster can have thousands of members. */
+const CACHE: WeakMap<Members, NodeLabels> = new WeakMap();
+
+export function nodeLabels(members: Members): NodeLabels {
+  const cached = CACHE.get(members);
+  if (cached !== undefined) return cached;
+  const labels = labelsById(members);
+  const of = (id: string): string => labels.get(id) ?? id;
+  const created: NodeLabels = { of, inText: (text) => text.replace(ID_IN_TEXT, of) };
+  CACHE.set(members, created);
+  return created;
+}
+
+function labelsById(members: Members): ReadonlyMap<string, string> {
+  const ids = new Set(members.map(({ name }) => name.toLowerCase()));
+  const hosts = new Map<string, string>();
+  const idsByHost = new Map<string, string[]>();
+  for (const { name, tags } of members) {
+    // Any member can publish any text as its host name.
+    const host = parseHostName(tags[TAG_HOST]);
+    if (host === undefined) continue;
+    if (GENERATED_ID.test(name)) hosts.set(name, host);
+    const onHost = idsByHost.get(host.toLowerCase()) ?? [];
+    onHost.push(name);
+    idsByHost.set(host.toLowerCase(), onHost);
+  }
+  const labels = new Map<string, string>();
+  for (const [host, onHost] of idsByHost) {
+    const isAmbiguous = onHost.length > 1 || ids.has(host) || GENERATED_ID.test(host);
+    const generated = onHost.filter((id) => hosts.has(id));
+    let length = ID_PREFIX_MIN;
+    while (new Set(generated.map((id) => id.slice(0, length))).size < generated.length) length += 1;
+    for (const id of generated) labels.set(id, `${hosts.get(id)}${isAmbiguous ? ` (${id.slice(0, length)})` : ''}`);
+  }
+  return labels;
+}
