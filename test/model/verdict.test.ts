@@ -57,6 +57,20 @@ describe('the cluster health verdict', () => {
     assert.equal(found[0].forMs, 3_000);
   });
 
+  it('suggests --min-voters 1 only if a single voter is left', () => {
+    const advice = (...members: MemberFacts[]): string | undefined =>
+      diagnoseCluster(facts({ members })).find(({ problem }) => problem === 'NextLossStopsCluster')?.advice;
+    assert.equal(
+      advice(member('n1'), member('n2'), member('n3', { status: 'failed' })),
+      'Repair any voter that is not working. If the cluster has fewer than three voters, add nodes.',
+    );
+    const last = member(
+      'n1',
+      factsFromTags((tag) => (tag === 'fn.health' ? 'lastVoter=n1' : undefined)),
+    );
+    assert.match(advice(last) ?? '', /To keep a single voter, give it --min-voters 1\.$/);
+  });
+
   it('names the host on which to restart a voter', () => {
     const published = factsFromTags((tag) => (tag === TAG_EP_RAFT ? '10.0.0.3:7947' : undefined));
     const members = [member('n1'), member('n2'), member('9f2c', { status: 'failed', ...published })];
