@@ -7,6 +7,7 @@ import { after, before, describe, it } from 'node:test';
 import { OPEN_ACCESS } from '../../src/api/access/access-control.ts';
 import { shardOfString } from '../../src/model/shard-functions.ts';
 import { PageFiles } from '../../src/servers/console/page-files.ts';
+import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { accessibilityFaults, type Browser, type Page, startChromium, tabTo } from './chromium.ts';
 import { largeConsole } from './large-console.ts';
@@ -18,6 +19,8 @@ const WAIT_TIMEOUT_MS = 90_000;
 /** The limit on the total compressed size of all files. */
 const PAGE_BYTES_MAX = 150_000;
 const MARKUP = '<img src=x onerror=alert(1)>';
+
+type Box = Readonly<Record<'scrollWidth' | 'clientWidth' | 'clientHeight', number>>;
 
 describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
   const scratch = new Scratch();
@@ -108,7 +111,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     const client = await (nodes.get('n1') as NodeProcess).client();
     await client.drain({ node: 'n3' });
     await page.getByRole('link', { name: 'Members', exact: true }).click();
-    await page.locator('.row:has(.state.drained) a:text-is("n3")').click();
+    await page.locator('.row:has(.state.drained) a:has-text("n3")').click();
     await page.locator('.facts .state.drained').waitFor();
     await page.getByRole('button', { name: 'Undrain…', exact: true }).waitFor();
     await client.undrain({ node: 'n3' });
@@ -182,6 +185,39 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     const sizes = await Promise.all(names.map(async (name) => (await files.read(name))?.packed.length ?? Number.NaN));
     assert.ok(sizes.reduce((sum, size) => sum + size, 0) < PAGE_BYTES_MAX, `the page has ${sizes.join(' + ')} bytes`);
     await opened.close();
+  });
+
+  it('shows host names in place of generated IDs, and keeps the IDs in commands', async () => {
+    const [own, leader, down] = ['3fa9c0de11223344', 'b70e5d2a99aabbcc', 'c41d00ff55667788'] as const;
+    const long = 'ip-192-168-100-211.eu-central-1.compute.internal';
+    const members = [
+      { name: own, tags: { 'fn.host': long } },
+      { name: leader, tags: { 'fn.host': long } },
+      { name: down, status: 'failed', tags: { 'fn.host': 'pi3' } },
+      { name: 'kitchen', raft: 'Nonvoter', tags: { 'fn.host': 'pi4' } },
+      { name: 'd00d000000000001', raft: 'Nonvoter', tags: { 'fn.host': MARKUP } },
+    ] as const;
+    const handle = new FakeNodeHandle(fakeView({ id: own, leader, members }));
+    await using served = await largeConsole({ members: 3, shards: 10 }, { handle });
+    for (const width of [1920, 375]) {
+      const opened = await (await browser.newContext({ viewport: { width, height: 700 } })).newPage();
+      await opened.goto(served.url);
+      await opened.getByText('A voter is down: pi3.').waitFor();
+      await opened.locator(`code:text-is("funkctl node rm ${down}")`).waitFor();
+      assert.equal(await opened.locator('.facts a').first().textContent(), `${long} (b70e)`);
+      const fits = (): boolean => {
+        const { document } = globalThis as unknown as { document: { querySelector(selector: string): Box } };
+        const [root, name] = [document.querySelector('html'), document.querySelector('.facts dd')];
+        return root.scrollWidth === root.clientWidth && name.clientHeight < 36;
+      };
+      assert.ok(await opened.evaluate(fits), `the leader's name takes one line at ${width} px`);
+      await opened.getByRole('link', { name: 'Members', exact: true }).click();
+      for (const name of [`${long} (3fa9)`, 'kitchen', 'd00d000000000001'])
+        await opened.locator(`.row .name:has-text("${name}")`).waitFor();
+      await opened.getByRole('link', { name: 'pi3', exact: true }).click();
+      await opened.getByText(`Node ID ${down}`).waitFor();
+      await opened.close();
+    }
   });
 
   it('reports that the leader is down, and switches to another node when its own node dies', async () => {
