@@ -145,6 +145,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/metrics',
   'e2e/placement-rules',
   'recipes/real-stores',
+  'recipes/real-observer',
   'client/process-lifetime',
   'client/routing/shard-fetch',
   'integration/arguments',

@@ -3,7 +3,6 @@
  * from it. See raft.md 14, R-4 and R-5.
  */
 import type { Command } from 'commander';
-import { InvalidArgumentError } from '../../../src/base/arguments.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import {
   type Backup,
@@ -12,6 +11,7 @@ import {
   forceNewCluster,
   type Inspection,
   inspectDirectory,
+  InvalidArgumentError,
   isEtcdSnapshot,
   type Outcome,
   readEtcdSnapshot,
