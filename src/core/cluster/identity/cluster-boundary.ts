@@ -24,7 +24,7 @@ import type { Gossip } from '../peers/gossip.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { ClusterIdentity, Conflict } from './cluster-identity.ts';
 import { avoidedCopyAdvice, strangerAdvice } from './conflict-advice.ts';
-import { descendsFrom, isRestoredCopy, mustYield, verdictFor } from './merge-rules.ts';
+import { isCopyOf, isRestoredCopy, mustYield, verdictFor } from './merge-rules.ts';
 import { OwnStatus, type OwnStatusContext } from './own-status.ts';
 
 type Tags = ReadonlyMap<string, string>;
@@ -195,7 +195,7 @@ export class ClusterBoundary implements ClusterRelations {
     if (this.#sightings.size >= SIGHTINGS_MAX) this.#sightings.clear();
     this.#sightings.set(formatEndpoint(gossip), { theirs, isBesideOriginal, at: this.#now });
     const hasQuorum = 2 * this.#addressesOf(theirs).length > (status.profile?.voters || ESTABLISHED_VOTERS);
-    if (hasQuorum && descendsFrom(this.own.status, status)) this.#originalSeenAt = this.#now;
+    if (hasQuorum && isCopyOf(this.own.status, status)) this.#originalSeenAt = this.#now;
     // mDNS does not announce a former member again, and only further joins show that its cluster is still there.
     if (config.creation.isZeroconf && clusterIdentity.isBound)
       peers.onDiscovered({ gossip: [gossip], searched: false }, this.#now);

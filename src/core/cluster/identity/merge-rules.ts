@@ -74,11 +74,8 @@ export function isRestoredCopy({ profile }: MergeStatus): boolean {
 }
 
 export function isCopyOf(copy: MergeStatus, original: MergeStatus): boolean {
-  return isRestoredCopy(copy) && descendsFrom(copy, original);
-}
-
-export function descendsFrom(one: MergeStatus, other: MergeStatus): boolean {
-  return areRelated(one, other) && (one.profile?.generation ?? 0) > (other.profile?.generation ?? 0);
+  const isLater = (copy.profile?.generation ?? 0) > (original.profile?.generation ?? 0);
+  return isRestoredCopy(copy) && isLater && areRelated(copy, original);
 }
 
 function hasReplaced({ profile }: Party, { clusterId }: Party): boolean {
