@@ -101,19 +101,17 @@ export class Entity {
     // A timer that an earlier call has left behind must not delete the state that this call acknowledges.
     const run = runOf(this, 'destroy');
     if (run !== RUNS.getStore())
-      refuse('call this.destroy in the method itself, not in the callback of a timer or a pool');
+      throw new InvalidArgumentError(
+        'call this.destroy in the method itself, not in the callback of a timer or a pool',
+      );
     run.isDestroyed = true;
   }
 }
 
 function runOf(entity: Entity, member: string): MethodRun {
-  return RUNNING.get(entity) ?? refuse(`this.${member} is available only while one of the entity's methods is running`);
-}
-
-function refuse(message: string): never {
-  const error = new InvalidArgumentError(message);
-  RUNS.getStore()?.claimError(error);
-  throw error;
+  const run = RUNNING.get(entity);
+  if (run !== undefined) return run;
+  throw new InvalidArgumentError(`this.${member} is available only while one of the entity's methods is running`);
 }
 
 export type EntityClass<Instance extends Entity = Entity> = new () => Instance;

@@ -37,7 +37,7 @@ export interface EntitiesOptions {
   readonly stateBytesMax?: number;
   /**
    * Called with errors that no caller receives, such as those of `onAlarm`. By default, they are emitted as process
-   * warnings, at most five per minute.
+   * warnings. Except for uncaught errors, those are limited to five per minute.
    */
   readonly onError?: (error: unknown, operation: string) => void;
 }

@@ -90,13 +90,7 @@ export class PublicEntities implements Entities {
   async #call(entity: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
     const payload = encodeValue(args, 'arguments', PAYLOAD_BYTES_MAX);
     const target = { kind: 'call', entity, method, payload } as const;
-    const run = this.#callerOf(entity);
-    try {
-      return decodeValue(await this.#runtime.caller.call(target, options, run));
-    } catch (error) {
-      if (this.#run !== undefined) run?.claimError(error);
-      throw error;
-    }
+    return decodeValue(await this.#runtime.caller.call(target, options, this.#callerOf(entity)));
   }
 
   /** Returns the method that is calling `entity`, if there is one. */

@@ -13,6 +13,7 @@ import type { NodeEvent } from '../model/node-event.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { ENTITY_STATES, TAG_ENTITIES } from '../model/tags.ts';
 import { errorMessage } from '../model/text/error-text.ts';
+import { printable } from '../model/text/printed-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { Admission } from './admission.ts';
 import { Alarms } from './alarms/alarms.ts';
@@ -124,6 +125,14 @@ export class EntityRuntime implements EntityService {
     return this.admission.refusal;
   }
 
+  /** Reports an error that would have ended the process. Neither a rate limit nor `--no-warnings` may hide it. */
+  reportUncaught(error: unknown, operation: string): void {
+    const { name } = this.settings;
+    const print = (): void => console.error('%s: %s failed:', name, printable(operation), error);
+    const onError = this.#options.onError ?? (process.listenerCount('warning') === 0 ? print : undefined);
+    withoutContext(() => applicationErrorReporter(name, onError)(error, operation));
+  }
+
   /** Applies a repeated call to `entities()`. */
   update(classes: Readonly<Record<string, EntityClass>>, options: EntitiesOptions): void {
     for (const option of ['postgres', 'port'] as const) {
@@ -135,7 +144,8 @@ export class EntityRuntime implements EntityService {
           `options.${option} differs from the first call to entities() on this node: restart the process to change it`,
         );
     }
-    this.#options = { ...this.#options, ...options };
+    const { onError = this.#options.onError } = options;
+    this.#options = { ...this.#options, ...options, ...(onError && { onError }) };
     this.settings = toSettings(this.#options);
     if (options.onError !== undefined) this.#report = applicationErrorReporter(this.settings.name, options.onError);
     this.classes.register(classes);

@@ -28,7 +28,7 @@ describe('poisonous entities', () => {
     assert.equal(listDead(shop).length, 1);
   });
 
-  it('kill only one node with an error that could belong to other code', async () => {
+  it('kill only one node of a program that exits after an uncaught error', async () => {
     await using shop = new Shop();
     await shop.form();
     await shop.start('web', CALLER);

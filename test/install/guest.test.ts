@@ -61,11 +61,21 @@ describe("the package in an application's process", { skip: skipWithoutNamespace
     });
 
   for (const kind of ['after', 'during', 'rejection', 'call', 'during-call'])
-    it(`lets other code crash in the callback of a connection that an entity has opened (${kind})`, () => {
-      assert.match(run(`entity-errors.js ${kind}`, { exitCode: 1 }).stderr, /Error: planned failure/);
+    it(`reports other code's error in the callback of a connection that an entity has opened (${kind})`, () => {
+      assert.match(run(`entity-errors.js ${kind}`).stdout, /open of Cart\/a.*Error: planned failure/);
     });
 
-  it("contains the errors that are certainly an entity's", () => {
+  it("leaves such an error to the program's own handler", () => {
+    assert.match(run('entity-errors.js after exit', { exitCode: 1 }).stderr, /Error: planned failure/);
+  });
+
+  for (const options of ['', '--no-warnings'])
+    it(`prints every contained error if there is no onError (${options || 'with warnings'})`, () => {
+      const { stderr } = run('entity-errors.js many', { options });
+      assert.equal(stderr.match(/code that failLater of Cart\/a started failed: Error: planned/g)?.length, 20, stderr);
+    });
+
+  it("contains the errors of an entity's members and signal", () => {
     const methods = ['lateMember', 'forgottenHelper', 'lateCall', 'abortListener', 'abortedSleep'];
     assert.deepEqual(run('entity-errors.js own').stdout.trim().split('\n'), methods);
   });

@@ -18,7 +18,6 @@ import {
   PAYLOAD_BYTES_MAX,
   type Reply,
 } from '../calls/messages.ts';
-import { watchMethods } from './containment.ts';
 import { MethodRun } from './method-run.ts';
 import { OutputGate } from './output-gate.ts';
 import type { ShardTenure } from '../placement.ts';
@@ -297,7 +296,6 @@ export class Activation {
 
   #instantiate(Class: EntityClass, run: MethodRun): Entity {
     const instance = new Class();
-    watchMethods(instance, Class);
     if (run.gate.state !== '') {
       const saved = decodeState(run.gate.state as string);
       run.missingFields = findMissingFields(Reflect.get(instance, 'state'), saved);

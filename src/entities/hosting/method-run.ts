@@ -1,5 +1,4 @@
 /** One execution of an entity's method: what the method has requested so far, and the calls that it is waiting for. */
-import { executionAsyncId, triggerAsyncId } from 'node:async_hooks';
 import { RequestTrace } from '../../api/routing/request-trace.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import type { Timer } from '../../model/ports/timers.ts';
@@ -56,9 +55,6 @@ export class MethodRun {
   #deadline: Timer | undefined;
   #onLost: (() => void) | undefined;
   #entities: Entities | undefined;
-  #errors: WeakSet<object> | undefined;
-  /** The async ID under which the signal's listeners have run. Node.js rethrows their errors in the next tick. */
-  #abortId: number | undefined;
 
   constructor(runtime: EntityRuntime, job: Job, gate: OutputGate, callId: CallId | undefined) {
     this.runtime = runtime;
@@ -80,20 +76,6 @@ export class MethodRun {
   get entities(): Entities {
     this.#entities ??= new PublicEntities(this.runtime, this);
     return this.#entities;
-  }
-
-  /** Records an error that the entity's code has thrown or received, so that it is contained if nothing handles it. */
-  claimError(error: unknown): void {
-    this.#errors ??= new WeakSet();
-    if (typeof error === 'object' && error !== null) this.#errors.add(error);
-  }
-
-  /** Returns true if an uncaught error has been claimed, or comes from a listener of this run's signal. */
-  ownsError(error: unknown): boolean {
-    if (error === POSTPONED || this.#abortId === triggerAsyncId()) return true;
-    // Node.js wraps the reason of an abort in an `AbortError`.
-    const causes = [error, (error as Partial<Error> | undefined)?.cause];
-    return causes.some((one) => this.#errors?.has(one as object) === true);
   }
 
   /** Runs the method. Returns its result, or a promise for it if the method or its nested calls are still running. */
@@ -177,13 +159,8 @@ export class MethodRun {
     const { until } = this.job;
     const { ownership } = this.tenure;
     this.#controller = controller;
-    const abort = (reason: unknown): void =>
-      withoutContext(() => {
-        this.claimError(reason);
-        // Runtimes without async IDs return 0.
-        this.#abortId ??= executionAsyncId() || undefined;
-        RUNS.run(this, () => controller.abort(reason));
-      });
+    // The listeners are the method's code, so their errors must be contained like its other errors (containment.ts).
+    const abort = (reason: unknown): void => withoutContext(() => RUNS.run(this, () => controller.abort(reason)));
     this.#onLost = () => abort(ownership.signal.reason);
     const timeOut = (): void => abort(new EntityError('FUNK_TIMED_OUT', 'the deadline has passed'));
     if (until <= timers.now()) timeOut();

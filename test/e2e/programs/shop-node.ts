@@ -97,23 +97,57 @@ class Trouble extends Entity {
   onAlarm(): Promise<void> {
     return this.cause(this.state);
   }
-  parse(text: string): unknown {
-    return JSON.parse(text);
-  }
   async cause(how: string): Promise<void> {
     console.log(`causing ${how}`);
     if (how === 'throw') throw new Error('bad luck');
     if (how === 'forget') void this.entities.get(Trouble, 'other').cause('throw');
     if (how === 'reject') void this.cause('throw');
-    if (how === 'timer') setTimeout(() => this.parse('bad luck'));
-    if (how === 'crash') setTimeout(() => JSON.parse('bad luck'));
+    if (how === 'crash') process.on('uncaughtException', () => process.exit(1));
+    if (how === 'timer' || how === 'crash') setTimeout(() => JSON.parse('bad luck'));
     if (how === 'exit') process.exit(3);
     if (how === 'kill') process.kill(process.pid, 'SIGKILL');
     await sleep(how === 'slow' ? 15_000 : 20);
   }
 }
 
-const classes = { Wallet, Trouble, Order: settings.version === 1 ? Order : NewOrder };
+/** Its repeating alarm leaves an error unhandled, in the way that its key names. */
+class Webhook extends Entity {
+  state = { url: '', ringsLeft: 0 };
+  readonly #bound = this.notify.bind(this);
+  static {
+    const { notify } = Webhook.prototype;
+    // This is how a decorator replaces a method.
+    Webhook.prototype.decorated = function (this: Webhook): Promise<void> {
+      return notify.call(this);
+    };
+  }
+  declare decorated: () => Promise<void>;
+  start(state: Webhook['state']): void {
+    this.state = state;
+    this.setAlarm(0);
+  }
+  async onAlarm(): Promise<void> {
+    if (--this.state.ringsLeft > 0) this.setAlarm(300);
+    if (this.key === 'private') void this.#notify();
+    if (this.key === 'fetch') void fetch(this.state.url);
+    if (this.key === 'timer') setTimeout(() => JSON.parse('webhook failed'));
+    // oxlint-disable-next-line typescript/no-misused-promises
+    if (this.key === 'forEach') [1].forEach(async () => await this.#notify());
+    if (this.key === 'decorated') void this.decorated();
+    if (this.key === 'bound') void this.#bound();
+    if (this.key === 'string') void Promise.reject('webhook failed');
+    if (this.key === 'inTurn') for (const one of [sleep(50), this.#notify()]) await one.catch(() => undefined);
+  }
+  notify(): Promise<void> {
+    return this.#notify();
+  }
+  async #notify(): Promise<void> {
+    await sleep(5);
+    throw new Error('webhook failed');
+  }
+}
+
+const classes = { Wallet, Trouble, Webhook, Order: settings.version === 1 ? Order : NewOrder };
 const node = new FunkNode(settings.node);
 const createPool = (): entitiesLibrary.PostgresPool =>
   new (createRequire(import.meta.url)('pg').Pool)({ connectionString: settings.postgres, ...settings.pool });

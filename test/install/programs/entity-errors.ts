@@ -1,4 +1,4 @@
-/** Causes the uncaught error that its argument names, and prints the error if it is contained. */
+/** Causes the uncaught error that its argument names, and waits until it is contained. */
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -29,6 +29,9 @@ class Cart extends Entity {
   }
   fail(): void {
     fail();
+  }
+  failLater(): void {
+    setTimeout(fail);
   }
   lateMember(): void {
     setTimeout(() => this.destroy());
@@ -61,8 +64,17 @@ const contained = (): Promise<void> =>
   new Promise((resolve) => {
     onContained = resolve;
   });
-const app = entities(node, { Cart }, { onError: () => onContained() });
-const [, , task] = process.argv;
+const [, , task, handler] = process.argv;
+const onError = (error: unknown, operation: string): void => {
+  if (task !== 'own') console.log(`${operation}: ${error}`);
+  onContained();
+};
+const app = entities(node, { Cart }, task === 'many' ? {} : { onError });
+if (handler === 'exit')
+  process.on('uncaughtException', (error) => {
+    console.error(error);
+    process.exit(1);
+  });
 
 if (task === 'own') {
   await app.get(Cart, 'a').open(0);
@@ -70,6 +82,9 @@ if (task === 'own') {
     await Promise.allSettled([contained(), app.get(Cart, 'a', { timeoutMs: 1_000 })[method]()]);
     console.log(method);
   }
+} else if (task === 'many') {
+  for (let count = 0; count < 20; count++) await app.get(Cart, 'a').failLater();
+  await sleep(10);
 } else {
   const opening = app.get(Cart, 'a').open(task?.startsWith('during') ? 9_000 : 0);
   while (!connection?.bytesRead) await sleep(10);
