@@ -2,13 +2,18 @@
 
 /** `FunkNode.stop` calls these methods in order. None of them throws or rejects, and each limits its own time. */
 export interface NodePart {
-  /** Stops starting new work. It may be called more than once, and long before `finishWork`. */
-  stopTakingWork(): void;
+  /**
+   * Stops starting new work. It may be called more than once, and long before `finishWork`. With `isServingRequests`,
+   * no rejection may be delayed, because a request is waiting for it.
+   */
+  stopTakingWork(isServingRequests?: boolean): void;
   /** Resolves when the running work has finished or has been aborted. Meanwhile, the shards may move. */
   finishWork(): Promise<void>;
   /** Resolves when no other stopping node needs this one for its own work. All parts have finished theirs by now. */
   awaitOtherNodes(): Promise<void>;
-  /** Releases what the part holds in the store. The node no longer serves shards, but is still a member. */
+  /** Waits for the last requests. The node no longer serves shards, but the recipes still work. */
+  finishRequests?(): Promise<void>;
+  /** Releases what the part holds in the store. The node is still a member. */
   release(): Promise<void>;
   /** Frees everything else, after the node has stopped. */
   dispose(): void;

@@ -30,7 +30,7 @@ const CLOSE_WAIT_MS = 500;
 /** The maximum time that `close` waits for queue items that are being worked on. */
 const JOBS_WAIT_MS = 10_000;
 const STOPPED_PACE_MS = 5;
-const CLEANUP_POLL_MS = 50;
+const CLEANUP_POLL_MS = 20;
 
 export interface ContextDependencies {
   readonly store: Store;
@@ -58,6 +58,8 @@ export class Context {
   readonly order: CallOrder<LaneWrite> = new CallOrder(() => this.clocks.monotonic());
   /** The default for `stopTimeoutMs`. */
   readonly stopTimeoutMs: number = JOBS_WAIT_MS;
+  /** The time until which `outlastCleanup` holds rejections back. With 0, it holds none. */
+  cleanupEndsAt: number = Number.POSITIVE_INFINITY;
   readonly #work: RunningWork;
   readonly #warnedOf: Set<string> = new Set();
   readonly #deps: ContextDependencies;
@@ -71,7 +73,6 @@ export class Context {
   #stopWaitingForJobs: (() => void) | undefined;
   #closure: Promise<void> = Promise.resolve();
   readonly #idSuffix: string = randomInt(LEASE_IDS).toString(36);
-  #cleanupEndsAt = Number.POSITIVE_INFINITY;
   #lastId = 0;
   #isDisconnected = false;
   #session: Session | undefined;
@@ -279,20 +280,24 @@ export class Context {
     return this.#closure;
   }
 
-  /** Closes the context because its node has stopped. Unlike `close`, it rejects no call for `cleanupMs`. */
+  /** Closes the context because its node has stopped. Unlike `close`, it holds rejections back for `cleanupMs`. */
   closeWithNode(cleanupMs = 0): void {
-    this.#cleanupEndsAt = this.timers.now() + cleanupMs;
+    this.cleanupEndsAt = Math.min(this.cleanupEndsAt, this.timers.now() + cleanupMs);
     this.#stopWaitingForJobs?.();
     if (!this.closing.aborted) this.#closure = this.#close(0);
   }
 
   /**
    * Works like `outlastCleanup`, for a call that waits for its turn. A standby rarely handles a rejection, so a wait
-   * without a limit that began before the node had stopped remains pending until `close`.
+   * without a limit that began before `lateFrom` was aborted remains pending until `close`.
    */
-  outlastStop<Result>(options: WaitOptions | undefined, wait: Promise<Result>): Promise<Result> {
+  outlastStop<Result>(
+    options: WaitOptions | undefined,
+    wait: Promise<Result>,
+    lateFrom: AbortSignal = this.released,
+  ): Promise<Result> {
     const isLimited = options?.signal !== undefined || options?.timeoutMs !== undefined;
-    if (isLimited || this.closing.aborted) return this.outlastCleanup(wait, options);
+    if (isLimited || lateFrom.aborted) return this.outlastCleanup(wait, options);
     return wait.catch(async (error: unknown) => {
       if (this.#isReleasedByNode) await new Promise<void>((resolve) => void onAbort(this.#closeCalled.signal, resolve));
       throw error;
@@ -310,7 +315,7 @@ export class Context {
       if (!this.work.stopping.aborted) throw error;
       const isDueToStop = error instanceof CoordinationClosedError || isOutage(error);
       await this.paceAfterStop();
-      while (isDueToStop && this.#isReleasedByNode && this.timers.now() < this.#cleanupEndsAt) {
+      while (isDueToStop && this.#isReleasedByNode && this.timers.now() < this.cleanupEndsAt) {
         if (this.timers.now() >= timesOutAt && !(error instanceof OutcomeUnknownError))
           throw new TimedOutError('the call timed out, because its node has stopped');
         await pause({ closed: this.#closeCalled.signal, timers: this.timers }, CLEANUP_POLL_MS, signal);

@@ -161,7 +161,8 @@ export class Coordination implements AsyncDisposable {
 
   /** Campaigns in an election. Resolves when this process is the leader. */
   lead(name: string, options?: LeadOptions): Promise<Hold> {
-    return this.#context.outlastStop(options, lead(this.#context, name, options));
+    // An election loop stands again as soon as the stop has ended its leadership.
+    return this.#context.outlastStop(options, lead(this.#context, name, options), this.#context.closing);
   }
 
   /** Yields the current leader, and then each new one. Yields undefined while there is no leader. */

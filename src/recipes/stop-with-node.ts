@@ -9,8 +9,13 @@ import { StopQuorum } from './stop-quorum.ts';
 const ABORTED_WAIT_MS = 1_000;
 /** The time for the store to revoke the lease, which otherwise expires. */
 const RELEASE_WAIT_MS = 1_000;
-/** The time for the program's own cleanup after the stop. It is half of Docker's stop timeout. */
-const CLEANUP_MS = 5_000;
+/** By default, pm2 kills a process this long after its signal. */
+const PM2_KILL_MS = 1_600;
+/**
+ * How long rejections are held back. A program that does not handle them must clean up before they arrive, and one that
+ * awaits them cleans up afterward, so each gets half of pm2's time.
+ */
+const CLEANUP_MS = PM2_KILL_MS / 2;
 
 interface EmbeddedNode {
   readonly state: string;
@@ -31,7 +36,7 @@ class CoordinationPart implements NodePart {
   readonly #context: Context;
   readonly #timeoutMs: number;
   readonly #quorum: StopQuorum;
-  #deadline = Number.POSITIVE_INFINITY;
+  #startedAt = Number.POSITIVE_INFINITY;
 
   constructor(node: EmbeddedNode, context: Context, timeoutMs: number) {
     this.#node = node;
@@ -40,10 +45,15 @@ class CoordinationPart implements NodePart {
     this.#quorum = new StopQuorum(context, () => (node.state === 'Invalid' ? undefined : node.view()));
   }
 
-  stopTakingWork(): void {
+  get #deadline(): number {
+    return this.#startedAt + this.#timeoutMs;
+  }
+
+  stopTakingWork(isServingRequests = false): void {
     const { work, timers } = this.#context;
+    if (isServingRequests) this.#context.cleanupEndsAt = 0;
     if (work.stopping.aborted) return;
-    this.#deadline = timers.now() + this.#timeoutMs;
+    this.#startedAt = timers.now();
     work.stopTaking();
     if (!work.isIdle) this.#quorum.announceWork();
   }
@@ -72,7 +82,11 @@ class CoordinationPart implements NodePart {
   }
 
   dispose(): void {
+    this.stopTakingWork();
+    const stopMs = this.#context.timers.now() - this.#startedAt;
+    // The delay counts from the start of the stop, unless pm2 would have killed the process by now anyway.
+    const cleanupMs = stopMs < PM2_KILL_MS ? CLEANUP_MS - stopMs : CLEANUP_MS;
     // The calls of a node that has never run have always failed at once.
-    this.#context.closeWithNode(this.#node.state === 'Invalid' ? 0 : CLEANUP_MS);
+    this.#context.closeWithNode(this.#node.state === 'Invalid' ? 0 : cleanupMs);
   }
 }

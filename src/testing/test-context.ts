@@ -22,6 +22,8 @@ interface TestEnvironment {
 export class TestContext extends Context {
   /** A job that a test has left blocked must not exceed the test runner's timeout, which is often 5 s. */
   override readonly stopTimeoutMs: number = 3_000;
+  /** The cluster's clock may stand still after a stop, and a test has no cleanup to protect. */
+  override cleanupEndsAt = 0;
   /** The latest session's lease. All locks and ephemeral keys are attached to it. */
   lease: LeaseId | undefined;
   /** The leases from `grantTimer`, and when each is due to end. */
@@ -86,6 +88,7 @@ export class TestContext extends Context {
  * session's lease.
  */
 class ScheduleContext extends Context {
+  override cleanupEndsAt = 0;
   readonly #parent: Context;
 
   constructor(deps: ContextDependencies, parent: Context) {

@@ -2,21 +2,33 @@
 import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../src/index.ts';
 import { SpawnedProcess } from '../support/spawned-process.ts';
-import { until } from '../support/until.ts';
 import type { Build } from './build.ts';
 
 const PROGRAM: string = fileURLToPath(new URL('programs/stopping.js', import.meta.url));
 const KILL_AFTER_MS = 10_000;
 
-/** The line that each program must print before it ends. */
+/** The line that each program must print before it ends. `programs/stopping.ts` describes the programs. */
 export const STOP_CASES = {
+  // These were written for 0.6.0.
   'election-loop': 'cleaned up',
   'retrying-loop': 'cleaned up',
   'polling-loop': 'cleaned up',
-  'awaited-loop': 'cleaned up',
   'counting-timer': 'cleaned up',
   'long-job': 'released',
   'sleeping-singleton': 'released',
+  // These were written for 0.7.0.
+  'awaited-loop': 'cleaned up',
+  'awaited-loop-with-job': 'cleaned up',
+  'awaited-lock-loop': 'cleaned up',
+  'caught-timer': 'exited with 0',
+  'late-put-in-route': 'responded with FUNK_COORDINATION_CLOSED',
+  'late-lock-in-route': 'responded with FUNK_COORDINATION_CLOSED',
+  'test-cluster': 'rejected with FUNK_COORDINATION_CLOSED',
+  // These were written for 0.8.0.
+  'closed-loop': 'cleaned up',
+  'timer-with-slow-job': 'cleaned up',
+  'many-late-calls': 'cleaned up',
+  'election-loop-with-server': 'cleaned up',
 } as const;
 export type StopCase = keyof typeof STOP_CASES;
 
@@ -29,15 +41,10 @@ export async function measureStop(
   await using program = new SpawnedProcess(process.execPath, [PROGRAM, root, name, JSON.stringify(options)]);
   await program.waitUntil('running', () => /^running$/m.exec(program.out) ?? undefined);
   const startedAt = performance.now();
-  const elapsedMs = (): number => Math.round(performance.now() - startedAt);
-  const hasPrinted = (): boolean => program.out.includes(STOP_CASES[name]);
   program.signal('SIGTERM');
-  await until(
-    'the program has stopped',
-    () => hasPrinted() || !program.isRunning || elapsedMs() >= KILL_AFTER_MS,
-    2 * KILL_AFTER_MS,
-  );
-  if (!program.isRunning) await program.ended;
-  if (hasPrinted()) return elapsedMs();
-  return program.isRunning ? 'was killed' : `crashed with ${/^\w*Error\b.*/m.exec(program.err)?.[0]}`;
+  const line = STOP_CASES[name];
+  const printed = program.waitUntil(line, () => program.out.includes(line) || undefined, KILL_AFTER_MS);
+  if (await printed.catch(() => false)) return Math.round(performance.now() - startedAt);
+  if (program.isRunning || program.exit?.signal === 'SIGKILL') return 'was killed';
+  return `ended with ${/^\w*Error\b.*/m.exec(program.err)?.[0] ?? program.out.trim().split('\n').at(-1)}`;
 }

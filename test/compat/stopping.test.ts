@@ -9,7 +9,7 @@ import { measureStop, STOP_CASES, type StopCase } from './stop-cases.ts';
 const build = openBuild(process.env['FUNKNODE_PACKAGE'] ?? ROOT);
 
 for (const [name, line] of Object.entries(STOP_CASES))
-  it(`the program ${name} has ${line} before it is killed`, async (t) => {
+  it(`the program ${name} prints "${line}" before it is killed`, async (t) => {
     const outcome = await measureStop(build, name as StopCase);
     assert.equal(typeof outcome, 'number', String(outcome));
     t.diagnostic(`after ${outcome} ms`);

@@ -371,29 +371,21 @@ describe('node.stop() with recipes', () => {
     await stopping;
   });
 
-  it('rejects no call during the cleanup that follows, unless its own limit ends it', async (t) => {
-    const { cluster, on, nodeAt } = await start(t);
-    const shared = on(nodeAt(1));
+  it('delays no rejection in a test cluster, whose clock can stand still', async (t) => {
+    const { on, nodeAt } = await start(t, { size: 1 });
+    const shared = on(nodeAt(0));
     const queue = shared.queue('emails');
-    const key = await shared.ephemeral('me', 'here');
-    await nodeAt(1).stop();
+    const schedule = shared.schedule('report', '0 0 1 1 *', () => undefined);
+    await nodeAt(0).stop();
     const stoppedAt = nodeAt(0).now();
     const calls = [
-      ...[shared.lock('a'), shared.counter('a').add(), shared.counter('a').get(), shared.sync('a'), key.set('gone')],
+      ...[shared.lock('a'), shared.counter('a').add(), shared.counter('a').get(), shared.sync('a')],
       ...[queue.put('a'), queue.counts(), queue.failed(), queue.remove('a'), queue.clear(), shared.track('a').next()],
       ...[shared.transaction((tx) => tx.get('a')), shared.announce('a', 'b'), shared.deleteSchedule('a')],
+      ...[schedule.failed(), shared.lead('a'), queue.take({ timeoutMs: 60_000 })],
     ];
-    const endTimes = calls.map((call) =>
-      call.then(
-        () => Number.POSITIVE_INFINITY,
-        () => nodeAt(0).now() - stoppedAt,
-      ),
-    );
-    await assert.rejects(queue.take({ timeoutMs: 100 }), { code: 'FUNK_TIMED_OUT' });
-    await assert.rejects(shared.lead('a', { signal: AbortSignal.timeout(1) }), { name: 'TimeoutError' });
-    await cluster.advance(5_000);
-    for (const [at, ms] of (await Promise.all(endTimes)).entries()) assert.ok(ms > 4_900, `call ${at}: ${ms} ms`);
-    await assert.rejects(shared.lock('a'), { code: 'FUNK_COORDINATION_CLOSED' });
+    await Promise.all(calls.map((call) => assert.rejects(call, { code: /^FUNK_(COORDINATION_CLOSED|UNREACHABLE)$/ })));
+    assert.equal(nodeAt(0).now(), stoppedAt);
   });
 
   it('lets the event loop run between the calls of a loop, during the stop and after close()', async (t) => {

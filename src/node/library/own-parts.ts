@@ -22,6 +22,7 @@ export class OwnParts {
   }
 
   async release(): Promise<void> {
+    await Promise.all([...this.#parts].map(async (part) => await part.finishRequests?.()));
     await Promise.all([...this.#parts].map((part) => part.release()));
   }
 

@@ -32,10 +32,11 @@ const UPGRADED_GRACE_MS = 500;
 const PASS_ON_MS = 1_000;
 const POLL_MS = 10;
 
-const IDLE_PART: Omit<NodePart, 'release'> = {
+const IDLE_PART: NodePart = {
   stopTakingWork: () => undefined,
   finishWork: () => Promise.resolve(),
   awaitOtherNodes: () => Promise.resolve(),
+  release: () => Promise.resolve(),
   dispose: () => undefined,
 };
 
@@ -84,7 +85,7 @@ export class HttpShutdown {
         'the router cannot stop its node: create it with the FunkNode itself, not only its handle',
       );
     this.#runningCount += 1;
-    for (const part of parts) part.stopTakingWork();
+    for (const part of parts) part.stopTakingWork(true);
     server.prependListener('request', (request, response) => {
       // If the router is mounted as middleware, it does not see every request.
       this.onRequest(request, response);
@@ -95,7 +96,7 @@ export class HttpShutdown {
     await this.#awaitResponses(graceMs);
     // The other nodes forward requests to this one until the shards have moved. It must pass those on before its node
     // has stopped, because the sender cannot repeat a request that has a body.
-    parts.add({ ...IDLE_PART, release: () => this.#awaitResponses(Math.min(graceMs, PASS_ON_MS)) });
+    parts.add({ ...IDLE_PART, finishRequests: () => this.#awaitResponses(Math.min(graceMs, PASS_ON_MS)) });
     await node.stop();
     await this.#close(server, graceMs);
     this.#runningCount -= 1;
