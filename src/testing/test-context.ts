@@ -22,7 +22,7 @@ interface TestEnvironment {
 export class TestContext extends Context {
   /** A job that a test has left blocked must not exceed the test runner's timeout, which is often 5 s. */
   override readonly stopTimeoutMs: number = 3_000;
-  /** The cluster's clock may stand still after a stop, and a test has no cleanup to protect. */
+  /** A test that awaits a call after a stop must not have to wait for its rejection. */
   override cleanupEndsAt = 0;
   /** The latest session's lease. All locks and ephemeral keys are attached to it. */
   lease: LeaseId | undefined;

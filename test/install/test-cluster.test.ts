@@ -128,7 +128,9 @@ test('a shop survives faults', async () => {
     assert.equal(runs[1] - runs[0], 86400000);
     const restarted = await cluster.restart(owner);
     assert.equal((await restarted.kv.get('cart-17')).text, 'milk');
+    const taking = assert.rejects(shops.get(other).shared.queue('jobs').take({ timeoutMs: 600000 }), { code: 'FUNK_COORDINATION_CLOSED' });
     await other.stop();
+    await taking;
   } finally {
     await cluster.stop();
   }

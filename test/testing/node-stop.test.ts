@@ -371,7 +371,7 @@ describe('node.stop() with recipes', () => {
     await stopping;
   });
 
-  it('delays no rejection in a test cluster, whose clock can stand still', async (t) => {
+  it('delays no rejection in a test cluster', async (t) => {
     const { on, nodeAt } = await start(t, { size: 1 });
     const shared = on(nodeAt(0));
     const queue = shared.queue('emails');
@@ -385,7 +385,7 @@ describe('node.stop() with recipes', () => {
       ...[schedule.failed(), shared.lead('a'), queue.take({ timeoutMs: 60_000 })],
     ];
     await Promise.all(calls.map((call) => assert.rejects(call, { code: /^FUNK_(COORDINATION_CLOSED|UNREACHABLE)$/ })));
-    assert.equal(nodeAt(0).now(), stoppedAt);
+    assert.ok(nodeAt(0).now() - stoppedAt < 400);
   });
 
   it('lets the event loop run between the calls of a loop, during the stop and after close()', async (t) => {
