@@ -1,4 +1,5 @@
 /** The context that `coordination(node)` uses when the node belongs to a test cluster. */
+import { MessageChannel } from 'node:worker_threads';
 import type { LeaseId } from '../model/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
@@ -57,6 +58,13 @@ export class TestContext extends Context {
   /** The application's work runs in real time, so the stop must not skip ahead. */
   override awaitWork(limitMs: number): Promise<void> {
     return this.#clusterClock.hold(super.awaitWork(limitMs), this.closed);
+  }
+
+  /** Yields without a timer, because the mock timers of `node:test` would never fire it. */
+  override async paceAfterStop(): Promise<void> {
+    if (!this.work.stopping.aborted) return;
+    const { port1 } = new MessageChannel();
+    await new Promise((resolve) => port1.once('close', resolve).close());
   }
 
   override async session(): Promise<Session> {
