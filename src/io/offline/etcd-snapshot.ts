@@ -17,7 +17,8 @@ import { BoltReader, type ByteSource, startsLikeBolt } from '../../wire/etcd/bol
 import { encodeBolt } from '../../wire/etcd/bolt-writer.ts';
 import { decodeBuckets, encodeBuckets } from '../../wire/etcd/snapshot-buckets.ts';
 import type { BackupFile } from '../../wire/raft/backup-file.ts';
-import { BadBackupError, errnoOf, storeVerified } from '../storage/backup-store.ts';
+import { errnoOf } from '../platform/system-error.ts';
+import { BadBackupError, storeVerified } from '../storage/backup-store.ts';
 import { DiskFailedError } from '../storage/disk-errors.ts';
 
 const SHA256_BYTES = 32;

@@ -1,5 +1,13 @@
 /** Helpers for system error codes, such as `ENOENT`. */
+import { constants } from 'node:os';
 import { errorMessage } from '../../model/text/error-text.ts';
+
+/** Returns the code of a system error. Node.js 20 has no name for some of them, such as `EDQUOT` and `EBADMSG`. */
+export function errnoOf(error: unknown): string {
+  const { code = 'unknown', errno = 0 } = (error ?? {}) as NodeJS.ErrnoException;
+  if (!/^unknown/i.test(code)) return code;
+  return Object.entries(constants.errno).find(([, number]) => number === -errno)?.[0] ?? code;
+}
 
 export function hasCode(error: unknown, codes: readonly string[]): boolean {
   // `instanceof Error` would fail under Jest, where Node.js's own errors come from another realm.

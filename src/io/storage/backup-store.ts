@@ -14,6 +14,7 @@ import { FormatFault } from '../../wire/raft/format-fault.ts';
 import { DiskFailedError } from './disk-errors.ts';
 import { syncDirectory } from './durable-files.ts';
 import { renameAsync } from '../platform/files.ts';
+import { errnoOf } from '../platform/system-error.ts';
 
 /** The file is not a complete backup, or has an unknown format. */
 export class BadBackupError extends FunkError {
@@ -133,8 +134,4 @@ async function attempt<T>(operation: string, path: string, work: () => Promise<T
   } catch (cause) {
     throw new DiskFailedError(operation, path, errnoOf(cause), { cause });
   }
-}
-
-export function errnoOf(error: unknown): string {
-  return (error as NodeJS.ErrnoException | undefined)?.code ?? 'unknown';
 }

@@ -5,6 +5,7 @@ import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
 import { DiskFailedError } from './disk-errors.ts';
 import { syncDirectorySync } from './durable-files.ts';
 import { directorySyncFlags, isDirectorySyncUnsupported, renameSync } from '../platform/files.ts';
+import { errnoOf } from '../platform/system-error.ts';
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
@@ -151,7 +152,6 @@ function attempt<T>(operation: string, path: string, call: () => T): T {
   try {
     return call();
   } catch (cause) {
-    const errno = (cause as NodeJS.ErrnoException | undefined)?.code ?? 'unknown';
-    throw new DiskFailedError(operation, path, errno, { cause });
+    throw new DiskFailedError(operation, path, errnoOf(cause), { cause });
   }
 }
