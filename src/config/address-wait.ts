@@ -37,8 +37,8 @@ export interface AddressWait {
 }
 
 /**
- * Returns the address to use given the machine's current state. Returns an error message if `option` specifies an
- * address or interface that the machine does not have and is not expected to get.
+ * Returns the address to use given the machine's current state. A VPN's interface can appear at any time, so it returns
+ * an error message only if `option` can never match.
  */
 export function firstInterface(
   option: string | undefined,
@@ -52,14 +52,13 @@ export function firstInterface(
   }
   if (isIP(option) === 0 && describeUnreadyInterfaces(host, option).length > 0) return PENDING_INTERFACE;
   const chosen = chooseInterface(option, host);
-  const mayAppear = typeof chosen === 'string' && isAddress(option) && describeUnreadyInterfaces(host).length > 0;
-  return mayAppear ? PENDING_INTERFACE : chosen;
+  return typeof chosen === 'string' && mayAppear(option, host) ? PENDING_INTERFACE : chosen;
 }
 
 /**
  * Resolves with the settings, with the node's address filled in. It resolves immediately if the machine has an address
- * that other machines can probably reach. Rejects with {@link ConfigError} if the address given by `--interface` does
- * not appear in time.
+ * that other machines can probably reach. Rejects with {@link ConfigError} if the address or interface given by
+ * `--interface` does not appear in time.
  */
 export async function withAddress(config: NodeConfig, wait: AddressWait): Promise<NodeConfig> {
   const { signal, report, host = thisHost, lookEveryMs = POLL_INTERVAL_MS, timeoutMs = ADDRESS_TIMEOUT_MS } = wait;
@@ -126,8 +125,7 @@ function searchForAddress(
   if (isTimedOut) throw new ConfigError([`interface: ${lacks}`]);
   return {
     lacks,
-    plan: (leftS) =>
-      `this node will wait ${formatExactDuration(leftS * 1_000)} for the address, then stop (exit code 78)`,
+    plan: (leftS) => `this node will wait ${formatExactDuration(leftS * 1_000)} for it, then stop (exit code 78)`,
   };
 }
 
@@ -135,9 +133,9 @@ function isAllowed(address: string, networks: readonly IpNetwork[]): boolean {
   return networks.length === 0 || isHostIn(address, networks);
 }
 
-/** Returns true if the text is an IP address that can be assigned to an interface. */
-function isAddress(text: string): boolean {
-  return isIP(text) > 0 && !/^(?:0\.0\.0\.0|::|255\.255\.255\.255)$/.test(text);
+/** Returns false for the addresses that no interface can have, and for the machine's own name. */
+function mayAppear(option: string, host: Host): boolean {
+  return !/^(?:0\.0\.0\.0|::|255\.255\.255\.255)$/.test(option) && host.isOwnName?.(option) !== true;
 }
 
 function withoutRank({ name, address, chosenBy }: HostInterface): HostInterface {

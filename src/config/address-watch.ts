@@ -9,6 +9,7 @@
  * - During the first minute, and whenever the node is not on its original interface, it switches to a better address if
  *   there is one (IPv4 over IPv6, a physical interface over a tunnel).
  * - A node moves to the interface where mDNS discovers its peers.
+ * - If the advertised address appears on the machine, as a VPN's does, it then counts as given with `--interface`.
  */
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
@@ -61,7 +62,7 @@ export interface AddressWatchHost {
 }
 
 export class AddressWatch implements AsyncDisposable {
-  readonly #config: NodeConfig;
+  #config: NodeConfig;
   readonly #host: AddressWatchHost;
   readonly #startedAt: number;
   readonly #timer: NodeJS.Timeout;
@@ -178,6 +179,14 @@ export class AddressWatch implements AsyncDisposable {
 
   async #decide(host: Host, isSettling: boolean): Promise<void> {
     const { name, address } = this.#current;
+    const { wantedInterface, advertisedHost } = this.#config;
+    const advertised = wantedInterface === undefined && advertisedHost && chooseInterface(advertisedHost, host);
+    if (typeof advertised === 'object') {
+      if (advertised.address !== address)
+        await this.#moveTo(advertised, `${advertised.name} has the advertised address ${advertised.address}`);
+      this.#config = { ...this.#config, wantedInterface: advertised.address };
+      return;
+    }
     if (isOnMachine(address, host)) {
       if (this.#lostAt !== undefined) this.#onReturn();
       const better = this.#findBetter(host, isSettling);

@@ -6,6 +6,7 @@ import { readKernelFile } from '../io/platform/kernel-files.ts';
 import { isSelfAssigned, isZoned } from '../model/endpoint.ts';
 import { type InterfaceKind, interfaceKinds, kindOfName } from './interface-kinds.ts';
 import { defaultRouteAddresses } from '../io/platform/default-route.ts';
+import { isOwnName } from '../io/platform/own-names.ts';
 import { stateDirectory } from '../io/platform/user.ts';
 
 /** The machine properties that default settings depend on. */
@@ -26,6 +27,8 @@ export interface Host {
   readonly kinds?: Readonly<Record<string, InterfaceKind>>;
   /** The parent directory of the default data directories. */
   readonly stateHome: string;
+  /** Returns true for the machine's own name, if that resolves to loopback here. */
+  readonly isOwnName?: (host: string) => boolean;
 }
 
 export interface HostInterface {
@@ -66,6 +69,7 @@ export function thisHost(): Host {
     routedAddresses: routes === '' ? defaultRouteAddresses() : [],
     kinds: interfaceKinds(),
     stateHome: stateDirectory(),
+    isOwnName,
   };
 }
 

@@ -23,6 +23,7 @@ import { kindOf, openEndpoints, serviceProblems } from './service-node.ts';
 import { compactionProblems, requestSizeWarning } from './options/client.ts';
 import { quotaWarning } from './store-quota.ts';
 import { memoryLimit } from '../io/platform/memory-limit.ts';
+import { isOwnName } from '../io/platform/own-names.ts';
 import { clusterProblems } from './options/cluster.ts';
 import { agentTiming, type CoalescingValues } from './options/coalescing.ts';
 import {
@@ -30,7 +31,9 @@ import {
   endpointConfig,
   type EndpointConfig,
   type EndpointName,
+  ownNameWarning,
   portClashes,
+  withoutOwnName,
 } from './options/endpoints.ts';
 import { type EtcdConfig, toEtcdConfig, etcdProblems, type EtcdValues } from './options/etcd.ts';
 import {
@@ -153,7 +156,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
     const nearest = nearestName(name, [...known]);
     problems.push(`${name}: there is no such option${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
   }
-  const read = applyFoundingOptions(readAll({ ...options }, placeOf, problems), options);
+  const read = applyFoundingOptions(withoutOwnName(readAll({ ...options }, placeOf, problems), host), options);
   const values = { ...read, interface: read.interface ?? impliedAddress(read) ?? advertisedInterface(read, host) };
   const chosen = firstInterface(values.interface, host, values.cidrsAllowed);
   if (typeof chosen === 'string') {
@@ -188,6 +191,7 @@ export function configWarnings(
     exposed,
     gossipKeyWarning(config),
     founderWarning(config),
+    ownNameWarning(config, isOwnName),
     quotaWarning(config.quotaBackendBytes, memoryLimit()),
     requestSizeWarning(config),
     releaseTimeWarning(config),

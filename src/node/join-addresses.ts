@@ -2,30 +2,39 @@
  * Resolves the `--join` addresses. If an address is the URL of a Raft endpoint, the node at that URL is queried for its
  * gossip address.
  */
+import type { NodeConfig } from '../config/node-config.ts';
+import { isOwnName } from '../io/platform/own-names.ts';
 import { gossipAddressAt } from '../io/transport/gossip-address.ts';
-import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
+import { formatEndpoint, isLoopback, isWildcard, parseEndpoint } from '../model/endpoint.ts';
 import type { JoinName } from '../model/join-name.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import { JoinSeeker } from '../servers/discovery/join-seeker.ts';
-import { type ResolvedJoin, resolveJoin } from '../servers/discovery/resolve-join.ts';
+import { type NameService, type ResolvedJoin, resolveJoin, SYSTEM_NAMES } from '../servers/discovery/resolve-join.ts';
 
 const URL_TEXT = /^https?:\/\/(.+)$/;
 
 /** Keeps reporting the addresses to the node until it has joined. Returns a function that stops this. */
-export function seekJoin(handle: NodeHandle, join: readonly string[], logger: Logger): () => void {
-  const seeker = new JoinSeeker(handle, join, logger, resolveAddresses);
+export function seekJoin(handle: NodeHandle, config: () => NodeConfig, logger: Logger): () => void {
+  const seeker = new JoinSeeker(handle, config().join, logger, () => resolveAddresses(config()));
   seeker.start();
   return () => seeker.stop();
 }
 
 /** Resolves the addresses. It never rejects, and reports errors in `failures` instead. */
-export async function resolveAddresses(addresses: readonly string[]): Promise<ResolvedJoin> {
+export async function resolveAddresses({ join: addresses, endpoints: own }: NodeConfig): Promise<ResolvedJoin> {
+  const isOnNetwork = !isLoopback(own.serf.bind.host) && !isWildcard(own.serf.bind.host);
+  // Gossip and Raft do not listen on the loopback address that the machine's own name may resolve to.
+  const dialed = (host: string): string => (isOnNetwork && isOwnName(host) ? own.serf.bind.host : host);
+  const names: NameService = { ...SYSTEM_NAMES, addresses: (host) => SYSTEM_NAMES.addresses(dialed(host)) };
   const urls = addresses.filter((address) => URL_TEXT.test(address));
   const [plain, fromUrls] = await Promise.all([
-    resolveJoin(addresses.filter((address) => !URL_TEXT.test(address))),
-    Promise.all(urls.map(resolveRaftUrl)),
+    resolveJoin(
+      addresses.filter((address) => !URL_TEXT.test(address)),
+      names,
+    ),
+    Promise.all(urls.map((url) => resolveRaftUrl(url, dialed))),
   ]);
   if (urls.length === 0) return plain;
   const found = fromUrls.flatMap(({ addresses: of }) => of);
@@ -38,11 +47,12 @@ export async function resolveAddresses(addresses: readonly string[]): Promise<Re
   };
 }
 
-async function resolveRaftUrl(name: string): Promise<JoinName> {
+async function resolveRaftUrl(name: string, dialed: (host: string) => string): Promise<JoinName> {
   try {
     const raft = parseEndpoint(URL_TEXT.exec(name)?.[1] ?? '');
     if (raft === undefined) throw new Error('not http://host:port');
-    const { endpoints, failures } = await resolveJoin([formatEndpoint(await gossipAddressAt(raft))]);
+    const gossip = await gossipAddressAt({ ...raft, host: dialed(raft.host) });
+    const { endpoints, failures } = await resolveJoin([formatEndpoint(gossip)]);
     if (failures[0] !== undefined) throw new Error(`failed to resolve the node's gossip address ${failures[0]}`);
     return { name, addresses: endpoints };
   } catch (error) {

@@ -276,6 +276,8 @@ export class LocalNode implements NodeRunner {
     this.#serfAgent.handleEvents(handle, this.#logger('handlers'));
     this.#closers.push(async () => listening.secondary.close());
     await listening.secondary.open(config);
+    const displaced = listening.displacedPorts(config);
+    if (displaced !== undefined) this.#logger('network').log('info', 'ports', { text: displaced });
     for (const text of listening.warnings(config)) this.#logger('network').log('warn', 'network', { text });
     const endpoints = listening.published(config);
     snapshot?.follow(handle);
@@ -285,7 +287,7 @@ export class LocalNode implements NodeRunner {
     const named = config.join.length > 0 ? {} : { named: [] };
     if (remembered.length > 0) handle.discovered({ gossip: remembered, searched: false, ...named });
     if (config.join.length > 0) {
-      const end = seekJoin(handle, config.join, this.#logger('discovery'));
+      const end = seekJoin(handle, () => this.#config, this.#logger('discovery'));
       this.#closers.push(async () => end());
     }
     await this.#serfAgent.discover(handle, listening.gossip(config), this.#logger('discovery'));

@@ -16,6 +16,7 @@ import {
 } from '../model/tags.ts';
 import type { AnnouncedEndpoints } from '../servers/discovery/announcement.ts';
 import type { EndpointName, NodeConfig } from '../config/node-config.ts';
+import { ownNames } from '../io/platform/own-names.ts';
 import { bindAny, type GossipSockets, moveGossip, type WantedEndpoint } from '../io/transport/bind.ts';
 import type { PeerLinks } from '../io/transport/peer-links.ts';
 import type { UdpSocket } from '../io/transport/udp-socket.ts';
@@ -99,11 +100,29 @@ export class NodeEndpoints {
     const listensElsewhere = host !== advertisedHost && !isWildcard(host);
     if (listensElsewhere && !isLoopback(advertisedHost) && isOnMachine(advertisedHost))
       return [`this node advertises ${advertisedHost}, but listens on ${host}: use --interface ${advertisedHost}`];
+    return this.#displaced(endpoints).map(
+      ({ name, wanted, port }) =>
+        `port ${wanted} is in use, so the ${name} endpoint has port ${port}, which ${advertisedHost} may not forward: set --${name}-endpoint`,
+    );
+  }
+
+  /**
+   * Describes the default ports that were in use, if any. This is not a warning, because it is normal if another node
+   * has them, and a probe cannot tell a node's gossip port from Docker Swarm's.
+   */
+  displacedPorts({ endpoints }: NodeConfig): string | undefined {
+    const moves = this.#displaced(endpoints).map(
+      ({ name, wanted, port }) => `${name} has ${port} instead of ${wanted}`,
+    );
+    if (moves.length === 0) return undefined;
+    return `default ports are in use by another program or node, so ${moves.join(', ')}: if a firewall or --join depends on them, set fixed ports, as in --serf-endpoint :8946`;
+  }
+
+  #displaced(endpoints: NodeConfig['endpoints']): { name: EndpointName; wanted: number; port: number }[] {
     return [...this.#listeners].flatMap(([name, { local }]) => {
       const wanted = endpoints[name].bind.port;
       const port = local()?.port;
-      if (wanted === 0 || port === undefined || port === wanted) return [];
-      return `port ${wanted} is in use, so the ${name} endpoint has port ${port}, which ${advertisedHost} may not forward: set --${name}-endpoint`;
+      return wanted === 0 || port === undefined || port === wanted ? [] : [{ name, wanted, port }];
     });
   }
 
@@ -141,8 +160,9 @@ interface ClientServer {
 }
 
 /**
- * Serves operators and clients on the other addresses where they expect a node: loopback, and the default address of a
- * node that has moved to its peers' network. These addresses are not published, and the node runs without them.
+ * Serves operators and clients on the other addresses where they expect a node: 127.0.0.1, the loopback address of the
+ * machine's own name, and the default address of a node that has moved to its peers' network. These addresses are not
+ * published, and the node runs without them.
  */
 class SecondaryListeners {
   readonly #logger: Logger;
@@ -160,9 +180,10 @@ class SecondaryListeners {
   /** Opens the listeners, except for endpoints whose host was set explicitly. */
   async open({ endpoints, interface: on }: NodeConfig): Promise<void> {
     if (isLoopback(on.address)) return;
+    const hosts = new Set(['127.0.0.1', ownNames().address, on.defaultAddress]);
     for (const server of this.#servers) {
       if (endpoints[server.name].follows?.bind !== true) continue;
-      for (const host of ['127.0.0.1', on.defaultAddress])
+      for (const host of hosts)
         if (host !== undefined && host !== on.address) await this.#listen(server, { host, port: server.local().port });
     }
   }

@@ -52,6 +52,16 @@ const CASES: readonly (readonly [
   options?: NodeOptions,
 ])[] = [
   [
+    'moves to its advertised address when a VPN brings it, and then keeps it',
+    [
+      [eth0('10.0.0.5'), 90],
+      [{ has: { eth0: ['10.0.0.5'], wg0: ['100.64.0.3'] }, kinds: {} }, 90],
+      [eth0('10.0.0.5'), 90],
+    ],
+    ['90: 100.64.0.3'],
+    { advertise: '100.64.0.3' },
+  ],
+  [
     'stays as long as its address is there',
     [
       [eth0('10.0.0.5'), 90],

@@ -192,10 +192,19 @@ describe('a node on a machine without an address', () => {
       assert.match(error.message, /no interface matches 10\.9\.9\.9; this machine has lo 127/);
       return true;
     });
-    assert.match(told.join(), /: this node will wait 1s for the address, then stop \(exit code 78\)$/);
+    assert.match(told.join(), /: this node will wait 1s for it, then stop \(exit code 78\)$/);
     const { config } = await start({ cidrsAllowed: '10.0.0.0/8' }, [bare, bare, cabled]);
     assert.equal(config.interface.address, '10.0.0.5');
   });
+
+  for (const option of ['wg0', '100.64.0.3'])
+    it(`waits for ${option} although another interface is ready, and lists the existing ones at once`, async () => {
+      const tunneled: Machine = { has: { ...cabled.has, wg0: ['100.64.0.3'] } };
+      const { config, told } = await start({ interface: option }, [cabled, cabled, tunneled]);
+      assert.equal(config.endpoints.raft.bind.host, '100.64.0.3');
+      assert.match(told[0] ?? '', /; this machine has .*eth0 10\.0\.0\.5: this node will wait 60s/);
+      await assert.rejects(start({ interface: option }, [cabled], 20), { exitCode: 78 });
+    });
 
   it('stops waiting when it is aborted', async () => {
     const config = resolveNodeConfig({}, { host: fakeHost(bare) });

@@ -160,7 +160,7 @@ describe('settings', () => {
       voters: 4,
       lease: '900',
       clockDrift: 2,
-      interface: 'eth9',
+      interface: '0.0.0.0',
       join: 'a:b,c',
       zerconf: true,
       serfEndpoint: '7946',
@@ -174,7 +174,7 @@ describe('settings', () => {
     assert.equal(said('voters'), 'voters: 4 is not 1, 3, 5 or 7');
     assert.match(said('lease'), /"900" is not a duration from 300ms to 60s \(add a unit: 900ms or 900s\)/);
     assert.match(said('clockDrift'), /did you mean 2%\?/);
-    assert.match(said('interface'), /eth9.*docker0 172\.17\.0\.1, eth0 192\.168\.1\.5/);
+    assert.match(said('interface'), /0\.0\.0\.0.*docker0 172\.17\.0\.1, eth0 192\.168\.1\.5/);
     assert.match(said('zerconf'), /did you mean zeroconf\?/);
     assert.match(said('serfEndpoint'), /write :7946/);
     assert.match(said('role'), /voter \(primary\)/);

@@ -1,13 +1,13 @@
 /** Machines on one LAN, each with its own host name and home directory, on which a user types commands. */
 import assert from 'node:assert/strict';
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Build, openBuild } from '../compat/build.ts';
 import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
-import { Namespaces, namespaceOf } from './network-namespaces.ts';
+import { addressOf, Namespaces, namespaceOf } from './network-namespaces.ts';
 
 /** Set this variable to test a release or an installed package instead of the checkout. */
 export const BUILD: Build = openBuild(process.env['TESTED_BUILD'] ?? ROOT);
@@ -17,9 +17,17 @@ export class Lan implements AsyncDisposable {
   readonly namespaces: Namespaces;
   readonly #directory: string = tempDir('lan');
   readonly #processes: SpawnedProcess[] = [];
+  readonly #hasDebianHosts: boolean;
 
-  constructor(machines: number) {
+  /** With `hasDebianHosts`, a machine resolves its own name to 127.0.1.1, and the others' names to their addresses. */
+  constructor(machines: number, { hasDebianHosts = false }: { readonly hasDebianHosts?: boolean } = {}) {
     this.namespaces = new Namespaces(machines);
+    this.#hasDebianHosts = hasDebianHosts;
+    const all = Array.from({ length: machines }, (_, index) => index + 1);
+    for (const at of hasDebianHosts ? all : []) {
+      const lines = all.map((other) => `${other === at ? '127.0.1.1' : addressOf(other)}\tpc${other}.lan pc${other}\n`);
+      writeFileSync(`${this.home(at)}.hosts`, `127.0.0.1\tlocalhost\n${lines.join('')}`);
+    }
   }
 
   home(at: number): string {
@@ -30,7 +38,9 @@ export class Lan implements AsyncDisposable {
   spawn(at: number, args: readonly string[]): SpawnedProcess {
     const cwd = this.home(at);
     mkdirSync(cwd, { recursive: true });
-    const named = ['unshare', '--uts', 'sh', '-ec', `hostname pc${at}; exec "$@"`, 'sh', process.execPath, ...args];
+    const hosts = this.#hasDebianHosts ? 'mount --bind "$HOME.hosts" /etc/hosts; ' : '';
+    const script = `${hosts}hostname pc${at}; exec "$@"`;
+    const named = ['unshare', '--uts', '--mount', 'sh', '-ec', script, 'sh', process.execPath, ...args];
     const command = ['netns', 'exec', namespaceOf(this.namespaces.prefix, at), ...named];
     const spawned = new SpawnedProcess('ip', command, {
       name: `pc${at}`,

@@ -62,6 +62,8 @@ function wrapValue(value: string): string[] {
 
 function shownValue(key: OptionKey, value: unknown, config: NodeConfig): string {
   if (key === 'raftProfile' && config.isTimingAdaptive === true) return '- (adaptive)';
+  if (key === 'interface' && value !== undefined && config.interface.name === undefined)
+    return `${config.wantedInterface} (not on this machine yet)`;
   if (value === undefined) return effective(key, config);
   if (optionMeta(key).valueName === 'duration') return `${String(value)}ms`;
   if (key === 'clockDrift') return `${Number((Number(value) * 100).toPrecision(6))}%`;

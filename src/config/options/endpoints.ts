@@ -1,7 +1,7 @@
 /** Derives the listen and advertised addresses of the endpoints, and updates them when the node's interface changes. */
 import { isIP } from 'node:net';
-import { type Endpoint, formatEndpoint, isLoopback, isWildcard } from '../../model/endpoint.ts';
-import type { HostInterface } from '../host-interface.ts';
+import { type Endpoint, formatEndpoint, isLoopback, isWildcard, parseEndpoint } from '../../model/endpoint.ts';
+import type { Host, HostInterface } from '../host-interface.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { advertisedEndpoint, bindEndpoint, GOSSIP_PORT } from '../option-values.ts';
@@ -162,6 +162,28 @@ function advertiseOption(what: string, alias?: string): Option<Endpoint | undefi
   });
 }
 
+/**
+ * Treats `pi1:7947` on the machine `pi1` as `:7947`, if the name resolves to loopback there. The node would otherwise
+ * publish an endpoint that no other machine can reach.
+ */
+export function withoutOwnName(values: OptionValues, { isOwnName }: Host): OptionValues {
+  const replaced = (Object.keys(DEFAULT_PORTS) as EndpointName[]).flatMap((name) => {
+    const bind = values[`${name}Endpoint`];
+    return bind !== undefined && isOwnName?.(bind.host) ? [[`${name}Endpoint`, { ...bind, host: '' }] as const] : [];
+  });
+  return { ...values, ...Object.fromEntries(replaced) };
+}
+
+/** Warns about the listen addresses that do not follow the interface, and that the machine's own name confines. */
+export function ownNameWarning(config: NodeConfig, isOwnName: (host: string) => boolean): string | undefined {
+  const metrics = config.listenMetricsUrls.map((url) => parseEndpoint(url.replace(/^\w+:\/\//, '')));
+  const at = [config.serfRpc?.bind, ...config.extraClientEndpoints, ...metrics].find(
+    (one) => one && isOwnName(one.host),
+  );
+  if (at === undefined) return undefined;
+  return `/etc/hosts maps ${at.host} to loopback, so other machines cannot reach ${formatEndpoint(at)}: use an IP address or 0.0.0.0`;
+}
+
 /** `advertised` is the host that is published in place of the interface's address. */
 export function endpointConfig(
   name: EndpointName,
@@ -218,6 +240,10 @@ export function advertiseProblems(config: NodeConfig, placeOf: (key: OptionKey) 
       );
     }
   }
+  const { bind, advertise } = config.endpoints.serf;
+  const place = placeOf(advertise.host === bind.host ? 'serfEndpoint' : 'serfEndpointAdvertise');
+  if (isIP(advertise.host) === 0)
+    problems.push(`${place}: gossip identifies a node by its IP address, so "${advertise.host}" cannot be used`);
   return problems;
 }
 

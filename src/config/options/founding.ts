@@ -2,7 +2,8 @@
  * Options that control how a node finds or creates its cluster. The options that list the initial members are modeled
  * on etcd and Easegress.
  */
-import { type Endpoint, isLoopback, parseEndpoint } from '../../model/endpoint.ts';
+import { isIP } from 'node:net';
+import { type Endpoint, isLoopback, isWildcard, parseEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { NodeOptions, OptionKey, OptionValues } from '../option-table.ts';
@@ -192,8 +193,8 @@ function votersForFounders(founders: number): number {
  */
 export function impliedAddress({ initialCluster, raftEndpoint, join }: OptionValues): string | undefined {
   const host = raftEndpoint?.host ?? '';
-  const isWildcard = host === '' || host === '0.0.0.0' || host === '::';
-  if (initialCluster.size > 0 && !isWildcard) return host;
+  const isAddress = host === 'localhost' || (isIP(host) !== 0 && !isWildcard(host));
+  if (initialCluster.size > 0 && isAddress) return host;
   const urls = join.map(urlEndpoint);
   return urls.length > 0 && urls.every((at) => at !== undefined && isLoopback(at.host)) ? '127.0.0.1' : undefined;
 }

@@ -81,7 +81,8 @@ export interface Problem {
   readonly localCauses?: readonly ProblemName[];
 }
 
-const NETWORK_ADVICE = 'Check the firewalls and routes between these nodes, and the addresses that they advertise.';
+const PORT_ADVICE = 'If another program has a default port, a node picks a random one: set a fixed port, and open it.';
+const NETWORK_ADVICE = `Check the firewalls and routes between these nodes, and the addresses that they advertise. ${PORT_ADVICE}`;
 const KEYS_ADVICE =
   "Delete keys, or raise --quota-backend-bytes and the voters' memory limits. With --auto-compaction-retention, " +
   'deleted keys take space until the history is compacted.';
@@ -264,8 +265,8 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     summary: `Nodes have discovered ${SUBJECT} through mDNS, but cannot connect`,
     advice:
       'Nodes that cannot reach each other form separate clusters. Allow the gossip port for TCP and UDP in the ' +
-      'firewalls, and check that the nodes share a network. If they are meant to be separate, give them different ' +
-      'cluster names.',
+      `firewalls, and check that the nodes share a network. ${PORT_ADVICE} ` +
+      'If they are meant to be separate, give them different cluster names.',
     localCauses: [...DOWN, 'PortUnreachable'],
   },
   RoutedRequestsFailing: {

@@ -239,7 +239,10 @@ function unreachableText(members: readonly MemberFacts[], matches: (port: NodePo
 
 function discoveredText(members: readonly MemberFacts[]): string {
   return groupByReporters(members, ({ discovered }) =>
-    discovered.map(({ node, address }) => `discovered ${node} at ${address} through mDNS, but cannot reach it`),
+    discovered.map(({ node, address }) => {
+      const note = address.endsWith(':7946') ? '' : ' (another program may have its default gossip port, 7946)';
+      return `discovered ${node} at ${address} through mDNS, but cannot reach it${note}`;
+    }),
   );
 }
 

@@ -103,7 +103,7 @@ export async function findJoinAddresses(
   isThorough: boolean,
   signal: AbortSignal,
 ): Promise<{ readonly endpoints: readonly Endpoint[]; readonly failures: readonly string[] }> {
-  const { endpoints, failures } = await resolveAddresses(config.join);
+  const { endpoints, failures } = await resolveAddresses(config);
   const found = config.zeroconf ? await discoverNodesByMdns(config, { isThorough, signal }) : [];
   return { endpoints: [...endpoints, ...found], failures };
 }

@@ -5,6 +5,7 @@
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { ownNames } from '../../io/platform/own-names.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ConfigError } from '../../config/config-error.ts';
 import { readGossipKeys } from '../../config/gossip-keys.ts';
@@ -268,6 +269,7 @@ export function hostsOf({ endpoints, interface: on }: NodeConfig): readonly stri
     on.address,
     on.defaultAddress ?? on.address,
     hostname(),
+    ...ownNames().names,
     ...Object.values(endpoints).map(({ advertise }) => advertise.host),
   ];
   return [...new Set(hosts)].filter((host) => /^[\w.:-]+$/.test(host) && host !== '0.0.0.0' && host !== '::');

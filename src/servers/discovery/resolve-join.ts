@@ -32,7 +32,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
 };
 const SRV_NAME = /^_[^.]+\._(?:tcp|udp)\./;
 
-const systemNames: NameService = {
+export const SYSTEM_NAMES: NameService = {
   addresses: lookUpHost,
   services: (name) => resolveSrv(name),
 };
@@ -43,7 +43,7 @@ const systemNames: NameService = {
  */
 export async function resolveJoin(
   addresses: readonly string[],
-  names: NameService = systemNames,
+  names: NameService = SYSTEM_NAMES,
 ): Promise<ResolvedJoin> {
   const named = await Promise.all(
     addresses.map(async (name): Promise<JoinName> => {
