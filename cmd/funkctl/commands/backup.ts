@@ -1,6 +1,6 @@
 /** `funkctl backup`: saves one node's copy of the replicated state to a checksummed file. */
 import { rm } from 'node:fs/promises';
-import { type BackupFile, storeBackup } from '../../../src/offline.ts';
+import { type BackupSummary, storeInParts } from '../../../src/io/storage/backup-store.ts';
 import { withReplica } from '../any-node.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -12,7 +12,7 @@ const NO_LEADER =
 
 export async function takeBackup(file: string, requiresLeader: boolean, options: GlobalOptions): Promise<void> {
   const signal = AbortSignal.timeout(options.timeoutMs);
-  const backup = await withReplica(options, (client) => storeBackup(file, client.backup({ signal })));
+  const backup = await withReplica(options, (client) => storeInParts(file, client.backup({ signal })));
   if (backup.ledBy === '' && requiresLeader) {
     await rm(file);
     throw new ExitError(
@@ -30,7 +30,7 @@ export async function takeBackup(file: string, requiresLeader: boolean, options:
 }
 
 function summarizeBackup(
-  { meta, takenBy, takenAt, ledBy, clusterName, mapVersion }: BackupFile,
+  { meta, takenBy, takenAt, ledBy, clusterName, mapVersion }: BackupSummary,
   file: string,
 ): unknown {
   const { clusterId, lastLog } = meta;

@@ -2,11 +2,10 @@
  * `funknode backup`, `restore` and `recover force-new-cluster`: back up the replicated state and create new clusters
  * from it. See raft.md 14, R-4 and R-5.
  */
+import { statSync } from 'node:fs';
 import type { Command } from 'commander';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import {
-  type Backup,
-  copyDirectory,
   encodeBackup,
   forceNewCluster,
   type Inspection,
@@ -17,11 +16,12 @@ import {
   readEtcdSnapshot,
   restoreBackup,
   type JointRecoveryOptions,
-  storeBackup,
   storeEtcdSnapshot,
   type StoreSummary,
   verifyBackup,
 } from '../../../src/offline.ts';
+import { copyDirectoryInParts } from '../../../src/io/offline/offline-recovery.ts';
+import { type BackupSummary, storeInParts, verifyInParts } from '../../../src/io/storage/backup-store.ts';
 import { printable } from '../../../src/model/text/printed-text.ts';
 import { isNodeId, type NodeId } from '../../../src/model/ids.ts';
 import { ConfigError } from '../../../src/config/node-config.ts';
@@ -67,7 +67,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
       'back up a stopped node, including entries that may not be committed; for a running node use funkctl backup',
     )
     .action(async (directory: string, file: string) => {
-      const stored = await storeBackup(file, encodeBackup(await copyDirectory(directory)));
+      const stored = await storeInParts(file, encodeBackup(await copyDirectoryInParts(directory)));
       for (const line of backupLines(stored)) printLine(line);
       onCode(EXIT_DONE);
     });
@@ -77,7 +77,8 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     .action(async (file: string) => {
       const lines = isEtcdSnapshot(file)
         ? storeLines(readEtcdSnapshot(file).etcd)
-        : backupLines(await verifyBackup(file));
+        : // A pipe can be read only once.
+          backupLines(statSync(file).isFile() ? verifyInParts(file, { keepsKeys: true }) : await verifyBackup(file));
       for (const line of lines) printLine(line);
       printLine(`${file} is valid`);
       onCode(EXIT_DONE);
@@ -208,7 +209,7 @@ function formatEntryCount(count: number): string {
   return count === 1 ? '1 entry' : `${count} entries`;
 }
 
-function backupLines(backup: Backup): string[] {
+function backupLines(backup: BackupSummary): string[] {
   const { meta, takenBy, takenAt, ledBy, uncertain } = backup;
   const led = ledBy === '' ? 'without a leader' : `leader ${ledBy}`;
   return [

@@ -6,8 +6,8 @@
 import { booleanValue, checkCall, fields, InvalidArgumentError, listOf, optional, text } from '../../base/arguments.ts';
 import { existsSync, readdirSync } from 'node:fs';
 import { FunkError } from '../../base/errors.ts';
-import { copyOfLog, type RecoveredState, recoveredState } from '../../core/cluster/cluster.ts';
-import type { Backup } from '../../model/backup.ts';
+import { copyOfLog, copyOfLogInParts, type RecoveredState, recoveredState } from '../../core/cluster/cluster.ts';
+import type { Backup, BackupInParts } from '../../model/backup.ts';
 import { type ClusterId, type DataId, type LogIndex, NAME_PATTERN, type NodeId, type Term } from '../../model/ids.ts';
 import type { BackupFile } from '../../wire/raft/backup-file.ts';
 import { optionFields } from '../option-fields.ts';
@@ -26,6 +26,9 @@ import { DirectoryUnusableError, StorageError } from '../storage/disk-errors.ts'
 import { isFromEtcd } from './etcd-snapshot.ts';
 import { chooseFloor, highestSnapshotIndex, VALID_DATE } from './floor-time.ts';
 import { initializeNewCluster, type RecoveredCluster, generateClusterIds, deriveClusterIds } from './new-cluster.ts';
+import { readSnapshotParts } from '../storage/disk-snapshots.ts';
+import type { Identity } from '../../wire/raft/identity.ts';
+import { snapshotFileName } from '../../wire/raft/snapshot-file.ts';
 import { SystemDisk } from '../storage/system-disk.ts';
 
 /**
@@ -295,8 +298,29 @@ async function holdingLock<T>(directory: string, work: () => T): Promise<T> {
 
 function copyOf(directory: string): Backup {
   const { identity, clusterId, log } = readDirectory(directory);
+  return takenFrom(directory, identity, copyOfLog(log, clusterId));
+}
+
+/** Like {@link copyDirectory}, but needs about as much memory as the node did. */
+export async function copyDirectoryInParts(directory: string): Promise<Backup | BackupInParts> {
+  requireNodeData(directory);
+  return await holdingLock(directory, () => {
+    const disk = new SystemDisk();
+    finishMovingAside(disk, directory);
+    const { identity, clusterId, log } = readDirectory(directory, disk, { readsInParts: true });
+    const { size, meta } = log.snapshot ?? {};
+    const parts = meta && readSnapshotParts(disk, `${directory}/snap/${snapshotFileName(meta.lastLog)}`);
+    const snapshot = parts && size !== undefined ? { length: size, parts } : undefined;
+    return takenFrom(directory, identity, copyOfLogInParts(log, clusterId, snapshot)) as Backup | BackupInParts;
+  });
+}
+
+function takenFrom<Copy>(
+  directory: string,
+  identity: Identity | undefined,
+  copy: Copy | undefined,
+): Copy & Pick<Backup, 'takenBy' | 'takenAt'> {
   if (identity === undefined) throw new NothingToRecoverError(`${directory} contains no node data`);
-  const copy = copyOfLog(log, clusterId);
   if (copy === undefined) throw new NothingToRecoverError(`the node in ${directory} has never belonged to a cluster`);
   return { ...copy, takenBy: identity.nodeId, takenAt: Date.now() };
 }

@@ -8,11 +8,13 @@ import { link, open, unlink } from 'node:fs/promises';
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DecodeError, FunkError } from '../../base/errors.ts';
-import { logOfCopy, recoveredState } from '../../core/cluster/cluster.ts';
-import { type BackupFile, decodeBackup } from '../../wire/raft/backup-file.ts';
+import { logOfCopy, recoveredState, shardMapVersionOf } from '../../core/cluster/cluster.ts';
+import { type BackupFile, decodeBackup, scanBackup } from '../../wire/raft/backup-file.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
 import { DiskFailedError } from './disk-errors.ts';
+import { windowsOf } from './disk-snapshots.ts';
 import { syncDirectory } from './durable-files.ts';
+import { SystemDisk } from './system-disk.ts';
 import { renameAsync } from '../platform/files.ts';
 import { errnoOf } from '../platform/system-error.ts';
 
@@ -45,21 +47,53 @@ const PIECES: Check = kind(
 export async function verifyBackup(path: string): Promise<BackupFile> {
   checkCall({ path: text }, path);
   const bytes = await attempt('reading', path, () => readLargeFile(path));
-  const backup = decodeBackup(bytes);
+  return requireUsable(path, decodeBackup(bytes), (backup) => recoveredState(logOfCopy(backup)).shardMapVersion);
+}
+
+/** A backup's description, with only the size of its image. */
+export interface BackupSummary extends Omit<BackupFile, 'image'> {
+  readonly image: { readonly length: number };
+}
+
+/**
+ * Like {@link verifyBackup}, but never has the file in memory. Without `keepsKeys`, it needs no memory for the store
+ * either: it decodes every key, but does not compare the result with the store's digest.
+ */
+export function verifyInParts(path: string, { keepsKeys }: { readonly keepsKeys: boolean }): BackupSummary {
+  const file = new SystemDisk().openToRead(path);
+  try {
+    const backup = scanBackup(windowsOf(file), file.size());
+    return requireUsable(path, backup, ({ image }) => shardMapVersionOf(image, keepsKeys));
+  } finally {
+    file.close();
+  }
+}
+
+function requireUsable<T extends BackupSummary>(
+  path: string,
+  backup: T | FormatFault | 'newer',
+  readMapVersion: (backup: T) => number,
+): T {
   if (backup === 'newer') throw new BadBackupError(`${path} was written by a newer version of funknode`);
   if (backup instanceof FormatFault)
     throw new BadBackupError(`${path} is not a valid backup (error at byte ${backup.offset}): ${backup.reason}`);
   try {
-    const { shardMapVersion } = recoveredState(logOfCopy(backup));
-    if (shardMapVersion !== backup.mapVersion)
-      throw new DecodeError(
-        `its header specifies shard map ${backup.mapVersion}, but it contains map ${shardMapVersion}`,
-      );
+    const version = readMapVersion(backup);
+    if (version !== backup.mapVersion)
+      throw new DecodeError(`its header specifies shard map ${backup.mapVersion}, but it contains map ${version}`);
   } catch (cause) {
     if (!(cause instanceof DecodeError)) throw cause;
     throw new BadBackupError(`the state in ${path} cannot be used: ${cause.message}`, { cause });
   }
   return backup;
+}
+
+/** Like {@link storeBackup}, but its memory does not depend on the size, so that it fits beside a running node. */
+export function storeInParts(
+  path: string,
+  pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+): Promise<BackupSummary> {
+  return storeVerified(path, pieces, (draft) => verifyInParts(draft, { keepsKeys: false }));
 }
 
 /**

@@ -50,12 +50,13 @@ import {
 import { readWholeFile, writeFileDurably } from './disk-files.ts';
 import { DiskLog } from './disk-log.ts';
 import type { LogOpenOptions } from './disk-log-messages.ts';
-import { recoverWal } from './disk-log-recovery.ts';
+import { recoverWal, type WalLocation } from './disk-log-recovery.ts';
 import { makeDirectoryDurablySync } from './durable-files.ts';
 import { randomHex } from './node-storage.ts';
 import type { NodeStorage } from './node-storage.ts';
 import { placeLog } from './log-directory.ts';
 import { SystemDisk } from './system-disk.ts';
+import { BufferReleaser } from '../release-buffer.ts';
 import { isInMissingHome } from '../platform/user.ts';
 
 const SEGMENT_BYTES: number = 16 * 1024 * 1024;
@@ -210,8 +211,11 @@ export function peekDirectory(directory: string): DirectoryPeek {
   let identity: Identity | undefined;
   try {
     identity = readIdentity(new SystemDisk(), directory);
-    const log = recoverDirectory(directory);
+    const { log } = readDirectory(directory, undefined, { readsInParts: true });
     const mayVote = identity !== undefined && isVoter(log, memberId(identity.nodeId, identity.dataId));
+    // The node is about to load this data, and a garbage collection may come too late.
+    const releaser = new BufferReleaser();
+    for (const { data } of log.entries) releaser.release(data);
     return { identity, mayVote, lastLog: lastLogOf(log) };
   } catch (error) {
     const isUnreadable = [DamagedLogError, DataLostError, IdentityMismatchError].some((type) => error instanceof type);
@@ -226,12 +230,21 @@ export interface DirectoryContents {
   readonly log: RecoveredLog;
 }
 
-/** Reads a directory without modifying or locking it. Throws the same errors as opening it would. */
-export function readDirectory(directory: string, disk: DiskPort = new SystemDisk()): DirectoryContents {
+/**
+ * Reads a directory without modifying or locking it. Throws the same errors as opening it would. With `readsInParts`, a
+ * large snapshot is verified, but only its beginning is returned.
+ */
+export function readDirectory(
+  directory: string,
+  disk: DiskPort = new SystemDisk(),
+  { readsInParts = false }: Pick<WalLocation, 'readsInParts'> = {},
+): DirectoryContents {
   const { identity, clusterId, isUsed } = examine(disk, directory);
   if (identity === undefined || !isUsed) return { identity, clusterId, log: EMPTY_RECOVERED_LOG };
   const place = { walDirectory: `${directory}/wal`, snapDirectory: `${directory}/snap` };
-  const { log } = recoverWal(disk, { ...place, clusterId, memberHash: memberHash(identity) });
+  const { log, segments } = recoverWal(disk, { ...place, clusterId, memberHash: memberHash(identity), readsInParts });
+  const releaser = readsInParts ? new BufferReleaser() : undefined;
+  for (const { bytes } of segments) releaser?.release(bytes);
   requireClusterFile(directory, clusterId, log);
   return { identity, clusterId, log };
 }

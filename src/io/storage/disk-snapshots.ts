@@ -147,7 +147,7 @@ export function* readSnapshotParts(disk: DiskPort, path: string): Generator<Uint
 }
 
 /** Returns a function that reads from the file into one reused buffer. */
-function windowsOf(file: DiskFile): (at: number, count: number) => Uint8Array {
+export function windowsOf(file: DiskFile): (at: number, count: number) => Uint8Array {
   let buffer = EMPTY_BYTES;
   return (at, count) => {
     if (buffer.length < count) buffer = new Uint8Array(count);

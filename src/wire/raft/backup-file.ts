@@ -15,17 +15,18 @@
  */
 import { checkCall, fields, text } from '../../base/arguments.ts';
 import { createHash } from 'node:crypto';
-import { ByteReader, ByteWriter, equalBytes } from '../../base/bytes.ts';
+import { ByteReader, ByteWriter, concatBytes, equalBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { Backup, BackupInParts } from '../../model/backup.ts';
 import { isNodeId } from '../../model/ids.ts';
 import type { LogIndex, NodeId, Term } from '../../model/ids.ts';
+import type { ImageInParts } from '../../model/snapshot-parts.ts';
 import { FormatFault } from './format-fault.ts';
 import {
-  decodeSnapshotFile,
   encodeSnapshotFile,
   framedHeader,
   readFramedHeader,
+  scanSnapshotFile,
   snapshotFileSize,
 } from './snapshot-file.ts';
 
@@ -36,8 +37,8 @@ const PADDED_TO = 512;
 const HEADER_BYTES_MAX = 4096;
 const NAME_BYTES_MAX = 256;
 const SHA256_BYTES = 32;
-/** Node.js cannot hash 2 GiB in one call. */
-const HASHED_BYTES_MAX: number = 2 ** 30;
+/** The size of one read, which is enough for the largest header. */
+const WINDOW_BYTES: number = 1024 * 1024;
 
 export interface BackupFile extends Backup {
   /** The checksum at the end of the file, which identifies the backup. */
@@ -82,30 +83,46 @@ function* encode(
 
 /** Decodes a backup. Returns `newer` if a later version wrote it in a format that this version cannot read. */
 export function decodeBackup(file: Uint8Array): BackupFile | FormatFault | 'newer' {
-  const reader = new ByteReader(file);
+  const backup = scanBackup((at, count) => file.subarray(at, at + count), file.length);
+  if (backup === 'newer' || backup instanceof FormatFault) return backup;
+  return { ...backup, image: concatBytes([...backup.image.parts]) };
+}
+
+/** A backup whose image stays in its file. A part of the image is valid only until the next one is requested. */
+export interface ScannedBackup extends Omit<BackupFile, 'image'> {
+  readonly image: ImageInParts;
+}
+
+/** Verifies all checksums of a backup of `size` bytes. `read` returns the bytes at an offset, and may reuse a buffer. */
+export function scanBackup(
+  read: (at: number, count: number) => Uint8Array,
+  size: number,
+): ScannedBackup | FormatFault | 'newer' {
+  const reader = new ByteReader(read(0, WINDOW_BYTES));
   try {
-    const read = readHeader(reader);
-    if (read === 'newer') return read;
-    const { header, padding } = read;
-    const end = file.length - SHA256_BYTES;
-    if (end < reader.at) throw new DecodeError('unexpected end of file');
-    const sha256 = file.slice(end);
-    if (!equalBytes(sha256, hashOf(file.subarray(0, end))))
-      throw new DecodeError('SHA-256 mismatch: the file is damaged or truncated');
+    const found = readHeader(reader);
+    if (found === 'newer') return found;
+    const { header, padding } = found;
     const start = reader.at;
-    const snapshot = decodeSnapshotFile(file.subarray(start, Math.max(start, end - padding)));
+    const end = size - SHA256_BYTES;
+    if (end < start) throw new DecodeError('unexpected end of file');
+    const hash = createHash('sha256');
+    for (let at = 0; at < end; at += WINDOW_BYTES) hash.update(read(at, Math.min(WINDOW_BYTES, end - at)));
+    const sha256 = new Uint8Array(read(end, SHA256_BYTES));
+    if (!equalBytes(sha256, hash.digest())) throw new DecodeError('SHA-256 mismatch: the file is damaged or truncated');
+    const readSnapshot = (at: number, count: number): Uint8Array =>
+      read(start + at, Math.max(0, Math.min(count, end - padding - start - at)));
+    const scan = scanSnapshotFile(readSnapshot, { verifiesHash: true });
+    let next = scan.next();
+    while (next.done !== true) next = scan.next();
+    const snapshot = next.value;
     if (snapshot instanceof FormatFault) return new FormatFault(start + snapshot.offset, snapshot.reason);
-    return { ...header, meta: snapshot.meta, image: snapshot.bytes, sha256 };
+    const parts = { [Symbol.iterator]: () => scanSnapshotFile(readSnapshot, { verifiesHash: false }) };
+    return { ...header, meta: snapshot.meta, image: { length: snapshot.size, parts }, sha256 };
   } catch (error) {
     if (error instanceof DecodeError) return new FormatFault(reader.at, error.message);
     throw error;
   }
-}
-
-function hashOf(bytes: Uint8Array): Uint8Array {
-  const hash = createHash('sha256');
-  for (let at = 0; at < bytes.length; at += HASHED_BYTES_MAX) hash.update(bytes.subarray(at, at + HASHED_BYTES_MAX));
-  return new Uint8Array(hash.digest());
 }
 
 function encodeHeader(backup: Omit<Backup, 'image'>): Uint8Array {

@@ -13,12 +13,20 @@ import { ReplicatedState } from '../../../src/core/cluster/replica/replicated-st
 import type { Backup } from '../../../src/model/backup.ts';
 import { type ClusterId, memberId, type NodeId, type DataId, type LogIndex } from '../../../src/model/ids.ts';
 import type { Entry } from '../../../src/model/log.ts';
-import { BackupExistsError, BadBackupError, storeBackup, verifyBackup } from '../../../src/io/storage/backup-store.ts';
+import {
+  BackupExistsError,
+  BadBackupError,
+  storeBackup,
+  storeInParts,
+  verifyInParts,
+  verifyBackup,
+} from '../../../src/io/storage/backup-store.ts';
 import { readDirectory } from '../../../src/io/storage/data-directory.ts';
 import { DirectoryUnusableError } from '../../../src/io/storage/disk-errors.ts';
 import { NotAPeerError } from '../../../src/io/offline/new-cluster.ts';
 import {
   copyDirectory,
+  copyDirectoryInParts,
   forceNewCluster,
   inspectDirectory,
   NothingToRecoverError,
@@ -102,6 +110,32 @@ describe('a backup file', () => {
       readdirSync(root).filter((name) => name.includes('.part') || join(root, name) === cut),
       [],
     );
+  });
+
+  it('is verified in parts with the same result, and is not kept if it is damaged or unusable', async () => {
+    const whole = bytesOf(sample());
+    for (const bytes of [whole, concatBytes([...encodePaddedBackup(sample()).pieces])]) {
+      const path = newPath();
+      const { image, ...summary } = await storeInParts(path, [bytes]);
+      const { image: wanted, ...described } = await verifyBackup(path);
+      assert.deepEqual([summary, image.length], [described, wanted.length]);
+    }
+    const flipped = whole.map((byte, at) => (at === whole.length - 100 ? byte ^ 1 : byte));
+    const unusable = [{ image: new Uint8Array([9, 9]) }, { image: new Uint8Array() }, { mapVersion: 7 as LogIndex }];
+    for (const bytes of [flipped, whole.subarray(0, -1), ...unusable.map((one) => bytesOf({ ...sample(), ...one }))]) {
+      const path = newPath();
+      await assert.rejects(storeInParts(path, [bytes]), BadBackupError);
+      writeFileSync(path, bytes, { flag: 'wx' });
+      assert.throws(() => verifyInParts(path, { keepsKeys: true }), BadBackupError);
+    }
+  });
+
+  it('has the same content whether a stopped node is copied in parts or as a whole', async () => {
+    const { backup } = await stored();
+    const folder = newPath();
+    await restoreBackup(folder, backup);
+    const copied = await storeBackup(newPath(), encodeBackup(await copyDirectoryInParts(folder)));
+    assert.deepEqual(new Uint8Array(copied.image), (await copyDirectory(folder)).image);
   });
 
   it('is rejected if its state cannot be decoded, even with valid checksums', async () => {

@@ -4,16 +4,19 @@
  * hashicorp/raft's RecoverCluster and etcd's force-new-cluster do the same.
  */
 import { DecodeError } from '../../../base/errors.ts';
-import type { AgreedCopy } from '../../../model/backup.ts';
+import { inOneTurn } from '../../../base/steps.ts';
+import type { AgreedCopy, OpenParts } from '../../../model/backup.ts';
 import type { ClusterId, LogIndex, MemberId, Term } from '../../../model/ids.ts';
 import { NO_INDEX } from '../../../model/ids.ts';
 import type { Revision } from '../../../model/kv.ts';
 import type { Configuration, LogId, RecoveredLog } from '../../../model/log.ts';
+import { type ImageInParts, PART_BYTES } from '../../../model/snapshot-parts.ts';
 import { MapState } from '../../sharding/sharding.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { decodeShardCommand } from '../../../wire/sharding/map-entry.ts';
+import { ImageDecoder, ImageStream } from './image-stream.ts';
 import { recordMembers } from './number-records.ts';
-import { type CreationRecord, replacedMember, ReplicatedState } from './replicated-state.ts';
+import { type CreationRecord, type ReadImage, replacedMember, ReplicatedState } from './replicated-state.ts';
 import { firstTimeAbove, floorsAt } from './token-floor.ts';
 
 export interface RecoveredState {
@@ -112,12 +115,51 @@ export function raisedLog(log: RecoveredLog, clusterId: ClusterId): RecoveredLog
  * the node never belonged to a cluster.
  */
 export function copyOfLog(log: RecoveredLog, clusterId: ClusterId | undefined): AgreedCopy | undefined {
-  const { state, map } = replay(log);
+  return copyOfReplay(log, clusterId, replay(log), (state, shardImage) => state.image(shardImage));
+}
+
+/**
+ * Like {@link copyOfLog}, but holds only the store in memory, and neither of its serialized forms. `snapshot` is the
+ * content of the log's snapshot, if the log has only its beginning.
+ */
+export function copyOfLogInParts(
+  log: RecoveredLog,
+  clusterId: ClusterId | undefined,
+  snapshot: ImageInParts | undefined,
+): (Omit<AgreedCopy, 'image'> & { readonly image: Uint8Array | OpenParts }) | undefined {
+  return copyOfReplay(log, clusterId, replay(log, snapshot), (state, shardImage) =>
+    state.kv.isUntouched
+      ? state.image(shardImage)
+      : new ImageStream(inOneTurn(state.openImage(shardImage)), PART_BYTES),
+  );
+}
+
+/** Decodes an image, and returns the version of its shard map. Throws {@link DecodeError} if it is unreadable. */
+export function shardMapVersionOf(image: ImageInParts, keepsKeys: boolean): LogIndex {
+  const map = new MapState();
+  map.install(decodeParts(image, keepsKeys).shardImage);
+  return map.activeVersion;
+}
+
+function decodeParts({ length, parts }: ImageInParts, keepsKeys: boolean): ReadImage {
+  const decoder = new ImageDecoder(length, keepsKeys);
+  for (const part of parts) decoder.push(part);
+  const { result = new DecodeError('the state image is incomplete') } = decoder;
+  if (result instanceof DecodeError) throw result;
+  return result;
+}
+
+function copyOfReplay<Image>(
+  log: RecoveredLog,
+  clusterId: ClusterId | undefined,
+  { state, map }: Replayed,
+  serialize: (state: ReplicatedState, shardImage: Uint8Array) => Image,
+): (Omit<AgreedCopy, 'image'> & { readonly image: Image }) | undefined {
   const { creation, configuration, configurationIndex } = state;
   if (clusterId === undefined || creation === undefined) return undefined;
   const { last, uncertain, shardMapVersion: mapVersion } = summarizeReplay(log, { state, map });
   const meta = { clusterId, lastLog: last, configuration, configurationIndex };
-  const image = state.image(map.image());
+  const image = serialize(state, map.image());
   return { meta, image, term: log.hardState.term, ledBy: '', uncertain, mapVersion, ...creation };
 }
 
@@ -133,10 +175,13 @@ interface Replayed {
   readonly map: MapState;
 }
 
-function replay({ snapshot, entries }: RecoveredLog): Replayed {
+function replay({ snapshot, entries }: RecoveredLog, inParts?: ImageInParts): Replayed {
   const state = new ReplicatedState();
   const map = new MapState();
-  if (snapshot !== undefined) map.install(state.restore(snapshot.meta, snapshot.bytes));
+  if (snapshot !== undefined) {
+    const { meta, bytes } = snapshot;
+    map.install(inParts === undefined ? state.restore(meta, bytes) : state.replaceBy(meta, decodeParts(inParts, true)));
+  }
   for (const entry of entries) {
     if (entry.index <= state.appliedIndex) continue;
     const applied = state.apply(entry);
