@@ -1,12 +1,11 @@
 /** Tests that a restart and a backup do not need memory for further copies of the store. */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { verifyBackup } from '../../src/offline.ts';
-import type { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
-import { BUILD, Lan, logs, pressCtrlC } from './lan.ts';
+import { BUILD, Lan, pressCtrlC } from './lan.ts';
 import { skipWithoutNamespaces } from './network-namespaces.ts';
 
 const STORE_MIB = 128;
@@ -14,6 +13,7 @@ const DATA = '.local/state/funknode/clusterfunk/1';
 const FILL = `const kv = await (await import(process.argv[1])).connectKv(['127.0.0.1:7948']);
   for (let i = 0; i < ${STORE_MIB * 2}; i++) await kv.put('key/' + i, Buffer.alloc(512 * 1024, i));
   process.exit(0);`;
+const CHOOSE = `import(process.argv[2]).then((slots) => slots.chooseSlot('.local/state', 'clusterfunk')).then(() => process.exit(0));`;
 /** `process.resourceUsage` would include the memory of the parent at the time of the fork. */
 const PRINT_PEAK = `process.on('exit', () => console.log(require('node:fs').readFileSync('/proc/self/status', 'latin1')));`;
 
@@ -31,7 +31,6 @@ describe('a large store', { skip: skipWithoutNamespaces() }, () => {
       assert.equal(await run.exitCode(180_000), 0, run.output);
       return peakMiB(run.output);
     };
-    const peakSoFar = ({ pid }: SpawnedProcess): number => peakMiB(readFileSync(`/proc/${pid}/status`, 'latin1'));
     const isBelow = (what: string, peak: number, base: number, copies: number): Promise<void> =>
       t.test(`${what}: ${peak} MiB, compared with ${base}`, () => assert.ok(peak < base + copies * STORE_MIB));
 
@@ -46,15 +45,11 @@ describe('a large store', { skip: skipWithoutNamespaces() }, () => {
     // After a restore, the whole store is in the snapshot.
     await peakOf(BUILD.funknode, `recover rejoin ${DATA} --yes`);
     await peakOf(BUILD.funknode, `restore live --data-dir ${DATA}`);
-    const peaks: number[] = [];
-    for (const args of [['--data-dir', DATA], []]) {
-      const node = lan.start(1, args);
-      await logs(node, /state Operational/);
-      peaks.push(peakSoFar(node));
-      await pressCtrlC(node);
-    }
-    const [given = 0, chosen = 0] = peaks;
-    await isBelow('a restart without --data-dir', chosen, given, 0.4);
+    // In a whole node, the peak would depend on whether a garbage collection precedes the loading of the store.
+    const choose = join(dirname(preload), 'choose.cjs');
+    writeFileSync(choose, CHOOSE);
+    const slots = join(BUILD.root, 'dist/src/io/storage/data-slots.js');
+    await isBelow('choosing the directory at a restart', await peakOf(choose, slots), idle, 0.4);
     await isBelow('backup save', await peakOf(BUILD.funknode, `backup save ${DATA} stopped`), idle, 2);
     const { image } = await verifyBackup(join(lan.home(1), 'stopped'));
     assert.ok(image.length > STORE_MIB * 1024 * 1024);
