@@ -270,7 +270,7 @@ groups:
         labels: { severity: critical, problem: EntitiesUnreachable }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Entity calls to or from {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="EntitiesUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} are blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
-          description: 'Check the firewalls and routes between these nodes, and the addresses that they advertise.'
+          description: 'Check the firewalls and routes between these nodes, and the addresses that they advertise. If another program has a default port, a node picks a random one: set a fixed port, and open it.'
 
       - alert: FunknodePortUnreachable
         expr: >-
@@ -279,7 +279,7 @@ groups:
         labels: { severity: warning, problem: PortUnreachable }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Traffic to or from {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="PortUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} is blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose!="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
-          description: 'Check the firewalls and routes between these nodes, and the addresses that they advertise.'
+          description: 'Check the firewalls and routes between these nodes, and the addresses that they advertise. If another program has a default port, a node picks a random one: set a fixed port, and open it.'
 
       - alert: FunknodeDiscoveredUnreachable
         expr: >-
@@ -288,7 +288,7 @@ groups:
         labels: { severity: warning, problem: DiscoveredUnreachable }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Nodes have discovered {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DiscoveredUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} through mDNS, but cannot connect'
-          description: 'Nodes that cannot reach each other form separate clusters. Allow the gossip port for TCP and UDP in the firewalls, and check that the nodes share a network. If they are meant to be separate, give them different cluster names.'
+          description: 'Nodes that cannot reach each other form separate clusters. Allow the gossip port for TCP and UDP in the firewalls, and check that the nodes share a network. If another program has a default port, a node picks a random one: set a fixed port, and open it. If they are meant to be separate, give them different cluster names.'
 
       - alert: FunknodeRoutedRequestsFailing
         expr: >-

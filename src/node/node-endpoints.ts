@@ -179,7 +179,8 @@ class SecondaryListeners {
 
   /** Opens the listeners, except for endpoints whose host was set explicitly. */
   async open({ endpoints, interface: on }: NodeConfig): Promise<void> {
-    if (isLoopback(on.address)) return;
+    // Other loopback addresses are for simulating several machines.
+    if (isLoopback(on.address) && on.address !== '127.0.0.1') return;
     const hosts = new Set(['127.0.0.1', ownNames().address, on.defaultAddress]);
     for (const server of this.#servers) {
       if (endpoints[server.name].follows?.bind !== true) continue;

@@ -1,7 +1,7 @@
 /** Tests options that are given the machine's own name, on a machine that resolves it to loopback. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
+import { configWarnings, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { ownNameWarning } from '../../src/config/options/endpoints.ts';
 import { ownNames } from '../../src/io/platform/own-names.ts';
 import { fakeHost } from './machines.ts';
@@ -43,6 +43,11 @@ describe("the machine's own name", () => {
       [{ interface: 'pi1' }, /"pi1" is not an address or an interface; this machine has .*eth0 10\.0\.0\.5/],
     ] as const)
       assert.throws(() => resolve(options), { exitCode: 78, message });
+  });
+
+  it('causes a warning as the advertised liveness address', () => {
+    assert.match(configWarnings(resolve({ livenessEndpointAdvertise: 'pi1' })).join(), /only by IP address/);
+    assert.doesNotMatch(configWarnings(resolve({ livenessEndpoint: 'pi1:7949' })).join(), /only by IP address/);
   });
 
   it('causes a warning in the listen addresses that do not follow the interface', () => {

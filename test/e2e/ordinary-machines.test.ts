@@ -40,6 +40,12 @@ describe("a machine's own name, which Debian maps to 127.0.1.1", { skip: skipWit
     await Promise.all([second, third].map((node) => logs(node, /state Operational/)));
   });
 
+  it('reaches a node on loopback', async () => {
+    await using lan = new Lan(1, { hasDebianHosts: true });
+    await lan.serve(1, ['--interface', '127.0.0.1']);
+    await lan.expect(1, '--endpoint pc1 status', /Operational/);
+  });
+
   it('works with a token, and passes TLS verification', async () => {
     await using lan = new Lan(2, { hasDebianHosts: true });
     await logs(startWith(lan, 1, '--secure'), /root user's credential/);

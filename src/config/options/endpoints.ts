@@ -184,6 +184,12 @@ export function ownNameWarning(config: NodeConfig, isOwnName: (host: string) => 
   return `/etc/hosts maps ${at.host} to loopback, so other machines cannot reach ${formatEndpoint(at)}: use an IP address or 0.0.0.0`;
 }
 
+export function livenessNameWarning({ endpoints, doors }: NodeConfig): string | undefined {
+  const { host } = endpoints.liveness.advertise;
+  if (isIP(host) !== 0 || !doors.has('liveness')) return undefined;
+  return `the liveness endpoint is advertised as ${host}, but other nodes recognize its responses only by IP address: use an IP address`;
+}
+
 /** `advertised` is the host that is published in place of the interface's address. */
 export function endpointConfig(
   name: EndpointName,
