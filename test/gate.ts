@@ -109,6 +109,8 @@ export const GATE_PROCESSES: readonly string[] = [
   'examples/demo',
   'e2e/example-servers',
   'e2e/entity-commands',
+  'e2e/entity-errors',
+  'e2e/ordinary-machines',
   'e2e/lost-writes',
   'e2e/shard-writers',
   'e2e/own-shards',

@@ -76,6 +76,7 @@ spec:
           image: funknode
           args:
             - --cluster-name=membership
+            # Omit this for an existing cluster that has the default hash.
             - --shard-hash=murmur3
             - --node-id=$(POD_NAME)
             - --join=membership:7946

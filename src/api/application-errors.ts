@@ -5,10 +5,15 @@ import { printable } from '../model/text/printed-text.ts';
 
 /**
  * Returns a function that passes errors to `onError` and never throws. If there is no `onError`, or if it fails, errors
- * are emitted as process warnings that start with `source`, at most five per minute.
+ * are emitted as process warnings that start with `source`, at most five per minute. With `mustPrint`, they go to stderr
+ * if nothing listens for warnings, as with `--no-warnings`.
  */
-export function applicationErrorReporter(source: string, onError: ReportFailure | undefined): ReportFailure {
-  const warn = warningReporter(source);
+export function applicationErrorReporter(
+  source: string,
+  onError: ReportFailure | undefined,
+  { mustPrint = false }: { readonly mustPrint?: boolean } = {},
+): ReportFailure {
+  const warn = warningReporter(source, mustPrint);
   return (error, operation) => {
     const notify = async (): Promise<void> => (onError ?? warn)(error, operation);
     notify().catch((failure: unknown) => {
@@ -28,17 +33,17 @@ export function callHook(report: ReportFailure, name: string, hook: () => unknow
   }
 }
 
-function warningReporter(source: string): ReportFailure {
+function warningReporter(source: string, mustPrint: boolean): ReportFailure {
   const warnings: Logger = {
     log: (_level, _event, { text, stack, suppressed }) => {
       const more = typeof suppressed === 'number' ? ` (${suppressed} earlier errors were not printed)` : '';
       const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
       // Escape control characters. An error message may quote the request, which must not be able to forge log lines or
       // control the terminal.
-      process.emitWarning(`${source}: ${printable(String(text))}${more}`, {
-        type: 'FunknodeWarning',
-        ...(frames.length > 0 && { detail: frames.map(printable).join('\n') }),
-      });
+      const message = `${source}: ${printable(String(text))}${more}`;
+      const detail = frames.map(printable).join('\n');
+      if (mustPrint && process.listenerCount('warning') === 0) console.error('%s\n%s', message, detail);
+      else process.emitWarning(message, { type: 'FunknodeWarning', ...(detail !== '' && { detail }) });
     },
     child: () => warnings,
   };

@@ -56,6 +56,16 @@ export function firstInterface(
 }
 
 /**
+ * Throws {@link ConfigError} if nothing on the machine suggests that the given interface or address will appear. A check
+ * of the settings reports this as the typo that it probably is, although a node would wait first.
+ */
+export function requireKnownInterface(config: NodeConfig, host: Host = thisHost()): void {
+  const option = config.wantedInterface;
+  if (option === undefined || (isIP(option) > 0 && describeUnreadyInterfaces(host).length > 0)) return;
+  searchForAddress(config, host, true);
+}
+
+/**
  * Resolves with the settings, with the node's address filled in. It resolves immediately if the machine has an address
  * that other machines can probably reach. Rejects with {@link ConfigError} if the address or interface given by
  * `--interface` does not appear in time.

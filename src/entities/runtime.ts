@@ -13,7 +13,6 @@ import type { NodeEvent } from '../model/node-event.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { ENTITY_STATES, TAG_ENTITIES } from '../model/tags.ts';
 import { errorMessage } from '../model/text/error-text.ts';
-import { printable } from '../model/text/printed-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { Admission } from './admission.ts';
 import { Alarms } from './alarms/alarms.ts';
@@ -127,10 +126,8 @@ export class EntityRuntime implements EntityService {
 
   /** Reports an error that would have ended the process. Neither a rate limit nor `--no-warnings` may hide it. */
   reportUncaught(error: unknown, operation: string): void {
-    const { name } = this.settings;
-    const print = (): void => console.error('%s: %s failed:', name, printable(operation), error);
-    const onError = this.#options.onError ?? (process.listenerCount('warning') === 0 ? print : undefined);
-    withoutContext(() => applicationErrorReporter(name, onError)(error, operation));
+    const report = applicationErrorReporter(this.settings.name, this.#options.onError, { mustPrint: true });
+    withoutContext(() => report(error, operation));
   }
 
   /** Applies a repeated call to `entities()`. */

@@ -58,7 +58,10 @@ export class Context {
   readonly order: CallOrder<LaneWrite> = new CallOrder(() => this.clocks.monotonic());
   /** The default for `stopTimeoutMs`. */
   readonly stopTimeoutMs: number = JOBS_WAIT_MS;
-  /** The time until which `outlastCleanup` holds rejections back. With 0, it holds none. */
+  /**
+   * The time until which `outlastCleanup` holds rejections back. With 0, it holds none.
+   * @internal
+   */
   cleanupEndsAt: number = Number.POSITIVE_INFINITY;
   readonly #work: RunningWork;
   readonly #warnedOf: Set<string> = new Set();

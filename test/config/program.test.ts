@@ -19,6 +19,12 @@ function run(
 }
 
 describe('the funknode program', () => {
+  it('reports a mistyped interface in the settings at once, although a node would wait for it', async () => {
+    const [code, , stderr] = await run(['config', '--interface', 'eht0']);
+    assert.equal(code, 78);
+    assert.match(stderr, /no interface matches eht0/);
+  });
+
   it('exits with 0 for help, version and config, 2 for usage errors, and 78 for invalid settings', async () => {
     const [help, version, config, usage, settings] = await Promise.all([
       run(['--help']),

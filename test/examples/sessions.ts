@@ -227,7 +227,7 @@ export const SESSIONS: readonly Session[] = [
         page: 'docs/guides/backup-restore.md',
         block: 'mkdir -p /var/backups',
         before: 'funkctl kv put kept yes',
-        prints: /is valid/u,
+        after: 'funknode backup verify var/backups/funknode/*.backup',
       },
       { page: LOST_MAJORITY, block: 'recover inspect', before: 'background stop n1 KILL', prints: /^last entry/mu },
       { page: LOST_MAJORITY, block: 'force-new-cluster /var', after: `systemctl start n1; ${KEY_IS_THERE}` },

@@ -11,6 +11,7 @@ const { setImmediate: soon } = globalThis;
 
 export interface FakeProcess {
   readonly shared: Coordination;
+  readonly context: Context;
   readonly connection: FakeClient;
   /** How far this process's wall clock is ahead, which tests can set. */
   readonly clock: { aheadMs: number };
@@ -29,7 +30,7 @@ export class FakeWorld implements AsyncDisposable {
     const clocks = { monotonic: (): number => Date.now(), wall: (): number => Date.now() + clock.aheadMs };
     const connection = this.store.connect();
     const context = new Context({ store: connection, clocks, namespace: 'test', ttlSeconds: ttlMs / 1_000 });
-    const started = { shared: new Coordination(context), connection, clock };
+    const started = { shared: new Coordination(context), context, connection, clock };
     this.#processes.push(started);
     return started;
   }

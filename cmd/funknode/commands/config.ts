@@ -1,4 +1,5 @@
 /** `funknode config`: prints every setting, its value and where it was set. */
+import { requireKnownInterface } from '../../../src/config/address-wait.ts';
 import type { EndpointName, NodeConfig } from '../../../src/config/node-config.ts';
 import { type OptionKey, optionMeta, optionName, readOption, releasedName } from '../../../src/config/option-table.ts';
 import { orderedSettings, resolveSettings, type Settings } from '../settings.ts';
@@ -20,6 +21,7 @@ interface Row {
 /** @throws {ConfigError} if a node could not start with these settings. */
 export function configText(settings: Settings, asJson: boolean): string {
   const config = resolveSettings(settings);
+  requireKnownInterface(config);
   const rows = orderedSettings(settings).map(([key, setting]): Row => {
     const read = readOption(key, setting?.value);
     const isHidden = optionMeta(key).isSecret === true && setting !== undefined;

@@ -167,7 +167,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
     text: 'Raft timing profile: "fast" elects a new leader within half a second but tolerates pauses of only 0.2 s, and "steady" is close to the default. Setting it gives a new cluster a fixed timing, which otherwise adapts; change it later with `funkctl timing`',
     expected: 'fast or steady',
     valueName: 'profile',
-    fallback: 'not set, or fast with --lease',
+    fallback: 'not set, or "fast" with --lease',
   }),
   leaseReads: switchOption(false, {
     group: 'Cluster',

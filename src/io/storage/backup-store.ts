@@ -5,7 +5,7 @@
 import { type Check, checkCall, kind, text } from '../../base/arguments.ts';
 import { randomBytes } from 'node:crypto';
 import { link, open, unlink } from 'node:fs/promises';
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DecodeError, FunkError } from '../../base/errors.ts';
 import { logOfCopy, recoveredState, shardMapVersionOf } from '../../core/cluster/cluster.ts';
@@ -88,12 +88,17 @@ function requireUsable<T extends BackupSummary>(
   return backup;
 }
 
-/** Like {@link storeBackup}, but its memory does not depend on the size, so that it fits beside a running node. */
+/** A backup of up to this size can be loaded beside a running node, even on a small machine. */
+const LOADED_BYTES_MAX: number = 16 * 1024 * 1024;
+
+/** Like {@link storeBackup}, but skips the digest of a large store, so that it fits beside a running node. */
 export function storeInParts(
   path: string,
   pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
 ): Promise<BackupSummary> {
-  return storeVerified(path, pieces, (draft) => verifyInParts(draft, { keepsKeys: false }));
+  return storeVerified(path, pieces, (draft) =>
+    verifyInParts(draft, { keepsKeys: statSync(draft).size <= LOADED_BYTES_MAX }),
+  );
 }
 
 /**

@@ -130,6 +130,14 @@ describe('a backup file', () => {
     }
   });
 
+  it("is not kept if a value differs from the store's digest, although the file's checksums match", async () => {
+    const operation = { kind: 'put', key: utf8('color'), value: utf8('green'), prevKv: false } as const;
+    const backup = sample([{ kind: 'store', operation }]);
+    const image = Buffer.from(backup.image);
+    image.write('G', image.indexOf('green'));
+    await assert.rejects(storeInParts(newPath(), [bytesOf({ ...backup, image })]), /do not match its checksum/);
+  });
+
   it('has the same content whether a stopped node is copied in parts or as a whole', async () => {
     const { backup } = await stored();
     const folder = newPath();
