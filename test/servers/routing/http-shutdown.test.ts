@@ -78,7 +78,9 @@ describe('shutDown', () => {
     const { routing, server, response, raw } = await startBusyNode(t, async (parts) => {
       const reply = raw('GET / HTTP/1.1');
       const [, late] = (await once(server, 'request')) as [unknown, ServerResponse];
-      const released = Promise.all([...parts].map((part) => part.release())).then(() => steps.push('released'));
+      const released = Promise.all([...parts].map(async (part) => await part.finishRequests?.())).then(() =>
+        steps.push('released'),
+      );
       await nextTurn();
       steps.push('responded');
       late.end();
