@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { FakeWorld } from './fake-world.ts';
 
-/** Long enough for the few real milliseconds that pace each call during a stop. */
+/** Longer than the test. `compat/stopping` checks the real delay. */
 const CLEANUP_MS = 600_000;
 
-it("a stop holds a rejection back until the cleanup is over, or until the call's own signal or timeout", async () => {
+it("a stop holds a rejection back until the call's own timeout or signal, or until close()", async () => {
   await using world = new FakeWorld();
   const { shared, context } = world.start();
   context.work.stopTaking();
@@ -15,7 +15,7 @@ it("a stop holds a rejection back until the cleanup is over, or until the call's
   const outcomes: unknown[] = [];
   const calls = [
     shared.lock('orders'),
-    shared.lock('a', { timeoutMs: 300 }),
+    shared.lock('a', { timeoutMs: 30 }),
     shared.lead('b', { signal: controller.signal }),
   ];
   for (const call of calls) call.catch((error: { readonly code: string }) => outcomes.push(error.code));
@@ -23,6 +23,6 @@ it("a stop holds a rejection back until the cleanup is over, or until the call's
   controller.abort({ code: 'own reason' });
   while (outcomes.length < 2) await world.pass(100);
   assert.deepEqual(outcomes, ['FUNK_TIMED_OUT', 'own reason']);
-  await world.pass(CLEANUP_MS, CLEANUP_MS);
+  await shared.close();
   await assert.rejects(calls[0] as Promise<unknown>, { code: 'FUNK_COORDINATION_CLOSED' });
 });
