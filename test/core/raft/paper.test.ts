@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, Term } from '../../../src/model/ids.ts';
+import type { LogId } from '../../../src/model/log.ts';
 import { COMMIT_NOTICE_MS } from '../../../src/core/raft/leader.ts';
 import { N1, N2, N3, N4, N5, SingleCore, at, entry, granted, logOf } from './single-core.ts';
 
@@ -133,6 +134,20 @@ describe('Raft §5.2: elections', () => {
     assert.equal(granted(core.voteReq(N2, 2, at(1, 1))), true);
     assert.equal(granted(core.voteReq(N2, 2, at(1, 1))), true, 'again, should the first answer be lost');
     assert.equal(granted(core.voteReq(N3, 2, at(1, 1))), false);
+  });
+
+  it('granting a vote restarts the election timer, and refusing one does not', () => {
+    const campaigns = (lastLog: LogId): boolean => {
+      const core = new SingleCore(logOf(THREE, [2]));
+      core.heartbeat(N2, 2);
+      // The shortest election timeout is 250 ms, and the longest is less than 500 ms.
+      core.pass(251);
+      assert.equal(core.raft.role, 'follower');
+      core.voteReq(N3, 3, lastLog);
+      core.pass(249);
+      return core.takeKind('preVoteReq').length > 0;
+    };
+    assert.deepEqual({ granted: campaigns(at(2, 2)), refused: campaigns(at(1, 1)) }, { granted: false, refused: true });
   });
 
   it('a candidate yields to a leader of the same term', () => {

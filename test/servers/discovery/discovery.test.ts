@@ -195,7 +195,7 @@ describe('the service table', () => {
     assert.equal(table.nextExpiry(), Number.POSITIVE_INFINITY, 'nothing is kept');
   });
 
-  it('reports a service again when its port or address changes', () => {
+  it('reports a service again when its node moves, and drops the endpoints that it no longer has', () => {
     const table = openTable();
     table.take(allRecords(ours), 0);
     const moved = new Announcement({ clusterName: 'shop', nodeId: 'n1' }, { serf: { host: '10.0.0.9', port: 1 } });
@@ -209,6 +209,32 @@ describe('the service table', () => {
       table.expire(1005).gone.map(({ instance }) => instance),
       ['shop_mgmt_n1'],
     );
+  });
+
+  it('reports a service again when only its port, host name, addresses or text change', () => {
+    const name = `shop_serf_n.${SERVICE_TYPE}`;
+    const first = { port: 7946, hostName: 'n.local', ipv4: ['10.0.0.1'], ipv6: ['fd00::1'], text: ['txtv=0'] };
+    const recordsOf = ({ port, hostName, ipv4, ipv6, text }: typeof first): DnsRecord[] => [
+      { type: 'PTR', name: SERVICE_TYPE, ttl: 4500, data: name },
+      { type: 'SRV', name, ttl: 120, data: { target: hostName, port, priority: 0, weight: 0 } },
+      { type: 'TXT', name, ttl: 4500, data: text },
+      ...ipv4.map((data) => ({ type: 'A', name: hostName, ttl: 120, data }) as const),
+      ...ipv6.map((data) => ({ type: 'AAAA', name: hostName, ttl: 120, data }) as const),
+    ];
+    for (const change of [
+      { port: 8946 },
+      { hostName: 'm.local' },
+      { ipv4: ['10.0.0.1', '10.0.0.2'] },
+      { ipv6: ['fd00::1', 'fd00::2'] },
+      { text: ['txtv=0', 'cluster=shop'] },
+    ]) {
+      const table = openTable();
+      table.take(recordsOf(first), 0);
+      const next = { ...first, ...change };
+      const found = [{ ...next, instance: 'shop_serf_n', endpoint: { host: '10.0.0.1', port: next.port } }];
+      assert.deepEqual(table.take(recordsOf(next), 5_000), { found, gone: [] });
+      assert.deepEqual(table.found(), found);
+    }
   });
 
   it('keeps a service that is announced again within a second of its goodbye', () => {
