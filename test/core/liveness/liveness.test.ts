@@ -10,6 +10,7 @@ import {
 import { echoOf, Liveness } from '../../../src/core/liveness/liveness.ts';
 import type { LivenessEffect, LivenessEvent } from '../../../src/core/liveness/messages.ts';
 import { formatEndpoint, type Endpoint } from '../../../src/model/endpoint.ts';
+import { budget, TEST_SEED } from '../../budget.ts';
 
 const SECRET: Uint8Array = new Uint8Array(32).fill(7);
 const PEER: Endpoint = { host: '10.0.0.2', port: 7949 };
@@ -138,7 +139,7 @@ describe('liveness: failure detection', () => {
   }
 
   it('a peer that is killed after a long healthy period is declared dead within 600 ms', () => {
-    for (let offset = 0; offset < 150; offset += 7) {
+    for (let offset = 0; offset < 150; offset += budget({ quick: 37, full: 7 })) {
       const bench = new Harness(funknode());
       bench.watch();
       bench.run(20_000 + offset);
@@ -154,7 +155,7 @@ describe('liveness: failure detection', () => {
   });
 
   it('a peer that sends other traffic is probed every 4.5 s, and is dead within 700 ms of going silent', () => {
-    for (let offset = 0; offset < 4_500; offset += 167) {
+    for (let offset = 0; offset < 4_500; offset += budget({ quick: 1_069, full: 167 })) {
       const bench = new Harness(funknode());
       bench.watch();
       bench.run(2_000);
@@ -200,16 +201,18 @@ describe('liveness: failure detection', () => {
     assert.equal(bench.core.isAlive('n2'), true);
   });
 
-  it('10% round-trip loss causes no false deaths in an hour, and 25% causes at most a dozen', () => {
+  it('10% round-trip loss causes no false deaths, and 25% causes at most one in five minutes', () => {
+    const minutes = budget({ quick: 5, full: 60 });
     const deaths = (oneIn: number): number => {
       const random = new SeededRandom(11);
       const bench = new Harness((to, bytes) => (randomBelow(random, oneIn) === 0 ? undefined : funknode()(to, bytes)));
       bench.watch();
-      bench.run(3_600_000);
+      bench.run(minutes * 60_000);
       return bench.core.stats.deaths;
     };
     assert.equal(deaths(10), 0);
-    assert.ok(deaths(4) <= 12, `${deaths(4)} deaths`);
+    const atQuarter = deaths(4);
+    assert.ok(atQuarter <= minutes / 5, `${atQuarter} deaths`);
   });
 
   it('a peer that moves keeps its status and is probed only at its new address', () => {
@@ -235,6 +238,28 @@ describe('liveness: failure detection', () => {
     assert.equal(bench.core.isAlive('n2'), undefined);
   });
 
+  it('an address that is no longer watched is treated like any other, once its last ID has gone or moved', () => {
+    const bench = new Harness();
+    const isEchoed = (): boolean => {
+      const before = bench.sent.length;
+      bench.receive(PEER, Buffer.from('Yo'));
+      return bench.sent.length > before;
+    };
+    bench.watch('n2');
+    bench.watch('n3');
+    bench.run(1);
+    bench.unwatch('n2');
+    assert.equal(isEchoed(), false, 'two bytes from a watched address are a late echo');
+    bench.unwatch('n3');
+    assert.equal(isEchoed(), true);
+    for (const { bytes } of bench.sent.slice(0, 2)) bench.receive(PEER, echoOf(bytes) ?? assert.fail());
+    assert.deepEqual(bench.events.at(-1)?.event, { kind: 'dropped', reason: 'an echo from an unknown address' });
+    assert.equal(bench.core.stats.echoesReceived, 0);
+    bench.watch('n2');
+    bench.watch('n2', UNKNOWN_PEER);
+    assert.equal(isEchoed(), true);
+  });
+
   it('IDs are reported exactly as given, even if two share an address', () => {
     const bench = new Harness();
     bench.watch('a node / with spaces');
@@ -251,7 +276,8 @@ describe('liveness: a pause of the local process', () => {
   it('causes no false deaths, regardless of its length, if the echoes are queued in the socket', () => {
     for (const pauseMs of [160, 400, 3_000, 60_000]) {
       const bench = new Harness(funknode());
-      for (let i = 0; i < 50; i++) bench.watch(`n${i}`, { host: '10.0.0.2', port: 5_000 + i });
+      for (let i = 0; i < budget({ quick: 5, full: 50 }); i++)
+        bench.watch(`n${i}`, { host: '10.0.0.2', port: 5_000 + i });
       bench.run(10_000);
       bench.pause(pauseMs);
       bench.run(5_000);
@@ -470,7 +496,7 @@ describe('liveness: settings', () => {
           last.set(event.id, event.kind);
         }
       }),
-      { numRuns: 60 },
+      { numRuns: budget({ quick: 10, full: 60 }), seed: TEST_SEED },
     );
   });
 });

@@ -1,12 +1,9 @@
 /** Tests the HTTP endpoint over real sockets on loopback. */
-// Command: npm run test:real
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { describe, it, mock } from 'node:test';
-import { promisify } from 'node:util';
 import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
 import { formatFor, renderPage, type PageSources } from '../../../src/servers/metrics/http-pages.ts';
 import { createHttpServer, type HttpServer } from '../../../src/servers/metrics/http-server.ts';
@@ -19,7 +16,6 @@ import type { NodeView } from '../../../src/model/node-view.ts';
 import { TAG_ENTITIES } from '../../../src/model/tags.ts';
 import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
-import { peerOrSkip } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { LineLogger, sampleMetrics, sampleNode, waitForQuorum } from './sample-node.ts';
 import { failTest, recordFailures } from '../../fake-failures.ts';
@@ -262,29 +258,6 @@ describe('http: Prometheus service discovery', () => {
       await anew.close();
     }
     rmSync(folder, { recursive: true });
-  });
-
-  it('serves a list that promtool can fetch and turn into targets', { timeout: 30_000 }, async (test) => {
-    const promtool = peerOrSkip(test, 'promtool');
-    if (promtool === undefined) return;
-    const { server, base } = await serve(new FakeNodeHandle(view));
-    const folder = tempDir('sd');
-    try {
-      const file = join(folder, 'prometheus.yml');
-      writeFileSync(
-        file,
-        `scrape_configs:\n  - job_name: funknode\n    http_sd_configs: [{ url: "${base}/sd", refresh_interval: 1s }]\n`,
-      );
-      const argv = ['check', 'service-discovery', '--timeout=3s', file, 'funknode'];
-      const { stdout } = await promisify(execFile)(promtool, argv, { timeout: 20_000, cwd: folder });
-      for (const target of ['10.0.0.1:7950', '10.0.0.2:9100', '[fd00::3]:7950', 'db.internal:9187']) {
-        assert.ok(stdout.includes(`"__address__": "${target}"`), stdout);
-      }
-      assert.ok(stdout.includes('"node": "n1"') && stdout.includes('"node_kind": "voter"'), stdout);
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-      await server.close();
-    }
   });
 });
 

@@ -1,126 +1,10 @@
-// Command: npm run test:real
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { describe, it } from 'node:test';
 import type { ClusterId, LogIndex, NodeId } from '../../../src/model/ids.ts';
 import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
-import { peerOrSkip } from '../../peers/peer.ts';
-import { countingStats, sampleMetrics, sampleNode, waitForQuorum } from './sample-node.ts';
-
-/** Parses a scrape into a map from series to value, skipping comments. */
-function series(body: string): Map<string, string> {
-  const lines = body.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
-  return new Map(lines.map((line) => [line.slice(0, line.lastIndexOf(' ')), line.slice(line.lastIndexOf(' ') + 1)]));
-}
-
-async function scrape(handle: FakeNodeHandle): Promise<Map<string, string>> {
-  const metrics = sampleMetrics(handle);
-  const { body } = await metrics.render('text');
-  metrics.close();
-  return series(body);
-}
-
-/**
- * Maps each series to the stats field that it must report. A series wired to the wrong field would show a different
- * number.
- */
-const FIELDS: Readonly<Record<string, (stats: ReturnType<typeof countingStats>) => number | undefined>> = {
-  'funknode_swim_members{state="alive"}': ({ swim }) => swim.membersAlive,
-  'funknode_swim_members{state="suspect"}': ({ swim }) => swim.membersSuspect,
-  'funknode_swim_members{state="dead"}': ({ swim }) => swim.membersDead,
-  'funknode_swim_members{state="left"}': ({ swim }) => swim.membersLeft,
-  funknode_swim_health_score: ({ swim }) => swim.healthScore,
-  funknode_swim_incarnation: ({ swim }) => swim.incarnation,
-  funknode_swim_probes_total: ({ swim }) => swim.probes,
-  funknode_swim_probe_failures_total: ({ swim }) => swim.probesFailed,
-  funknode_swim_indirect_probes_total: ({ swim }) => swim.indirectProbes,
-  funknode_swim_suspicions_total: ({ swim }) => swim.suspicions,
-  funknode_swim_refutations_total: ({ swim }) => swim.refutations,
-  funknode_swim_push_pulls_total: ({ swim }) => swim.pushPulls,
-  funknode_swim_push_pull_failures_total: ({ swim }) => swim.pushPullsFailed,
-  funknode_swim_packets_sent_total: ({ swim }) => swim.packetsSent,
-  funknode_swim_packets_received_total: ({ swim }) => swim.packetsReceived,
-  funknode_swim_sent_bytes_total: ({ swim }) => swim.bytesSent,
-  funknode_swim_received_bytes_total: ({ swim }) => swim.bytesReceived,
-  funknode_swim_streams_opened_total: ({ swim }) => swim.streamsOpened,
-  funknode_swim_broadcasts_queued: ({ swim }) => swim.broadcastsQueued,
-  'funknode_swim_dropped_total{reason="badMessage"}': ({ swim }) => swim.dropped['badMessage'],
-  funknode_serf_member_clock: ({ serf }) => serf.memberClock,
-  funknode_serf_event_clock: ({ serf }) => serf.eventClock,
-  funknode_serf_query_clock: ({ serf }) => serf.queryClock,
-  funknode_serf_intents_queued: ({ serf }) => serf.intentsQueued,
-  funknode_raft_term: ({ raft }) => raft?.term,
-  funknode_raft_is_leader: () => 1,
-  funknode_raft_commit_index: ({ raft }) => raft?.commitIndex,
-  funknode_raft_applied_index: ({ raft }) => raft?.appliedIndex,
-  funknode_raft_last_index: ({ raft }) => raft?.lastIndex,
-  funknode_raft_durable_index: ({ raft }) => raft?.durableIndex,
-  funknode_raft_snapshot_index: ({ raft }) => raft?.snapshotIndex,
-  funknode_raft_log_bytes: ({ raft }) => raft?.logBytes,
-  funknode_raft_voters: ({ raft }) => raft?.voters,
-  funknode_raft_learners: ({ raft }) => raft?.learners,
-  funknode_raft_elections_started_total: ({ raft }) => raft?.electionsStarted,
-  funknode_raft_elections_won_total: ({ raft }) => raft?.electionsWon,
-  funknode_raft_step_downs_total: ({ raft }) => raft?.stepDowns,
-  funknode_raft_messages_sent_total: ({ raft }) => raft?.messagesSent,
-  funknode_raft_messages_received_total: ({ raft }) => raft?.messagesReceived,
-  funknode_raft_messages_dropped_total: ({ raft }) => raft?.messagesDropped,
-  funknode_raft_proposals_total: ({ raft }) => raft?.proposals,
-  funknode_raft_proposals_refused_total: ({ raft }) => raft?.proposalsRefused,
-  'funknode_raft_follower_lag_entries{peer="n3"}': ({ raft }) => raft?.lag['n3'],
-  funknode_sharding_shards: ({ sharding }) => sharding.shardCount,
-  funknode_sharding_shards_owned: ({ sharding }) => sharding.shardsOwned,
-  funknode_sharding_shards_loading: ({ sharding }) => sharding.shardsLoading,
-  funknode_sharding_states_sent_total: ({ sharding }) => sharding.statesSent,
-  funknode_sharding_states_arrived_total: ({ sharding }) => sharding.statesArrived,
-  funknode_sharding_states_delivered_total: ({ sharding }) => sharding.statesDelivered,
-  funknode_sharding_states_dropped_total: ({ sharding }) => sharding.statesDropped,
-  funknode_sharding_map_version: ({ sharding }) => sharding.mapVersion,
-  funknode_sharding_map_committed_index: ({ sharding }) => sharding.mapCommittedAt,
-  funknode_sharding_proposals_total: ({ sharding }) => sharding.proposals,
-  funknode_sharding_commits_total: ({ sharding }) => sharding.commits,
-  funknode_sharding_proposals_voided_total: ({ sharding }) => sharding.proposalsVoided,
-  funknode_sharding_shards_moved_total: ({ sharding }) => sharding.shardsMoved,
-  funknode_sharding_grants_given_total: ({ sharding }) => sharding.grantsGiven,
-  funknode_sharding_grants_refused_total: ({ sharding }) => sharding.grantsRefused,
-  funknode_sharding_renewals_sent_total: ({ sharding }) => sharding.renewalsSent,
-  funknode_sharding_lease_losses_total: ({ sharding }) => sharding.leaseLosses,
-  funknode_sharding_holders_gone_total: ({ sharding }) => sharding.holdersGone,
-  funknode_sharding_acknowledgements_overdue_total: ({ sharding }) => sharding.acknowledgementsOverdue,
-  'funknode_liveness_peers{state="alive"}': ({ liveness }) => liveness.alive,
-  'funknode_liveness_peers{state="dead"}': ({ liveness }) => liveness.watched - liveness.alive,
-  funknode_liveness_checks_sent_total: ({ liveness }) => liveness.checksSent,
-  funknode_liveness_echoes_received_total: ({ liveness }) => liveness.echoesReceived,
-  funknode_liveness_deaths_total: ({ liveness }) => liveness.deaths,
-  funknode_liveness_dropped_total: ({ liveness }) => liveness.dropped,
-  funknode_storage_batches_total: ({ storage }) => storage?.batches,
-  funknode_storage_written_bytes_total: ({ storage }) => storage?.bytesWritten,
-  funknode_storage_snapshots_total: ({ storage }) => storage?.snapshots,
-  funknode_peers_links: ({ peers }) => peers.links,
-  funknode_peers_messages_sent_total: ({ peers }) => peers.messagesSent,
-  funknode_peers_messages_received_total: ({ peers }) => peers.messagesReceived,
-  funknode_peers_messages_dropped_total: ({ peers }) => peers.messagesDropped,
-  funknode_peers_sent_bytes_total: ({ peers }) => peers.bytesSent,
-  funknode_peers_received_bytes_total: ({ peers }) => peers.bytesReceived,
-  funknode_peers_reconnects_total: ({ peers }) => peers.reconnects,
-  'funknode_peers_connections_total{outcome="accepted"}': ({ peers }) => peers.connectionsAccepted,
-  'funknode_peers_connections_total{outcome="refused"}': ({ peers }) => peers.connectionsRefused,
-  'funknode_peers_connections_total{outcome="malformed"}': ({ peers }) => peers.connectionsMalformed,
-  funknode_loop_turns_total: ({ loop }) => loop.turns,
-  funknode_loop_inputs_total: ({ loop }) => loop.inputs,
-  funknode_loop_inbox_dropped_total: ({ loop }) => loop.inboxDropped,
-  funknode_loop_delay_p99_seconds: ({ loop }) => loop.delayP99Ms / 1_000,
-  funknode_loop_stall_max_seconds: ({ loop }) => loop.stallMaxMs / 1_000,
-  funknode_loop_stalls_total: ({ loop }) => loop.stalls,
-};
+import { countingStats, sampleMetrics, sampleNode, scrape, series, waitForQuorum } from './sample-node.ts';
 
 describe('metrics: scrape contents', () => {
-  it('each node statistic is exported under its own name', async () => {
-    const scraped = await scrape(sampleNode());
-    const stats = countingStats();
-    for (const [name, field] of Object.entries(FIELDS)) assert.equal(scraped.get(name), String(field(stats)), name);
-  });
-
   it('a scrape reports current values, and repeated scrapes do not change counters', async () => {
     const handle = sampleNode();
     const metrics = sampleMetrics(handle);
@@ -299,17 +183,6 @@ describe('metrics: names and formats', () => {
     for (const family of families) {
       assert.equal(family.name.endsWith('_total'), family.type === 'counter', `${family.name} is a ${family.type}`);
     }
-  });
-
-  it('promtool accepts the metric names', (test) => {
-    const promtool = peerOrSkip(test, 'promtool');
-    if (promtool === undefined) return;
-    return sampleMetrics()
-      .render('text')
-      .then(({ body }) => {
-        const checked = spawnSync(promtool, ['check', 'metrics'], { input: body, encoding: 'utf8', timeout: 20_000 });
-        assert.equal(checked.status, 0, `${checked.stdout}${checked.stderr}`);
-      });
   });
 
   it('OpenMetrics and plain text report the same values in their own syntax, in any request order', async () => {

@@ -132,6 +132,19 @@ export function sampleMetrics(
   });
 }
 
+/** Parses a scrape into a map from series to value, skipping comments. */
+export function series(body: string): Map<string, string> {
+  const lines = body.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
+  return new Map(lines.map((line) => [line.slice(0, line.lastIndexOf(' ')), line.slice(line.lastIndexOf(' ') + 1)]));
+}
+
+export async function scrape(handle: FakeNodeHandle, servers?: ServerStats): Promise<Map<string, string>> {
+  const metrics = sampleMetrics(handle, servers);
+  const { body } = await metrics.render('text');
+  metrics.close();
+  return series(body);
+}
+
 export function waitForQuorum(handle: FakeNodeHandle): void {
   handle.change({
     leader: undefined,
