@@ -29,27 +29,25 @@ describe('base utilities', () => {
     );
   });
 
-  it('orders deadlines by time, and equal deadlines by insertion order', () => {
+  it('orders deadlines by time, and equal deadlines by when they were last set', () => {
     fc.assert(
-      fc.property(fc.array(fc.record({ key: fc.nat(20), at: fc.nat(50), drop: fc.boolean() })), (steps) => {
+      fc.property(fc.array(fc.record({ key: fc.nat(20), at: fc.nat(3), drop: fc.boolean() })), (steps) => {
         const heap = new DeadlineHeap<number>();
         const model = new Map<number, number>();
         for (const { key, at, drop } of steps) {
           if (drop) assert.equal(heap.delete(key), model.delete(key));
           else {
             heap.set(key, at);
+            model.delete(key);
             model.set(key, at);
           }
           assert.equal(heap.next(), Math.min(Number.POSITIVE_INFINITY, ...model.values()));
         }
-        let before = -1;
-        for (let key = heap.popDue(100); key !== undefined; key = heap.popDue(100)) {
-          const at = model.get(key) as number;
-          assert.ok(at >= before, 'deadlines come out ascending');
-          before = at;
-          model.delete(key);
-        }
-        assert.equal(model.size, 0);
+        const popped: number[] = [];
+        for (let key = heap.popDue(100); key !== undefined; key = heap.popDue(100)) popped.push(key);
+        // A Map keeps the order of insertion, and the sort is stable.
+        const expected = [...model].sort(([, a], [, b]) => a - b).map(([key]) => key);
+        assert.deepEqual(popped, expected);
       }),
     );
   });

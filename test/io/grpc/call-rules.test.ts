@@ -6,7 +6,7 @@ import { ERROR, FLAG } from '../../../src/io/grpc/http2/protocol.ts';
 import { encodeStatusMessage } from '../../../src/io/grpc/status.ts';
 import { whenBudgetAllows } from '../../../src/io/pacing/job-queues.ts';
 import { SlowWork } from '../pacing/slow-work.ts';
-import { call, CHAT, frame, FrameClient, headers, HOLD, message, numbers, SAY } from './frame-client.ts';
+import { block, call, CHAT, frame, FrameClient, head, headers, HOLD, message, numbers, SAY } from './frame-client.ts';
 
 const END = FLAG.endStream;
 const MIB = 1_048_576;
@@ -80,8 +80,12 @@ describe('a call', () => {
         `reset ${ERROR.protocol}`,
         JSON.stringify(bad),
       );
-    for (const authority of ['http://127.0.0.1:2379', '#initially=[http://127.0.0.1:2379]', ''])
-      assert.equal(endOf(headers(1, SAY, { te: 'trailers' }), frame('data', END, 1, message(''))), '0', authority);
+    for (const authority of ['http://127.0.0.1:2379', '#initially=[http://127.0.0.1:2379]', '']) {
+      // Pseudo-headers must precede the other fields.
+      const fields = Buffer.concat([block({ ':authority': authority }), head(SAY, { te: 'trailers' })]);
+      const request = [frame('headers', FLAG.endHeaders, 1, fields), frame('data', END, 1, message(''))];
+      assert.equal(endOf(...request), '0', authority);
+    }
   });
 
   it('exposes its metadata', () => {

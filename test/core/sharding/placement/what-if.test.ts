@@ -77,13 +77,10 @@ describe('sharding: a what-if plan', () => {
   it('keeps the drain reason for a draining owner, unless the request removes that owner', () => {
     const rig = leaderOfTwo();
     rig.hear('b', { wantsShards: false });
-    const made = ask(rig, { joined: [node('c')] });
-    assert.deepEqual(
-      made.moves.filter(({ from }) => from === 'b').map(({ reason }) => reason),
-      ['drain', 'drain'].slice(0, made.moves.filter(({ from }) => from === 'b').length),
-    );
-    const dead = ask(rig, { without: [node('b')], joined: [node('c')] });
-    assert.ok(dead.moves.filter(({ from }) => from === 'b').every(({ reason }) => reason === 'death'));
+    const moves = (question: Partial<ShardWhatIf>): string[] =>
+      ask(rig, question).moves.map(({ from, to, count, reason }) => `${count} from ${from} to ${to}: ${reason}`);
+    assert.deepEqual(moves({ joined: [node('c')] }), ['3 from b to c: drain']);
+    assert.deepEqual(moves({ without: [node('b')], joined: [node('c')] }), ['3 from b to c: death']);
   });
 });
 
