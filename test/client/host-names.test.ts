@@ -192,10 +192,14 @@ describe('a client with a host name', {
 
   it('makes the management call after a timeout at the new address', async () => {
     using service = await Service.to(plain, MANAGEMENT, [A]);
+    const startedAt = performance.now();
     using client = await connectManagement(service.address, { ...PATIENT });
+    // A client keeps its connection if a call times out within two round trips of the handshake (`isSettingUp`). On a
+    // busy machine, it can take the whole handshake for one round trip.
+    const timeoutMs = 300 + 2 * Math.ceil(performance.now() - startedAt);
     service.crash(A);
     service.list([B]);
-    await assert.rejects(client.status({ timeoutMs: 300 }), { code: 'FUNK_TIMED_OUT' });
+    await assert.rejects(client.status({ timeoutMs }), { code: 'FUNK_TIMED_OUT' });
     assert.equal((await client.status()).status.nodeId, plain.id);
   });
 
