@@ -1,17 +1,23 @@
 /**
- * `npm run mutants` measures how many small changes to a core are detected by its tests and simulators. See
+ * `npm run mutants` measures how many small changes to a part are detected by its tests and simulators. See
  * docs/internals/testing.md 6.
  */
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { fileURLToPath } from 'node:url';
+import { SeededRandom, shuffle } from '../../../src/base/random.ts';
+import { parseSeed } from '../../budget.ts';
 import { removePlanted } from '../../sim/planting.ts';
+import { prepareEnvironment } from '../test-run.ts';
 import { readEquivalent } from './equivalent.ts';
-import { listCoreFiles, type Mutant, generateMutants } from './mutant-list.ts';
-import { type MutantSuite, NETS } from './nets.ts';
+import { listBuiltFiles, type Mutant, generateMutants } from './mutant-list.ts';
+import { NETS, QUICK_PARTS } from './nets.ts';
+import { QuickTrials } from './quick-trials.ts';
 import { type Seeds, Trials, type Verdict } from './trials.ts';
 
-const USAGE = `npm run mutants -- --in raft|sharding|swim [--every 5] [--from 1] [--core 100] [--nodes 3] [--workers 1]
+const USAGE = `npm run mutants -- --in PART [--sample 30] [--seed 1] [--core 100] [--nodes 3] [--workers 1]
+  --in PART            ${Object.keys({ ...NETS, ...QUICK_PARTS }).join(', ')}
+  --sample N --seed S  test N mutants, chosen at random
   --every k --from i   test every k-th mutant, starting with the i-th
   --only TEXT          test the mutants whose name contains this text, and print full details
   --ids FILE           test the mutants listed in this file, in the output format of a run
@@ -21,6 +27,8 @@ const USAGE = `npm run mutants -- --in raft|sharding|swim [--every 5] [--from 1]
 
 const OPTIONS = {
   in: { type: 'string' },
+  sample: { type: 'string' },
+  seed: { type: 'string', default: '1' },
   every: { type: 'string', default: '1' },
   from: { type: 'string', default: '1' },
   only: { type: 'string' },
@@ -35,9 +43,10 @@ const OPTIONS = {
 const TOLD_EVERY = 50;
 
 const { values } = parseArgs({ options: OPTIONS });
-const room = values.in;
-const net = room === undefined ? undefined : NETS[room];
-if (room === undefined || net === undefined) {
+const room = values.in ?? '';
+const net = NETS[room];
+const directory = (net === undefined ? QUICK_PARTS[room] : `core/${room}`) ?? '';
+if (directory === '' || !/^[1-9]\d*$/.test(values.sample ?? '1')) {
   console.error(USAGE);
   process.exit(2);
 }
@@ -45,24 +54,32 @@ const built = fileURLToPath(new URL('../../..', import.meta.url));
 const equivalent = readEquivalent();
 const named =
   values.ids === undefined ? undefined : new Set(readFileSync(values.ids, 'utf8').match(/\S+:\d+:\d+:\w+/g));
-const list = generateMutants(built, listCoreFiles(built, room));
-const sample = list.mutants
+const list = generateMutants(built, listBuiltFiles(built, directory));
+const selected = list.mutants
   .filter(({ number }) => number >= Number(values.from) && (number - Number(values.from)) % Number(values.every) === 0)
   .filter(
     ({ id }) => (values.only === undefined || id.includes(values.only)) && (named === undefined || named.has(id)),
   );
+const sample = values.sample === undefined ? selected : drawSample(selected, Number(values.sample));
 const tried = sample.filter(({ key }) => values.all || !equivalent.has(key));
 const byNumber = new Map(tried.map((mutant) => [mutant.number, mutant]));
 
 if (values.list)
   for (const { id, key } of sample) console.log(`${id}  ${equivalent.has(key) ? '(equivalent) ' : ''}${key}`);
-else await tryAll(net, { core: Number(values.core), nodes: Number(values.nodes) });
+else await tryAll({ core: Number(values.core), nodes: Number(values.nodes) });
 
-async function tryAll(of: MutantSuite, seeds: Seeds): Promise<void> {
+function drawSample(mutants: readonly Mutant[], count: number): Mutant[] {
+  const shuffled = shuffle(new SeededRandom(parseSeed(values.seed)), [...mutants]);
+  return shuffled.slice(0, count).sort((a, b) => a.number - b.number);
+}
+
+async function tryAll(seeds: Seeds): Promise<void> {
   const tally = new Map<string, number>();
   const startedAt = performance.now();
   const workers = Number(values.workers);
-  const all = Array.from({ length: workers }, () => new Trials(of, list, seeds));
+  const all = Array.from({ length: workers }, () =>
+    net === undefined ? new QuickTrials(directory, list) : new Trials(net, list, seeds),
+  );
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
       for (const trials of all) trials.stop();
@@ -70,6 +87,8 @@ async function tryAll(of: MutantSuite, seeds: Seeds): Promise<void> {
       process.exit(1);
     });
   }
+  // A mutant may send packets anywhere, so tests with sockets get their own network namespace where that is possible.
+  if (net === undefined) prepareEnvironment();
   let done = 0;
   const onVerdict = (number: number, verdict: Verdict): void => {
     const outcome = verdict.isKilled ? verdict.layer : 'survived';
@@ -91,7 +110,8 @@ async function tryAll(of: MutantSuite, seeds: Seeds): Promise<void> {
     removePlanted();
   }
   const survived = tally.get('survived') ?? 0;
-  const by = ['steps', 'neighbours', 'core', 'nodes'].map((layer) => `${layer} ${tally.get(layer) ?? 0}`).join(', ');
+  const layers = net === undefined ? ['quick'] : ['steps', 'neighbours', 'core', 'nodes'];
+  const by = layers.map((layer) => `${layer} ${tally.get(layer) ?? 0}`).join(', ');
   const score = ((100 * (done - survived)) / Math.max(1, done)).toFixed(1);
   console.log(
     `${room}: ${done} mutants (${sample.length - tried.length} more are equivalent), killed ${done - survived} (${by}), ` +
@@ -101,5 +121,6 @@ async function tryAll(of: MutantSuite, seeds: Seeds): Promise<void> {
 
 function printVerdict({ id, key }: Mutant, { isKilled, layer, by, why }: Verdict): void {
   if (!isKilled) console.log(`survived ${id}  (${why})\n  ${key}`);
-  else if (values.only !== undefined) console.log(`killed ${id}\n  ${key}\n  ${layer}: ${by}: ${why}`);
+  else if (values.only !== undefined || values.sample !== undefined)
+    console.log(`killed ${id}\n  ${key}\n  ${layer}: ${by}: ${why}`);
 }

@@ -61,12 +61,12 @@ function named(file: string, path: string, source: string, edits: readonly Edit[
   });
 }
 
-/** Returns the built files of a core, sorted by name. */
-export function listCoreFiles(built: string, coreName: string): string[] {
-  return readdirSync(join(built, 'src/core', coreName), { recursive: true, encoding: 'utf8' })
+/** Returns the built files in a directory of `src/`, sorted by name. */
+export function listBuiltFiles(built: string, directory: string): string[] {
+  return readdirSync(join(built, 'src', directory), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.js'))
     .sort()
-    .map((name) => `src/core/${coreName}/${name}`);
+    .map((name) => `src/${directory}/${name}`);
 }
 
 /** Parses each file on its own, without resolving imports or reading libraries. */

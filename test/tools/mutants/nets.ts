@@ -85,3 +85,12 @@ export const NETS: Readonly<Record<string, MutantSuite>> = {
     core: 'gossip',
   },
 };
+
+/** The parts whose mutants are run against their quick tests, each with its directory in `src/` and `test/`. */
+export const QUICK_PARTS: Readonly<Record<string, string>> = {
+  discovery: 'servers/discovery',
+  management: 'servers/management',
+  access: 'servers/access',
+  metrics: 'servers/metrics',
+  liveness: 'core/liveness',
+};

@@ -15,7 +15,7 @@ export interface Seeds {
 
 export interface Verdict {
   readonly isKilled: boolean;
-  /** The layer that killed the mutant: `steps`, `neighbours`, `core` or `nodes`. */
+  /** The layer that killed the mutant: `steps`, `neighbours`, `core`, `nodes` or `quick`. */
   readonly layer: string;
   /** The test or seed that killed the mutant. */
   readonly by: string;
