@@ -475,6 +475,30 @@ describe('liveness: settings', () => {
     assert.equal(problems.length, 3);
   });
 
+  it('the limits of each setting are accepted, and values beyond them are not', () => {
+    const ranges: Record<keyof LivenessConfig, readonly [number, number]> = {
+      intervalMs: [10, 60_000],
+      retries: [1, 100],
+      deadIntervalMs: [10, 600_000],
+      deadlineFactor: [1, 100],
+      deadlineMinMs: [1, 60_000],
+      averageWeight: [0.001, 1],
+      watchedMax: [1, 65_536],
+      probesKeptMax: [1, 64],
+      echoesPerSourceMax: [1, 65_535],
+    };
+    const problemsOf = (change: Partial<LivenessConfig>): string[] =>
+      validateLivenessConfig({ ...DEFAULT_LIVENESS_CONFIG, intervalMs: 10, deadIntervalMs: 600_000, ...change });
+    for (const [name, [low, high]] of Object.entries(ranges)) {
+      for (const value of [low, high]) assert.deepEqual(problemsOf({ [name]: value }), []);
+      for (const value of [low - 1, high + 1])
+        assert.equal(problemsOf({ [name]: value })[0], `${name} is ${value}; it must be ${low} to ${high}`);
+    }
+    assert.deepEqual(problemsOf({ intervalMs: 21, deadIntervalMs: 20 }), [
+      'deadIntervalMs is 20; it must be at least intervalMs (21)',
+    ]);
+  });
+
   it('the invariants hold and the verdicts alternate under any network conditions', () => {
     fc.assert(
       fc.property(fc.integer(), fc.double({ min: 0, max: 1, noNaN: true }), fc.nat(900), (seed, loss, delay) => {
@@ -518,5 +542,74 @@ describe('a peer that sends periodic messages', () => {
     harness.watch();
     harness.runWhileRenewing(55);
     assert.equal(harness.core.isAlive('n2'), false);
+  });
+});
+
+describe('liveness: when probes are sent', () => {
+  const times = ({ sent }: Harness): number[] => sent.map(({ at }) => at - 1_000);
+
+  it('a silent peer is probed twice as often after a miss, and once a second when it is dead', () => {
+    const bench = new Harness(funknode());
+    bench.watch();
+    bench.run(100);
+    bench.answer = () => undefined;
+    assert.equal(bench.core.suspectedAt, Number.NEGATIVE_INFINITY);
+    bench.run(2_500);
+    // The echo has earned one credit, so four misses are needed. Each counts after 10 ms.
+    assert.deepEqual(times(bench), [0, 150, 225, 300, 375, 1_385, 2_395]);
+    assert.deepEqual(bench.events, [{ at: 1_385, event: { kind: 'dead', id: 'n2' } }]);
+    assert.equal(bench.core.suspectedAt, 1_375);
+    assert.deepEqual(bench.core.stats, {
+      watched: 1,
+      alive: 0,
+      checksSent: 7,
+      echoesReceived: 1,
+      deaths: 1,
+      dropped: 0,
+    });
+    bench.watch();
+    bench.run(1);
+    assert.equal(bench.sent.length, 7, 'watching the same address again changes nothing');
+    bench.watch('n2', UNKNOWN_PEER);
+    bench.run(1_000);
+    assert.deepEqual(times(bench).slice(7), [2_601], 'a new address is probed at once');
+    bench.watch('n3');
+    bench.core.step({ kind: 'clear' }, bench.now, []);
+    assert.deepEqual([bench.core.stats.watched, bench.core.stats.alive], [0, 0]);
+  });
+
+  it('a probe is missed after five average round trips', () => {
+    const bench = new Harness(funknode(10), { retries: 1, averageWeight: 0.25 });
+    bench.watch();
+    bench.run(100);
+    bench.answer = funknode(18);
+    bench.run(150);
+    bench.answer = () => undefined;
+    bench.run(200);
+    // The average is 12 ms, so the probes at 300 and 375 ms are missed after 60 ms each.
+    assert.deepEqual(bench.events, [{ at: 1_435, event: { kind: 'dead', id: 'n2' } }]);
+  });
+
+  it("a peer's periodic messages set the pace, and stop postponing probes once one is missed", () => {
+    const bench = new Harness();
+    bench.core.step({ kind: 'watch', id: 'n2', endpoint: PEER, expectedMs: 900 }, bench.now, []);
+    bench.run(1_350);
+    bench.runWhileRenewing(2);
+    assert.deepEqual(times(bench), [900, 1_350, 1_800]);
+    assert.deepEqual(bench.events, [{ at: 3_250, event: { kind: 'dead', id: 'n2' } }]);
+  });
+
+  it('each source gets a limited number of echoes per second, and each dropped packet has a reason', () => {
+    const bench = new Harness(undefined, { echoesPerSourceMax: 2 });
+    for (const waitMs of [0, 0, 999, 1]) {
+      bench.run(waitMs);
+      bench.receive(UNKNOWN_PEER, Buffer.from('Yo'));
+    }
+    for (const length of [0, 33]) bench.receive(PEER, new Uint8Array(length));
+    assert.deepEqual(times(bench), [0, 0, 1_000]);
+    assert.deepEqual(
+      bench.events.map(({ event }) => event.kind === 'dropped' && event.reason),
+      ['too many probes from one source', 'an empty packet', 'a packet that is too long to echo'],
+    );
   });
 });

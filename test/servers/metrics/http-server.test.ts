@@ -6,7 +6,12 @@ import { join } from 'node:path';
 import { describe, it, mock } from 'node:test';
 import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
 import { formatFor, renderPage, type PageSources } from '../../../src/servers/metrics/http-pages.ts';
-import { createHttpServer, type HttpServer } from '../../../src/servers/metrics/http-server.ts';
+import {
+  createHttpServer,
+  type ExtraPages,
+  type HttpServer,
+  type HttpServerOptions,
+} from '../../../src/servers/metrics/http-server.ts';
 import { LoopWatch } from '../../../src/servers/metrics/loop-watch.ts';
 import type { MetricsSource } from '../../../src/servers/metrics/metrics-source.ts';
 import { ScrapeList } from '../../../src/servers/metrics/scrape-list.ts';
@@ -16,7 +21,10 @@ import type { NodeView } from '../../../src/model/node-view.ts';
 import { TAG_ENTITIES } from '../../../src/model/tags.ts';
 import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
+import { freePort } from '../../support/ports.ts';
+import { Users } from '../access/users.ts';
 import { tempDir } from '../../support/temp-dir.ts';
+import { until } from '../../support/until.ts';
 import { LineLogger, sampleMetrics, sampleNode, waitForQuorum } from './sample-node.ts';
 import { failTest, recordFailures } from '../../fake-failures.ts';
 
@@ -26,14 +34,15 @@ interface Running {
   readonly logger: LineLogger;
 }
 
-async function serve(handle: FakeNodeHandle, metrics?: MetricsSource, reportFailure = failTest): Promise<Running> {
+async function serve(handle: FakeNodeHandle, options: Partial<HttpServerOptions> = {}): Promise<Running> {
   const logger = new LineLogger();
   const server = await createHttpServer({
     handle,
-    reportFailure,
+    reportFailure: failTest,
     endpoint: { host: '127.0.0.1', port: 0 },
-    metrics,
+    metrics: undefined,
     logger,
+    ...options,
   });
   return { server, base: `http://127.0.0.1:${server.local.port}`, logger };
 }
@@ -56,7 +65,7 @@ describe('http: pages', () => {
   it('/metrics responds in the requested format', async () => {
     const handle = sampleNode();
     const metrics = sampleMetrics(handle);
-    const { server, base } = await serve(handle, metrics);
+    const { server, base } = await serve(handle, { metrics });
     const text = await fetch(`${base}/metrics`, { headers: { accept: '*/*' } });
     assert.match(text.headers.get('content-type') ?? '', /^text\/plain; version=0\.0\.4/);
     assert.ok((await text.text()).includes('\nfunknode_node_state{state="Operational"} 1\n'));
@@ -184,6 +193,78 @@ describe('http: pages', () => {
   });
 });
 
+describe('http: a cluster with users', () => {
+  it('serves probes to anyone, and details only to callers that may read', async (t) => {
+    const users = new Users();
+    await users.add('ann', '@funknode-read');
+    await users.add('bob');
+    await users.enforce();
+    for (const user of ['ann', 'bob']) await users.setPassword(user, 'secret');
+    const access = users.node({ isSecured: true, tokenMs: 500_000 });
+    const handle = sampleNode();
+    const { server, base } = await serve(handle, { metrics: sampleMetrics(handle), access });
+    t.after(() => server.close());
+    const get = async (path: string, user?: string): Promise<string> => {
+      const token = user && (await access.logIn(user, 'secret'));
+      const response = await fetch(base + path, { headers: token ? { authorization: `Bearer ${token}` } : {} });
+      return `${response.status} ${response.headers.get('www-authenticate')} ${await response.text()}`;
+    };
+    assert.equal(await get('/healthz'), '200 null ok\n');
+    assert.equal(await get('/readyz'), '200 null {"ready":true,"state":"Operational"}\n');
+    assert.match(await get('/readyz', 'ann'), /^200 null .*"leader":"n1"/);
+    for (const path of ['/', '/metrics', '/sd', '/status.json']) {
+      assert.match(await get(path), /^401 Basic realm="funknode"/);
+      assert.match(await get(path, 'bob'), /^403 null user bob lacks the "read" permission/);
+    }
+    assert.match(await get('/metrics', 'ann'), /^funknode_http_token_end_timestamp_seconds 1500$/m);
+    handle.enter('Draining');
+    assert.equal(await get('/readyz'), '503 null {"ready":false,"state":"Draining"}\n');
+  });
+});
+
+describe('http: the server', () => {
+  it('counts requests by path and status, and keeps a connection open for any number of them', async (t) => {
+    const { server } = await serve(sampleNode());
+    t.after(() => server.close());
+    const socket = connect(server.local).setEncoding('latin1');
+    const responses = socket[Symbol.asyncIterator]();
+    for (const path of [...new Array<string>(40).fill('/healthz?x=1'), '/secret', '/metrics']) {
+      socket.write(`HEAD ${path} HTTP/1.1\r\nHost: a\r\n\r\n`);
+      const response = String((await responses.next()).value);
+      assert.match(response, /\r\nConnection: keep-alive\r\n/);
+      assert.doesNotMatch(response, /\r\nAllow:/);
+    }
+    const { connections, requests } = server.stats();
+    assert.deepEqual(
+      [connections, ...requests.map(({ path, code, count }) => `${path} ${code} ${count}`)],
+      [1, '/healthz 200 40', 'other 404 1', '/metrics 404 1'],
+    );
+    socket.destroy();
+  });
+
+  it('passes requests to the console, fails /healthz without a lease, and moves to another port', async (t) => {
+    const handle = sampleNode();
+    const close = t.mock.fn();
+    const console: ExtraPages = {
+      canHandle: ({ url }) => url === '/console/',
+      respond: (_request, response) => Promise.resolve(response.writeHead(202).end().statusCode),
+      close,
+    };
+    const { server, base } = await serve(handle, { console, leaselessMs: 5_000 });
+    t.after(() => server.close());
+    assert.equal((await fetch(`${base}/console/`)).status, 202);
+    assert.deepEqual(server.stats().requests, [{ path: '/console', code: '202', count: 1 }]);
+    handle.change({ holdsLease: false });
+    handle.monotonicMs += 5_000;
+    const port = await freePort();
+    await server.moveTo({ host: '127.0.0.1', port });
+    const response = await fetch(`http://127.0.0.1:${port}/healthz`);
+    assert.match(`${response.status} ${await response.text()}`, /^503 .*without a lease for too long/);
+    await server.close();
+    assert.deepEqual([close.mock.callCount(), handle.listenerCount], [1, 0]);
+  });
+});
+
 describe('http: Prometheus service discovery', () => {
   const view = fakeView({
     id: 'n1',
@@ -301,8 +382,10 @@ describe('http: invalid requests and failures', () => {
       answers.every((answer) => answer === '' || /^HTTP\/1\.1 4/.test(answer)),
       answers.join('|'),
     );
-    const counted = (): number => Object.values(server.stats().garbage).reduce((sum, count) => sum + count, 0);
-    assert.equal(counted(), garbage.length);
+    assert.deepEqual(
+      Object.entries(server.stats().garbage).filter(([, count]) => count > 0),
+      Object.entries({ malformed: 5, 'header-overflow': 1, upgrade: 1, connect: 1 }),
+    );
     assert.equal(logger.lines.length, 1);
     handle.monotonicMs += 10_001;
     await raw(port, 'more nonsense\r\n\r\n');
@@ -337,7 +420,7 @@ describe('http: invalid requests and failures', () => {
       socket.write('GET /healthz HT');
     }
     assert.equal((await fetch(`${base}/healthz`)).status, 200);
-    assert.ok(server.stats().connections >= 40);
+    await until(() => server.stats().connections >= 40);
     await server.close();
     await server.close();
     for (const socket of silent) socket.destroy();
@@ -345,7 +428,7 @@ describe('http: invalid requests and failures', () => {
 
   it('a connection that pipelines too many requests is closed', async () => {
     const render = mock.fn(() => new Promise<never>(() => undefined));
-    const { server } = await serve(sampleNode(), { render, renderClusterfunk: render });
+    const { server } = await serve(sampleNode(), { metrics: { render, renderClusterfunk: render } });
     const socket = connect(server.local).on('error', () => undefined);
     socket.resume().write('GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(1_000));
     await new Promise((resolve) => socket.once('close', resolve));
@@ -359,7 +442,7 @@ describe('http: invalid requests and failures', () => {
       renderClusterfunk: () => Promise.reject(new Error('no reading')),
     };
     const failures = recordFailures();
-    const { server, base } = await serve(sampleNode(), broken, failures.report);
+    const { server, base } = await serve(sampleNode(), { metrics: broken, reportFailure: failures.report });
     assert.equal((await fetch(`${base}/metrics`)).status, 500);
     assert.deepEqual(
       failures.reported.map(({ operation }) => operation),

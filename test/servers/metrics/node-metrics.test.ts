@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterId, LogIndex, NodeId } from '../../../src/model/ids.ts';
+import type { NodeStats } from '../../../src/model/node-stats.ts';
+import type { NodeView } from '../../../src/model/node-view.ts';
+import { zeroStats } from '../../fake-node-stats.ts';
 import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 import { countingStats, sampleMetrics, sampleNode, scrape, series, waitForQuorum } from './sample-node.ts';
 
@@ -109,6 +112,71 @@ describe('metrics: scrape contents', () => {
     const { body } = await metrics.render('text');
     metrics.close();
     assert.ok(body.includes('cluster="a\\"} 1\\nb\\\\"'));
+  });
+});
+
+describe('metrics: health', () => {
+  /** Returns the non-zero samples whose names match, without the prefix `funknode_`. */
+  async function samples(pattern: RegExp, view: Partial<NodeView>, stats: Partial<NodeStats> = {}): Promise<string[]> {
+    const handle = new FakeNodeHandle({ ...fakeView({ id: 'n1', leader: 'n1' }), ...view });
+    handle.setStats(stats);
+    const scraped = [...(await scrape(handle))].filter(([name, value]) => pattern.test(name) && value !== '0');
+    return scraped.map(([name, value]) => `${name.replace('funknode_', '')} ${value}`);
+  }
+  const withTags = (...tags: Record<string, string>[]): Partial<NodeView> => ({
+    members: ['n1', 'n2', 'n3'].map((name, at) => fakeMember({ name, tags: tags[at] ?? {} })),
+  });
+  const problem = (name: string, severity: string, scope: string, subject: string): string =>
+    `health_problem{problem="${name}",severity="${severity}",scope="${scope}",subject="${subject}"} 1`;
+  const { sharding, loop, kv } = zeroStats();
+
+  it('a node reports the problems that only it can know', async () => {
+    const PROBLEM = /health_problem/;
+    assert.deepEqual(await samples(PROBLEM, {}, { loop: { ...loop, delayP99Ms: 99 } }), []);
+    assert.deepEqual(await samples(PROBLEM, {}, { loop: { ...loop, delayP99Ms: 100 } }), [
+      problem('Late', 'warning', 'node', 'n1'),
+    ]);
+    const follower = { role: 'NonVoter', leader: 'n2' as NodeId, holdsLease: false } as const;
+    const owning = { sharding: { ...sharding, shardsOwned: 1 } };
+    assert.deepEqual(await samples(PROBLEM, follower, owning), [problem('ShardsUnserved', 'critical', 'node', 'n1')]);
+    assert.deepEqual(await samples(PROBLEM, follower), []);
+    assert.deepEqual(await samples(PROBLEM, { ...follower, holdsLease: true }, owning), []);
+    const waiting = { reason: 'shards', nodes: [], since: 0, advice: '' } as const;
+    assert.deepEqual(await samples(/"Waiting"/, { waiting }), [problem('Waiting', 'warning', 'node', 'n1')]);
+  });
+
+  it('other clusters are counted only if they have the same name, and a stopped cluster is reported', async () => {
+    const CLUSTERS = /other_clusters|cluster_stopped|"SeveralClusters".*subject=""|ClusterStopped.*"node"/;
+    const [ours, theirs] = ['A', 'B'].map((letter) => ({ 'fn.cid': letter.repeat(22) }));
+    assert.deepEqual(await samples(CLUSTERS, withTags({ ...ours }, {}, { ...theirs, 'meta.serviceName': 'x' })), []);
+    assert.deepEqual(await samples(CLUSTERS, withTags({ ...ours, 'fn.yields': '1' }, { ...theirs }, { ...theirs })), [
+      'node_other_clusters 1',
+      'node_cluster_stopped 1',
+      problem('SeveralClusters', 'critical', 'node', ''),
+      problem('ClusterStopped', 'critical', 'node', ''),
+    ]);
+  });
+
+  it("only the leader reports the cluster's figures, and every node reports its own observations", async () => {
+    const HEALTH = /health_(?!problem)/;
+    const view = withTags({ 'fn.health': 'raft=n3:7947 discovered=n4@10.0.0.4:7946' });
+    const full = { kv: { ...kv, bytes: 9_000_000, bytesMax: 10_000_000 } };
+    const common = [
+      'health_store_used_ratio 0.9',
+      'health_port_unreachable{peer="n3",protocol="TCP",port="7947",purpose="Raft"} 1',
+      'health_discovered_unreachable{peer="n4",address="10.0.0.4:7946"} 1',
+    ];
+    const only = async (role: Partial<NodeView>): Promise<string[]> => {
+      const all = await samples(HEALTH, { ...view, ...role }, full);
+      assert.deepEqual(
+        all.filter((line) => common.includes(line)),
+        common,
+      );
+      return all.filter((line) => !common.includes(line) && !line.includes('spare_voters'));
+    };
+    assert.deepEqual(await only({}), ['health_view_rank 3', 'health_voters_replicating 3', 'health_store_full 1']);
+    assert.deepEqual(await only({ role: 'Follower', leader: 'n2' as NodeId }), ['health_view_rank 2']);
+    assert.deepEqual(await only({ role: 'NonMember', kind: 'non-member', leader: undefined }), []);
   });
 });
 
