@@ -12,6 +12,7 @@ import { removePlanted } from '../../sim/planting.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { readEquivalent } from './equivalent.ts';
 import { generateMutants } from './mutant-list.ts';
+import { QuickTrials } from './quick-trials.ts';
 import { Trials, type Verdict } from './trials.ts';
 
 const built: string = fileURLToPath(new URL('../../..', import.meta.url));
@@ -26,7 +27,7 @@ export class Sample {
     assert(count > 0, 'something is taken');
     if (count > this.#left && !isForced) throw new Error(\`\${1 + 1} too many\`);
     this.#left -= Math.min(count, this.#left);
-    return this.#left === 0 ? 'empty' : 'more than ' + 40;
+    return this.#left === 0 ? 'empty' : 'more than ' + count.toString();
   }
   check() { assert(this.#left >= 0, 'never below zero'); }
 }
@@ -84,6 +85,18 @@ describe('mutants', () => {
     );
     assert.equal(verdicts[0]?.layer, 'steps');
     assert.match(verdicts[0]?.by ?? '', /^core\/raft\/events: /);
+  });
+
+  it('of a server are run against the quick tests in its directory', async () => {
+    const list = generateMutants(built, ['src/servers/access/rights.js']);
+    const numberOf = (change: string): number => list.mutants.find(({ key }) => key.includes(change))?.number ?? 0;
+    const verdicts: Verdict[] = [];
+    await new QuickTrials('servers/access', list).run(
+      [numberOf('this.isRoot → true'), list.mutants.length + 1],
+      (_, verdict) => verdicts.push(verdict),
+    );
+    assert.match(`${verdicts[0]?.isKilled} ${verdicts[0]?.by}`, /^true test\/servers\/access\//);
+    assert.deepEqual([verdicts[1]?.isKilled, verdicts[1]?.why], [false, 'no quick test reaches it']);
   });
 
   it('that were reviewed as equivalent are still generated', () => {

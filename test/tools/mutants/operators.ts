@@ -197,7 +197,7 @@ function changeCall(node: CallExpression, source: string, add: Add): void {
   const { expression } = node;
   if (expression.kind !== SyntaxKind.PropertyAccessExpression) return;
   const name = lastName(expression, source);
-  const other = SWAPPED_CALLS[name];
+  const other = Object.hasOwn(SWAPPED_CALLS, name) ? SWAPPED_CALLS[name] : undefined;
   if (other === undefined || MATH_FUNCTIONS.includes(name) !== textOf(expression, source).startsWith('Math.')) return;
   add('call', (expression as unknown as { name: Node }).name, other, { anchor: node });
 }
