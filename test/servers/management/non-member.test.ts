@@ -5,11 +5,14 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { describe, it, type TestContext } from 'node:test';
 import { StoppedError } from '../../../src/api/handle-errors.ts';
-import { connectManagement, openClusterReader } from '../../../src/client.ts';
+import { type ClusterMember, connectManagement, type NodeStatus, openClusterReader } from '../../../src/client.ts';
+import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
 import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 import { until } from '../../support/until.ts';
 import { type ClusterOfTwo, clusterOfTwo, LOOPBACK, type ServedNode, serve } from './cluster-of-two.ts';
+import { unevenView } from './uneven-cluster.ts';
 
 async function serveNonMember(t: TestContext, { leader }: ClusterOfTwo): Promise<ServedNode> {
   const self = fakeMember({ name: 'web', raft: '', tags: { 'fn.role': 'non-member' } });
@@ -77,6 +80,63 @@ describe('a non-member', () => {
     assert.equal(total('streams'), 1);
     await Promise.all(watches.map((watch) => watch.return()));
     await until(() => total('streams') === 0);
+  });
+
+  it("reports the cluster's state as a voter does, in calls and in a watch, but under its own name", async (t) => {
+    await using cluster = await clusterOfTwo([
+      { name: 'n3', status: 'failed' },
+      { name: 'n4', raft: 'Staging' },
+    ]);
+    const { term, pendingVersion, timing } = unevenView('n1');
+    const index = 50 as LogIndex;
+    const node = 'n2' as NodeId;
+    for (const { handle } of [cluster.leader, cluster.follower])
+      handle.change({
+        ...{ term, minVoters: 5, shrunkFrom: 7, pendingVersion, timing },
+        restartPermit: { holder: 'ann', node, boot: 1 as Boot, leaseMs: 300_000, index },
+        pauses: [{ holder: 'ann', reason: 'backup', endsAt: 75_000, voters: 3, index }],
+        shardSettings: { ...DEFAULT_SHARD_SETTINGS, balance: 'load', pins: [{ from: 1, to: 2, node }] },
+      });
+    const nonMember = await serveNonMember(t, cluster);
+    nonMember.handle.change({ members: nonMember.handle.view().members.filter(({ name }) => name !== 'n3') });
+    const read = async (address: string): Promise<unknown[]> => {
+      using client = await connectManagement(address);
+      const ofStatus = (status: NodeStatus): unknown[] => [
+        ...[status.term, status.leaderId, status.voterCount, status.learnerCount, status.minVoters, status.shrunkFrom],
+        ...[
+          status.mapVersion,
+          status.pendingVersion,
+          status.restartPermit,
+          status.pauses,
+          status.timing,
+          status.waiting,
+        ],
+      ];
+      const ofMembers = (members: readonly ClusterMember[]): string[] =>
+        members.filter(({ name }) => name !== 'web').map(({ name, role, raftState }) => `${name} ${role} ${raftState}`);
+      const { nodeId, ...map } = await client.shardMap();
+      const { status } = await client.status();
+      assert.equal(nodeId, status.nodeId);
+      const facts: unknown[] = [ofStatus(status), ofMembers((await client.members()).members), map];
+      for await (const change of client.watch()) {
+        if (change.kind === 'synced') break;
+        facts.push(
+          change.kind === 'status'
+            ? ofStatus(change.status)
+            : change.kind === 'members'
+              ? ofMembers(change.members)
+              : change,
+        );
+      }
+      return facts;
+    };
+    assert.deepEqual(await read(nonMember.address), await read(cluster.leader.address));
+    using client = await connectManagement(nonMember.address);
+    await client.releaseRestartPermit('ann');
+    assert.equal((await client.takeRestartPermit({ node: 'n2' })).holder, 'n2');
+    await assert.rejects(client.releaseRestartPermit(), /n2 has the permit/);
+    assert.deepEqual(cluster.leader.handle.calls.at(-1)?.input, { holder: 'web' });
+    assert.equal(nonMember.server.stats().forwarded, 6);
   });
 
   it('does not connect its plaintext callers to voters that require TLS', async (t) => {
