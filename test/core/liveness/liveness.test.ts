@@ -296,6 +296,15 @@ describe('liveness: a pause of the local process', () => {
     assert.deepEqual(bench.events, []);
   });
 
+  it('does not count a probe as missed while its echo waits in the socket', () => {
+    const bench = new Harness(funknode(), { retries: 1 });
+    bench.watch();
+    bench.run(0);
+    bench.pause(1_000);
+    bench.run(100);
+    assert.deepEqual(bench.events, []);
+  });
+
   it('does not hide a peer that is really dead', () => {
     const bench = new Harness(funknode());
     bench.watch();

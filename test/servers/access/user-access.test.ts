@@ -1,6 +1,6 @@
 /** Tests authentication and authorization with certificates, passwords, and tokens that every node accepts. */
 import assert from 'node:assert/strict';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { Metadata, type ServerInterceptingCallInterface, type StatusObject } from '@grpc/grpc-js';
 import { createAuthInterceptor } from '../../../src/servers/management/method-permissions.ts';
 import { until } from '../../support/until.ts';
@@ -9,6 +9,10 @@ import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import { decide } from '../../../src/api/access/access-control.ts';
 import type { Caller, AccessRequirement } from '../../../src/model/access.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
+import { newToken } from '../../../src/io/tls/token-text.ts';
+import type { AccessToken } from '../../../src/model/auth.ts';
+import type { NodeKind } from '../../../src/model/node-state.ts';
+import { TestAuthority } from '../../io/tls/test-authority.ts';
 import type { UserAccess } from '../../../src/servers/access/user-access.ts';
 import { bearer, certified, Users } from './users.ts';
 
@@ -326,4 +330,116 @@ test('during an outage, a management call does not wait for a leader', async () 
   const access = users.node({ isSecured: true });
   access.onRead(undefined);
   assert.equal(await outcome(access, certified('ann'), OPERATE), 'unverified');
+});
+
+function nodeCaller(nodeId: string, role: NodeKind): Caller {
+  return { ...bearer(undefined), identity: { kind: 'node', domain: '', role, nodeId: nodeId as NodeId } };
+}
+
+test("a voter's certificate allows everything, and another node's only reading and the use of its own store", async () => {
+  const users = new Users();
+  const look = { kind: 'manage', right: 'read' } as const;
+  const allowed = async (caller: Caller, followsStore = true): Promise<unknown[]> => {
+    const access = users.node({ isSecured: true, ownId: 'me', followsStore });
+    const outcomes: unknown[] = [];
+    for (const need of [look, READ, OPERATE]) outcomes.push(await outcome(access, caller, need));
+    return [...outcomes, access.principalOf(caller).rights.join()];
+  };
+  assert.deepEqual(await allowed(nodeCaller('n2', 'voter')), ['allowed', 'allowed', 'allowed', 'read,operate,admin']);
+  assert.deepEqual(await allowed(nodeCaller('n2', 'non-voter')), ['allowed', 'forbidden', 'forbidden', 'read']);
+  assert.deepEqual(await allowed(nodeCaller('me', 'non-voter')), ['allowed', 'allowed', 'forbidden', 'read']);
+  assert.deepEqual(await allowed(nodeCaller('me', 'non-member'), false), ['allowed', 'forbidden', 'forbidden', 'read']);
+});
+
+test('an access token identifies its user until it expires, and each refusal gives its reason', async () => {
+  const users = new Users();
+  await users.add('ann', 'read a');
+  await users.enforce();
+  const access = users.node({ isSecured: true });
+  const { certificate } = new TestAuthority().authority;
+  const tokenFor = async (use: AccessToken['use'], isForOneUse = false): Promise<string> => {
+    const { text, ...fields } = newToken(certificate);
+    await users.change({ kind: 'addToken', token: { ...fields, use, isForOneUse, endsAt: users.now + 1_000 } });
+    return text;
+  };
+  const reason = async (caller: Caller, need: AccessRequirement = READ): Promise<string> =>
+    (await decide(access, caller, [need]))?.reason ?? 'allowed';
+  const login = { kind: 'login', user: 'ann' } as const;
+  const token = await tokenFor(login);
+  const revoked = { ...certified('ann'), lostAccess: () => 'the certificate was revoked' };
+  const other = { key: utf8('b'), rangeEnd: EMPTY_BYTES };
+  for (const [caller, need, expected] of [
+    [bearer(token), READ, /^allowed$/],
+    [bearer(`Basic ${Buffer.from(`any:${token}`).toString('base64')}`), READ, /^allowed$/],
+    [{ ...revoked, token }, READ, /^allowed$/],
+    [revoked, READ, /^the certificate was revoked$/],
+    [bearer(token), OPERATE, /^user ann lacks the "operate" permission, which role funknode-operate grants$/],
+    [bearer(token), { kind: 'readKeys', range: other }, /^user ann may not read these keys$/],
+    [bearer(token), { kind: 'writeKeys', range: other }, /^user ann may not write these keys$/],
+    [bearer(await tokenFor(login, true)), READ, /^a single-use token works only with "funkctl login"/],
+    [bearer(await tokenFor({ kind: 'join', role: 'voter' })), READ, /^this token is for joining nodes/],
+    [bearer(newToken(certificate).text), READ, /invalid, expired or revoked$/],
+    [certified('eve'), READ, /^the certificate's user eve does not exist/],
+    [{ ...bearer(undefined), removed: { node: 'n9' as NodeId, by: '' } }, READ, /n9 was removed/],
+    [bearer(undefined), READ, /requires a certificate/],
+  ] as const)
+    assert.match(await reason(caller, need), expected);
+  const stream = access.forStream(bearer(token));
+  users.now += 1_000;
+  assert.deepEqual(
+    [
+      await outcome(access, bearer(token)),
+      await outcome(access, stream),
+      await outcome(access, access.forStream(bearer(token))),
+    ],
+    ['unknown', 'allowed', 'unknown'],
+  );
+  await users.change({ kind: 'deleteUser', user: 'ann' });
+  await users.add('ann', 'read a');
+  assert.equal(await outcome(access, stream), 'unknown', 'a new user with the same name does not inherit the stream');
+});
+
+test('a node signs logins with one key for a day, and leaves them to the leader if it is told to', async () => {
+  const users = new Users();
+  await users.enforce();
+  await users.setPassword('root', 'secret');
+  const access = users.node();
+  const keys = [];
+  for (const laterMs of [0, 86_400_000, 1]) {
+    users.now += laterMs;
+    await Promise.all([access.logIn('root', 'secret'), access.logIn('root', 'secret')]);
+    keys.push(users.store.auth.loginKeys.length);
+  }
+  assert.deepEqual(keys, [1, 1, 2]);
+  await assert.rejects(users.node({ signsLogins: false }).logIn('root', 'secret'), { name: 'NotLeaderError' });
+});
+
+test('a node that cannot read the users says why, and reads them again when it has a leader', async () => {
+  const users = new Users();
+  await users.enforce();
+  const submit = users.store.submit.bind(users.store);
+  const refuse = (code: 'NOT_A_MEMBER' | 'NO_LEADER' | 'OLD_MEMBER'): void => {
+    users.store.submit = (_request, responded) =>
+      queueMicrotask(() => responded({ kind: 'refused', code, reason: 'it was removed' }));
+  };
+  const access = users.node({ isSecured: true, followsStore: false });
+  for (const [code, cause] of [
+    ['NOT_A_MEMBER', /because it was removed:/],
+    ['OLD_MEMBER', /because it cannot reach a leader/],
+  ] as const) {
+    refuse(code);
+    assert.match((await decide(access, certified('ann'), [READ]))?.reason ?? '', cause);
+  }
+  assert.equal(await outcome(users.node(), certified('root')), 'allowed');
+  assert.equal(await outcome(users.node(), certified('ann')), 'unknown', 'a leader that is too old has no other users');
+  let reads = 0;
+  users.store.submit = (request, responded) => {
+    reads += 1;
+    submit(request, responded);
+  };
+  for (let i = 0; i < 2; i++) {
+    access.onLeaderKnown();
+    await nextTurn();
+  }
+  assert.equal(reads, 1);
 });

@@ -61,6 +61,32 @@ describe('the --join names', () => {
       assert.equal(dns.lookups, lookups);
     });
 
+  it('are retried after 1, 2, 4, 8 and 15 s while the node is alone or a name fails, which is logged once', async (t) => {
+    t.mock.timers.enable({ apis: ['setTimeout'] });
+    for (const failures of [[], ['db: host not found']]) {
+      const members = failures.length === 0 ? [{ name: 'n1' }] : [{ name: 'n1' }, { name: 'n2' }];
+      const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', members }));
+      const logged: unknown[] = [];
+      const logger: Logger = { log: (_level, _event, { text }) => void logged.push(text), child: () => logger };
+      const lookups: number[] = [];
+      let second = 0;
+      const seeker = new JoinSeeker(handle, ['db'], logger, async () => {
+        lookups.push(second);
+        return { endpoints: [], failures, named: [] };
+      });
+      seeker.start();
+      assert.deepEqual(handle.calls[0]?.input, { gossip: [], searched: false, named: [{ name: 'db', addresses: [] }] });
+      for (second = 1; second <= 45; second++) {
+        await nextTurn();
+        t.mock.timers.tick(1_000);
+      }
+      seeker.stop();
+      await nextTurn();
+      assert.deepEqual([lookups, logged], [[0, 1, 3, 7, 15, 30, 45], failures]);
+      assert.equal(handle.calls.length, 7, 'a lookup that ends after the stop is not reported');
+    }
+  });
+
   it('are not resolved again for an outage shorter than a second, or after a stop', async (t) => {
     const { handle, seeker, dns, setServer, pass } = await joined(t, 'voter');
     setServer('left');

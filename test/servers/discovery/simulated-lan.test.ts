@@ -306,7 +306,10 @@ describe('a node whose interface changes', () => {
 
   it('replaces a socket that does not receive its own packets, and then blames the firewall once', async (t) => {
     const { lan, log } = await new TestNode(t).start();
+    const [first] = lan.sockets;
     lan.isFirewalled = true;
+    await lan.pass(2_900);
+    assert.ok(first !== undefined && lan.sockets.has(first), 'a packet may just be late');
     await lan.pass(30_000);
     assert.deepEqual(log, [
       'interface eth0 was recreated: restarting discovery',
