@@ -5,11 +5,18 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { describe, it, type TestContext } from 'node:test';
 import { StoppedError } from '../../../src/api/handle-errors.ts';
-import { type ClusterMember, connectManagement, type NodeStatus, openClusterReader } from '../../../src/client.ts';
+import {
+  type ClusterMember,
+  connectKv,
+  connectManagement,
+  type NodeStatus,
+  openClusterReader,
+} from '../../../src/client.ts';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
 import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
-import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
+import { Upstream } from '../../../src/servers/management/non-member/upstream.ts';
+import { type FakeMember, FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 import { until } from '../../support/until.ts';
 import { type ClusterOfTwo, clusterOfTwo, LOOPBACK, type ServedNode, serve } from './cluster-of-two.ts';
 import { unevenView } from './uneven-cluster.ts';
@@ -137,6 +144,39 @@ describe('a non-member', () => {
     await assert.rejects(client.releaseRestartPermit(), /n2 has the permit/);
     assert.deepEqual(cluster.leader.handle.calls.at(-1)?.input, { holder: 'web' });
     assert.equal(nonMember.server.stats().forwarded, 6);
+  });
+
+  it('tries voters before other nodes, and only those that are running and belong to its cluster', async (t) => {
+    await using cluster = await clusterOfTwo();
+    const { handle } = await serveNonMember(t, cluster);
+    const [n1, n2] = [cluster.leader.server.endpoint, cluster.follower.server.endpoint];
+    const chosen = async (...members: FakeMember[]): Promise<string> => {
+      handle.change({ members: members.map((member) => fakeMember(member)) });
+      using upstream = new Upstream(handle, undefined);
+      return await upstream.find().then(({ name }) => name, String);
+    };
+    const first = { name: 'n1', management: n1 };
+    const nonVoter = { name: 'n2', management: n2, tags: { 'fn.role': 'non-voter' } };
+    assert.equal(await chosen({ ...first, status: 'failed' }, nonVoter), 'n2');
+    assert.equal(await chosen({ ...first, tags: { 'fn.cid': 'B'.repeat(22) } }, nonVoter), 'n2');
+    assert.match(await chosen(), /gossip knows of no live one/);
+    assert.match(await chosen({ ...first, management: n2 }), /n1: the node at its address is not a member/);
+    assert.match(
+      await chosen({ name: 'n9', tags: { 'fn.role': 'non-voter' } }, { name: 'n1' }),
+      /n1: it does not publish/,
+    );
+  });
+
+  it("relays a voter's stream, and forwards calls about users", async (t) => {
+    await using cluster = await clusterOfTwo();
+    const { address, server } = await serveNonMember(t, cluster);
+    await cluster.follower.server.close();
+    await using kv = connectKv(address);
+    await kv.put('a', '1');
+    using client = await connectManagement(address);
+    await assert.rejects(client.users(), /does not support user management/);
+    assert.ok(cluster.leader.handle.calls.some(({ name }) => name === 'kv'));
+    assert.equal(server.stats().forwarded, 2);
   });
 
   it('does not connect its plaintext callers to voters that require TLS', async (t) => {

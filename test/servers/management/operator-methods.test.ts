@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../src/model/shard-settings.ts';
-import { fakeMember } from '../../fake-node-handle.ts';
+import { NO_STANDBY } from '../../../src/model/shard-map.ts';
+import { fakeMember, fakeShardMap } from '../../fake-node-handle.ts';
 import { Users } from '../access/users.ts';
 import { localLeader } from './local-calls.ts';
 import { unevenView } from './uneven-cluster.ts';
@@ -122,6 +123,18 @@ describe('shard settings', () => {
       ...{ nodeId: 'n1', map: null, pendingVersion: 8, mayBeStale: false },
       settings: { ...MESSAGE, balance: 'load' },
     });
+  });
+});
+
+describe('the shard map', () => {
+  it('numbers standbys from 1, so that 0 means none', async (t) => {
+    const { handle, call } = await localLeader(t);
+    handle.change({ shardMap: { ...fakeShardMap(['n1', 'n2'], 3), standbys: [Uint16Array.of(1, 0, NO_STANDBY)] } });
+    const { map } = await call<{ map: Record<string, unknown> }>('Node/GetShardMap');
+    assert.deepEqual(
+      [map['ownerOf'], map['standbys'], map['nextShardCount']],
+      [[0, 1, 0], [{ ownerOf: [2, 1, 0] }], 0],
+    );
   });
 });
 

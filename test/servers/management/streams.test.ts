@@ -90,6 +90,29 @@ describe('the Exchange stream', () => {
   });
 });
 
+describe('the Query stream', () => {
+  it("passes on the query's parameters, and carries its acks, responses and outcome", async (t) => {
+    const payload = Buffer.from('up?');
+    for (const timeout of [{}, { timeoutMs: 700 }]) {
+      const { handle, stream, received, ended, counted } = await open(t, 'funk.v1.Node', 'Query');
+      const same = { name: 'load', payload, nodes: ['n2'], wantsAck: true, relayFactor: 1, ...timeout };
+      handle.answers.gossip = ({ request }) => {
+        assert.ok(request.kind === 'query');
+        assert.deepEqual(request.parameters, { ...same, tags: new Map([['zone', 'a']]) });
+        handle.emit({ kind: 'queryAck', query: request.query, from: 'n2' });
+        handle.emit({ kind: 'queryResponse', query: request.query, from: 'n2', payload });
+        return { kind: 'refused', reason: 'the query was cut short' };
+      };
+      stream.end({ ...same, tags: [{ name: 'zone', value: 'a' }] });
+      assert.deepEqual([await ended, counted()], ['the query was cut short', ['1 FAILED_PRECONDITION']]);
+      assert.deepEqual(
+        received.map(({ ack, response }) => ack ?? response),
+        [{ from: 'n2' }, { from: 'n2', payload }],
+      );
+    }
+  });
+});
+
 describe('the Own stream', () => {
   async function attached(t: TestContext) {
     const app = { stream: undefined as ApplicationStream | undefined, messages: 0, ends: [] as unknown[] };
