@@ -57,7 +57,7 @@ const CHECK_INTERVAL_MS = 1_000;
 const CHECK_SHARE_MAX = 0.01;
 const CHECK_INTERVAL_MS_MAX = 5_000;
 
-export class MdnsLinks implements AsyncDisposable {
+export class MdnsLinks {
   readonly drops: MdnsDrops = noDrops();
   readonly #options: LinksOptions;
   /** The sockets, keyed by link. */
@@ -128,10 +128,6 @@ export class MdnsLinks implements AsyncDisposable {
     await this.#checking;
     await Promise.all([...this.#sockets.values()].map((socket) => socket.close()));
     this.#sockets.clear();
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
   }
 
   #scheduleCheck(afterMs: number): void {

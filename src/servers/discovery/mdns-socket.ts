@@ -67,7 +67,7 @@ export interface MdnsDrops {
   tooLarge: number;
 }
 
-export class MdnsSocket implements AsyncDisposable {
+export class MdnsSocket {
   readonly #drops: MdnsDrops;
   readonly #mdns: makeMdns.MulticastDNS;
   readonly #socket: Socket;
@@ -232,10 +232,6 @@ export class MdnsSocket implements AsyncDisposable {
     this.#isClosed = true;
     this.#closeGroupSocket();
     return new Promise((resolve) => this.#mdns.destroy(() => resolve()));
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
   }
 
   #joinGroup(): void {

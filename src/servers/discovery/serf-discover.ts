@@ -40,7 +40,7 @@ const FOUND_MAX = 256;
 const PACKETS_PER_SECOND_MAX = 200;
 const REPLIES_PER_SECOND_MAX = 20;
 
-export class SerfDiscover implements AsyncDisposable {
+export class SerfDiscover {
   readonly #options: SerfDiscoverOptions;
   readonly #found: Map<string, Endpoint> = new Map();
   readonly #packets: RateLimit = new RateLimit(PACKETS_PER_SECOND_MAX);
@@ -91,10 +91,6 @@ export class SerfDiscover implements AsyncDisposable {
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.stop();
   }
 
   async #stop(): Promise<void> {

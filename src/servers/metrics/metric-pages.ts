@@ -21,14 +21,6 @@ import { registerTiming } from './timing.ts';
 import { registerStorage } from './storage.ts';
 import { registerSwim } from './swim.ts';
 
-/** A metric's name and description, without samples. */
-export interface FamilyDescription {
-  readonly name: string;
-  readonly type: string;
-  readonly help: string;
-  readonly labelNames: readonly string[];
-}
-
 export class MetricPages {
   /** One registry per format, because prom-client permanently renames counters when it writes OpenMetrics. */
   readonly #registries: Map<MetricsFormat, Registry> = new Map();
@@ -43,17 +35,6 @@ export class MetricPages {
 
   write(page: MetricsFormat | 'clusterfunk'): Promise<RenderedMetrics> {
     return renderRegistry(page === 'clusterfunk' ? this.#clusterfunk : this.#registryOf(page));
-  }
-
-  /** Describes all metrics at `/metrics`, in the order in which they appear. */
-  async describe(): Promise<FamilyDescription[]> {
-    const families = await this.#registryOf('text').getMetricsAsJSON();
-    return families.map(({ name, type, help, values }) => ({
-      name,
-      type: String(type),
-      help,
-      labelNames: [...new Set(values.flatMap(({ labels }) => Object.keys(labels)))].filter((label) => label !== 'le'),
-    }));
   }
 
   #registryOf(format: MetricsFormat): Registry {

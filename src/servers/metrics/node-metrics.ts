@@ -10,7 +10,7 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { JobSummaries } from '../../model/recipe-keys.ts';
 import { EventTally } from './event-tally.ts';
 import type { Reading } from './families.ts';
-import type { FamilyDescription, MetricPages } from './metric-pages.ts';
+import type { MetricPages } from './metric-pages.ts';
 import type { MetricsFormat, MetricsSource, RenderedMetrics } from './metrics-source.ts';
 import type { ServerStats } from './server-stats.ts';
 
@@ -45,13 +45,6 @@ export class NodeMetrics implements MetricsSource {
 
   renderClusterfunk(): Promise<RenderedMetrics> {
     return this.#renderPage('clusterfunk');
-  }
-
-  /** Describes all metrics at `/metrics`, in the order in which they appear. */
-  async describe(): Promise<FamilyDescription[]> {
-    const pages = await this.#loaded();
-    this.#takeSnapshot(await this.#options.readJobs?.());
-    return await pages.describe();
   }
 
   /** Unsubscribes from the node. */

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, it } from 'node:test';
 import { peerOrSkip } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
-import { sampleMetrics } from './sample-node.ts';
+import { describeFamilies, sampleMetrics } from './sample-node.ts';
 import { type Dashboard, filledIn, type GridPos, panelsOf } from './dashboard-model.ts';
 
 const FOLDER: string = fileURLToPath(new URL('../../../../grafana/', import.meta.url));
@@ -87,7 +87,7 @@ describe('the Grafana dashboard', () => {
   it('uses only metrics and labels that exist', async () => {
     const metrics = sampleMetrics();
     const { body } = await metrics.render('text', 1);
-    const families = await metrics.describe();
+    const families = await describeFamilies();
     metrics.close();
     const samples = body.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
     const series = new Set(samples.map((line) => line.slice(0, line.search(/[{ ]/))));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { DOCUMENT, metricsDocument } from './metrics-document.ts';
-import { sampleMetrics } from './sample-node.ts';
+import { describeFamilies } from './sample-node.ts';
 
 describe('docs/reference/metrics.md', () => {
   it('matches the metric definitions', async () => {
@@ -14,9 +14,7 @@ describe('docs/reference/metrics.md', () => {
   });
 
   it('lists every funknode metric family', async () => {
-    const metrics = sampleMetrics();
-    const names = (await metrics.describe()).map(({ name }) => name).filter((name) => name.startsWith('funknode_'));
-    metrics.close();
+    const names = (await describeFamilies()).map(({ name }) => name).filter((name) => name.startsWith('funknode_'));
     const text = await metricsDocument();
     for (const name of names) assert.ok(text.includes(`| \`${name}\` |`), name);
   });

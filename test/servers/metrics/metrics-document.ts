@@ -5,8 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { argv } from 'node:process';
 import { fileURLToPath } from 'node:url';
-import type { FamilyDescription } from '../../../src/servers/metrics/metric-pages.ts';
-import { sampleMetrics } from './sample-node.ts';
+import { describeFamilies, type FamilyDescription } from './sample-node.ts';
 
 export const DOCUMENT: string = fileURLToPath(new URL('../../../../docs/reference/metrics.md', import.meta.url));
 
@@ -63,9 +62,7 @@ clusterfunk's five \`cf_cluster_*\` series, whose names violate Prometheus namin
 `;
 
 export async function metricsDocument(): Promise<string> {
-  const metrics = sampleMetrics();
-  const families = await metrics.describe();
-  metrics.close();
+  const families = await describeFamilies();
   const sections = SUBSYSTEMS.map(([room, title]) =>
     section(
       title,

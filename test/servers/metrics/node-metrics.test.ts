@@ -5,7 +5,15 @@ import type { NodeStats } from '../../../src/model/node-stats.ts';
 import type { NodeView } from '../../../src/model/node-view.ts';
 import { zeroStats } from '../../fake-node-stats.ts';
 import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
-import { countingStats, sampleMetrics, sampleNode, scrape, series, waitForQuorum } from './sample-node.ts';
+import {
+  countingStats,
+  describeFamilies,
+  sampleMetrics,
+  sampleNode,
+  scrape,
+  series,
+  waitForQuorum,
+} from './sample-node.ts';
 
 describe('metrics: scrape contents', () => {
   it('a scrape reports current values, and repeated scrapes do not change counters', async () => {
@@ -235,9 +243,7 @@ describe('metrics: values derived from events', () => {
 
 describe('metrics: names and formats', () => {
   it('every funknode family is named funknode_<subsystem>_<name>, has a help sentence, and ends in _total if and only if it is a counter', async () => {
-    const metrics = sampleMetrics();
-    const families = await metrics.describe();
-    metrics.close();
+    const families = await describeFamilies();
     const subsystems =
       'build|node|health|swim|serf|raft|kv|sharding|liveness|storage|peers|loop|management|discovery|http|routing|entities|recipes|timing';
     const name = new RegExp(`^funknode_(${subsystems})_[a-z0-9_]+$`);

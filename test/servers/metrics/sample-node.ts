@@ -145,6 +145,25 @@ export async function scrape(handle: FakeNodeHandle, servers?: ServerStats): Pro
   return series(body);
 }
 
+export interface FamilyDescription {
+  readonly name: string;
+  readonly type: string;
+  readonly help: string;
+  readonly labelNames: readonly string[];
+}
+
+/** Describes the metrics in the sample node's scrape, in the order in which they appear. */
+export async function describeFamilies(): Promise<FamilyDescription[]> {
+  const metrics = sampleMetrics();
+  const { body } = await metrics.render('text');
+  metrics.close();
+  const families = body.matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\S+)\n((?:[^#\n].*\n)*)/gm);
+  return [...families].map(([, name = '', help = '', type = '', samples = '']) => {
+    const labels = [...samples.matchAll(/[{,](\w+)="/g)].map(([, label = '']) => label);
+    return { name, type, help, labelNames: [...new Set(labels)].filter((label) => label !== 'le') };
+  });
+}
+
 export function waitForQuorum(handle: FakeNodeHandle): void {
   handle.change({
     leader: undefined,
