@@ -232,7 +232,8 @@ describe('liveness: failure detection', () => {
     bench.run(500);
     bench.unwatch();
     const received = bench.sent.length;
-    bench.run(5_000);
+    bench.unwatch();
+    bench.runWhileHeard(5_000);
     assert.equal(bench.sent.length, received);
     assert.equal(bench.core.nextDeadline(), Number.POSITIVE_INFINITY);
     assert.equal(bench.core.isAlive('n2'), undefined);

@@ -47,3 +47,19 @@ test('wrong passwords for one user delay another user by only one check', async 
   await guesses;
   assert.equal(checked, 16, 'the other guesses are rejected');
 });
+
+test('finished checks make room for exactly as many new ones', async () => {
+  const passwords = new Passwords();
+  const hash = cheapHash('ann');
+  const guess = (name: string, count: number): Promise<boolean>[] =>
+    Array.from({ length: count }, (_, at) => passwords.verify(`${name} ${at}`, hash));
+  for (let round = 0; round < 8; round++) {
+    const first = guess('first', 16);
+    await first[0];
+    const second = await Promise.allSettled(guess('second', 3));
+    assert.deepEqual(
+      second.map(({ status }) => status),
+      ['fulfilled', 'rejected', 'rejected'],
+    );
+  }
+});

@@ -148,6 +148,8 @@ test('HTTP Basic credentials are accepted', async () => {
   await users.setPassword('ann', 'a:b');
   const basic = (login: string): Caller => bearer(`Basic ${Buffer.from(login).toString('base64')}`);
   assert.equal(await outcome(access, basic('ann:a:b'), OPERATE), 'allowed');
+  await users.setPassword('root', 'secret');
+  assert.equal(await outcome(access, basic('root:secret'), OPERATE), 'allowed');
   assert.equal(access.principalOf(basic('ann:a:b')).shown, 'password');
   assert.equal(await outcome(access, basic('ann:a'), OPERATE), 'unknown');
   await users.setPassword('ann', 'other');
@@ -384,6 +386,10 @@ test('an access token identifies its user until it expires, and each refusal giv
     [bearer(undefined), READ, /requires a certificate/],
   ] as const)
     assert.match(await reason(caller, need), expected);
+  const withdrawn = access.forStream(bearer(await tokenFor(login)));
+  const [id = ''] = users.store.auth.tokens.filter(({ id }) => withdrawn.token?.includes(id)).map(({ id }) => id);
+  await users.change({ kind: 'deleteToken', id });
+  assert.equal(await outcome(access, withdrawn), 'unknown', 'a stream ends when its token is revoked');
   const stream = access.forStream(bearer(token));
   users.now += 1_000;
   assert.deepEqual(

@@ -272,6 +272,15 @@ describe('the service table', () => {
     assert.equal(table.knownPointers(120_000).length, 0, 'and it will be asked for');
   });
 
+  it('removes a service whose SRV record expires before its address', () => {
+    const table = openTable();
+    table.take(
+      allRecords(ours).map((record) => (record.type === 'SRV' ? { ...record, ttl: 5 } : record)),
+      0,
+    );
+    assert.deepEqual([table.expire(4_999).gone.length, table.expire(5_000).gone.length], [0, 2]);
+  });
+
   it('lists records as known answers only while they are fresh', () => {
     const table = openTable();
     table.take(allRecords(ours), 0);

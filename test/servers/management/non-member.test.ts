@@ -167,16 +167,19 @@ describe('a non-member', () => {
     );
   });
 
-  it("relays a voter's stream, and forwards calls about users", async (t) => {
+  it('relays calls to the store, unless it has a Raft port through which it can make them', async (t) => {
     await using cluster = await clusterOfTwo();
-    const { address, server } = await serveNonMember(t, cluster);
+    const { address, server, handle } = await serveNonMember(t, cluster);
+    handle.change({ endpoints: new Map([['ep.serf', { host: '10.0.0.2', port: 7946 }]]) });
     await cluster.follower.server.close();
     await using kv = connectKv(address);
     await kv.put('a', '1');
-    using client = await connectManagement(address);
-    await assert.rejects(client.users(), /does not support user management/);
     assert.ok(cluster.leader.handle.calls.some(({ name }) => name === 'kv'));
-    assert.equal(server.stats().forwarded, 2);
+    const { forwarded } = server.stats();
+    handle.change({ endpoints: new Map([['ep.raft', { host: '10.0.0.2', port: 7947 }]]) });
+    const caller = { address: '127.0.0.1:5', certificate: undefined, sent: () => 'a token' };
+    await server.callLocally({ method: 'funk.v1.Kv/Range', request: { key: Buffer.from('a') }, caller });
+    assert.deepEqual([handle.calls.map(({ name }) => name), server.stats().forwarded], [['kv'], forwarded]);
   });
 
   it('does not connect its plaintext callers to voters that require TLS', async (t) => {

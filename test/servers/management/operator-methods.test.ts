@@ -131,6 +131,7 @@ describe('the shard map', () => {
     const { handle, call } = await localLeader(t);
     handle.change({ shardMap: { ...fakeShardMap(['n1', 'n2'], 3), standbys: [Uint16Array.of(1, 0, NO_STANDBY)] } });
     const { map } = await call<{ map: Record<string, unknown> }>('Node/GetShardMap');
+    assert.equal(String(map['packed']), '', 'the compact form is sent only on request');
     assert.deepEqual(
       [map['ownerOf'], map['standbys'], map['nextShardCount']],
       [[0, 1, 0], [{ ownerOf: [2, 1, 0] }], 0],
@@ -278,6 +279,10 @@ describe('requests about entities', () => {
       { ...cart, kind: 'show', key: '7' },
       { ...cart, kind: 'delete', key: '7' },
     ]);
+    await users.add('bob', '@funknode-read', 'read funknode/shop/state/-funknode/shop/state0');
+    await users.setPassword('bob', 'secret');
+    await call('Operations/ListFailingAlarms', { service: 'shop', limit: 5 }, await access.logIn('bob', 'secret'));
+    assert.deepEqual(asked.at(-1), { service: 'shop', kind: 'failingAlarms', limit: 5 });
     for (const [code, status] of [
       ['FUNK_INVALID_ARGUMENT', 'INVALID_ARGUMENT'],
       ['FUNK_OUTCOME_UNKNOWN', 'DEADLINE_EXCEEDED'],

@@ -4,10 +4,10 @@ import { describe, it, type TestContext } from 'node:test';
 import type { Authority } from '../../../src/io/tls/authority.ts';
 import { fingerprintOf } from '../../../src/io/tls/token-text.ts';
 import { AuditLog } from '../../../src/servers/access/audit-log.ts';
-import { fakeMember } from '../../fake-node-handle.ts';
+import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { Users } from '../access/users.ts';
-import { RecordingLogger } from './cluster-of-two.ts';
+import { RecordingLogger, serve } from './cluster-of-two.ts';
 import { localLeader } from './local-calls.ts';
 
 const ours = new TestAuthority();
@@ -122,6 +122,57 @@ describe('users and roles', () => {
       },
     ]);
     assert.equal((await call<{ entries: unknown[] }>('Security/ReadAudit', { limit: 1 }, token)).entries.length, 1);
+  });
+});
+
+describe("a caller's credential", () => {
+  async function withUsers() {
+    const users = new Users();
+    await users.add('ann', '@funknode-operate');
+    await users.enforce();
+    await users.setPassword('ann', 'secret');
+    const audit = new AuditLog({
+      file: undefined,
+      logger: new RecordingLogger(),
+      wall: () => 0,
+      appliedIndex: () => 0,
+    });
+    const access = users.node({ audit });
+    const recorded = (): string[] => audit.read(100).map(({ user, method }) => `${user} ${method.split('/')[1]}`);
+    return { access, recorded, token: await access.logIn('ann', 'secret') };
+  }
+
+  it('is checked for each kind of key-value request, and a refusal is recorded under its method', async (t) => {
+    const { access, recorded, token } = await withUsers();
+    const { call } = await localLeader(t, { access });
+    const key = Buffer.from('a');
+    const requests = { Range: { key }, Put: { key }, Delete: { key }, Txn: { success: [{ put: { key } }] } };
+    for (const [method, request] of Object.entries(requests))
+      await assert.rejects(call(`Kv/${method}`, request, token), /PERMISSION_DENIED: user ann may not/);
+    assert.deepEqual(recorded(), ['ann Range', 'ann Put', 'ann Delete', 'ann Txn']);
+  });
+
+  it('accompanies a command that is forwarded to the leader', async (t) => {
+    const { access, recorded, token } = await withUsers();
+    const leader = await serve(new FakeNodeHandle(fakeView({ id: 'n2', leader: 'n2' })), { access });
+    t.after(() => leader.server.close());
+    const { handle, call } = await localLeader(t);
+    handle.change(
+      fakeView({
+        id: 'n1',
+        leader: 'n2',
+        members: [{ name: 'n1' }, { name: 'n2', management: leader.server.endpoint }],
+      }),
+    );
+    const permit = { holder: 'ansible', leaseMs: 5_000 };
+    await assert.rejects(call('Node/TakeRestartPermit', permit), /UNAUTHENTICATED/);
+    assert.deepEqual(await call('Node/TakeRestartPermit', permit, token), {
+      leaderId: 'n2',
+      holder: 'ansible',
+      nodeId: 'n1',
+    });
+    assert.deepEqual(leader.handle.calls, [{ name: 'takePermit', input: { ...permit, node: 'n1' } }]);
+    assert.equal(recorded().at(-1), 'ann TakeRestartPermit');
   });
 });
 

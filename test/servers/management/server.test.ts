@@ -18,6 +18,7 @@ import { connectManagement } from '../../../src/client.ts';
 import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { freePort } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
 import { clusterOfTwo, RecordingLogger, LOOPBACK, type ServedNode, serve } from './cluster-of-two.ts';
 import { failTest, recordFailures } from '../../fake-failures.ts';
@@ -69,6 +70,14 @@ describe('binding', () => {
     assert.equal(server.endpoint.host, '127.0.0.1');
     assert(server.endpoint.port > 0);
     await server.close();
+  });
+
+  it('moves to another port', async () => {
+    await using server = (await serve(new FakeNodeHandle(fakeView({ id: 'n1' })))).server;
+    const endpoint = { host: '127.0.0.1', port: await freePort() };
+    await server.moveTo(endpoint);
+    using client = await connectManagement(endpoint);
+    assert.deepEqual([server.endpoint, (await client.status()).status.nodeId], [endpoint, 'n1']);
   });
 
   it('fails with the endpoint and the reason if the endpoint is unavailable, and leaks nothing', async () => {

@@ -70,6 +70,10 @@ describe('a watcher', () => {
     const view = t.mock.method(handle, 'view');
     for (let i = 0; i < 3; i++) t.mock.timers.tick(1_000);
     assert.deepEqual([view.mock.callCount(), handle.listenerCount], [0, 0]);
+    handle.change({ leader: undefined });
+    feed.add(listener);
+    assert.equal(feed.freshState().full(PACKED, undefined)[0]?.status?.leaderId, '', 'a later watcher starts afresh');
+    feed.delete(listener);
   });
 });
 

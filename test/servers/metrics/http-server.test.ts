@@ -1,5 +1,6 @@
 /** Tests the HTTP endpoint over real sockets on loopback. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -424,6 +425,19 @@ describe('http: invalid requests and failures', () => {
     await server.close();
     await server.close();
     for (const socket of silent) socket.destroy();
+  });
+
+  it('a rejected connection is closed by the server, even if the client keeps it open', async (t) => {
+    const { server } = await serve(sampleNode());
+    t.after(() => server.close());
+    const sockets = ['nonsense\r\n\r\n', 'CONNECT a:80 HTTP/1.1\r\nHost: a\r\n\r\n'].map((request) => {
+      const socket = connect({ ...server.local, allowHalfOpen: true }).on('error', () => undefined);
+      socket.write(request);
+      t.after(() => socket.destroy());
+      return socket;
+    });
+    await Promise.all(sockets.map((socket) => once(socket, 'data')));
+    await until(() => server.stats().connections === 0);
   });
 
   it('a connection that pipelines too many requests is closed', async () => {

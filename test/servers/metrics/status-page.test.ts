@@ -16,7 +16,7 @@ const view = fakeView({
 
 describe('the status page', () => {
   it('lists live members first, with the data that they publish', () => {
-    const { node, leader, counts, members } = statusReading(view, 70_000);
+    const { node, leader, counts, members } = statusReading({ ...view, members: view.members.toReversed() }, 70_000);
     assert.deepEqual([node, leader, counts], ['n1', 'n1', { alive: 2, failed: 1 }]);
     assert.deepEqual(
       members.map(({ name, status, kind, knownSeconds }) => [name, status, kind, knownSeconds]),
@@ -47,6 +47,6 @@ describe('the status page', () => {
     const many = fakeView({ id: 'm0', members: Array.from({ length: 2_100 }, (_, at) => ({ name: `m${at}` })) });
     const page = statusHtml(statusReading(many, 70_000), []);
     assert.equal(page.split('<tr><td>').length - 1, 2_000);
-    assert.match(page, /100 more/);
+    assert.match(page, /<p>100 more/);
   });
 });
