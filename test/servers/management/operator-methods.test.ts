@@ -127,6 +127,15 @@ describe('shard settings', () => {
 });
 
 describe('the shard map', () => {
+  it('is marked as possibly stale, in both formats, only while the node has no leader', async (t) => {
+    const { handle, call } = await localLeader(t);
+    for (const leader of [N1, undefined]) {
+      handle.change({ leader });
+      for (const method of ['Node/GetShardMap', 'Node/GetShardDistribution'])
+        assert.equal((await call(method))['mayBeStale'], leader === undefined, method);
+    }
+  });
+
   it('numbers standbys from 1, so that 0 means none', async (t) => {
     const { handle, call } = await localLeader(t);
     handle.change({ shardMap: { ...fakeShardMap(['n1', 'n2'], 3), standbys: [Uint16Array.of(1, 0, NO_STANDBY)] } });

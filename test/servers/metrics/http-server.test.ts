@@ -84,6 +84,7 @@ describe('http: pages', () => {
   it('the Accept header selects between the two formats', () => {
     assert.equal(formatFor(''), 'text');
     assert.equal(formatFor('*/*'), 'text');
+    assert.equal(formatFor('application/json, application/openmetrics-text;q=0.5'), 'openmetrics');
     assert.equal(formatFor('application/openmetrics-text;version=1.0.0;q=0.4,text/plain;q=0.9'), 'text');
     assert.equal(formatFor('application/openmetrics-text; q=0'), 'text');
     assert.equal(formatFor('text/plain;q=0.5, Application/OpenMetrics-Text'), 'openmetrics');
