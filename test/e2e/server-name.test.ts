@@ -22,7 +22,7 @@ it("clients verify the server's name if they are given one", { skip: skipWithout
       await client.status();
     },
     kv: async (credentials) => {
-      await using kv = await connectKv(node.management, { credentials });
+      await using kv = connectKv(node.management, { credentials });
       await kv.put('k', 'v');
     },
     reader: async (credentials) => {

@@ -9,7 +9,7 @@ import { coordination } from '../../../src/recipes.ts';
 const [list = '', credential] = process.argv.slice(2);
 const hosts = list.split(',');
 const options = credential ? { credentials: readCredential(credential) } : {};
-const kv = await connectKv(hosts, options);
+const kv = connectKv(hosts, options);
 const shared = coordination({ endpoints: hosts.map((host) => `${host}:2379`), ...options }, { namespace: 'written' });
 
 async function writeSteadily(client: string, put: (key: string) => Promise<unknown>): Promise<void> {
