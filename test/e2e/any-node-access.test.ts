@@ -18,6 +18,7 @@ type Rows = Readonly<Record<string, readonly [ClusterCredentials, Access]>>;
 /** Longer than a node relies on one confirmation of the users. */
 const CONFIRMATION_MS = 300;
 const DENIED = /lacks the|may not|does not exist in this cluster|requires a certificate|was removed|invalid, expired/;
+const UNCONFIRMED = /cannot check credentials|etcdserver: no leader/;
 const CALLS: Readonly<Record<string, readonly [Access, (client: ManagementClient) => Promise<unknown>]>> = {
   members: ['read', (client) => client.members()],
   'the shard map': ['read', (client) => client.shardMap()],
@@ -89,8 +90,11 @@ async function checkTable(cluster: EveryKind, rows: Rows): Promise<void> {
 }
 
 /** A node that cannot confirm the users must refuse every privileged call. */
-async function checkUnconfirmed(node: KindOfNode, credentials: ClusterCredentials): Promise<void> {
-  const refusal = /cannot check credentials|etcdserver: no leader/;
+async function checkUnconfirmed(
+  node: KindOfNode,
+  credentials: ClusterCredentials,
+  refusal = UNCONFIRMED,
+): Promise<void> {
   using client = await connectManagement(node.management, { credentials, timeoutMs: WAIT_MS });
   const checks = Object.entries(CALLS)
     .filter(([, [need]]) => need === 'everything')
@@ -214,7 +218,9 @@ describe('every kind of node enforces the same permissions', { skip: skipWithout
         await checkTable(cluster, { 'a new administrator': [credentials, 'everything'] });
         for (const id of ids) await cluster.funkctl('n1', 'node', 'rm', id);
         await cluster.funkctl('n1', 'user', 'delete', 'kim');
-        await Promise.all(nodes.map((node) => checkUnconfirmed(node, credentials)));
+        // A removed node's connections close after a grace period, in which it can still learn of the deletion.
+        const refusal = new RegExp(`${UNCONFIRMED.source}|does not exist in this cluster|invalid auth token`);
+        await Promise.all(nodes.map((node) => checkUnconfirmed(node, credentials, refusal)));
       });
       await t.test('after a start without a leader', () => checkWithoutLeader(cluster, rows));
     });
