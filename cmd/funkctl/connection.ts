@@ -104,7 +104,10 @@ async function connect(
   const local = await connectLocal(options);
   if (typeof local !== 'string' && !(local instanceof Error)) return local;
   const stored = storedEndpoints(options.clusterName);
-  const logged = await connectToFirst(stored, options);
+  // A local node without a leader says more about the cluster than a stored address that does not respond.
+  const logged = await connectToFirst(stored, options).catch((error: unknown) => {
+    throw isLeaderless(local) ? local : error;
+  });
   if (logged !== undefined) return logged;
   if (local instanceof NoCredentialError) throw local;
   if (!options.zeroconf) throw local instanceof Error ? local : noNodeError(local);
@@ -286,7 +289,7 @@ async function connectToFirst(
     return first;
   } catch (error) {
     const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [];
-    const refusal = errors.find((one) => one instanceof NoCredentialError) ?? errors.find(isLeaderless);
+    const refusal = errors.find(isLeaderless) ?? errors.find((one) => one instanceof NoCredentialError);
     if (refusal !== undefined) throw refusal;
     return undefined; // No candidate responded.
   } finally {
