@@ -164,9 +164,10 @@ function advertiseOption(what: string, alias?: string): Option<Endpoint | undefi
 
 /**
  * Treats `pi1:7947` on the machine `pi1` as `:7947`, if the name resolves to loopback there. The node would otherwise
- * publish an endpoint that no other machine can reach.
+ * publish an endpoint that no other machine can reach. On the loopback interface, the name keeps its own address.
  */
 export function withoutOwnName(values: OptionValues, { isOwnName }: Host): OptionValues {
+  if (values.interface === 'lo' || isLoopback(values.interface ?? '')) return values;
   const replaced = (Object.keys(DEFAULT_PORTS) as EndpointName[]).flatMap((name) => {
     const bind = values[`${name}Endpoint`];
     return bind !== undefined && isOwnName?.(bind.host) ? [[`${name}Endpoint`, { ...bind, host: '' }] as const] : [];
