@@ -59,6 +59,7 @@ describe('a cluster reader', () => {
     await assert.rejects(aborted, /enough/);
     const closed = reader.waitForEndpoint('nothing');
     const neverReady = readerOf(new FakeSource());
+    await assert.rejects(neverReady.ready({ signal: aborter.signal }), /enough/);
     const unready = neverReady.ready();
     await Promise.all([reader.close(), neverReady.close()]);
     await assert.rejects(closed, ReaderClosedError);
@@ -87,6 +88,7 @@ describe('a cluster reader', () => {
     assert.equal(await next(leaders), 'n1');
     const waiting = next(leaders);
     source.show({ leader: 'n1' as NodeId });
+    await turn();
     source.show({ leader: 'n2' as NodeId });
     assert.equal(await waiting, 'n2');
     const maps = reader.shardMaps();

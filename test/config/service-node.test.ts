@@ -77,8 +77,8 @@ describe('a seed', () => {
   });
 
   it('rejects settings that do not apply to it, using the name under which they were given', () => {
-    const problems = seedProblems(new Map([['voters', '--voters'] as const, ['nodeId', '--node-id'] as const]));
-    assert.deepEqual(problems, ['--voters: has no effect on a seed, which only gossips']);
+    const problems = seedProblems(new Map([['voters', 'FUNKNODE_VOTERS'] as const, ['nodeId', '--node-id'] as const]));
+    assert.deepEqual(problems, ['FUNKNODE_VOTERS: has no effect on a seed, which only gossips']);
   });
 
   it('has flags that a regular node does not accept', () => {
@@ -120,10 +120,14 @@ describe('the live view', () => {
     for (let event = 0; event < 5; event++) handle.emit({ kind: 'leaseGained' });
     t.mock.timers.tick(1_000);
     assert.equal(written.length, 1);
-    handle.change(fakeView({ id: 'n1', members: [{ name: 'n1' }] }));
-    for (let event = 0; event < 5; event++) handle.emit({ kind: 'leaseGained' });
+    for (const name of ['n4', 'n5', 'n6']) {
+      handle.change(fakeView({ id: 'n1', members: [{ name: 'n1' }, { name }] }));
+      handle.emit({ kind: 'leaseGained' });
+      t.mock.timers.tick(10);
+    }
     t.mock.timers.tick(1_000);
     assert.equal(written.length, 2);
+    assert.match(written[1] ?? '', /^n6 /m);
     shown.stop();
     assert.equal(handle.listenerCount, 0);
   });

@@ -71,9 +71,10 @@ describe('two clusters with the same name that meet', () => {
     assert.match(refused.stderr, /this cluster has stopped .* superseded by cluster \S+, which has the same name/);
     assert.match((await funkctl(loser, 'kv', 'get', loser.id)).stdout, /1/);
     assert.equal((await put(winner, 'late')).code, 0);
+    const { clusterId: winnerId } = await statusOf(winner);
     const again = await follow(await stopped(loser), loser, (args) => start(loser.id, ...args));
     const { clusterId } = await settled([winner, again], { ms: WAIT_TIMEOUT_MS });
-    assert.equal(clusterId, (await statusOf(winner)).clusterId);
+    assert.equal(clusterId, winnerId);
   });
 
   it('keep the one from force-new-cluster running when the lost machines return, and those machines join it', async () => {
@@ -96,6 +97,7 @@ describe('two clusters with the same name that meet', () => {
     );
     const now = await settled([survivor, ...back], { voters: 3, ms: WAIT_TIMEOUT_MS });
     assert.equal(now.clusterId, clusterId);
-    assert.match((await funkctl(survivor, 'kv', 'get', 'k')).stdout, /1/);
+    const kept = await funkctl(survivor, 'kv', 'get', 'k');
+    assert.match(kept.stdout, /1/, `the key was not read: ${kept.stderr}`);
   });
 });

@@ -72,7 +72,7 @@ describe('entities in a failover', () => {
     const call = on(old).get(Counter, 'a', { signal: controller.signal }).add();
     await reached.opened;
     controller.abort();
-    await assert.rejects(call);
+    await assert.rejects(call, { name: 'AbortError' });
     await cluster.partition(old);
     assert.equal(await on(other).get(Counter, 'a').read(), 0);
     await cluster.heal();

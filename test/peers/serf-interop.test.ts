@@ -125,7 +125,7 @@ describe('a cluster of real Serf agents and funknode’s Serf implementation', {
     );
   });
 
-  it('acknowledges and relays queries, and responds to Serf’s internal queries', async () => {
+  it('acknowledges queries, including filtered and internal ones, and propagates user events', async () => {
     const reachability = await agent('s1').cli('reachability');
     assert.match(reachability, /Successfully contacted all live nodes/);
     const filtered = await agent('s1').cli('query', '-format=json', '-timeout=2s', '-tag', 'color=^re[d]$', 'uptime');
@@ -169,7 +169,7 @@ describe('a cluster of real Serf agents and funknode’s Serf implementation', {
     assert.deepEqual(acks.sort(), ['f1', 'f2', 's1', 's2']);
   });
 
-  it('has no false failures and no warnings in any log', async () => {
+  it('has no false failures, and logs no warnings while it is idle', async () => {
     for (const peer of agents.values()) peer.beginQuiet();
     await pause(QUIET_MS);
     await everyoneSees('f1:alive f2:alive s1:alive s2:alive', ['s1', 's2', 'f1', 'f2']);

@@ -6,7 +6,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
+import { featureNumber } from '../../src/model/features.ts';
 import type { StoreResponse } from '../../src/model/store-request.ts';
+import { encodeCommand } from '../../src/wire/command/command.ts';
 import { missingVoters } from './health.ts';
 import { form, leaderOf, playScenario, split, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';
@@ -121,6 +123,9 @@ describe('a mixed-version cluster', () => {
       const leader = (): string | undefined => simulation.view(late)?.leader;
       const isNew = (): boolean => leader() !== undefined && leader() !== alone.nodeId;
       mustBecome(simulation, 'another leader', () => (isNew() ? undefined : 'none'), 20_000);
+      const enabling = Buffer.from(encodeCommand({ kind: 'feature', number: featureNumber('store') }));
+      const hasEntry = (): boolean => alone.directory.written.entries.some(({ data }) => enabling.equals(data));
+      assert.ok(hasEntry(), 'the isolated leader has enabled the feature in its log');
       simulation.network.heal();
       whole(simulation, 'healing', 20_000);
       mustBecome(simulation, 'voters', () => missingVoters(simulation), 60_000);

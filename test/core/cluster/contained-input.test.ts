@@ -6,7 +6,7 @@ import type { ClusterEffect, ClusterInput } from '../../../src/core/cluster/mess
 import type { RequestId } from '../../../src/model/ids.ts';
 import { quietOptions } from '../../sim/options.ts';
 import type { SimulatedProcess } from '../../sim/process.ts';
-import { form, whole } from '../../sim/scenarios.ts';
+import { form, leaderOf, whole } from '../../sim/scenarios.ts';
 import { Simulation } from '../../sim/simulation.ts';
 import { Trace } from '../../sim/trace.ts';
 
@@ -78,6 +78,7 @@ describe('a node whose tags are at the size limit', () => {
     const endpoints = new Map([['ep.raft', { ...gossip, port: 7947 }]]);
     turn({ kind: 'request', requestId: requestId++ as RequestId, request: { kind: 'readdress', gossip, endpoints } });
     simulation.run(1_000);
+    assert.deepEqual(simulation.view(leaderOf(simulation))?.members[0]?.address, gossip);
     whole(simulation, 'serving', 1_000);
   });
 });

@@ -81,6 +81,10 @@ function run(seed: number): void {
   for (const [id, { request, start }] of watches) {
     const { events, compacted } = store.watches.get(id) as SeenWatch;
     const expected = model.eventsOf(request, start);
+    if (compacted !== undefined) {
+      const next = Math.max(start, (events.at(-1)?.kv.modRevision ?? 0) + 1);
+      assert.ok(next < compacted && compacted <= model.compacted, `seed ${seed}, watch ${id} has lost no history`);
+    }
     const given = compacted === undefined ? expected : expected.slice(0, events.length);
     assert.deepEqual(comparable(events), comparable(given), `seed ${seed}, watch ${id}`);
   }

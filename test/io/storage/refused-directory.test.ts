@@ -44,6 +44,13 @@ async function writeMember(path: string, clusterName: string): Promise<void> {
   await directory.release();
 }
 
+/** Returns the contents of every file, except the lock. */
+function filesIn(path: string): Map<string, Buffer> {
+  const names = readdirSync(path, { recursive: true, encoding: 'utf8' });
+  const files = names.filter((name) => !name.startsWith('LOCK') && statSync(join(path, name)).isFile());
+  return new Map(files.map((name) => [name, readFileSync(join(path, name))]));
+}
+
 describe('a data directory', () => {
   for (const [part, damage] of [
     ['IDENTITY', 'gone'],
@@ -55,13 +62,13 @@ describe('a data directory', () => {
       await writeMember(path, 'a');
       if (damage === 'gone') rmSync(join(path, part));
       else writeFileSync(join(path, part), 'garbage');
-      const before = readdirSync(join(path, 'wal')).map((name) => statSync(join(path, 'wal', name)).size);
+      const before = filesIn(path);
       for (let i = 0; i < 2; i++) {
         const error = await refusal(openDataDirectory(path), DamagedLogError);
+        assert.equal(error.exitCode, 65);
         assert.match(error.message, new RegExp(`${part}(: it is missing| is damaged).*set the data aside`));
       }
-      const after = readdirSync(join(path, 'wal')).map((name) => statSync(join(path, 'wal', name)).size);
-      assert.deepEqual(after, before);
+      assert.deepEqual(filesIn(path), before);
       assert.throws(() => inspectDirectory(path), DamagedLogError);
       requireNodeData(path);
       const wal = readdirSync(join(path, 'wal')).map((name) => readFileSync(join(path, 'wal', name)));
@@ -73,15 +80,21 @@ describe('a data directory', () => {
       const again = await openDataDirectory(path, named);
       assert.ok(again.isNew && again.nodeId === 'n1', 'under the name that was readable, or is told');
       await again.release();
-      await assert.rejects(setAside(newPath()));
+      await assert.rejects(setAside(newPath()), { code: 'FUNK_NOTHING_TO_RECOVER' });
     });
   }
 
-  it('is rejected with 78 and left unchanged if it belongs to a cluster with a different name', async () => {
+  it('is rejected with 78, and its data is left unchanged, if it belongs to a cluster with a different name', async () => {
     const path = newPath();
     await writeMember(path, 'a');
     const settings = { inMemory: false, dataDir: path, dataRoot: root, nodeId: undefined, idPrefix: '' };
+    // The name is in the log, and opening the log preallocates space, so trailing zeros are ignored.
+    const contents = (): Buffer[] =>
+      [...filesIn(path).values()].map((bytes) => bytes.subarray(0, bytes.findLastIndex(Boolean) + 1));
+    const before = contents();
     const error = await refusal(CurrentStorage.open({ ...settings, clusterName: 'b' }), IdentityMismatchError);
+    assert.equal(error.exitCode, 78);
+    assert.deepEqual(contents(), before);
     assert.match(error.message, /belongs to cluster "a", not to "b": start the node with --cluster-name a/);
     await (await CurrentStorage.open({ ...settings, clusterName: 'a' })).release();
   });

@@ -211,7 +211,10 @@ test('a disconnected client can reopen its watches with an expired token, but ca
   method.open(call);
   call.onMessage?.(encodeMessage('etcdserverpb.WatchRequest', { createRequest: { key: a } }));
   await clients.users.store.settle();
-  assert.deepEqual([call.isOver, call.sent.length], [false, 1]);
+  await clients.try('root', `${KV}/Put`, { key: a, value: b });
+  await clients.users.store.settle();
+  const events = call.sent.flatMap((bytes) => decodeMessage('etcdserverpb.WatchResponse', bytes).events);
+  assert.deepEqual([call.isOver, events.length], [false, 1]);
   await clients.users.setPassword('ann', 'other');
   assert.equal((await call.status).code, 14);
 });
@@ -223,10 +226,10 @@ test('users can view themselves, and all other user and member operations requir
   assert.equal(await clients.try('ann', '/etcdserverpb.Auth/UserGet', { name: 'root' }), DENIED);
   assert.equal(await clients.try('ann', '/etcdserverpb.Auth/RoleGet', { role }), 'done');
   assert.equal(await clients.try('ann', '/etcdserverpb.Auth/RoleGet', { role: 'root' }), DENIED);
-  assert.equal(await clients.try('ann', '/etcdserverpb.Auth/UserList', {}), DENIED);
-  assert.equal(await clients.try('ann', '/etcdserverpb.Auth/UserAdd', { name: 'eve' }), DENIED);
-  assert.equal(await clients.try('ann', '/etcdserverpb.Auth/AuthDisable', {}), DENIED);
-  assert.equal(await clients.try('ann', '/etcdserverpb.Cluster/MemberRemove', { ID: '1' }), DENIED);
+  const paths = Object.keys(METHODS) as (keyof Methods)[];
+  const restricted = paths.filter((path) => /\.(Auth|Cluster)\/(?!AuthStatus|Authenticate|MemberList)/.test(path));
+  assert.equal(restricted.length, 19);
+  for (const path of restricted) assert.equal(await clients.try('ann', path, {}), DENIED, path);
   assert.equal(await clients.try('ann', '/etcdserverpb.Maintenance/Snapshot', {}), DENIED);
   assert.equal(await clients.try('ann', '/etcdserverpb.Cluster/MemberList', {}), 'done');
   assert.equal(await clients.try(undefined, '/etcdserverpb.Cluster/MemberList', {}), 'user name is empty');
@@ -239,6 +242,8 @@ test('locks and elections require permission for their names', async () => {
   assert.equal(await clients.try('ann', '/v3lockpb.Lock/Lock', { name: utf8('lock') }), DENIED);
   assert.equal(await clients.try('bob', '/v3lockpb.Lock/Lock', { name: utf8('lock') }), 'done');
   assert.equal(await clients.try('ann', '/v3electionpb.Election/Leader', { name: utf8('lock') }), DENIED);
+  assert.equal(await clients.try('bob', '/v3electionpb.Election/Leader', { name: utf8('lock') }), 'done');
+  assert.equal(await clients.try('ann', '/v3electionpb.Election/Campaign', { name: utf8('other') }), DENIED);
 });
 
 test('every method rejects anonymous calls, except those needed to log in', async () => {

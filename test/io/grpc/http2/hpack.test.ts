@@ -59,6 +59,9 @@ describe('header blocks', () => {
     assert.deepEqual(decode(decoder, 'be bf'), ['b: 2', 'a: 1']);
     assert.deepEqual(decode(decoder, '3f09 be'), ['b: 2']); // A 40-byte table holds one field.
     assert.throws(() => decode(decoder, 'bf'), /out of range/);
+    decode(decoder, '3f25 4001 6401 34 4001 6501 35'); // Adds `d: 4` and `e: 5` to a 68-byte table, which holds two.
+    assert.deepEqual(decode(decoder, 'be bf'), ['e: 5', 'd: 4']);
+    assert.throws(() => decode(decoder, 'c0'), /out of range/);
     const large = `40 01 63 7f a1 1e ${'78'.repeat(4_000)}`; // `c` has 4,000 bytes, more than the table holds.
     decode(decoder, large);
     assert.throws(() => decode(decoder, 'be'), /out of range/);
@@ -87,11 +90,25 @@ describe('header blocks', () => {
   it('can contain Huffman codes of every length', () => {
     // These codes are from the table in the RFC, each followed by its padding.
     const codes: readonly (readonly [number, string])[] = [
+      [0x31, '0f'],
+      [0x20, '53'],
+      [0x3a, 'b9'],
       [0x26, 'f8'],
+      [0x21, 'fe3f'],
+      [0x27, 'ff5f'],
+      [0x23, 'ffaf'],
       [0x00, 'ffc7'],
+      [0x5e, 'fff3'],
+      [0x3c, 'fff9'],
       [0x5c, 'fffe1f'],
+      [0x80, 'fffe6f'],
+      [0x99, 'fffee7'],
+      [0x81, 'ffff4b'],
       [0x01, 'ffffb1'],
+      [0x09, 'ffffea'],
+      [0xc7, 'fffff67f'],
       [0xff, 'fffffbbf'],
+      [0xcb, 'fffffbdf'],
       [0xf9, 'ffffffef'],
       [0x0a, 'fffffff3'],
     ];
