@@ -8,7 +8,7 @@ import { SeededRandom } from '../../src/base/random.ts';
 import { entriesAfterApplied, FollowClient } from '../../src/core/cluster/replica/following.ts';
 import { ReplicatedState } from '../../src/core/cluster/replica/replicated-state.ts';
 import { applyEntry } from '../../src/core/cluster/replica/unreadable-state.ts';
-import { echoOf } from '../../src/core/liveness/liveness.ts';
+import { echoOf } from '../../src/wire/liveness/packet.ts';
 import { shardingConfig } from '../../src/core/sharding/config.ts';
 import type { ShardingEffect, ShardingInput } from '../../src/core/sharding/messages.ts';
 import { MapState, Sharding } from '../../src/core/sharding/sharding.ts';

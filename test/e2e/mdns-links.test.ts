@@ -54,7 +54,7 @@ describe('mDNS on a real link', { skip: skipWithoutNamespaces() || skipWithout('
     removeIPv6(namespaces);
     for (const at of [1, 2])
       execFileSync('ip', ['-n', namespaceOf(namespaces.prefix, at), 'route', 'add', 'default', 'dev', 'eth0']);
-    assert.deepEqual(await startNodes(namespaces, [one, two]), [`n2 ${two}`, `n1 ${one}`]);
+    assert.deepEqual(await startNodes(namespaces, [one, two]), [two, one]);
     assert.equal(await run(namespaces, 2, 'query', two, two, '50000'), true);
     assert.equal(await run(namespaces, 1, 'query', one, two, '3000'), false);
   });

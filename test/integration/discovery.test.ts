@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../src/base/random.ts';
 import { browse } from '../../src/servers/discovery/browse.ts';
-import { Discovery, type FoundNode } from '../../src/servers/discovery/discovery.ts';
+import { Discovery } from '../../src/servers/discovery/discovery.ts';
 import type { Discovered } from '../../src/api/node-handle.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
@@ -16,8 +16,6 @@ const PAUSE_MS = 20;
 const CLUSTER = `t${process.pid}`;
 
 class Watched {
-  readonly found: FoundNode[] = [];
-  readonly gone: FoundNode[] = [];
   readonly pictures: Discovered[] = [];
   readonly discovery: Discovery;
   #changed: (() => void)[] = [];
@@ -31,8 +29,6 @@ class Watched {
       clusterName,
       nodeId,
       random: new SeededRandom(nodeId.length),
-      onFound: (node) => this.found.push(node),
-      onGone: (node) => this.gone.push(node),
       onDiscovered: (picture) => {
         this.pictures.push(picture);
         setImmediate(changed);
@@ -93,13 +89,8 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
           [4001, 4002],
         ],
       );
-      assert.deepEqual(
-        nodes[0]?.found
-          .filter(({ nodeId }) => nodeId === 'b.c')
-          .map(({ kind }) => kind)
-          .sort(),
-        ['mgmt', 'serf'],
-      );
+      const peers = nodes[0]?.discovery.peers() ?? [];
+      assert.deepEqual(peers.map(({ nodeId }) => nodeId).sort(), ['b.c', 'd_e']);
     } finally {
       await Promise.all(nodes.map(({ discovery }) => discovery.stop()));
     }
@@ -126,7 +117,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     );
   });
 
-  it('detects a port change immediately and a goodbye within a second, and keeps clusters separate', async () => {
+  it('detects a port change and a goodbye, and keeps clusters separate', async () => {
     const one = new Watched('one');
     const two = new Watched('two');
     const other = new Watched('one', `${CLUSTER}_serf`);
@@ -139,14 +130,12 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
       await one.until('two is found', () => one.ports.join() === '4102');
       two.discovery.announce({ serf: { host: '127.0.0.1', port: 4109 } });
       await one.until('the new port', () => one.ports.join() === '4109');
-      await one.until('the endpoint that is no more was taken back', () => one.gone.length > 0);
-      assert.deepEqual(
-        one.gone.map(({ kind }) => kind),
-        ['mgmt'],
-      );
       await two.discovery.stop();
       await one.until('two is gone', () => one.ports.length === 0);
-      assert.ok(other.found.length === 0 && !one.found.some(({ endpoint }) => endpoint.port === 4103));
+      const everSeen = ({ pictures }: Watched): number[] => [
+        ...new Set(pictures.flatMap(({ gossip }) => gossip.map(({ port }) => port))),
+      ];
+      assert.deepEqual([everSeen(one), everSeen(other)], [[4102, 4109], []]);
     } finally {
       await Promise.all(all.map(({ discovery }) => discovery.stop()));
     }

@@ -26,8 +26,6 @@ import type { LivenessConfig } from './config.ts';
 import type { LivenessEffect, LivenessInput } from './messages.ts';
 import { WatchedPeer, type Verdict } from './watched-peer.ts';
 
-export { echoOf } from '../../wire/liveness/packet.ts';
-
 /**
  * The size of the secret that makes probes unpredictable. A real node generates the secret randomly, and a simulation
  * derives it from the seed.

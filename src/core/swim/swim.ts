@@ -131,11 +131,6 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     return this.#context.table.size;
   }
 
-  /** The number of alive or suspect members, including this node. */
-  get presentCount(): number {
-    return this.#context.table.presentCount;
-  }
-
   /** Returns true if the member has recently responded to pings only through other members or TCP. */
   missesPings(name: string): boolean {
     const row = this.#context.table.get(name);

@@ -23,7 +23,7 @@ import { chooseNetwork } from './network-choice.ts';
 import { type DiscoveredPeer, OtherNetworks, type StrandedNode } from './other-networks.ts';
 import { type FoundService, ServiceTable, type TableChanges } from './service-table.ts';
 
-export interface FoundNode {
+interface FoundNode {
   readonly kind: ServiceKind;
   readonly nodeId: string;
   readonly endpoint: Endpoint;
@@ -37,15 +37,9 @@ export interface DiscoveryOptions {
   readonly nodeId: string;
   readonly random: Random;
   /**
-   * Called when a node with the same cluster name is found or changes its address. This node is never reported, but a
-   * different process with the same node ID is.
-   */
-  readonly onFound?: (node: FoundNode) => void;
-  /** Called when a node withdraws its records or they expire. */
-  readonly onGone?: (node: FoundNode) => void;
-  /**
-   * Called with all discovered nodes after every change, and at the end of the first search. The argument is meant to
-   * be passed to `NodeHandle.discovered`.
+   * Called with all discovered nodes after every change, and at the end of the first search. This node is never
+   * included, but a different process with the same node ID is. The argument is meant to be passed to
+   * `NodeHandle.discovered`.
    */
   readonly onDiscovered?: (discovered: Discovered) => void;
   /** Returns the other local addresses that the node may currently move to. By default, there are none. */
@@ -180,11 +174,6 @@ export class Discovery implements AsyncDisposable {
     if (goodbye.answers.length > 0) void this.#links?.respond(goodbye);
     this.#schedule.announce(performance.now());
     this.#turn();
-  }
-
-  /** Returns the other nodes that were found with the same cluster name. */
-  nodes(): FoundNode[] {
-    return [...this.#nodes.values()];
   }
 
   /** Returns the gossip addresses of the other nodes with the same cluster name, including those on other networks. */
@@ -419,13 +408,7 @@ export class Discovery implements AsyncDisposable {
 
   #apply(changes: TableChanges, link?: MdnsLink): void {
     let isChanged = false;
-    for (const service of changes.gone) {
-      const node = this.#nodes.get(service.instance);
-      this.#nodes.delete(service.instance);
-      if (node === undefined) continue;
-      isChanged = true;
-      this.#options.onGone?.(node);
-    }
+    for (const service of changes.gone) if (this.#nodes.delete(service.instance)) isChanged = true;
     for (const service of changes.found) {
       const node = this.#nodeOf(service);
       if (node === undefined) {
@@ -434,7 +417,6 @@ export class Discovery implements AsyncDisposable {
       }
       isChanged = true;
       this.#nodes.set(service.instance, node);
-      this.#options.onFound?.(node);
     }
     this.#reportStranded();
     if (isChanged) this.#report();
@@ -504,7 +486,7 @@ export class Discovery implements AsyncDisposable {
   }
 
   #report(): void {
-    const gossip = this.nodes().flatMap(({ kind, endpoint }) => (kind === 'serf' ? [endpoint] : []));
+    const gossip = [...this.#nodes.values()].flatMap(({ kind, endpoint }) => (kind === 'serf' ? [endpoint] : []));
     this.#options.onDiscovered?.({ gossip, searched: this.#searched });
   }
 

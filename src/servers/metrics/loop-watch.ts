@@ -19,7 +19,7 @@ export class LoopWatch {
   constructor(handle: NodeHandle) {
     this.#handle = handle;
     this.#turns = handle.stats().loop.turns;
-    this.#timer = setInterval(() => this.look(), CHECK_INTERVAL_MS).unref();
+    this.#timer = setInterval(() => this.#check(), CHECK_INTERVAL_MS).unref();
     this.#unsubscribe = handle.subscribe((event) => {
       if (event.kind === 'stopped') this.#stopped = true;
     });
@@ -29,8 +29,7 @@ export class LoopWatch {
     return !this.#stopped && this.#stalledChecks < STALLED_CHECKS_MAX;
   }
 
-  /** Performs one check. A timer calls this every 2.5 seconds. */
-  look(): void {
+  #check(): void {
     const { turns } = this.#handle.stats().loop;
     this.#stalledChecks = turns === this.#turns ? this.#stalledChecks + 1 : 0;
     this.#turns = turns;

@@ -7,9 +7,10 @@ import {
   validateLivenessConfig,
   type LivenessConfig,
 } from '../../../src/core/liveness/config.ts';
-import { echoOf, Liveness } from '../../../src/core/liveness/liveness.ts';
+import { Liveness } from '../../../src/core/liveness/liveness.ts';
 import type { LivenessEffect, LivenessEvent } from '../../../src/core/liveness/messages.ts';
 import { formatEndpoint, type Endpoint } from '../../../src/model/endpoint.ts';
+import { echoOf } from '../../../src/wire/liveness/packet.ts';
 import { budget, TEST_SEED } from '../../budget.ts';
 
 const SECRET: Uint8Array = new Uint8Array(32).fill(7);

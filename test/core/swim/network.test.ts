@@ -120,7 +120,7 @@ describe('a killed node (G-5)', () => {
       network.run(5 * SECOND);
       assert.ok(network.isAllAlive(8));
       for (const n of [2, 3, 4, 5]) network.kill(node(network, n));
-      const noticed = (): boolean => network.up.every(({ swim }) => swim.presentCount === 4);
+      const noticed = (): boolean => network.up.every(({ presentCount }) => presentCount === 4);
       assert.ok(network.runUntil(noticed, { limitMs: MINUTE }) !== undefined);
       const again = network.start(3);
       network.join(again, node(network, 1));
@@ -247,7 +247,7 @@ describe('a partition', () => {
       network.cluster(6);
       network.run(10 * SECOND);
       network.partition((one) => (Number(one.name.slice(1)) <= 3 ? 1 : 2));
-      const isSplit = (): boolean => network.up.every(({ swim }) => swim.presentCount === 3);
+      const isSplit = (): boolean => network.up.every(({ presentCount }) => presentCount === 3);
       assert.ok(network.runUntil(isSplit, { limitMs: MINUTE }) !== undefined, `seed ${seed}: nobody died`);
       network.heal();
       network.give(node(network, 1), { kind: 'setMeta', meta: Uint8Array.of(9) });
@@ -344,7 +344,8 @@ describe('a random history', () => {
       network.run(6 * SECOND);
       network.kill(node(network, 1 + ((seed + 2) % 7)));
       network.loss = 0;
-      const survivors = (): boolean => network.isConverged() && network.up.every(({ swim }) => swim.presentCount === 5);
+      const survivors = (): boolean =>
+        network.isConverged() && network.up.every(({ presentCount }) => presentCount === 5);
       assert.ok(
         network.runUntil(survivors, { limitMs: 2 * MINUTE }) !== undefined,
         `seed ${seed}: ${network.views().join('\n')}`,

@@ -1,7 +1,7 @@
 /**
  * Runs mDNS in a network namespace, and prints what it observes as JSON.
  *
- * - `node ID ADDRESS` announces a node, and prints each peer that it finds. It stops after two minutes.
+ * - `node ID ADDRESS` announces a node, and prints its peers' addresses. It stops after two minutes.
  * - `query FROM TO MS` sends unicast queries for that long, and prints whether any was answered.
  * - `known ADDRESS` prints the number of known answers in the next query that is sent from the address.
  */
@@ -25,7 +25,9 @@ if (command === 'node') {
     clusterName: 'lan',
     nodeId: first,
     random: new SeededRandom(1),
-    onFound: ({ nodeId, endpoint }) => console.log(JSON.stringify(`${nodeId} ${endpoint.host}`)),
+    onDiscovered: ({ gossip }) => {
+      for (const { host } of gossip) console.log(JSON.stringify(host));
+    },
   });
   discovery.announce({ serf: { host: second, port: 7946 } });
   await discovery.start();

@@ -13,7 +13,6 @@ import {
   type HttpServer,
   type HttpServerOptions,
 } from '../../../src/servers/metrics/http-server.ts';
-import { LoopWatch } from '../../../src/servers/metrics/loop-watch.ts';
 import type { MetricsSource } from '../../../src/servers/metrics/metrics-source.ts';
 import { ScrapeList } from '../../../src/servers/metrics/scrape-list.ts';
 import { scrapeTargets } from '../../../src/servers/metrics/service-discovery.ts';
@@ -154,33 +153,31 @@ describe('http: pages', () => {
     assert.match(String(overdue['advice']), /certificate for n1 expires in \w+\. It has not been renewed/);
   });
 
-  it('the node is healthy as long as its loop is running', async () => {
+  it('/healthz fails while the loop has not turned for ten seconds, and after the node has stopped', async (t) => {
+    t.mock.timers.enable({ apis: ['setInterval'] });
     const handle = sampleNode();
-    const watch = new LoopWatch(handle);
-    const loop = handle.stats().loop;
-    for (let turns = 2; turns < 40; turns++) {
-      handle.setStats({ loop: { ...loop, turns } });
-      watch.look();
-    }
-    for (let looks = 0; looks < 3; looks++) watch.look();
-    assert.equal(watch.turns, true);
-    watch.look();
-    assert.equal(watch.turns, false);
-    handle.setStats({ loop: { ...loop, turns: 100 } });
-    watch.look();
-    assert.equal(watch.turns, true);
+    const { server } = await serve(handle);
+    t.after(() => server.close());
+    const health = async (): Promise<string> => {
+      const response = await raw(server.local.port, 'GET /healthz HTTP/1.0\r\n\r\n');
+      return response.replace(/^HTTP\/1\.1 (\d+).*\r\n\r\n/s, '$1 ');
+    };
+    const turn = (): void => {
+      const { loop } = handle.stats();
+      handle.setStats({ loop: { ...loop, turns: loop.turns + 1 } });
+      t.mock.timers.tick(2_500);
+    };
+    for (let i = 0; i < 10; i++) turn();
+    t.mock.timers.tick(9_999);
+    assert.equal(await health(), '200 ok\n');
+    t.mock.timers.tick(1);
+    assert.equal(await health(), '503 the node loop is stalled\n');
+    turn();
+    assert.equal(await health(), '200 ok\n');
     handle.emit({ kind: 'stopped', reason: 'the disk failed', exitCode: 74 });
-    assert.equal(watch.turns, false);
-    watch.close();
-    assert.equal(handle.listenerCount, 0);
-
-    const other = sampleNode();
-    const { server, base } = await serve(other);
-    assert.equal((await fetch(`${base}/healthz`)).status, 200);
-    other.emit({ kind: 'stopped', reason: 'the disk failed', exitCode: 74 });
-    assert.equal((await fetch(`${base}/healthz`)).status, 503);
+    assert.match(await health(), /^503 /);
     await server.close();
-    assert.equal(other.listenerCount, 0);
+    assert.equal(handle.listenerCount, 0);
   });
 
   it('the index page escapes names and forbids all scripts', async () => {

@@ -20,6 +20,12 @@ export class GossipNode extends GossipProcess<SwimInput, SwimEffect> {
     this.swim = swim;
   }
 
+  /** The number of alive or suspect members, including this node. */
+  get presentCount(): number {
+    const { membersAlive, membersSuspect } = this.swim.stats;
+    return membersAlive + membersSuspect;
+  }
+
   /** Returns this node's view of the alive and suspect members, as sorted text. */
   view(): string {
     return this.swim

@@ -196,7 +196,7 @@ class Swarm {
     if (world.now < this.#rejoinAt) return;
     this.#rejoinAt = world.now + REJOIN_MS;
     for (const node of world.up) {
-      if (!node.isPaused && !node.swim.isLeaving && node.swim.presentCount * 2 <= world.up.length) this.#join(node);
+      if (!node.isPaused && !node.swim.isLeaving && node.presentCount * 2 <= world.up.length) this.#join(node);
     }
   }
 
