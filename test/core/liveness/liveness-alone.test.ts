@@ -102,13 +102,21 @@ describe('standalone LivenessChecker and LivenessEndpoint', () => {
   it('reject invalid settings and addresses with a descriptive error', async () => {
     assert.throws(() => new LivenessChecker({ intervalMs: 1, retries: 0 }), /intervalMs is 1.*retries is 0/);
     const checker = new LivenessChecker();
-    assert.throws(() => checker.add('n2', 'nonsense'), LivenessSettingsError);
-    assert.throws(() => checker.add('n2', { host: '127.0.0.1', port: 0 }), LivenessSettingsError);
+    const saying = (text: string) => (error: unknown) =>
+      error instanceof LivenessSettingsError && error.message.includes(text);
+    assert.throws(
+      () => checker.add('n2', 'nonsense'),
+      saying('n2: the address to check must be host:port, not "nonsense"'),
+    );
+    assert.throws(() => checker.add('n2', { host: '127.0.0.1', port: 0 }), saying('"port":0'));
     await checker.shutdown();
     await checker.shutdown();
-    await assert.rejects(LivenessEndpoint.start('localhost:0'), LivenessSettingsError);
+    await assert.rejects(LivenessEndpoint.start('localhost:0'), saying('must be an IP address and a port'));
     const held = await LivenessEndpoint.start('127.0.0.1:0');
-    await assert.rejects(LivenessEndpoint.start(held.local), LivenessSettingsError);
+    await assert.rejects(
+      LivenessEndpoint.start(held.local),
+      saying(`cannot listen for liveness checks at 127.0.0.1:${held.local.port}`),
+    );
     await held.stop();
     await held.stop();
   });

@@ -183,10 +183,16 @@ describe('liveness: failure detection', () => {
   });
 
   it('a peer that never responded is declared dead after the configured number of retries', () => {
-    const bench = new Harness();
-    bench.watch();
-    bench.run(500);
-    assert.deepEqual(bench.kinds(), ['dead']);
+    // Without a measured round trip, a probe counts as missed after 150 ms.
+    const misses = [1, 3, 5].map((retries) => {
+      const bench = new Harness(undefined, { retries });
+      bench.watch();
+      bench.run(5_000);
+      assert.deepEqual(bench.kinds(), ['dead']);
+      const diedAt = bench.events[0]?.at ?? Number.NaN;
+      return bench.sent.filter(({ at }) => at + 150 <= diedAt).length;
+    });
+    assert.deepEqual(misses, [1, 3, 5]);
   });
 
   it('a dead peer is probed once a second, and is declared alive soon after it responds again', () => {
@@ -195,7 +201,8 @@ describe('liveness: failure detection', () => {
     bench.run(1_000);
     const received = bench.sent.length;
     bench.run(10_000);
-    assert.ok(bench.sent.length - received <= 11, `${bench.sent.length - received} probes in 10 s`);
+    const probes = bench.sent.length - received;
+    assert.ok(probes >= 8 && probes <= 10, `${probes} probes in 10 s`);
     bench.answer = funknode();
     bench.run(1_000 + 2 * 150 + 5);
     assert.deepEqual(bench.kinds(), ['dead', 'alive']);
@@ -280,19 +287,20 @@ describe('liveness: a pause of the local process', () => {
       const bench = new Harness(funknode());
       for (let i = 0; i < budget({ quick: 5, full: 50 }); i++)
         bench.watch(`n${i}`, { host: '10.0.0.2', port: 5_000 + i });
-      bench.run(10_000);
+      bench.run(10_050);
+      assert.equal(bench.sent.at(-1)?.at, bench.now, 'the echoes are on their way');
       bench.pause(pauseMs);
       bench.run(5_000);
       assert.deepEqual(bench.events, [], `after ${pauseMs} ms`);
     }
   });
 
-  it('causes no false deaths if it happens repeatedly', () => {
+  it('causes no false deaths if it happens repeatedly before the socket is read', () => {
     const bench = new Harness(funknode());
     bench.watch();
     bench.run(5_000);
     for (let i = 0; i < 30; i++) {
-      bench.pause(500);
+      for (let pauses = 0; pauses < 10; pauses++) bench.pause(500);
       bench.run(20);
     }
     assert.deepEqual(bench.events, []);
@@ -370,7 +378,7 @@ describe('liveness: forged and foreign packets', () => {
     assert.equal(bench.core.isAlive('n2'), false);
   });
 
-  it('the probes to one peer reveal nothing about the probes to another', () => {
+  it('no two probes are equal, and they depend on the secret', () => {
     const bench = new Harness(funknode());
     bench.watch('n2', { host: '10.0.0.2', port: 1 });
     bench.watch('n3', { host: '10.0.0.3', port: 1 });
@@ -444,7 +452,7 @@ describe('liveness: the echo rule', () => {
     const bench = new Harness(clusterfunk(0));
     bench.receive(UNKNOWN_PEER, Buffer.from('Yo'));
     bench.run(1);
-    assert.ok(bench.sent.length <= DEFAULT_LIVENESS_CONFIG.echoesPerSourceMax);
+    assert.equal(bench.sent.length, DEFAULT_LIVENESS_CONFIG.echoesPerSourceMax);
     const before = bench.sent.length;
     bench.run(60_000);
     assert.equal(bench.sent.length, before);

@@ -67,6 +67,7 @@ describe('C5: the DNS records of a node', () => {
       named.map(({ type }) => type),
       ['PTR', 'SRV', 'TXT'],
     );
+    assert.equal(named.find((record) => record.type === 'SRV')?.data.target, 'n.example');
     const six = allRecords(new Announcement({ clusterName: 'a', nodeId: 'b' }, { serf: { host: 'fe80::1', port: 1 } }));
     assert.equal(six.find(({ type }) => type === 'AAAA')?.data, 'fe80::1');
   });
@@ -165,6 +166,7 @@ describe('an mDNS query', () => {
 
   it('from a legacy resolver is answered with short-lived records', () => {
     const { answers, additionals } = legacyReply(ours.everything());
+    assert.deepEqual([answers.length, additionals.length], [2, 5]);
     assert.ok(
       [...answers, ...additionals].every(
         (record) => record.ttl === 10 && (record.type === 'PTR' || record.flush === false),
@@ -309,13 +311,19 @@ describe('the service table', () => {
 
   it('stays bounded in size, whatever other hosts announce', () => {
     const table = openTable();
-    for (let i = 0; i < 6000; i++) {
-      const data = `x_serf_${i}.${SERVICE_TYPE}`;
-      table.take([{ type: 'PTR', name: SERVICE_TYPE, ttl: 60, data }], 0);
-      if (i % 20 === 0) table.take([{ type: 'A', name: 'h.local', ttl: 60, data: `10.0.${i >> 8}.${i & 255}` }], 0);
-    }
+    const refusedOf = (count: number, recordAt: (i: number) => DnsRecord): number => {
+      const before = table.refused;
+      const records = Array.from({ length: count }, (_, i) => recordAt(i));
+      table.take(records, 0);
+      return table.refused - before;
+    };
+    const refused = [
+      refusedOf(20, (i) => ({ type: 'A', name: 'h0.local', ttl: 60, data: `10.0.0.${i}` })),
+      refusedOf(5000, (i) => ({ type: 'A', name: `h${i}.local`, ttl: 60, data: '10.0.0.1' })),
+      refusedOf(6000, (i) => ({ type: 'PTR', name: SERVICE_TYPE, ttl: 60, data: `x_serf_${i}.${SERVICE_TYPE}` })),
+    ];
+    assert.deepEqual(refused, [20 - 8, 5000 - 4096, 6000 - 4096]);
     assert.equal(table.unresolved().length, 4096);
-    assert.ok(table.refused > 1900);
   });
 
   it('never throws, regardless of the order in which records arrive', () => {
@@ -359,6 +367,7 @@ describe('the mDNS schedule', () => {
       pauses.every((pause) => pause >= 9_999 && pause <= 30_001),
       String(pauses),
     );
+    assert.ok((query.at(-1) ?? 0) >= 170_000, String(query));
     assert.deepEqual(announce, [0, 1000]);
     assert.deepEqual(searched, [800]);
   });
@@ -389,18 +398,15 @@ describe('the mDNS schedule', () => {
 
   it("suppresses its own query after another host's query, once the initial search is done", () => {
     const schedule = new Schedule(new SeededRandom(4), 0);
-    for (let now = 0; now < 2000; now += 10) {
-      schedule.takeQuery(now);
-      schedule.takeSearched(now);
+    const queries: number[] = [];
+    for (let now = 0; now < 200_000; now += 50) {
+      if (now < 100_000) schedule.onDuplicateQuery(now);
+      if (schedule.takeQuery(now)) queries.push(now);
     }
-    const early = new Schedule(new SeededRandom(4), 0);
-    early.onDuplicateQuery(0);
-    assert.equal(early.takeQuery(0), true, 'never during the search');
-    for (let i = 0; i < 10; i++) {
-      schedule.takeQuery(schedule.next());
-      schedule.onDuplicateQuery(100_000);
-    }
-    assert.ok(schedule.next() >= 110_000);
+    assert.deepEqual(queries.slice(0, 5), [0, 100, 300, 550, 1500]);
+    // The sixth query still belongs to the start.
+    const resumed = queries[6] ?? 0;
+    assert.ok(resumed > 100_000 && resumed <= 130_000, String(queries));
   });
 });
 

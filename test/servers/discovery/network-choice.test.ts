@@ -48,16 +48,12 @@ describe('nodes with several networks', () => {
 
   it('stay if they are alone, or all on one machine', () => {
     assert.deepEqual(choices([[2, 1]]), [2]);
-    assert.deepEqual(
-      choices(
-        [
-          [2, 1],
-          [2, 1],
-        ],
-        false,
-      ),
-      [2, 2],
-    );
+    const apart = [
+      [2, 1],
+      [3, 1],
+    ];
+    assert.deepEqual(choices(apart, false), [2, 3]);
+    assert.deepEqual(choices(apart, true), [1, 1]);
   });
 });
 

@@ -307,10 +307,12 @@ describe('a node whose interface changes', () => {
   it('replaces a socket that does not receive its own packets, and then blames the firewall once', async (t) => {
     const { lan, log } = await new TestNode(t).start();
     const [first] = lan.sockets;
+    const sockets = lan.sockets.size;
     lan.isFirewalled = true;
     await lan.pass(2_900);
     assert.ok(first !== undefined && lan.sockets.has(first), 'a packet may just be late');
     await lan.pass(30_000);
+    assert.deepEqual([lan.sockets.has(first), lan.sockets.size], [false, sockets]);
     assert.deepEqual(log, [
       'interface eth0 was recreated: restarting discovery',
       'mDNS: this node is not receiving its own mDNS packets on eth0 (IPv4): check that the firewall allows UDP port 5353',

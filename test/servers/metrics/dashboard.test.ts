@@ -84,7 +84,7 @@ describe('the Grafana dashboard', () => {
     }
   });
 
-  it('uses only metrics and labels that exist', async () => {
+  it('uses only metrics, states and kinds that exist', async () => {
     const metrics = sampleMetrics();
     const { body } = await metrics.render('text', 1);
     const families = await describeFamilies();

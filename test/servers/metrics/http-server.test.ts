@@ -349,10 +349,9 @@ describe('http: invalid requests and failures', () => {
       assert.equal(answer.status, 405, method);
       assert.equal(answer.headers.get('allow'), 'GET, HEAD');
     }
-    const head = await fetch(`${base}/sd`, { method: 'HEAD' });
-    assert.equal(head.status, 200);
-    assert.ok(Number(head.headers.get('content-length')) > 0);
-    assert.equal(await head.text(), '');
+    // `fetch` would discard a body.
+    const head = await raw(server.local.port, 'HEAD /sd HTTP/1.0\r\n\r\n');
+    assert.match(head, /^HTTP\/1\.1 200 .*\r\nContent-Length: [1-9].*\r\n\r\n$/is);
     const unknown = await fetch(`${base}/../../etc/passwd`);
     assert.equal(unknown.status, 404);
     assert.deepEqual(server.stats().requests.find(({ path, code }) => path === '/sd' && code === '405')?.count, 5);
@@ -403,7 +402,7 @@ describe('http: invalid requests and failures', () => {
     timeout: 20_000,
   }, async () => {
     const { server } = await serve(sampleNode());
-    const answer = await raw(server.local.port, `GET /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello`);
+    const answer = await raw(server.local.port, `GET /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: 500\r\n\r\nhello`);
     assert.match(answer, /^HTTP\/1\.1 200 OK\r\n/);
     assert.match(answer, /\r\nConnection: close\r\n/i);
     await server.close();

@@ -69,7 +69,7 @@ describe('metrics: scrape contents', () => {
     assert.ok(names.includes('funknode_node_info{node="n1",cluster="demo",cluster_id="",kind="voter"}'));
   });
 
-  it('event loop lag is measured during the scrape, and no process metric uses a timer', async () => {
+  it('the process metrics include CPU time and event loop lag, but not the lag percentiles that need a timer', async () => {
     const names = [...(await scrape(sampleNode())).keys()];
     assert.ok(names.some((name) => name.startsWith('process_cpu_seconds_total')));
     assert.deepEqual(
@@ -107,10 +107,13 @@ describe('metrics: scrape contents', () => {
     const handle = sampleNode();
     const stats = countingStats();
     const dropped = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`reason${at}`, 1]));
-    handle.setStats({ swim: { ...stats.swim, dropped } });
-    const scraped = [...(await scrape(handle))].filter(([name]) => name.startsWith('funknode_swim_dropped_total'));
-    assert.equal(scraped.length, 49);
-    assert.deepEqual(scraped.at(-1), ['funknode_swim_dropped_total{reason="other"}', '452']);
+    const lag = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`n${at}`, 1]));
+    handle.setStats({ swim: { ...stats.swim, dropped }, raft: { ...(stats.raft ?? assert.fail()), lag } });
+    const scraped = [...(await scrape(handle))];
+    const reasons = scraped.filter(([name]) => name.startsWith('funknode_swim_dropped_total'));
+    assert.deepEqual([reasons.length, reasons.at(-1)], [49, ['funknode_swim_dropped_total{reason="other"}', '452']]);
+    const peers = scraped.filter(([name]) => name.startsWith('funknode_raft_follower_lag_entries'));
+    assert.deepEqual([peers.length, peers.at(-1)], [17, ['funknode_raft_follower_lag_entries{peer="other"}', '484']]);
   });
 
   it('externally supplied names are escaped in labels', async () => {
