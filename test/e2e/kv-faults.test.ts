@@ -27,6 +27,9 @@ interface Figures {
   readonly harm: string;
   readonly harms: number;
   readonly acknowledgedWrites: number;
+  readonly keys: number;
+  /** The number of keys whose history was too complex for the checker. */
+  readonly undecided: number;
 }
 
 describe('three voters under load', { skip: skipWithoutNamespaces() || skipWithout('nft') }, () => {
@@ -43,7 +46,9 @@ describe('three voters under load', { skip: skipWithoutNamespaces() || skipWitho
       figures.map(({ harm }) => harm),
       FAULT_KINDS.map(([harm]) => harm),
     );
-    for (const { harm, harms: times, acknowledgedWrites } of figures)
+    for (const { harm, harms: times, acknowledgedWrites, keys, undecided } of figures) {
       assert.ok(acknowledgedWrites > 50 && times > 0, `${harm}: ${acknowledgedWrites} writes`);
+      assert.ok(undecided < keys, `${harm}: no history could be checked`);
+    }
   });
 });

@@ -329,7 +329,7 @@ async function checkRow(name: string, call: Callable, self: unknown, row: readon
 const MODULES = { index: library, client, routing, offline };
 
 describe('library arguments', { timeout: 240_000 }, () => {
-  it('are validated by every exported function, with an error that names the argument', async () => {
+  it('are validated by every function of the main, client, routing and offline modules, with a clear error', async () => {
     const functions = new Map(Object.values(MODULES).flatMap((module) => [...listFunctions(module)]));
     assert.deepEqual([...functions.keys()].sort(), Object.keys(ROWS).sort(), 'each function has its row here');
     const management = new Map(listMethods(ManagementClient.prototype));
@@ -353,7 +353,7 @@ describe('library arguments', { timeout: 240_000 }, () => {
   });
 
   for (const thread of ['own', 'caller'] as const) {
-    it(`never crash a node, and have the documented effect when they are valid (thread: ${thread})`, async () => {
+    it(`never crash a node, and only valid keys and values are stored (thread: ${thread})`, async () => {
       await using node = new library.FunkNode({
         clusterName: `arguments-${process.pid}-${thread}`,
         interface: '127.0.0.1',

@@ -78,7 +78,7 @@ describe('transactions', () => {
     assert.deepEqual([x?.text, y?.text], ['old', 'old']);
   });
 
-  it('read from one revision, and write atomically and only while a lock is held', async () => {
+  it('write several keys, and only while the given lock is held', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const lock = await shared.lock('a');

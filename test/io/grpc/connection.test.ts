@@ -36,6 +36,7 @@ describe('a gRPC connection', () => {
     assert.equal(window?.type, 'windowUpdate');
     const answers = client.send(PREFACE, frame('settings', 0, 0), frame('ping', 0, 0, Buffer.from('12345678')));
     assert.deepEqual(typesOf(answers), ['settings 0', 'ping 0']);
+    assert.equal(answers[0]?.flags, FLAG.ack);
     assert.deepEqual([answers[1]?.flags, String(answers[1]?.payload)], [FLAG.ack, '12345678']);
   });
 
@@ -81,9 +82,18 @@ describe('a gRPC connection', () => {
   });
 
   it('acknowledges a smaller header table, and works without one', () => {
-    for (const size of [0, 103, 104, 4_096, 65_536]) {
+    // The next header block starts with the new size, if it is smaller, and then has status 200 (RFC 7541 §4.2).
+    for (const [size, start] of [
+      [0, '2088'],
+      [103, '3f4888'],
+      [104, '3f4988'],
+      [4_096, '88'],
+      [65_536, '88'],
+    ] as const) {
       const client = FrameClient.open();
       client.send(call(1, SAY, '1'), setting(SETTING.headerTableSize, size), call(3, SAY, '2'), call(5, SAY, '3'));
+      const next = client.frames.find(({ type, id }) => type === 'headers' && id === 3);
+      assert.equal(next?.payload.toString('hex').slice(0, start.length), start);
       const replies = client.replies();
       for (const [id, text] of [
         [1, '1'],

@@ -54,14 +54,20 @@ describe('the node’s clock, as read by the application', () => {
   });
 
   it('never lags or goes backward while the node is unresponsive or slow, and becomes precise afterward', () => {
-    const threads = new Threads(-700, 'Bun');
-    let previous = Number.NEGATIVE_INFINITY;
-    for (const latencyMs of [undefined, 40, 20, 0.25, 0.25]) {
-      threads.latencyMs = latencyMs;
-      threads.nowMs += 100;
-      assert.ok(threads.error() >= 0 && threads.clock.monotonic() >= previous);
-      previous = threads.clock.monotonic();
+    // In the second case, the estimate improves by more than the time that has passed.
+    for (const latencies of [
+      [undefined, 40, 20, 0.25, 0.25],
+      [undefined, 0.25, 0.25, 0.25],
+    ]) {
+      const threads = new Threads(-700, 'Bun');
+      let previous = Number.NEGATIVE_INFINITY;
+      for (const latencyMs of latencies) {
+        threads.latencyMs = latencyMs;
+        threads.nowMs += 100;
+        assert.ok(threads.error() >= 0 && threads.clock.monotonic() >= previous);
+        previous = threads.clock.monotonic();
+      }
+      assert.equal(threads.error(), 0.25);
     }
-    assert.equal(threads.error(), 0.25);
   });
 });

@@ -161,7 +161,7 @@ describe('encoded Raft messages', () => {
 
   it('are rejected for appends with gaps, decreasing terms, or terms above the sender’s', () => {
     const good = { index: 9 as LogIndex, term: 4 as Term, kind: 'command' as const, data: utf8('x') };
-    const refused = (entries: readonly Entry[], sender = 4): void => {
+    const isRefused = (entries: readonly Entry[], sender = 4): boolean => {
       const prev = { term: 3 as Term, index: 8 as LogIndex };
       const bytes = encodeRaftMessage({
         kind: 'appendReq',
@@ -172,13 +172,14 @@ describe('encoded Raft messages', () => {
         readSeq: 0,
         cancelledTransfers: 0,
       });
-      assert.ok(decodeRaftMessage(bytes) instanceof DecodeError);
+      return decodeRaftMessage(bytes) instanceof DecodeError;
     };
-    refused([{ ...good, index: 10 as LogIndex }]);
-    refused([good, { ...good, index: 11 as LogIndex }]);
-    refused([{ ...good, term: 2 as Term }]);
-    refused([good], 3);
-    refused([{ ...good, kind: 'config' }]);
+    assert.ok(!isRefused([good, { ...good, index: 10 as LogIndex }]));
+    assert.ok(isRefused([{ ...good, index: 10 as LogIndex }]));
+    assert.ok(isRefused([good, { ...good, index: 11 as LogIndex }]));
+    assert.ok(isRefused([{ ...good, term: 2 as Term }]));
+    assert.ok(isRefused([good], 3));
+    assert.ok(isRefused([{ ...good, kind: 'config' }]));
   });
 });
 

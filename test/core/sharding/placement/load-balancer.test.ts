@@ -108,6 +108,7 @@ describe('placement by load', () => {
     cluster.configure({ exclude: [node('e')] }).run(10);
     assert.equal(cluster.loadOf('e'), 0);
     assert.notEqual(cluster.run(30).state, 'waiting for a rolling update to finish');
+    assert.equal(cluster.countMoves(120), 0);
   });
 
   it('PL-11: follows a weight that it has inherited, although no load is reported', () => {
