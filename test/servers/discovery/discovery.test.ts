@@ -294,6 +294,7 @@ describe('the service table', () => {
     const table = new ServiceTable((address) => !address.startsWith('127.'));
     const lost = new Announcement({ clusterName: 'shop', nodeId: 'n1' }, { serf: { host: '127.0.0.1', port: 1 } });
     assert.deepEqual(table.take(allRecords(lost), 0).found, []);
+    assert.deepEqual(table.unresolved(), [], 'asking again would get the same answer');
   });
 
   it('uses a target outside .local only if it is a valid host name', () => {
@@ -355,6 +356,7 @@ describe('the mDNS schedule', () => {
       if (schedule.takeAnswer(now)) log['answer']?.push(now);
       if (schedule.takeQuery(now)) log['query']?.push(now);
       if (schedule.takeSearched(now)) log['searched']?.push(now);
+      assert.ok(schedule.next() > now, `the node would not sleep at ${now} ms`);
     }
     return log;
   }
@@ -394,6 +396,14 @@ describe('the mDNS schedule', () => {
       answer.slice(1).every((at, index) => at - (answer[index] as number) >= 250),
       String(answer),
     );
+  });
+
+  it('does not answer within 250 ms of an announcement', () => {
+    const schedule = new Schedule(new SeededRandom(4), 0);
+    schedule.announce(0);
+    assert.equal(schedule.takeAnnouncement(0), true);
+    schedule.answer(1);
+    assert.deepEqual([schedule.takeAnswer(249), schedule.takeAnswer(250)], [false, true]);
   });
 
   it("suppresses its own query after another host's query, once the initial search is done", () => {

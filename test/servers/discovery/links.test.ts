@@ -56,6 +56,19 @@ describe('mDNS', () => {
     ]);
   });
 
+  it("sends from the node's address if its interface has several", () => {
+    const eth0 = ['10.0.0.4/24', '10.0.0.5/24', '10.0.0.6/24'].map((cidr) => entry(cidr));
+    const links = findMdnsLinks(
+      { address: '10.0.0.5', name: 'eth0' },
+      { ...LAPTOP, interfaces: { eth0 } },
+      'own interface',
+    );
+    assert.deepEqual(
+      links.map((link) => link.interface),
+      ['10.0.0.5'],
+    );
+  });
+
   it('uses only IPv4 loopback for a node on a loopback address of either family', () => {
     for (const address of ['127.0.0.1', '127.0.0.9', '::1'])
       assert.deepEqual(describeLinks(address, 'every interface'), ['loopback IPv4']);

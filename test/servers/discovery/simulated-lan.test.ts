@@ -392,6 +392,15 @@ describe('a node with several networks', () => {
     assert.deepEqual(discovery.peers(), []);
   });
 
+  it('announces and reports nothing when an unrelated interface or a node on another network appears', async (t) => {
+    const node = await new TestNode(t, TWO_LANS, EVERYWHERE).start();
+    const responses = await node.sends('response', 3_000, () => {
+      Object.assign(node.lan.interfaces, { docker0: ['172.17.0.1/16'] });
+      node.lan.receive(announcement('shop_serf_a', '10.1.0.1'), '10.1.0.1', { on: 'eth1' });
+    });
+    assert.deepEqual([responses, node.reports], [[], [{ gossip: [], searched: true }]]);
+  });
+
   it('joins only peers of its IP version, and answers on the link of the query', async (t) => {
     const node = await new TestNode(t, DUAL_STACK, { interface: { address: 'fd00::5', name: 'eth0' } }).start();
     node.lan.receive(announcement('shop_serf_a', 'fd00::1'), 'fd00::1');
