@@ -86,7 +86,7 @@ export class CallServer implements Disposable {
     };
     this.#registries = Object.values(registries);
     this.#nonMember = new NonMemberForwarding(context, registries);
-    const handlers = this.#nonMember.wrap(createHandlers({ ...registries, watchLimits: options.watch }));
+    const handlers = this.#nonMember.wrap(createHandlers(registries));
     this.local = new LocalMethods(context, handlers);
     const services: readonly ServiceDefinition[] = Object.values(protos);
     for (const service of services) host.addService(service, implementService(context, service, handlers));

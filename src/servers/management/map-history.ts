@@ -6,7 +6,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
  * The number of maps to keep, which is enough for a rolling restart of a few nodes. With 10,000 shards, each map takes
  * 100 kB.
  */
-export const MAPS_KEPT = 16;
+const MAPS_KEPT = 16;
 
 export class MapHistory implements Disposable {
   readonly #maps: ShardMap[] = [];

@@ -16,7 +16,6 @@ import type { CallCount } from './call-counts.ts';
 import { CallServer } from './call-server.ts';
 import type { Reload } from './rpc.ts';
 import type { AttachApplication } from './handlers/own.ts';
-import type { WatchLimits } from './handlers/watch.ts';
 import { MapHistory } from './map-history.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
@@ -40,7 +39,6 @@ export interface ManagementServerOptions {
   readonly reportFailure: ReportFailure;
   /** The grace period for in-flight calls when the server stops. The default is 5 s. */
   readonly stopGraceMs?: number;
-  readonly watch?: WatchLimits;
   /** The node's store, which holds users, roles and tokens. */
   readonly store?: StoreAccess;
   /** The access control policy. By default, every caller has full access. */

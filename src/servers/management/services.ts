@@ -23,7 +23,7 @@ import * as shards from './handlers/shards.ts';
 import * as status from './handlers/status.ts';
 import * as tokens from './handlers/tokens.ts';
 import * as users from './handlers/users.ts';
-import { type WatchLimits, watch } from './handlers/watch.ts';
+import { watch } from './handlers/watch.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import { type HandlerContext, streaming, type UnaryHandler, unary } from './rpc.ts';
 
@@ -62,10 +62,9 @@ export interface StreamOptions {
   readonly watches: StreamRegistry;
   readonly exchanges: StreamRegistry;
   readonly attachments: StreamRegistry;
-  readonly watchLimits: WatchLimits | undefined;
 }
 
-export function createHandlers({ streams, watches, exchanges, attachments, watchLimits }: StreamOptions): Handlers {
+export function createHandlers({ streams, watches, exchanges, attachments }: StreamOptions): Handlers {
   const table: HandlerTable = {
     'managepb.ClusterManagement': {
       ...clusterfunk,
@@ -78,7 +77,7 @@ export function createHandlers({ streams, watches, exchanges, attachments, watch
       ...shards,
       ...gossip,
       ...maintenance,
-      watch: { create: (context) => watch(context, watches, watchLimits) },
+      watch: { create: (context) => watch(context, watches) },
       query: { create: (context, method) => streaming(context, streams, { method, handler: gossip.query }) },
       backup: { create: (context, method) => streaming(context, streams, { method, handler: maintenance.backup }) },
     },

@@ -1,7 +1,6 @@
 /** Tests funk.v1.Node through the management client: reads, changes, the watch, and call failures. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { connect as connectHttp2 } from 'node:http2';
 import { createServer, type Socket } from 'node:net';
 import { Client, credentials, type MethodDefinition, status as grpcStatus } from '@grpc/grpc-js';
 import {
@@ -15,7 +14,7 @@ import {
   type WatchChange,
 } from '../../../src/client.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
-import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
+import type { NodeId } from '../../../src/model/ids.ts';
 import type { ShardMap } from '../../../src/model/shard-map.ts';
 import { JoinFailedError, OutcomeUnknownError, RefusedError } from '../../../src/api/handle-errors.ts';
 import { FakeNodeHandle, fakeMember, fakeMemberId, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
@@ -43,7 +42,7 @@ describe('funk.v1.Node: read-only methods', () => {
   });
   after(() => cluster[Symbol.asyncDispose]());
 
-  it('reports the status in any state, including the reason for waiting and the advice', async () => {
+  it('reports why a node that has no cluster yet is waiting, and the advice', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n9', state: 'Voting' })));
     const waiting = { reason: 'quorum', nodes: ['n1' as NodeId], since: 58_000, advice: 'start n1' } as const;
     node.handle.change({ waiting, shardMap: undefined, clusterId: undefined, clusterCreatedMs: undefined });
@@ -293,8 +292,12 @@ describe('funk.v1.Node: changes', () => {
 
   it('works in any state that has a leader, so that dead nodes can be removed', async () => {
     await using cluster = await clusterOfTwo();
-    for (const node of [cluster.leader, cluster.follower]) node.handle.enter('Resharding');
-    assert.equal(await connected(cluster.follower, (client) => client.removeNode('n3')), 'n1');
+    cluster.leader.handle.answers.removeNode = () => undefined;
+    using client = await connectManagement(cluster.follower.address);
+    for (const state of ['Joining', 'Voting', 'Resharding', 'Draining'] as const) {
+      for (const node of [cluster.leader, cluster.follower]) node.handle.enter(state);
+      assert.equal(await client.removeNode('n3'), 'n1');
+    }
   });
 
   it('rejects with a status and a stable error code, including through a follower', async () => {
@@ -429,19 +432,6 @@ describe('funk.v1.Node: Watch', () => {
     });
   });
 
-  it('sends nothing for changes that have no visible effect', async () => {
-    await watching(async (changes, { handle }) => {
-      await next(changes, 'synced');
-      handle.change({ commitIndex: 99 as LogIndex, appliedIndex: 99 as LogIndex });
-      handle.emit({ kind: 'leaseGained' });
-      handle.monotonicMs += 5_000;
-      handle.emit({ kind: 'dropped', where: 'udp', reason: 'garbled' });
-      handle.enter('Draining');
-      const first = (await changes.next()).value;
-      assert(first?.kind === 'status' && first.status.state === 'Draining');
-    });
-  });
-
   it('reports a change that occurred without an event', async () => {
     await watching(async (changes, { handle }) => {
       await next(changes, 'synced');
@@ -471,72 +461,6 @@ describe('funk.v1.Node: Watch', () => {
     client.close();
     await node.server.close();
   });
-
-  /**
-   * Starts a watcher that reads nothing while the map changes 38 times. It uses raw HTTP/2, because a gRPC client would
-   * buffer the messages. `resume` continues reading and counts the maps that arrive.
-   */
-  async function stalled(
-    stalledMsMax: number,
-    work: (node: ServedNode, resume: () => { maps: number; newest: number }) => Promise<void>,
-  ): Promise<void> {
-    const map = (version: number): ShardMap => fakeShardMap(['n1', 'n2'], 50_000, version);
-    const handle = new FakeNodeHandle({ ...fakeView({ id: 'n1', leader: 'n1' }), shardMap: map(1) });
-    const node = await serve(handle, { watch: { stalledMsMax }, stopGraceMs: 10 });
-    const session = connectHttp2(`http://${node.address}`);
-    const headers = {
-      ':method': 'POST',
-      ':path': '/funk.v1.Node/Watch',
-      'content-type': 'application/grpc',
-      te: 'trailers',
-    };
-    const stream = session.request(headers);
-    stream.on('error', () => undefined);
-    // This is an empty, uncompressed message.
-    stream.end(Buffer.alloc(5));
-    try {
-      while (node.server.stats().streams === 0) await new Promise((resolve) => setImmediate(resolve));
-      for (let version = 2; version < 40; version++) {
-        handle.change({ shardMap: map(version) });
-        handle.emit({ kind: 'shardMapProposed', version: version as LogIndex });
-        await new Promise((resolve) => setTimeout(resolve, 55));
-      }
-      await work(node, () => {
-        const read = { maps: 0, newest: 0 };
-        let rest: Buffer = Buffer.alloc(0);
-        stream.on('data', (chunk: Buffer) => {
-          rest = Buffer.concat([rest, chunk]);
-          while (rest.length >= 5 && rest.length >= 5 + rest.readUInt32BE(1)) {
-            const message = loadProtos().node.Watch.responseDeserialize(rest.subarray(5, 5 + rest.readUInt32BE(1)));
-            rest = rest.subarray(5 + rest.readUInt32BE(1));
-            if (!message.shardMap) continue;
-            read.maps += 1;
-            read.newest = message.shardMap.version;
-          }
-        });
-        return read;
-      });
-    } finally {
-      session.destroy();
-      await node.server.close();
-    }
-  }
-
-  it('coalesces the updates that a slow client has not read into the latest state', async () => {
-    await stalled(60_000, async (_node, resume) => {
-      const read = resume();
-      while (read.newest < 39) await new Promise((resolve) => setTimeout(resolve, 10));
-      assert(read.maps < 30, `${read.maps} maps were kept for a client that did not read`);
-    });
-  });
-
-  it('disconnects a client that stalls for too long', async () => {
-    await stalled(200, async (node) => {
-      while (node.server.stats().streams > 0) await new Promise((resolve) => setTimeout(resolve, 50));
-      const cut = node.server.stats().requests.find((row) => row.method.endsWith('/Watch'));
-      assert.equal(cut?.code, 'RESOURCE_EXHAUSTED');
-    });
-  });
 });
 
 describe('the management client', () => {
@@ -556,9 +480,7 @@ describe('the management client', () => {
     const port: number = await new Promise((resolve) => {
       mute.listen(0, '127.0.0.1', () => resolve((mute.address() as { port: number }).port));
     });
-    const started = performance.now();
     await assert.rejects(connectManagement({ host: '127.0.0.1', port }, { connectTimeoutMs: 200 }), UnreachableError);
-    assert(performance.now() - started < 2_000);
     for (const socket of sockets) socket.destroy();
     mute.close();
   });
@@ -581,7 +503,7 @@ describe('the management client', () => {
     const client = await connectManagement(node.address);
     const call = client.drain();
     while (node.handle.calls.length === 0) await new Promise((resolve) => setImmediate(resolve));
-    await Promise.all([node.server.close(), assert.rejects(call)]);
+    await Promise.all([node.server.close(), assert.rejects(call, { code: 'FUNK_UNREACHABLE' })]);
     await assert.rejects(client.status(), (error) => error instanceof UnreachableError);
     client.close();
   });

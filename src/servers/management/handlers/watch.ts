@@ -18,27 +18,21 @@ import type { WatchState } from '../watch-state.ts';
 
 const METHOD = 'funk.v1.Node/Watch';
 /** A client that stops reading for this long is disconnected. */
-export const STALLED_MS_MAX = 30_000;
+const STALLED_MS_MAX = 30_000;
 
 const UPDATES: Lane = new Lane();
 
 type WatchCall = ServerWritableStream<WatchRequest__Output, WatchResponse>;
 
-export interface WatchLimits {
-  /** The timeout for a stalled client. The default is {@link STALLED_MS_MAX}. */
-  readonly stalledMsMax?: number;
-}
-
 export function watch(
   context: HandlerContext,
   streams: StreamRegistry,
-  limits: WatchLimits = {},
 ): handleServerStreamingCall<WatchRequest__Output, WatchResponse> {
   const feed = new WatchFeed(context.handle);
   return (call) => {
     const { access } = context;
     const caller = access.forStream(callerOf(call, call.metadata, context.identity));
-    const watcher = new Watcher(context, feed, call, limits.stalledMsMax ?? STALLED_MS_MAX);
+    const watcher = new Watcher(context, feed, call);
     const leave = streams.enter({ end: () => watcher.end(new StoppedError('the node is stopping')) });
     if (leave === undefined) {
       failStream(context, { method: METHOD, call, error: streamLimit() });
@@ -66,7 +60,6 @@ class Watcher implements FeedListener, Task {
   readonly #context: HandlerContext;
   readonly #feed: WatchFeed;
   readonly #call: WatchCall;
-  readonly #stalledMsMax: number;
   #sent: WatchState | undefined;
   #noticesSent: number;
   /** It runs while an update has not been written to the connection. */
@@ -74,11 +67,10 @@ class Watcher implements FeedListener, Task {
   #hasEnded = false;
   #leave: () => void = () => undefined;
 
-  constructor(context: HandlerContext, feed: WatchFeed, call: WatchCall, stalledMsMax: number) {
+  constructor(context: HandlerContext, feed: WatchFeed, call: WatchCall) {
     this.#context = context;
     this.#feed = feed;
     this.#call = call;
-    this.#stalledMsMax = stalledMsMax;
     this.#noticesSent = feed.noticeCount;
   }
 
@@ -131,7 +123,7 @@ class Watcher implements FeedListener, Task {
       const messages = this.#takeMessages();
       if (messages.length === 0) return;
       const onStalled = (): void => this.end(new StreamLimitError('the client is not reading the watch stream'));
-      this.#stallTimer ??= setTimeout(onStalled, this.#stalledMsMax).unref();
+      this.#stallTimer ??= setTimeout(onStalled, STALLED_MS_MAX).unref();
       for (const message of messages) this.#call.write(message, () => this.#onWritten());
     } catch (error) {
       this.onFailure(error);
