@@ -48,3 +48,13 @@ test('a dedicated audit file has one JSON line per entry, and is readable only b
   await audit.written();
   assert.deepEqual(logged, ['auditFailed', 'S/C'], 'an entry that the file cannot take goes to the node’s log');
 });
+
+test('only refusals are passed on to the event history', () => {
+  const refused: string[] = [];
+  const logger: Logger = { log: () => undefined, child: () => logger };
+  const onRefused = ({ method }: { method: string }): void => void refused.push(method);
+  const audit = new AuditLog({ file: undefined, logger, wall: () => 0, appliedIndex: () => 7, onRefused });
+  audit.add(certified('ann'), ANN, 'S/Allowed', undefined);
+  audit.add(certified('ann'), ANN, 'S/Refused', REFUSAL);
+  assert.deepEqual(refused, ['S/Refused']);
+});

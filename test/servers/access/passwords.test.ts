@@ -11,6 +11,7 @@ test('a password is stored as a salted hash that matches only that password', as
   const passwords = new Passwords();
   const kept = await passwords.hash('secret');
   assert.match(kept, /^\$scrypt\$ln=15,r=8,p=1\$[\w+/]{22}\$[\w+/]{43}$/);
+  assert.notEqual(await passwords.hash('secret'), kept);
   assert.equal(await new Passwords().verify('secret', kept), true);
   assert.equal(await passwords.verify('Secret', kept), false);
   assert.equal(await passwords.verify('', ''), false, 'a user without a password has none that is right');
@@ -62,4 +63,26 @@ test('finished checks make room for exactly as many new ones', async () => {
       ['fulfilled', 'rejected', 'rejected'],
     );
   }
+});
+
+test('with 100 checks pending, only a user who has none is admitted', async () => {
+  const passwords = new Passwords();
+  const hashes = Array.from({ length: 100 }, (_, at) => cheapHash(`user ${at}`));
+  const pending = hashes.slice(0, 99).map((hash) => passwords.verify('wrong', hash));
+  const last = [0, 1, 99].map((at) =>
+    passwords.verify('secret', hashes[at] as string).catch(({ name }: Error) => name),
+  );
+  assert.deepEqual(await Promise.all(last), [true, 'BusyError', true]);
+  assert.deepEqual(new Set(await Promise.all(pending)), new Set([false]));
+});
+
+test('a correct password is hashed only once, so it is accepted even while its user is flooded', async () => {
+  const passwords = new Passwords();
+  const [ann, bob] = [cheapHash('ann'), cheapHash('bob')];
+  for (const hash of [ann, bob]) await passwords.verify('secret', hash);
+  await passwords.verify('typo', ann);
+  const guesses = Array.from({ length: 16 }, (_, at) => passwords.verify(`wrong ${at}`, ann));
+  const again = ['secret', 'typo'].map((text) => passwords.verify(text, ann).catch(({ name }: Error) => name));
+  assert.deepEqual(await Promise.all(again), [true, 'BusyError']);
+  await Promise.all(guesses);
 });

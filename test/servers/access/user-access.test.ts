@@ -1,6 +1,6 @@
 /** Tests authentication and authorization with certificates, passwords, and tokens that every node accepts. */
 import assert from 'node:assert/strict';
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Metadata, type ServerInterceptingCallInterface, type StatusObject } from '@grpc/grpc-js';
 import { createAuthInterceptor } from '../../../src/servers/management/method-permissions.ts';
 import { until } from '../../support/until.ts';
@@ -10,10 +10,12 @@ import { decide } from '../../../src/api/access/access-control.ts';
 import type { Caller, AccessRequirement } from '../../../src/model/access.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { newToken } from '../../../src/io/tls/token-text.ts';
-import type { AccessToken } from '../../../src/model/auth.ts';
+import type { AccessToken, AuthView } from '../../../src/model/auth.ts';
+import type { Logger } from '../../../src/model/ports/logger.ts';
 import type { NodeKind } from '../../../src/model/node-state.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
-import type { UserAccess } from '../../../src/servers/access/user-access.ts';
+import { AuditLog } from '../../../src/servers/access/audit-log.ts';
+import { UserAccess } from '../../../src/servers/access/user-access.ts';
 import { bearer, certified, Users } from './users.ts';
 
 const READ: AccessRequirement = { kind: 'readKeys', range: { key: utf8('a'), rangeEnd: EMPTY_BYTES } };
@@ -281,7 +283,7 @@ test('a replica that is cut off grants privileged calls only to root, from the f
   }
 });
 
-test('a call that holds back its request until the node is cut off is refused', async () => {
+test('a call that holds back its request until the node is cut off is refused', async (t) => {
   const users = new Users();
   await users.add('ann', '@root');
   await users.enforce();
@@ -303,7 +305,8 @@ test('a call that holds back its request until the node is cut off is refused', 
   network?.onReceiveMetadata(new Metadata());
   await until(() => steps.length === 1);
   users.loseLeader();
-  await sleep(300);
+  const real = performance.now.bind(performance);
+  t.mock.method(performance, 'now', () => real() + 300);
   network?.onReceiveHalfClose();
   await until(() => steps.length === 2);
   assert.match(steps.join(), /^authorized,.*cannot check credentials/);
@@ -448,4 +451,91 @@ test('a node that cannot read the users says why, and reads them again when it h
     await nextTurn();
   }
   assert.equal(reads, 1);
+});
+
+test('open streams are notified when the users change or the node is secured, and not otherwise', async () => {
+  const users = new Users();
+  const confirmed: number[] = [];
+  const options = { store: users.store, followsStore: true, isSecured: false, wall: () => users.now };
+  const settings = { ...options, onConfirmed: ({ users: all }: AuthView) => void confirmed.push(all.length) };
+  const access = new UserAccess(settings);
+  await access.settle(bearer(undefined));
+  let notified = 0;
+  const stop = access.onChange(() => void notified++);
+  await access.settle(bearer(undefined));
+  assert.equal(notified, 0);
+  await users.add('ann');
+  assert.deepEqual([notified, access.isEnforced], [1, false]);
+  settings.isSecured = true;
+  access.recheck();
+  assert.deepEqual([notified, access.isEnforced], [2, true]);
+  stop();
+  await users.add('bob');
+  await access.settle(bearer(undefined));
+  assert.deepEqual([notified, confirmed], [2, [0, 0, 2]]);
+});
+
+test('the audit log names the user or the node behind a call', async () => {
+  const users = new Users();
+  await users.enforce();
+  const logger: Logger = { log: () => undefined, child: () => logger };
+  const audit = new AuditLog({ file: undefined, logger, wall: () => 0, appliedIndex: () => 0 });
+  const access = users.node({ isSecured: true, audit });
+  await access.settle(bearer(undefined));
+  for (const caller of [certified('root'), nodeCaller('n2', 'voter')]) access.record(caller, 'S/M', undefined);
+  assert.deepEqual(
+    access.audit(5).map(({ user, node }) => [user, node]),
+    [
+      ['root', undefined],
+      [undefined, 'n2'],
+    ],
+  );
+  assert.deepEqual([users.node().audit(5), access.userOf(nodeCaller('n2', 'voter'))], [[], undefined]);
+});
+
+test('how old the users may be depends on the request, and on whether the node replicates them', async (t) => {
+  t.mock.method(performance, 'now', () => 1_000);
+  const needs = { look: { kind: 'manage', right: 'read' }, keys: READ, operate: OPERATE } as const;
+  const outdated = async (
+    followsStore: boolean,
+    ageMs: number,
+    { isCutOff = false, isSecured = true } = {},
+  ): Promise<string> => {
+    const users = new Users();
+    const access = users.node({ followsStore, isSecured });
+    await access.settle(certified('ann'));
+    if (isCutOff) access.onRead(undefined);
+    users.now += ageMs;
+    return Object.entries(needs)
+      .flatMap(([name, need]) => (access.isOutdated(certified('ann'), need) ? name : []))
+      .join();
+  };
+  assert.deepEqual(
+    [await outdated(true, 250), await outdated(true, 251), await outdated(true, 60_000)],
+    ['', 'operate', 'operate'],
+  );
+  assert.deepEqual([await outdated(false, 2_000), await outdated(false, 2_001)], ['operate', 'keys,operate']);
+  assert.deepEqual(
+    [await outdated(false, 10_000), await outdated(false, 10_001)],
+    ['keys,operate', 'look,keys,operate'],
+  );
+  assert.equal(await outdated(false, 10_000, { isCutOff: true }), '');
+  assert.equal(await outdated(false, 60_000, { isSecured: false }), '');
+});
+
+test('a non-member of an open cluster allows changes for 2 s after a read, even if its clock is set back', async (t) => {
+  let now = 1_000;
+  t.mock.method(performance, 'now', () => now);
+  const users = new Users();
+  const access = users.node({ followsStore: false });
+  await access.settle(bearer(undefined));
+  users.now -= 60_000;
+  now += 1_999;
+  assert.deepEqual([access.isEnforced, access.refusal(bearer(undefined), READ)], [true, undefined]);
+  now += 1;
+  assert.equal(access.refusal(bearer(undefined), READ)?.kind, 'unready');
+  await nextTurn();
+  assert.equal(access.refusal(bearer(undefined), READ), undefined);
+  access.onRead(undefined);
+  assert.equal(access.refusal(bearer(undefined), READ)?.kind, 'unready');
 });

@@ -314,6 +314,28 @@ describe('managepb.ClusterManagement in states other than Operational', () => {
     }
   });
 
+  it('serves a drained node that has a leader, but not one that is still draining or has no map', async () => {
+    const errorOf = async (tags: Record<string, string>, change: object = {}): Promise<string | undefined> => {
+      const members = [{ name: 'n0' }, { name: 'n1', tags }];
+      const view = fakeView({ id: 'n1', leader: 'n0', state: 'Draining', members });
+      const node = await serve(new FakeNodeHandle({ ...view, ...change }));
+      return codeOf(await ask(node, 'ListShards').finally(() => node.server.close()));
+    };
+    const drained = { 'fn.drained': '1' };
+    assert.equal(await errorOf(drained), undefined);
+    assert.equal(await errorOf({}), 'NO_LEADER');
+    for (const change of [{ leader: undefined }, { state: 'Voting' }, { shardMap: undefined }])
+      assert.equal(await errorOf(drained, change), 'NO_LEADER');
+  });
+
+  it('reports its own counts if the leader has none, and zeros for what it does not know yet', async () => {
+    await using cluster = await clusterOfTwo();
+    cluster.follower.handle.change({ state: 'Resharding', shardMap: undefined, clusterCreatedMs: undefined });
+    cluster.leader.handle.enter('Voting');
+    const { leader_node_id, raft_node_count, shard_count, created } = await ask(cluster.follower, 'GetStatus');
+    assert.deepEqual([leader_node_id, raft_node_count, shard_count, created], ['n1', 3, 0, '0']);
+  });
+
   it('reports no leader and zero counts while Voting', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', state: 'Voting' })));
     const answer = await ask(node, 'GetStatus');

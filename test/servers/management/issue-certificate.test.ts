@@ -14,9 +14,10 @@ import type { AccessToken } from '../../../src/model/auth.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import { callUnary } from '../../../src/api/management/unary-call.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
-import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 import { type ServedNode, serve } from './cluster-of-two.ts';
 import { FakeAuthStore } from './fake-auth-store.ts';
+import { localLeader } from './local-calls.ts';
 
 const { IssueCertificate } = loadProtos().security;
 const ours = new TestAuthority();
@@ -34,9 +35,9 @@ function tokenFor(use: AccessToken['use'], { isForOneUse = false, endsAt = Date.
   return text;
 }
 
-function issue(request: IssueCertificateRequest): Promise<IssueCertificateResponse__Output> {
+function issue(request: IssueCertificateRequest, from: Client = client): Promise<IssueCertificateResponse__Output> {
   return callUnary(
-    client,
+    from,
     IssueCertificate,
     { publicKey: Buffer.from(publicKey), nodeId: 'n9', ...request },
     { deadline: deadlineIn(5_000), signal: undefined, errorOf: (error) => error },
@@ -114,6 +115,72 @@ describe('IssueCertificate', () => {
     await assert.rejects(renewed('n8'), /n8 was removed from the cluster/);
   });
 
+  it("renews a user's certificate only while that user exists", async () => {
+    store.change({ kind: 'addUser', user: 'bob', passwordHash: '' });
+    const since = store.auth.users.find(({ name }) => name === 'bob')?.since ?? 0;
+    const material = ours.material({ kind: 'user', domain: ours.domain, user: 'bob', since });
+    const bob = grpcClient(new SecureConnect({ plain: 'refused', material }), served.address, {});
+    try {
+      const { certificate } = await issue({}, bob);
+      assert.equal(new X509Certificate(certificate).subjectAltName, `URI:spiffe://${ours.domain}/user/bob/${since}`);
+      store.change({ kind: 'deleteUser', user: 'bob' });
+      await assert.rejects(issue({}, bob), /user bob no longer exists/);
+    } finally {
+      bob.close();
+    }
+  });
+
+  it('refuses a node that could not join with the certificate', async () => {
+    const token = tokenFor({ kind: 'join', role: 'voter' });
+    const { INVALID_ARGUMENT, FAILED_PRECONDITION } = status;
+    const { members, clusterId } = served.handle.view();
+    const others = [{ ...fakeMember({ name: 'n8' }), isRemoved: true }, fakeMember({ name: 'n9', status: 'failed' })];
+    served.handle.change({ members: [...members, ...others] });
+    await refused({ token, nodeId: 'a b' }, INVALID_ARGUMENT, /a node id must consist of/);
+    await refused({ token, nodeRole: 'king' }, INVALID_ARGUMENT, /role must be voter, non-voter or non-member/);
+    await refused({ token, nodeId: 'n8' }, FAILED_PRECONDITION, /the removed node n8 is still running/);
+    await refused({ token, clusterId: 'B'.repeat(22) }, INVALID_ARGUMENT, /data belongs to another cluster/);
+    assert.equal((await issue({ token, clusterId: clusterId ?? '', clusterName: 'shop' })).clusterName, 'shop');
+  });
+
+  it('uses the configured lifetime, and gives the next CA only to voters', async (t) => {
+    const nextAuthority = ours.next().authority;
+    const issuer = {
+      authority,
+      nextAuthority,
+      lifeMs: 3_600_000,
+      clusterName: 'shop',
+      gossipKeys: [],
+      isRemoved: () => false,
+    };
+    const { call } = await localLeader(t, { store, identity: ours.node('n1'), issuer });
+    t.mock.timers.enable({ apis: ['Date'], now: 1_000 * Math.ceil(Date.now() / 1_000) });
+    for (const role of ['voter', 'non-voter'] as const) {
+      const request = { token: tokenFor({ kind: 'join', role }), nodeId: 'n9', publicKey: Buffer.from(publicKey) };
+      const issued = await call<IssueCertificateResponse__Output>('Security/IssueCertificate', request);
+      assert.equal(Date.parse(new X509Certificate(issued.certificate).validTo) - Date.now(), 3_600_000);
+      assert.equal(issued.nextAuthority.includes(nextAuthority.key), role === 'voter');
+    }
+  });
+
+  it('is left to the leader by a node without the CA key, and to the operator with their own CA', async (t) => {
+    const issuer = { authority: undefined, clusterName: 'shop', gossipKeys: [], isRemoved: () => false };
+    const identity = ours.node('n2', 'non-voter');
+    const { handle, call } = await localLeader(t, { store, identity, issuer });
+    await assert.rejects(call('Security/ExchangeAuthority'), /the leader does not have the CA key/);
+    handle.change(fakeView({ id: 'n2', leader: 'n1', members: [{ name: 'n1', management: served.server.endpoint }] }));
+    const request = {
+      token: tokenFor({ kind: 'join', role: 'voter' }),
+      nodeId: 'n9',
+      publicKey: Buffer.from(publicKey),
+    };
+    assert.equal((await call('Security/IssueCertificate', request))['authorityKey'], authority.key);
+    await assert.rejects(call('Security/IssueCertificate'), /only voters can process certificate renewals/);
+    identity.replace({ ...identity.material, domain: undefined });
+    for (const method of ['IssueCertificate', 'ExchangeAuthority'])
+      await assert.rejects(call(`Security/${method}`), /FAILED_PRECONDITION: .* signed by your own CA/);
+  });
+
   it('reports why a token is invalid', async () => {
     const join = { kind: 'join', role: 'voter' } as const;
     const { UNAUTHENTICATED } = status;
@@ -133,13 +200,17 @@ describe('IssueCertificate', () => {
 
   it('accepts a single-use token once, and does not consume it for a rejected request', async () => {
     const token = tokenFor({ kind: 'join', role: 'voter' }, { isForOneUse: true });
+    audit.length = 0;
     await refused({ token, clusterName: 'shoes' }, status.INVALID_ARGUMENT, /--cluster-name shop/);
     await refused({ token, nodeId: 'n1' }, status.FAILED_PRECONDITION, /named n1 is already running/);
     await refused({ token, publicKey: Buffer.from('x') }, status.INVALID_ARGUMENT, /public key/);
     const both = await Promise.allSettled([issue({ token }), issue({ token })]);
     assert.deepEqual(both.map((one) => one.status).sort(), ['fulfilled', 'rejected']);
     await refused({ token }, status.UNAUTHENTICATED, /used, was revoked/);
-    const recorded = audit.filter((line) => !line.startsWith('to ')).length;
-    assert.ok(audit.includes('to ann') && audit.includes('to n9') && recorded > 5, audit.join('\n'));
+    assert.deepEqual(
+      audit.map((line) => line.split(/[:;]/)[0]).filter((line) => line?.startsWith('to ')),
+      ['to n9'],
+    );
+    assert.equal(audit.length, 3, 'the two uses of the spent token are audited too');
   });
 });

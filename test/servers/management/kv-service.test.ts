@@ -99,7 +99,7 @@ describe('funk.v1.Kv', () => {
     });
   });
 
-  it('fails over to another node without applying a write twice', async () => {
+  it('continues on another node when its node has stopped', async () => {
     const one = await serve(node.handle);
     const client = connectKv([one.address, node.address]);
     await client.put('moved', '1');

@@ -41,9 +41,13 @@ describe("management methods called by the node's other servers", () => {
       status: 7,
       text: 'not for you',
     });
-    assert.equal((await ask('funk.v1.Node/Watch', {})).kind, 'refused');
-    assert.equal((await ask('funk.v1.Kv/Range', { limit: {} })).kind, 'refused');
-    assert.deepEqual(asked, ['funk.v1.Node/Drain', 'funk.v1.Node/RemoveNode']);
+    assert.deepEqual(await ask('funk.v1.Node/Watch', {}), {
+      kind: 'refused',
+      status: 12,
+      text: 'unknown method funk.v1.Node/Watch',
+    });
+    assert.match(JSON.stringify(await ask('funk.v1.Node/Join', { addresses: 7 })), /"status":3,.*array expected/);
+    assert.deepEqual(asked, ['funk.v1.Node/Drain', 'funk.v1.Node/RemoveNode', 'funk.v1.Node/Join']);
   });
 
   it('read only the credential headers, and reject those that gRPC could not forward', async () => {

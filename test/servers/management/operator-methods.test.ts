@@ -4,8 +4,12 @@ import { describe, it } from 'node:test';
 import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../src/model/shard-settings.ts';
 import { NO_STANDBY } from '../../../src/model/shard-map.ts';
-import { fakeMember, fakeShardMap } from '../../fake-node-handle.ts';
+import type { MemberView } from '../../../src/model/node-view.ts';
+import { decodeMap } from '../../../src/wire/sharding/map-image.ts';
+import { recordFailures } from '../../fake-failures.ts';
+import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 import { Users } from '../access/users.ts';
+import { serve } from './cluster-of-two.ts';
 import { localLeader } from './local-calls.ts';
 import { unevenView } from './uneven-cluster.ts';
 
@@ -136,6 +140,16 @@ describe('the shard map', () => {
     }
   });
 
+  it('is sent in compact form on request, and as an empty distribution while there is none', async (t) => {
+    const { handle, call } = await localLeader(t);
+    const { map } = await call<{ map: { packed: Buffer; ownerOf: [] } }>('Node/GetShardMap', { packed: true });
+    assert.deepEqual([map.ownerOf, decodeMap(map.packed)], [[], fakeShardMap(['n1', 'n2', 'n3'])]);
+    assert.notEqual(String((await call('Node/GetShardDistribution'))['distribution']), '');
+    handle.change({ shardMap: undefined });
+    assert.equal(String((await call('Node/GetShardDistribution'))['distribution']), '');
+    await assert.rejects(call('Node/ReportLoad'), /no shard map yet/);
+  });
+
   it('numbers standbys from 1, so that 0 means none', async (t) => {
     const { handle, call } = await localLeader(t);
     handle.change({ shardMap: { ...fakeShardMap(['n1', 'n2'], 3), standbys: [Uint16Array.of(1, 0, NO_STANDBY)] } });
@@ -163,7 +177,7 @@ describe('commands', () => {
     const durations = { leaseMs: 1, heartbeatMs: 1, electionMs: 1 };
     await call('Operations/SetTiming', durations);
     assert.deepEqual(await call('Operations/Reload'), { nodeId: 'n1', ...reloaded });
-    await assert.rejects(call('Node/RemoveNode', { nodeId: 'n9' }));
+    await assert.rejects(call('Node/RemoveNode', { nodeId: 'n9' }), /NOT_FOUND/);
     await call('Node/GetStatus');
     assert.deepEqual(
       handle.calls.map(({ input }) => input),
@@ -253,7 +267,44 @@ describe('commands', () => {
   });
 });
 
+it('a call that takes too long has an unknown outcome, and a bug in a response is reported', async (t) => {
+  const { report, reported } = recordFailures();
+  const { handle, call } = await localLeader(t, { reportFailure: report });
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  handle.answers.stepDown = () => new Promise(() => t.mock.timers.tick(9_000));
+  await assert.rejects(call('Node/StepDown'), /DEADLINE_EXCEEDED: the call took too long; the request may still/);
+  t.mock.timers.reset();
+  handle.answers.stepDown = () => undefined;
+  assert.deepEqual(await call('Node/StepDown'), { formerLeaderId: 'n1', leaderId: '' });
+  handle.answers.join = () => ({ valueOf: () => assert.fail('a bug') }) as never;
+  await assert.rejects(call('Node/Join', { addresses: new Array(64).fill('n2') }), /^Error: INTERNAL/);
+  assert.deepEqual(
+    reported.map(({ operation }) => operation),
+    ['funk.v1.Node/Join'],
+  );
+});
+
 describe('requests about entities', () => {
+  it('go to a node that hosts them, preferably one that owns shards', async (t) => {
+    const { handle, call } = await localLeader(t);
+    const notes: string[] = [];
+    const history = { note: ({ text }: { text: string }) => void notes.push(text), read: () => Promise.resolve([]) };
+    const manageEntities = t.mock.fn(() => Promise.resolve({ records: [] }));
+    const host = await serve(new FakeNodeHandle(fakeView({ id: 'n2' })), { history, manageEntities });
+    t.after(() => host.server.close());
+    const tags = { 'ep.entities': host.address };
+    const remote = fakeMember({ name: 'n2', tags, management: host.server.endpoint });
+    const ask = (...members: MemberView[]): Promise<unknown> => {
+      handle.change({ members });
+      return call('Operations/DeleteEntity', { className: 'Cart', key: '7' });
+    };
+    assert.deepEqual(await ask(fakeMember({ name: 'a', tags }), remote), { entities: [] });
+    await assert.rejects(ask(fakeMember({ name: 'n1', tags }), remote), /this node has no entities/);
+    handle.change({ shardMap: undefined });
+    assert.deepEqual(await ask(remote), { entities: [] });
+    assert.deepEqual(notes, new Array(2).fill('delete entity of the class Cart'));
+  });
+
   it('go to the application if the caller may use the keys of those entities', async (t) => {
     const users = new Users();
     await users.add(

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { CallRefusedError, connectManagement, type ManagementClient } from '../../../src/client.ts';
 import { RefusedError } from '../../../src/api/handle-errors.ts';
+import { freePort } from '../../support/ports.ts';
 import { clusterOfTwo, type ServedNode } from './cluster-of-two.ts';
 
 async function connected<T>(node: ServedNode, work: (client: ManagementClient) => Promise<T>): Promise<T> {
@@ -37,7 +38,7 @@ describe('funk.v1.Node: Drain and Undrain', () => {
   it("report an unreachable target node, and relay the target's response", async () => {
     await using cluster = await clusterOfTwo([
       { name: 'n3', status: 'alive' },
-      { name: 'n4', management: { host: '127.0.0.1', port: 9 } },
+      { name: 'n4', management: { host: '127.0.0.1', port: await freePort() } },
     ]);
     const { leader, follower } = cluster;
     await connected(leader, async (client) => {
@@ -66,7 +67,12 @@ describe('funk.v1.Node: the restart permit', () => {
       await assert.rejects(another, refusedAs('FUNK_REFUSED', 'FAILED_PRECONDITION'));
       await assert.rejects(client.releaseRestartPermit('me'), refusedAs('FUNK_REFUSED', 'FAILED_PRECONDITION'));
       assert.equal(await client.releaseRestartPermit(), 'n1');
-      assert.equal((await client.status()).status.restartPermit, null);
+      assert.equal((await connected(leader, (other) => other.status())).status.restartPermit, null);
+      await assert.rejects(client.takeRestartPermit({ node: 'n9' }), /n9 is not a known gossip member/);
+      assert.deepEqual(
+        { ...(await client.takeRestartPermit({ node: 'n3' })) },
+        { leaderId: 'n1', holder: 'n3', nodeId: 'n3' },
+      );
     });
   });
 });

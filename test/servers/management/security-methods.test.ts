@@ -152,6 +152,30 @@ describe("a caller's credential", () => {
     assert.deepEqual(recorded(), ['ann Range', 'ann Put', 'ann Delete', 'ann Txn']);
   });
 
+  it('can be a password that an administrator has set', async (t) => {
+    const users = new Users();
+    const access = users.node();
+    t.mock.method(access, 'hash', async (password: string) => `hash of ${password}`);
+    const { call } = await localLeader(t, { store: users.store, access });
+    for (const [change, password, hash] of [
+      ['add', 'one', 'hash of one'],
+      ['password', 'two', 'hash of two'],
+      ['password', '', ''],
+    ]) {
+      await call('Security/ChangeUser', { change, user: 'ann', password });
+      assert.equal(users.store.auth.users[0]?.passwordHash, hash);
+    }
+  });
+
+  it('is not called unknown by a secured node that cannot check it', async (t) => {
+    const users = new Users();
+    users.loseLeader();
+    const { call } = await localLeader(t, { access: users.node({ isSecured: true }), identity: ours.node('n1') });
+    await assert.rejects(call('Security/WhoAmI', {}, 'a token'), /this node cannot check credentials/);
+    const { shown, plainConnections } = await call('Security/WhoAmI');
+    assert.deepEqual([shown, plainConnections], ['none', 'refused']);
+  });
+
   it('accompanies a command that is forwarded to the leader', async (t) => {
     const { access, recorded, token } = await withUsers();
     const leader = await serve(new FakeNodeHandle(fakeView({ id: 'n2', leader: 'n2' })), { access });

@@ -1,5 +1,6 @@
 /** Tests the management server itself: binding, health checks, reflection, malformed input, limits and shutdown. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { connect } from 'node:net';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
@@ -8,6 +9,7 @@ import {
   Client,
   type ClientDuplexStream,
   credentials,
+  Metadata,
   type ServiceDefinition,
   type ServiceError,
   status,
@@ -20,7 +22,7 @@ import { createManagementServer } from '../../../src/servers/management/server.t
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { freePort } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
-import { clusterOfTwo, RecordingLogger, LOOPBACK, type ServedNode, serve } from './cluster-of-two.ts';
+import { clusterOfTwo, RecordingLogger, type ServedNode, serve } from './cluster-of-two.ts';
 import { failTest, recordFailures } from '../../fake-failures.ts';
 import { InvariantError } from '../../../src/base/assert.ts';
 
@@ -113,6 +115,48 @@ describe('grpc.health.v1', () => {
     await node.server.close();
   });
 
+  it('identifies the cluster on request, and says whether it is a copy beside its original', async (t) => {
+    t.mock.timers.enable({ apis: ['Date'], now: 5_000 });
+    const node = await serve(aNode());
+    const client = clientOf(node);
+    t.after(() => node.server.close());
+    t.after(() => client.close());
+    const { path, requestSerialize, responseDeserialize } = healthService['Check'] ?? assert.fail();
+    const identity = async (request: Record<string, string>): Promise<unknown[]> => {
+      const metadata = Metadata.fromHttp2Headers(request);
+      const call = client.makeUnaryRequest(path, requestSerialize, responseDeserialize, {}, metadata, () => undefined);
+      const [headers] = (await once(call, 'metadata')) as [Metadata];
+      return ['cluster-id', 'has-leader', 'cluster-created', 'now', 'term'].flatMap((key) =>
+        headers.get(`funk-${key}`),
+      );
+    };
+    const asking = { 'funk-cluster-id': '?' };
+    assert.deepEqual(await identity({}), []);
+    assert.deepEqual(await identity(asking), ['A'.repeat(22), 'true', '1700000000000', '5000', '3']);
+    await assert.rejects(check(node, 'funk.BesideOriginal'), { code: status.NOT_FOUND });
+    node.handle.change({
+      clusterId: undefined,
+      clusterCreatedMs: undefined,
+      leader: undefined,
+      isBesideOriginal: true,
+    });
+    assert.deepEqual(await identity(asking), ['false', '0', '5000', '3']);
+    assert.equal(await check(node, 'funk.BesideOriginal'), 'SERVING');
+    await assert.rejects(check(node, 'other'), { code: status.NOT_FOUND });
+  });
+
+  it('tells the watcher of an unknown service so, and forgets a watcher that leaves', async (t) => {
+    const node = await serve(aNode());
+    const client = clientOf(node);
+    t.after(() => node.server.close());
+    t.after(() => client.close());
+    const { path, requestSerialize, responseDeserialize } = healthService['Watch'] ?? assert.fail();
+    const stream = client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, { service: 'other' });
+    assert.deepEqual([await once(stream, 'data'), node.server.stats().streams], [[{ status: 'SERVICE_UNKNOWN' }], 1]);
+    stream.on('error', () => undefined).cancel();
+    await until(() => node.server.stats().streams === 0);
+  });
+
   it('notifies watchers of each change, and closes their streams when the server stops', async () => {
     const node = await serve(aNode());
     const client = clientOf(node);
@@ -121,16 +165,13 @@ describe('grpc.health.v1', () => {
     const read = method.responseDeserialize as (bytes: Buffer) => { status: string };
     const stream = client.makeServerStreamRequest(method.path, method.requestSerialize, read, { service: '' });
     const seen: string[] = [];
-    await new Promise<void>((resolve) => {
-      stream.on('data', (message: { status: string }) => {
-        seen.push(message.status);
-        if (seen.length === 1) node.handle.enter('Voting');
-        if (seen.length === 2) void node.server.close();
-      });
-      stream.on('error', () => resolve());
-      stream.on('end', () => resolve());
-    });
-    assert.deepEqual(seen.slice(0, 2), ['SERVING', 'NOT_SERVING']);
+    for await (const message of stream) {
+      seen.push((message as { status: string }).status);
+      if (seen.length === 1)
+        for (const state of ['Voting', 'Resharding', 'Operational'] as const) node.handle.enter(state);
+      if (seen.length === 3) void node.server.close();
+    }
+    assert.deepEqual(seen, ['SERVING', 'NOT_SERVING', 'SERVING', 'NOT_SERVING']);
     await node.server.close();
     client.close();
   });
@@ -177,14 +218,13 @@ describe('server reflection', () => {
     const node = await serve(aNode());
     const listed = (await reflect(node, { list_services: '' })).list_services_response;
     const names = listed?.service.map((one) => one.name).sort() ?? [];
-    for (const name of [
+    const own = ['Kv', 'Node', 'Operations', 'Ownership', 'Security'].map((name) => `funk.v1.${name}`);
+    assert.deepEqual(names, [
       'clusterpb.ClusterLeaderService',
-      'funk.v1.Node',
+      ...own,
       'grpc.health.v1.Health',
       'managepb.ClusterManagement',
-    ]) {
-      assert(names.includes(name), name);
-    }
+    ]);
     for (const symbol of [
       'funk.v1.Node',
       'funk.v1.WatchResponse',
@@ -276,7 +316,8 @@ describe('handling of malformed input', () => {
   });
 
   it('does not delay shutdown for connections that send nothing', async () => {
-    const node = await serve(aNode(), { stopGraceMs: 60_000 });
+    const logger = new RecordingLogger();
+    const node = await serve(aNode(), { logger, stopGraceMs: 20_000 });
     const silent = connect(node.server.endpoint.port, '127.0.0.1');
     const ended = new Promise<void>((resolve) => silent.once('close', () => resolve()));
     await new Promise<void>((resolve) => silent.once('connect', () => resolve()));
@@ -285,6 +326,7 @@ describe('handling of malformed input', () => {
     client.close();
     await node.server.close();
     await ended;
+    assert.deepEqual(logger.events(), []);
   });
 
   it('tolerates short-lived connections and truncated requests', async () => {
@@ -322,7 +364,7 @@ describe('handling of malformed input', () => {
         );
       });
     const garbled = await send(Buffer.from([0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]));
-    assert(garbled !== null && garbled.code !== status.OK);
+    assert.equal(garbled?.code, status.INVALID_ARGUMENT);
     const huge = await send(Buffer.alloc(5 * 1024 * 1024, 0x41));
     assert.equal(huge?.code, status.RESOURCE_EXHAUSTED);
     assert.deepEqual(node.handle.calls, []);
@@ -337,8 +379,8 @@ describe('handling of malformed input', () => {
     const client = await connectManagement(node.address);
     await assert.rejects(client.drain(), (error: Error) => !error.message.includes('secret'));
     assert.deepEqual(
-      failures.reported.map(({ operation }) => operation),
-      ['funk.v1.Node/Drain'],
+      failures.reported.map(({ operation, error }) => [operation, /secret detail/.test(String(error))]),
+      [['funk.v1.Node/Drain', true]],
     );
     assert.deepEqual(node.server.stats().requests, [{ method: 'funk.v1.Node/Drain', code: 'INTERNAL', count: 1 }]);
     client.close();
@@ -371,7 +413,7 @@ describe('stopping the server', () => {
     const client = await connectManagement(node.address);
     const draining = client.drain();
     while (node.handle.calls.length === 0) await new Promise((resolve) => setImmediate(resolve));
-    await Promise.all([node.server.close(), assert.rejects(draining)]);
+    await Promise.all([node.server.close(), assert.rejects(draining, { code: 'FUNK_UNREACHABLE' })]);
     assert.deepEqual(logger.events(), ['callsCut']);
     client.close();
   });
@@ -383,8 +425,8 @@ describe('stopping the server', () => {
     client.close();
     await cluster.follower.server.close();
     assert.equal(cluster.follower.handle.listenerCount, 0);
+    await until(() => cluster.leader.server.stats().connections === 0);
     await cluster.leader.server.close();
-    assert.equal(cluster.leader.server.stats().connections, 0);
   });
 
   it('frees the port so that it can be bound again', async () => {
@@ -397,6 +439,5 @@ describe('stopping the server', () => {
     });
     assert.deepEqual(again.endpoint, first.server.endpoint);
     await again.close();
-    assert.deepEqual(LOOPBACK.port, 0);
   });
 });

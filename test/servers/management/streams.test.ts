@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
 import { serviceDefinition } from '../../../src/api/management/service-definition.ts';
+import { arrayList } from '../../../src/model/item-list.ts';
 import type { ApplicationStream } from '../../../src/servers/management/handlers/own.ts';
 import type { ManagementServerOptions } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
@@ -88,6 +89,19 @@ describe('the Exchange stream', () => {
       [[2_048, 'FUNK_BUSY']],
     );
   });
+});
+
+it('a unary read gets a large result whole, and the store can then free it', async (t) => {
+  const { handle, stream, received, ended } = await open(t, 'funk.v1.Kv', 'Range');
+  const kv = { key: Buffer.from('a'), value: Buffer.alloc(70_000, 'x'), createRevision: 2, modRevision: 3, version: 2 };
+  const lists = { listOf: () => arrayList([kv], () => 70_001), release: t.mock.fn() };
+  handle.answers.kv = ({ delivery }) => {
+    assert.equal(delivery, 'streamed');
+    return { kind: 'done', revision: 3, result: { kind: 'range', kvs: [], more: false, count: 1 }, lists };
+  };
+  stream.end({ key: kv.key });
+  assert.deepEqual([await ended, received], ['OK', [{ revision: 3, kvs: [kv], more: false, count: 1 }]]);
+  assert.equal(lists.release.mock.callCount(), 1);
 });
 
 describe('the Query stream', () => {

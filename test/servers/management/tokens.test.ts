@@ -89,7 +89,7 @@ describe('tokens in a secured cluster', () => {
   });
 
   it('are not created for an invalid request, and the error gives the reason', async () => {
-    const { context } = secured();
+    const { store, context } = secured();
     const invalid = (request: CreateTokenRequest, text: RegExp): Promise<void> =>
       assert.rejects(create(context, request), (e) => e instanceof InvalidRequestError && text.test(e.message));
     await invalid({}, /either a node role or a user/);
@@ -101,5 +101,9 @@ describe('tokens in a secured cluster', () => {
     await invalid({ nodeRole: 'voter', lastsMs: 367 * 24 * HOUR_MS }, /366d/);
     const open = { ...context, identity: undefined };
     await assert.rejects(create(open, { nodeRole: 'voter' }), (e) => e instanceof RefusedError);
+    const ownCa = { ...context, identity: { material: { certificate: '' } } } as HandlerContext;
+    await assert.rejects(create(ownCa, { nodeRole: 'voter' }), /signed by your own CA/);
+    assert.deepEqual((await readAuth(store)).tokens, []);
+    await create(context, { user: 'x'.repeat(128), roles: ['root'], lastsMs: 366 * 24 * HOUR_MS });
   });
 });

@@ -89,7 +89,7 @@ describe('users and roles', () => {
       while ((await changes.next()).done !== true);
     }, /invalid, expired or revoked/);
     assert.equal(node.server.stats().streams, 0);
-    await assert.rejects(eve.status());
+    await assert.rejects(eve.status(), /invalid, expired or revoked/);
     await kv.close();
     eve.close();
   });

@@ -1,0 +1,116 @@
+/** Tests which calls wait, and which are refused, when the time budget for clients is used up. */
+import assert from 'node:assert/strict';
+import { EventEmitter } from 'node:events';
+import { it, type TestContext } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Metadata, type ServerInterceptingCallInterface, type StatusObject, status } from '@grpc/grpc-js';
+import { hasTime } from '../../../src/io/pacing/time-budget.ts';
+import { CallCounts } from '../../../src/servers/management/call-counts.ts';
+import { PacedCalls } from '../../../src/servers/management/paced-calls.ts';
+import { recordFailures } from '../../fake-failures.ts';
+import { until } from '../../support/until.ts';
+
+type Listener = Parameters<ServerInterceptingCallInterface['start']>[0];
+const OWNS = 'funk.v1.Node/Owns';
+const CHECK = 'grpc.health.v1.Health/Check';
+const EXCHANGE = 'funk.v1.Kv/Exchange';
+const OWN = 'funk.v1.Ownership/Own';
+const NO_METADATA = new Metadata();
+
+/** Returns a port that has no time left in this iteration of the event loop. */
+async function busyPort(t: TestContext) {
+  await nextTurn();
+  hasTime();
+  const later = performance.now() + 3;
+  const clock = t.mock.method(performance, 'now', () => later);
+  const counts = new CallCounts();
+  const { report, reported } = recordFailures();
+  const { interceptor } = new PacedCalls(counts, report);
+  const events: string[] = [];
+  const call = (session: EventEmitter, method: string, name: string, metadata = NO_METADATA) => {
+    let network: Listener | undefined;
+    const isStream = method === EXCHANGE || method === OWN;
+    const raw = {
+      stream: { session },
+      getAuthContext: () => ({}),
+      getPeer: () => '127.0.0.1:5',
+      start: (listener: Listener) => (network = listener),
+      sendMessage: () => events.push(`${name} responded`),
+      sendStatus: ({ code }: StatusObject) => events.push(`${name} ${status[code]}`),
+    };
+    const definition = { path: `/${method}`, requestStream: isStream, responseStream: isStream };
+    const paced = interceptor(definition as never, raw as never);
+    const run = (): void => void (name === 'bug' ? assert.fail(name) : events.push(`${name} ran`));
+    const ignore = (): void => undefined;
+    paced.start({
+      onReceiveMetadata: ignore,
+      onReceiveMessage: isStream ? run : ignore,
+      onReceiveHalfClose: run,
+      onCancel: () => events.push(`${name} canceled`),
+    });
+    network?.onReceiveMetadata(metadata);
+    network?.onReceiveMessage({});
+    if (!isStream) network?.onReceiveHalfClose();
+    return { respond: () => paced.sendMessage({}, ignore), cancel: () => network?.onCancel() };
+  };
+  const drain = async (last: string): Promise<void> => {
+    clock.mock.restore();
+    await until(() => events.includes(last));
+  };
+  const counted = (): string[] => counts.rows().map(({ method, code, count }) => `${count} ${method} ${code}`);
+  return { call, events, drain, counted, reported };
+}
+
+it('an attached application never waits, and other connections take turns', async (t) => {
+  const { call, events, drain } = await busyPort(t);
+  const [busy, light] = [new EventEmitter(), new EventEmitter()];
+  call(busy, OWNS, 'first').respond();
+  call(busy, EXCHANGE, 'second');
+  call(light, OWNS, 'light');
+  call(busy, OWN, 'application').respond();
+  assert.deepEqual(events.splice(0), ['application ran', 'application responded']);
+  await drain('second ran');
+  await until(() => events.includes('first responded'));
+  assert.deepEqual(
+    events.filter((event) => event.endsWith('ran')),
+    ['first ran', 'light ran', 'second ran'],
+  );
+});
+
+it('a call that is canceled while it waits does not run, and a bug fails only its own call', async (t) => {
+  const { call, events, drain, counted, reported } = await busyPort(t);
+  const session = new EventEmitter();
+  call(session, OWNS, 'unary').cancel();
+  call(session, EXCHANGE, 'stream').cancel();
+  call(session, OWNS, 'bug');
+  call(session, OWNS, 'last');
+  await drain('last ran');
+  assert.deepEqual(events, ['unary canceled', 'stream canceled', 'bug INTERNAL', 'last ran']);
+  assert.deepEqual([counted(), reported.map(({ operation }) => operation)], [[`1 ${OWNS} CANCELLED`], [OWNS]]);
+});
+
+it('with 5,000 requests and responses waiting, only the unary calls of waiting connections are refused', async (t) => {
+  const { call, events, drain, counted } = await busyPort(t);
+  const [busy, light] = [new EventEmitter(), new EventEmitter()];
+  const answered = call(busy, OWNS, 'many');
+  for (let i = 0; i < 4_998; i++) answered.respond();
+  call(busy, EXCHANGE, 'stream').respond();
+  call(busy, OWNS, 'refused');
+  call(busy, EXCHANGE, 'another stream');
+  call(busy, CHECK, 'probe');
+  const newClient = new Metadata();
+  newClient.set('funk-cluster-id', '');
+  call(busy, CHECK, 'new client', newClient);
+  call(light, OWNS, 'light');
+  assert.deepEqual(events, ['refused RESOURCE_EXHAUSTED', 'new client RESOURCE_EXHAUSTED']);
+  assert.deepEqual(counted(), [`1 ${OWNS} RESOURCE_EXHAUSTED`, `1 ${CHECK} RESOURCE_EXHAUSTED`]);
+  await drain('another stream ran');
+  await until(() => events.length === 5_006);
+  assert.deepEqual(events.filter((event) => event.endsWith('ran')).sort(), [
+    'another stream ran',
+    'light ran',
+    'many ran',
+    'probe ran',
+    'stream ran',
+  ]);
+});
