@@ -1,7 +1,9 @@
 /** Tests funk.v1.Node through the management client: reads, changes, the watch, and call failures. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
-import { createServer, type Socket } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { pipeline } from 'node:stream';
 import { Client, credentials, type MethodDefinition, status as grpcStatus } from '@grpc/grpc-js';
 import {
   CallRefusedError,
@@ -497,14 +499,20 @@ describe('the management client', () => {
     await node.server.close();
   });
 
-  it('reports a lost connection when the node dies during a call', async () => {
-    const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1' })), { stopGraceMs: 1 });
-    node.handle.answers.drain = () => new Promise(() => undefined);
-    const client = await connectManagement(node.address);
-    const call = client.drain();
-    while (node.handle.calls.length === 0) await new Promise((resolve) => setImmediate(resolve));
-    await Promise.all([node.server.close(), assert.rejects(call, { code: 'FUNK_UNREACHABLE' })]);
-    await assert.rejects(client.status(), (error) => error instanceof UnreachableError);
-    client.close();
+  it('reports a lost connection when the node dies during a call', async (t) => {
+    const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1' })));
+    t.after(() => node.server.close());
+    const relay = createServer((socket) => {
+      pipeline(socket, connect(node.server.endpoint), socket, () => undefined);
+      node.handle.answers.drain = () => {
+        relay.close();
+        socket.resetAndDestroy();
+        return new Promise(() => undefined);
+      };
+    });
+    await once(relay.listen(0, '127.0.0.1'), 'listening');
+    using client = await connectManagement({ host: '127.0.0.1', port: (relay.address() as AddressInfo).port });
+    await assert.rejects(client.drain(), { code: 'FUNK_UNREACHABLE', message: /was lost/ });
+    await assert.rejects(client.status(), UnreachableError);
   });
 });
