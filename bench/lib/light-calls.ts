@@ -1,4 +1,4 @@
-/** The calls of `light-load.ts` and `write-cost.ts`. Each works unchanged on funknode and on etcd. */
+/** The calls of `light-load.ts`. Each works unchanged on funknode and on etcd. */
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { coordination } from '../../src/recipes.ts';

@@ -1,5 +1,4 @@
-/** Renders the study as tables and plots that compare theory with measurement. */
-import type { Plot, Series } from '../../tools/svg-plot.ts';
+/** Renders the study as tables that compare theory with measurement. */
 import type { Cell, SlownessCell } from './study.ts';
 import {
   contactRate,
@@ -12,7 +11,6 @@ import {
   missedShare,
   probeFailureChance,
   serfSimulatorMs,
-  serfSimulatorShare,
   suspicionBounds,
 } from './theory.ts';
 
@@ -150,104 +148,6 @@ export function slownessTable(cells: readonly SlownessCell[]): string {
     'suspicions per node-hour',
   ];
   return table([...head, 'node-hours'], rows);
-}
-
-/** Returns the plots by file name. */
-export function buildPlots(cells: readonly Cell[], slowness: readonly SlownessCell[]): ReadonlyMap<string, Plot> {
-  const plots = new Map<string, Plot>();
-  const sizes = [...new Set(cells.map(({ nodes }) => nodes))];
-  const losses = [...new Set(cells.map(({ loss }) => loss))];
-  const largest = cells.filter(({ nodes }) => nodes === Math.max(...sizes));
-  plots.set('gossip-spread.svg', spreadPlot(largest));
-  if (sizes.length > 1) {
-    plots.set('gossip-spread-size.svg', sizePlot(cells, losses));
-    plots.set('gossip-death-size.svg', deathPlot(cells, losses));
-  }
-  if (slowness.length > 0) plots.set('gossip-slow.svg', slownessPlot(slowness));
-  return plots;
-}
-
-/** Plots the share of informed members over time, for one cluster size. */
-function spreadPlot(cells: readonly Cell[]): Plot {
-  const shares = [0.02, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95, 0.98, 0.99, 1];
-  const nodes = cells[0]?.nodes ?? 0;
-  const series = cells.flatMap((cell, colour): Series[] => {
-    const measured = shares.map((share): [number, number] => {
-      const times = cell.spreads.map((one) => timeAt(one, nodes, share));
-      return [percentile(times, 0.5), 100 * share];
-    });
-    const theory = shares.map((share): [number, number] => [theoryAt(cell, share), 100 * share]);
-    const at = `${percent(cell.loss)} loss`;
-    return [
-      { name: `measured, ${at}`, points: measured.filter(([x]) => x < 4_000), style: 'measured', colour },
-      { name: `theory, ${at}`, points: theory, style: 'theory', colour },
-    ];
-  });
-  const rounds = Array.from({ length: 17 }, (_, i) => i / 1.6);
-  const simulator = rounds.map((round): [number, number] => {
-    return [round * LAN.gossipIntervalMs, 100 * serfSimulatorShare(LAN.gossipNodes, nodes, 0, round)];
-  });
-  series.push({ name: "Serf's simulator, no loss", points: simulator, style: 'theory', colour: 6 });
-  return {
-    title: `Time for a change to reach ${nodes} members`,
-    x: 'milliseconds since the change',
-    y: '% of members that know',
-    yMax: 100,
-    series,
-  };
-}
-
-function sizePlot(cells: readonly Cell[], losses: readonly number[]): Plot {
-  const series = losses.flatMap((loss, colour): Series[] => {
-    const own = cells.filter((cell) => cell.loss === loss);
-    const measured = own.map((cell): [number, number] => {
-      const times = cell.spreads.map((one) => timeAt(one, cell.nodes, 0.99));
-      return [cell.nodes, percentile(times, 0.5)];
-    });
-    const theory = own.map((cell): [number, number] => [cell.nodes, theoryAt(cell, 0.99)]);
-    return [
-      { name: `measured, ${percent(loss)} loss`, points: measured, style: 'measured', colour },
-      { name: `theory, ${percent(loss)} loss`, points: theory, style: 'theory', colour },
-    ];
-  });
-  return {
-    title: 'Time until 99% of the members know of a change',
-    x: 'members',
-    y: 'milliseconds, mean',
-    xScale: 'log',
-    series,
-  };
-}
-
-function deathPlot(cells: readonly Cell[], losses: readonly number[]): Plot {
-  const series = losses.map((loss, colour): Series => {
-    const points = cells
-      .filter((cell) => cell.loss === loss)
-      .map(({ nodes, deaths }): [number, number] => [nodes, mean(deaths.map(({ firstMs }) => firstMs)) / 1_000]);
-    return { name: `measured, ${percent(loss)} loss`, points, style: 'measured', colour };
-  });
-  const sizes = [...new Set(cells.map(({ nodes }) => nodes))];
-  const theory = sizes.map((nodes): [number, number] => [nodes, expectedVerdictMs(LAN, nodes) / 1_000]);
-  series.push({ name: 'theory: 2 intervals + suspicion', points: theory, style: 'theory', colour: 6 });
-  return {
-    title: 'Time from a failure to its first detection',
-    x: 'members',
-    y: 'seconds, mean',
-    xScale: 'log',
-    series,
-  };
-}
-
-function slownessPlot(cells: readonly SlownessCell[]): Plot {
-  const kinds = [...new Set(cells.map(({ how, detector }) => `${detector}, ${how}`))];
-  const series = kinds.map((kind, colour): Series => {
-    const points = cells
-      .filter(({ how, detector }) => `${detector}, ${how}` === kind)
-      .map(({ slowMs, deaths, nodeHours }): [number, number] => [slowMs / 1_000, deaths / nodeHours]);
-    return { name: kind, points, style: 'measured', colour };
-  });
-  const title = 'Healthy members declared dead while others are slow';
-  return { title, x: 'duration of each repeated slowdown, in seconds', y: 'false deaths per node-hour', series };
 }
 
 export const NOTE: string = `SWIM expects the first probe of a dead member in period ${DETECTION_PERIODS_LIMIT.toFixed(2)}, for large clusters.`;

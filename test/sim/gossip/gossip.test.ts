@@ -4,12 +4,9 @@
  */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { SwimEvent, SwimMember } from '../../../src/core/swim/messages.ts';
 import { budget } from '../../budget.ts';
-import { tempDir } from '../../support/temp-dir.ts';
 import { GossipCheckers, isConverged, type Watched } from './checkers.ts';
 import { runCommandLine } from './main.ts';
 import { DETECTORS, form, measureAlarms, measureDeath, measureSlowness, measureSpread } from './measures.ts';
@@ -214,16 +211,12 @@ describe('simulated gossip: measurements', () => {
     assert.equal(measureSlowness({ seed: 4 }, slowness).suspicions, 0);
   });
 
-  it('the command line produces tables and plots', () => {
+  it('the command line prints the tables, and rejects a loss rate above one half', () => {
     const lines: string[] = [];
-    const folder = tempDir('gossip');
-    const words = '--nodes 6,8 --loss 0,0.1 --seeds 1 --spreads 2 --deaths 1 --seconds 5 --plots';
-    runCommandLine([...words.split(' '), folder], (text) => lines.push(text));
+    const words = '--nodes 6,8 --loss 0,0.1 --seeds 1 --spreads 2 --deaths 1 --seconds 5';
+    runCommandLine(words.split(' '), (text) => lines.push(text));
     assert.match(lines.join('\n'), /\| 8 \| 10 % \| 2 \|/);
-    const drawn = readdirSync(folder).sort();
-    assert.deepEqual(drawn, ['gossip-death-size.svg', 'gossip-spread-size.svg', 'gossip-spread.svg']);
-    for (const name of drawn) assert.doesNotMatch(readFileSync(join(folder, name), 'utf8'), /NaN|undefined|Infinity/);
-    rmSync(folder, { recursive: true });
+    assert.doesNotMatch(lines.join('\n'), /NaN|undefined|Infinity/);
     assert.throws(
       () => runCommandLine(['--loss', '2'], () => undefined),
       /--loss requires comma-separated numbers from 0 to 0.5/,

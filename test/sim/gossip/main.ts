@@ -1,13 +1,10 @@
 /**
- * Runs the study from the command line: `npm run sim:gossip -- --nodes 1000 --loss 0.1 --seeds 5`. It prints the
- * tables, and `--plots bench` writes the plots to that directory. A thousand members take minutes per seed.
+ * Runs the study from the command line: `npm run sim:gossip -- --nodes 1000 --loss 0.1 --seeds 5`. A thousand
+ * members take minutes per seed.
  */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { plotToSvg } from '../../tools/svg-plot.ts';
-import { alarmTable, deathTable, NOTE, buildPlots, slownessTable, spreadTable } from './figures.ts';
+import { alarmTable, deathTable, NOTE, slownessTable, spreadTable } from './figures.ts';
 import { refusalTable } from './refusals.ts';
 import { study, studySlowness } from './study.ts';
 
@@ -24,7 +21,6 @@ const OPTIONS = {
   slow: { type: 'boolean', default: false },
   /** Measures only members whose hosts refuse connections because of a restart, a death or a firewall. */
   refusals: { type: 'boolean', default: false },
-  plots: { type: 'string' },
 } as const;
 
 const SLOWNESS = { nodes: 128, slow: 16, wellMs: 1_000, slowMs: [1_000, 2_000, 4_000, 8_000, 16_000], seconds: 120 };
@@ -59,11 +55,6 @@ export function runCommandLine(args: readonly string[], print: (text: string) =>
   print(`A member fails: measured / theory. ${NOTE}\n\n${deathTable(cells)}`);
   print(`Idle cluster: measured / theory\n\n${alarmTable(cells)}`);
   if (slowness.length > 0) print(`Slow members\n\n${slownessTable(slowness)}`);
-  if (values.plots === undefined) return;
-  for (const [name, plot] of buildPlots(cells, slowness)) {
-    writeFileSync(join(values.plots, name), plotToSvg(plot));
-    print(`drawn: ${join(values.plots, name)}`);
-  }
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url))

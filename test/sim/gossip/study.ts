@@ -1,6 +1,6 @@
 /**
- * The full study shown in bench/gossip.md: measurements for every cluster size and loss rate, and a comparison of
- * failure detectors.
+ * The study behind bench/gossip.md: measurements for every cluster size and loss rate, and a comparison of failure
+ * detectors.
  */
 import {
   type Death,

@@ -42,16 +42,7 @@ export function expectedSpreadMs(rate: number, n: number, informed: number): num
   return sum / rate;
 }
 
-/**
- * Returns the fraction of members informed after `rounds` gossip rounds, according to the logistic curve of Serf's
- * convergence simulator.
- */
-export function serfSimulatorShare(fanout: number, n: number, loss: number, rounds: number): number {
-  const contact = (fanout / n) * (1 - loss) * 0.5;
-  return 1 / (1 + (n + 1) * Math.exp(-contact * n * rounds));
-}
-
-/** Returns the time at which the curve of Serf's convergence simulator reaches `share`. */
+/** Returns the time at which the logistic curve of Serf's convergence simulator reaches `share`. */
 export function serfSimulatorMs(timing: SwimTiming, n: number, loss: number, share: number): number {
   const rounds = Math.log((n + 1) / (1 / share - 1)) / (timing.gossipNodes * (1 - loss) * 0.5);
   return rounds * timing.gossipIntervalMs;
