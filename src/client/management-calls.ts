@@ -10,7 +10,7 @@ import { connected, ConnectionFailedError } from '../api/management/channel-read
 import { CHANNEL_OPTIONS, keepaliveOptions } from '../api/management/grpc-options.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import type { CallableMethod } from '../api/management/unary-call.ts';
-import { statusOf } from '../io/grpc-status.ts';
+import { statusOf, wasReset } from '../io/grpc-status.ts';
 import { ClientConnection } from './client-connection.ts';
 import { CallRefusedError, TimedOutError, TurnedAwayError, UnreachableError } from './client-errors.ts';
 import { type ConnectOptions, authorizationMetadata } from './client-options.ts';
@@ -127,7 +127,7 @@ export function openDuplexCall<Request, Response>(
 export function toClientError(failure: unknown, address: string): Error {
   const error = statusOf(failure);
   const reason = String(error.metadata.get(FUNK_CODE_KEY)[0] ?? '');
-  switch (error.code) {
+  switch (wasReset(error) ? grpcStatus.UNAVAILABLE : error.code) {
     case grpcStatus.DEADLINE_EXCEEDED:
       return new TimedOutError(reason === '' ? `${address} did not respond in time` : error.details);
     case grpcStatus.UNAVAILABLE:

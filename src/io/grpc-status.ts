@@ -11,3 +11,12 @@ export function statusOf(error: unknown): StatusObject {
   if (typeof code === 'number' && typeof details === 'string') return { code, details, metadata };
   return { code: status.UNAVAILABLE, details: errorMessage(error), metadata };
 }
+
+/**
+ * Returns true if the stream was reset without a status, as it is by a proxy or by a server that stops. grpc-js reports
+ * that with codes that a server also uses to reject a call, although the outcome is unknown.
+ */
+export function wasReset({ code, details }: Pick<StatusObject, 'code' | 'details'>): boolean {
+  if (code === status.CANCELLED) return details === 'Call cancelled';
+  return code === status.INTERNAL && details.startsWith('Received RST_STREAM');
+}

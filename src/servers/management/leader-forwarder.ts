@@ -4,6 +4,7 @@
  */
 import { type Client, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { deadlineIn, earlierDeadline } from '../../io/deadlines.ts';
+import { wasReset } from '../../io/grpc-status.ts';
 import { type Endpoint, formatEndpoint, grpcTarget, isLoopback, parseEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeView } from '../../model/node-view.ts';
@@ -237,12 +238,12 @@ export async function atLeader<Request, Response>(
 export function toForwardingError(error: ServiceError): Error {
   const funkCode = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
   if (funkCode === '') {
-    if (error.code === status.CANCELLED) return new CallerGoneError('the caller cancelled the request');
-    if (error.code === status.DEADLINE_EXCEEDED || error.code === status.UNAVAILABLE) {
+    if (error.code === status.DEADLINE_EXCEEDED || error.code === status.UNAVAILABLE || wasReset(error)) {
       return new OutcomeUnknownError(
         `the node it was forwarded to did not respond (${error.details}); the request may still take effect`,
       );
     }
+    if (error.code === status.CANCELLED) return new CallerGoneError('the caller cancelled the request');
   }
   return new ForwardedRefusal({ status: error.code, details: error.details, funkCode });
 }

@@ -413,7 +413,7 @@ describe('stopping the server', () => {
     const client = await connectManagement(node.address);
     const draining = client.drain();
     while (node.handle.calls.length === 0) await new Promise((resolve) => setImmediate(resolve));
-    await Promise.all([node.server.close(), assert.rejects(draining, /was lost|without gRPC status/)]);
+    await Promise.all([node.server.close(), assert.rejects(draining, { code: 'FUNK_UNREACHABLE' })]);
     assert.deepEqual(logger.events(), ['callsCut']);
     client.close();
   });
