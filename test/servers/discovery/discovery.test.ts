@@ -398,6 +398,44 @@ describe('the mDNS schedule', () => {
     );
   });
 
+  it('drops a pending answer when an announcement covers it', () => {
+    const schedule = new Schedule(new SeededRandom(4), 0);
+    schedule.answer(0);
+    schedule.announce(10);
+    assert.deepEqual([schedule.takeAnnouncement(10), schedule.takeAnswer(500)], [true, false]);
+  });
+
+  it('queries for a newcomer 250 ms after its last query, to catch up within 1.6 s, and at once on a new link', () => {
+    const nextQuery = (act: (schedule: Schedule) => void): number => {
+      const schedule = new Schedule(new SeededRandom(4), 0);
+      for (let now = 0; now <= 600_000; now += 60_000) schedule.takeQuery(now);
+      act(schedule);
+      let now = 600_000;
+      while (now < 700_000 && !schedule.takeQuery(now)) now += 1;
+      return now - 600_000;
+    };
+    assert.equal(
+      nextQuery((schedule) => schedule.querySoon(600_010)),
+      250,
+    );
+    assert.equal(
+      nextQuery((schedule) => schedule.querySoon(600_400)),
+      400,
+    );
+    assert.equal(
+      nextQuery((schedule) => schedule.again(600_010)),
+      10,
+    );
+    const catchUp = nextQuery((schedule) => schedule.scheduleCatchUpQuery(600_000));
+    assert.ok(catchUp > 800 && catchUp <= 1_600, String(catchUp));
+  });
+
+  it('keeps overdue queries 50 ms apart, and ends the search once it has sent more than four', () => {
+    const schedule = new Schedule(new SeededRandom(4), 0);
+    const times = Array.from({ length: 201 }, (_, at) => 2_000 + at).filter((now) => schedule.takeQuery(now));
+    assert.deepEqual([times, schedule.takeSearched(2_200)], [[2_000, 2_050, 2_100, 2_150, 2_200], true]);
+  });
+
   it('does not answer within 250 ms of an announcement', () => {
     const schedule = new Schedule(new SeededRandom(4), 0);
     schedule.announce(0);
@@ -443,6 +481,30 @@ describe('--join', () => {
       ['10.0.0.1 7946', '10.0.0.1 1', 'fd00::1 1', 'fd00::1 7946', '10.0.0.1 99', 'fd00::1 99', '10.9.9.9 98'],
     );
     assert.deepEqual(failures, []);
+  });
+
+  it('explains each kind of failure', async () => {
+    const failing: NameService = {
+      addresses: (host) => Promise.reject(Object.assign(new Error('no'), { code: host.toUpperCase() })),
+      services: () => Promise.reject(new Error('refused')),
+    };
+    const { failures } = await resolveJoin(['enodata', 'econnrefused', 'etimeout', 'db:port', '_a._udp.b'], failing);
+    assert.deepEqual(failures, [
+      'enodata: the host name has no address (ENODATA)',
+      'econnrefused: the DNS server is not responding (ECONNREFUSED)',
+      'etimeout: ETIMEOUT',
+      'db:port: not host:port',
+      '_a._udp.b: refused',
+    ]);
+  });
+
+  it('looks up at most 1,024 targets of an SRV name, and returns at most 1,024 addresses', async () => {
+    let lookups = 0;
+    const { endpoints } = await resolveJoin(['_funk._tcp.example'], {
+      addresses: async () => [`fd00::${++lookups}`, `fd01::${lookups}`],
+      services: async () => Array.from({ length: 1_030 }, (_, at) => ({ name: `db${at}.example`, port: 99 })),
+    });
+    assert.deepEqual([lookups, endpoints.length, endpoints[0]], [1_024, 1_024, { host: 'fd00::1', port: 99 }]);
   });
 
   it('reports the names that did not resolve, and continues with the others', async () => {

@@ -55,6 +55,12 @@ export class FakeLan {
   isFirewalled = false;
   /** Whether another program uses the mDNS port exclusively. */
   isPortTaken = false;
+  /** The error with which the system refuses to list the interfaces. */
+  listingError: string | undefined;
+  /** The error with which the system refuses to join a multicast group. */
+  membershipError: string | undefined;
+  /** The contents of the files in `/proc/net`, keyed by path. */
+  readonly kernelFiles: Record<string, string> = {};
   readonly timers: Set<{ readonly at: number; readonly run: () => void }> = new Set();
 
   constructor(test: TestContext, interfaces: Record<string, readonly string[]>) {
@@ -71,7 +77,7 @@ export class FakeLan {
     };
     const { readFileSync } = fs;
     replace(fs, 'readFileSync', (path: string, encoding: 'utf8') =>
-      String(path).startsWith('/proc/net/') ? '' : readFileSync(path, encoding),
+      String(path).startsWith('/proc/net/') ? (this.kernelFiles[path] ?? '') : readFileSync(path, encoding),
     );
     replace(os, 'networkInterfaces', () => this.#listInterfaces());
     replace(dgram, 'createSocket', ({ type }: { type: string }) => new FakeSocket(this, type === 'udp6'));
@@ -142,6 +148,7 @@ export class FakeLan {
   }
 
   #listInterfaces(): object {
+    if (this.listingError !== undefined) throw new Error(this.listingError);
     const entry = (cidr: string): object => ({
       address: cidr.split('/')[0],
       cidr,
@@ -189,7 +196,8 @@ class FakeSocket extends EventEmitter {
 
   addMembership(group: string, option: string): void {
     const name = this.#lan.nameOf(option);
-    if (group !== GROUPS[Number(this.isV6)]) throw new Error('EINVAL');
+    if (this.#lan.membershipError !== undefined) throw new Error(this.#lan.membershipError);
+    if (this.port === 0 || group !== GROUPS[Number(this.isV6)]) throw new Error('EINVAL');
     if (this.joined.has(name)) throw new Error('EADDRINUSE');
     this.joined.add(name);
   }

@@ -87,6 +87,21 @@ describe('the --join names', () => {
     }
   });
 
+  it('are resolved again one second after a loss, however many events follow, and then two seconds later', async (t) => {
+    const { dns, setServer } = await joined(t, 'voter');
+    const lookupsAfter = async (ms: number): Promise<number> => {
+      t.mock.timers.tick(ms);
+      await nextTurn();
+      return dns.lookups - 1;
+    };
+    setServer('left');
+    assert.equal(await lookupsAfter(999), 0);
+    setServer('left');
+    assert.deepEqual([await lookupsAfter(1), await lookupsAfter(1_999), await lookupsAfter(1)], [1, 1, 2]);
+    setServer('left');
+    assert.deepEqual([await lookupsAfter(1_000), await lookupsAfter(2_000), await lookupsAfter(3_999)], [3, 4, 4]);
+  });
+
   it('are not resolved again for an outage shorter than a second, or after a stop', async (t) => {
     const { handle, seeker, dns, setServer, pass } = await joined(t, 'voter');
     setServer('left');

@@ -7,6 +7,7 @@ import {
   contains,
   findMdnsLinks,
   isFromOtherSubnet,
+  isOwnAddress,
   parseGroupInterfaces,
   type MachineInterfaces,
   type InterfaceScope,
@@ -130,5 +131,55 @@ describe('mDNS', () => {
       ['fe80::77', 'fd00::77', 'fd00:1::77'].map((from) => contains(v6.neighbours, from)),
       [true, true, false],
     );
+  });
+
+  it('treats all loopback addresses, all link-local addresses, or an address without a prefix as its subnet', () => {
+    const interfaces = { ...LAPTOP.interfaces, ppp0: [{ ...entry('10.9.0.2/32'), cidr: null }] };
+    const accepted = (address: string, senders: readonly string[]): string[] => {
+      const links = findMdnsLinks({ address, name: undefined }, { ...LAPTOP, interfaces }, 'own interface');
+      return senders.filter((from) => links.some(({ neighbours }) => contains(neighbours, from)));
+    };
+    assert.deepEqual(accepted('::1', ['126.0.0.1', '127.0.0.1', '127.200.0.1']), ['127.0.0.1', '127.200.0.1']);
+    assert.deepEqual(accepted('fd00::5', ['febf::1', 'fec0::1']), ['febf::1']);
+    assert.deepEqual(accepted('10.9.0.2', ['10.9.0.2', '10.9.0.3']), ['10.9.0.2']);
+  });
+
+  it("recognizes the machine's own addresses, with or without a zone", () => {
+    const addresses = ['10.0.0.5', 'fe80::5%eth0', '10.8.0.2', '10.0.0.7', 'fe80::7%eth0'];
+    assert.deepEqual(
+      addresses.filter((address) => isOwnAddress(address, LAPTOP)),
+      addresses.slice(0, 3),
+    );
+  });
+
+  it('listens on at most 16 other interfaces', () => {
+    const bridges = Array.from({ length: 20 }, (_, at) => [`br${at}`, [entry(`172.16.${at}.1/24`)]] as const);
+    const interfaces = { ...Object.fromEntries(bridges), eth0: [entry('10.0.0.5/24')] };
+    assert.deepEqual(describeLinks('10.0.0.5', 'every interface', { ...LAPTOP, interfaces }), [
+      'eth0 IPv4',
+      ...bridges.slice(0, 16).map(([name]) => `${name} IPv4 listening`),
+    ]);
+  });
+
+  it('notices that an interface was recreated with another index or hardware address', () => {
+    const changed = (eth0: NetworkInterfaceInfo[]): string[] => {
+      const on = { address: '10.0.0.5', name: 'eth0' };
+      const before = findMdnsLinks(on, LAPTOP, 'own interface').map(({ identity }) => identity);
+      return findMdnsLinks(on, { ...LAPTOP, interfaces: { eth0 } }, 'own interface')
+        .filter(({ identity }) => !before.includes(identity))
+        .map((link) => link.interface);
+    };
+    const eth0 = (index: number): NetworkInterfaceInfo[] => [
+      entry('10.0.0.5/24'),
+      entry('fd00::5/64'),
+      entry('fe80::5/64', index),
+    ];
+    assert.deepEqual(changed(eth0(3)), []);
+    assert.deepEqual(changed(eth0(4)), ['::%eth0']);
+    assert.deepEqual(changed(eth0(3).map((one) => ({ ...one, mac: '02:00:00:00:00:02' }))), ['10.0.0.5', '::%eth0']);
+  });
+
+  it('does not use an IPv6 address that another host already has', () => {
+    assert.deepEqual([...parseTentativeAddresses('fd000000000000000000000000000006 03 40 00 08 eth0\n')], ['fd00::6']);
   });
 });

@@ -46,6 +46,28 @@ describe('nodes with several networks', () => {
     );
   });
 
+  it('prefer other machines, then more nodes, then the lowest resident ID, then IPv4 and the lowest subnet', () => {
+    const chooser = { nodeId: 'm', current: '10.0.1.5', alternatives: ['fd00::5', '1::5', '10.0.10.5', '10.0.9.5'] };
+    const seen = (nodeId: string, network: string, isResident: boolean, isRemote = true) => ({
+      nodeId,
+      network,
+      isResident,
+      isRemote,
+    });
+    const local = ['a', 'b'].map((id) => seen(id, '10.0.1.5', true, false));
+    assert.equal(chooseNetwork(chooser, [...local, seen('z', 'fd00::5', false)]), 'fd00::5');
+    assert.equal(chooseNetwork(chooser, [seen('z', '10.0.9.5', true, false)]), '10.0.9.5');
+    assert.equal(chooseNetwork(chooser, [seen('b', '10.0.9.5', true), seen('a', 'fd00::5', true)]), 'fd00::5');
+    assert.equal(chooseNetwork(chooser, [seen('z', '10.0.1.5', false), seen('z', 'fd00::5', true)]), '10.0.1.5');
+    assert.equal(
+      chooseNetwork(
+        chooser,
+        chooser.alternatives.map((network) => seen('a', network, false)),
+      ),
+      '10.0.9.5',
+    );
+  });
+
   it('stay if they are alone, or all on one machine', () => {
     assert.deepEqual(choices([[2, 1]]), [2]);
     const apart = [

@@ -63,7 +63,11 @@ describe('Serf’s mDNS', () => {
     assert.deepEqual(typesOf('m1._serf_mycluster._tcp.local', 'SRV'), ['SRV', 'A', 'TXT']);
     assert.deepEqual(typesOf('m1._serf_mycluster._tcp.local', 'TXT'), ['TXT']);
     assert.deepEqual(typesOf('m1._serf_mycluster._tcp.local', 'AAAA'), []);
+    assert.deepEqual(typesOf('m1._serf_mycluster._tcp.local', 'A'), ['A']);
+    assert.deepEqual(typesOf('m1._serf_mycluster._tcp.local', 'ANY'), ['SRV', 'A', 'TXT']);
     assert.deepEqual(typesOf('node-a', 'A'), ['A']);
+    assert.deepEqual([typesOf('node-a', 'AAAA'), typesOf('node-b', 'A')], [[], []]);
+    assert.deepEqual(typesOf('_services._dns-sd._udp.local', 'TXT'), []);
     assert.deepEqual(typesOf('_services._dns-sd._udp.local', 'PTR'), ['PTR']);
   });
 
@@ -73,6 +77,9 @@ describe('Serf’s mDNS', () => {
     const without = (type: string) => serfRecords(AGENT).filter((record) => record.type !== type);
     assert.deepEqual(serfPeersIn(without('A'), 'mycluster'), []);
     assert.deepEqual(serfPeersIn(without('SRV'), 'mycluster'), []);
+    const endpoint = { host: 'fd00::1', port: 7946 };
+    const overIpv6 = serfRecords({ ...AGENT, name: 'MyCluster', host: 'Node-A', endpoint });
+    assert.deepEqual([overIpv6[2]?.type, serfPeersIn(overIpv6, 'MYCLUSTER')], ['AAAA', [endpoint]]);
     const goodbye = serfRecords(AGENT).map((record) => ({ ...record, ttl: 0 }));
     assert.deepEqual(serfPeersIn(goodbye, 'mycluster'), []);
   });

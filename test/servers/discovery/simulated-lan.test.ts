@@ -2,89 +2,25 @@
 // Runs in its own process, because it replaces the timers and UDP sockets.
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
-import type { Discovered } from '../../../src/api/node-handle.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { browse, type BrowseOptions } from '../../../src/servers/discovery/browse.ts';
-import { Discovery, type DiscoveryOptions } from '../../../src/servers/discovery/discovery.ts';
-import { strandedText } from '../../../src/servers/discovery/other-networks.ts';
-import { SerfDiscover } from '../../../src/servers/discovery/serf-discover.ts';
+import { SerfDiscover, type SerfDiscoverOptions } from '../../../src/servers/discovery/serf-discover.ts';
 import { FakeLan, type Packet, type SentPacket, type WireRecord } from './fake-lan.ts';
-
-const TYPE = '_clusterfunk._udp.local';
-const ETH0 = { address: '10.0.0.5', name: 'eth0' };
-const ONE_LAN = { eth0: ['10.0.0.5/24'] };
-const TWO_LANS = { ...ONE_LAN, eth1: ['10.1.0.5/24'] };
-const DUAL_STACK = { eth0: ['10.0.0.5/24', 'fd00::5/64'] };
-const QUERY: Packet = { type: 'query', questions: [{ type: 'PTR', name: TYPE }] };
-const TRUNCATED = 0x200;
-const NO_DROPS = { garbled: 0, offLink: 0, wrongPort: 0, tooLarge: 0, tableFull: 0, tooMany: 0 };
-
-function pointer(label: string, ttl = 4500): WireRecord {
-  return { type: 'PTR', name: TYPE, ttl, data: `${label}.${TYPE}` };
-}
-
-/** Returns another host's announcement of one endpoint. */
-function announcement(label: string, host: string, { port = 7946, ttl = 120 } = {}): Packet {
-  const target = `${label}.local`;
-  const additionals = [
-    { type: 'SRV', name: `${label}.${TYPE}`, ttl, flush: true, data: { target, port } },
-    { type: host.includes(':') ? 'AAAA' : 'A', name: target, ttl, flush: true, data: host },
-  ];
-  return { type: 'response', answers: [pointer(label, ttl && 4500)], additionals };
-}
-
-function offerOf(nodeId: string): Packet {
-  return { type: 'query', questions: [{ type: 'TXT', name: `shop_move_${nodeId}.${TYPE}` }] };
-}
-
-function questionsOf({ on, questions }: SentPacket): string {
-  return `${on}: ${questions.map(({ type, name }) => `${type} ${name.replace(`.${TYPE}`, '')}`).join(', ')}`;
-}
-
-/** The node `me` of the cluster `shop`, with everything that it has reported. */
-class TestNode {
-  readonly lan: FakeLan;
-  readonly discovery: Discovery;
-  readonly reports: Discovered[] = [];
-  readonly log: string[] = [];
-
-  constructor(t: TestContext, interfaces: Record<string, string[]> = ONE_LAN, options: Partial<DiscoveryOptions> = {}) {
-    this.lan = new FakeLan(t, interfaces);
-    const { address } = options.interface ?? ETH0;
-    this.discovery = new Discovery({
-      interface: ETH0,
-      clusterName: 'shop',
-      nodeId: 'me',
-      random: new SeededRandom(1),
-      onDiscovered: (report) => this.reports.push(report),
-      onStranded: (node) => this.log.push(strandedText(node, address)),
-      onNote: (text) => this.log.push(text),
-      onWarning: (text) => this.log.push(text),
-      reportFailure: (error) => this.log.push(String(error)),
-      ...options,
-    });
-    this.discovery.announce({ serf: { host: address, port: 7946 } });
-  }
-
-  /** Starts the node, and lets `ms` pass. By default, that covers its first search and announcements. */
-  async start(ms = 2_000): Promise<this> {
-    await this.discovery.start();
-    await this.lan.pass(ms);
-    return this;
-  }
-
-  get gossip(): string[] {
-    return (this.reports.at(-1)?.gossip ?? []).map(({ host, port }) => `${host} ${port}`);
-  }
-
-  /** Returns what the node sends in the next `ms`, after `act`. */
-  async sends(type: Packet['type'], ms: number, act: () => unknown = () => undefined): Promise<SentPacket[]> {
-    this.lan.take();
-    await act();
-    await this.lan.pass(ms);
-    return this.lan.take(type);
-  }
-}
+import {
+  announcement,
+  DUAL_STACK,
+  ETH0,
+  NO_DROPS,
+  offerOf,
+  ONE_LAN,
+  pointer,
+  QUERY,
+  questionsOf,
+  TestNode,
+  TRUNCATED,
+  TWO_LANS,
+  TYPE,
+} from './lan-node.ts';
 
 describe('a node on one network', () => {
   it('announces itself twice, searches for 800 ms, and withdraws its records when it stops', async (t) => {
@@ -457,6 +393,30 @@ describe('a node with several networks', () => {
     assert.deepEqual([node.log, node.reports], [['10.1.0.5 at 800'], [{ gossip: [], searched: true }]]);
   });
 
+  it('names a peer on another network that appeared during its first search as soon as that ends', async (t) => {
+    const node = await new TestNode(t, TWO_LANS, EVERYWHERE).start(100);
+    node.lan.receive(announcement('shop_serf_a', 'fd00::1'), '10.1.0.1', { on: 'eth1' });
+    await node.lan.pass(700);
+    assert.deepEqual(node.log, [
+      'node a in this cluster was discovered on eth1 at [fd00::1]:7946, which 10.0.0.5 cannot reach, and no other address on this machine can reach it either',
+    ]);
+  });
+
+  it('does not name a peer that it moves to, if the peer appears just before the move', async (t) => {
+    const node = await movable(t).start(700);
+    node.lan.receive(announcement('shop_serf_a', '10.1.0.1'), '10.1.0.1', { on: 'eth1' });
+    await node.lan.pass(3_000);
+    assert.deepEqual(node.log, ['10.1.0.5 at 800']);
+  });
+
+  it('sends no extra query for a newcomer if it has no offer to make', async (t) => {
+    const node = await new TestNode(t, TWO_LANS, EVERYWHERE).start();
+    assert.deepEqual(
+      await node.sends('query', 600, () => node.lan.receive(offerOf('a'), '10.1.0.1', { on: 'eth1' })),
+      [],
+    );
+  });
+
   for (const [outcome, arrives, searchMs] of [
     ['arrives', true, 2_300],
     ['stays away', false, 5_300],
@@ -495,6 +455,20 @@ describe('a search by funkctl', () => {
       tookMs: 2_000,
       queries: [`0 eth0: PTR ${TYPE}`, ...[100, 300, 550, 1_500].map((at) => `${at} eth0: PTR ${TYPE}, SRV x`)],
     });
+  });
+
+  it('asks for the missing records of at most eight services at once', async (t) => {
+    const vague: Packet = { type: 'response', answers: [...'abcdefghij'].map((label) => pointer(label)) };
+    const { queries } = await search(t, {}, (lan) => lan.receive(vague, '10.0.0.1'));
+    assert.equal(queries[1], `100 eth0: PTR ${TYPE}, SRV a, SRV b, SRV c, SRV d, SRV e, SRV f, SRV g, SRV h`);
+  });
+
+  it('starts over within a second when its interface is recreated', async (t) => {
+    const { queries } = await search(t, {}, (lan) => lan.recreate('eth0'));
+    assert.deepEqual(
+      queries.map((query) => Number.parseInt(query, 10)),
+      [0, 100, 300, 550, 1_500, 1_550, 1_600, 1_650],
+    );
   });
 
   it('selects a cluster and a kind on every interface, and ends when it has found enough', async (t) => {
@@ -550,5 +524,105 @@ describe('the search for Serf agents', () => {
     assert.deepEqual(log, ['250 found a node through mDNS, but failed to join it: 10.0.0.1 and 10.0.0.3']);
     await discover.stop();
     assert.deepEqual([lan.sockets.size, lan.timers.size], [0, 0]);
+  });
+
+  const SERVICE = '_serf_shop._tcp.local';
+
+  /** Starts a search, and logs the time and the ports of each join. */
+  async function started(t: TestContext, options: Partial<SerfDiscoverOptions> = {}, joinDone = Promise.resolve(0)) {
+    const lan = new FakeLan(t, ONE_LAN);
+    const joins: { at: number; ports: number[] }[] = [];
+    const discover = new SerfDiscover({
+      interface: ETH0,
+      name: 'shop',
+      node: 'me',
+      host: 'pi1',
+      endpoint: { host: '10.0.0.5', port: 7946 },
+      isMember: () => false,
+      join: (peers) => {
+        joins.push({ at: lan.now, ports: peers.map(({ port }) => port) });
+        return joinDone;
+      },
+      onWarning: assert.fail,
+      ...options,
+    });
+    await discover.start();
+    await lan.pass(0);
+    const agentsAt = (...ports: number[]): void => {
+      const services = ports.map((port) => ({
+        type: 'SRV',
+        name: `a.${SERVICE}`,
+        ttl: 120,
+        data: { target: 'a', port },
+      }));
+      lan.reply(
+        { type: 'response', answers: [...services, { type: 'A', name: 'a', ttl: 120, data: '10.0.0.1' }] },
+        '10.0.0.1',
+      );
+    };
+    return { lan, discover, joins, agentsAt };
+  }
+
+  it('joins at most 256 agents at once, one join at a time, also if it advertises a host name', async (t) => {
+    let completeJoin = (_count: number): void => undefined;
+    const joinDone = new Promise<number>((resolve) => {
+      completeJoin = resolve;
+    });
+    const { lan, joins, agentsAt } = await started(t, { endpoint: { host: 'pi1.example.com', port: 7946 } }, joinDone);
+    const ports = Array.from({ length: 257 }, (_, at) => at + 1);
+    agentsAt();
+    await lan.pass(200);
+    agentsAt(...ports);
+    await lan.pass(200);
+    agentsAt(999);
+    await lan.pass(200);
+    completeJoin(256);
+    await lan.pass(200);
+    assert.deepEqual(joins, [
+      { at: 300, ports: ports.slice(0, 256) },
+      { at: 600, ports: [999] },
+    ]);
+  });
+
+  it('answers 20 queries and handles 200 packets a second', async (t) => {
+    const { lan, joins, agentsAt } = await started(t);
+    await lan.pass(2_000);
+    const ask = (id: number, name: string): void =>
+      lan.receive({ type: 'query', id, questions: [{ type: 'PTR', name }] }, '10.0.0.1', { port: 999 });
+    for (let id = 1; id <= 199; id++) ask(id, id <= 100 ? '_serf_bank._tcp.local' : SERVICE);
+    agentsAt(1);
+    agentsAt(2);
+    await lan.pass(200);
+    assert.deepEqual(
+      lan.take('response').map(({ id, to, answers }) => `${id} ${to} ${answers.length}`),
+      Array.from({ length: 20 }, (_, at) => `${101 + at} 10.0.0.1:999 4`),
+    );
+    assert.deepEqual(joins, [{ at: 2_100, ports: [1] }]);
+  });
+
+  it('does not start over when another link disappears', async (t) => {
+    const { lan } = await started(t);
+    Object.assign(lan.interfaces, DUAL_STACK);
+    await lan.pass(7_000);
+    lan.take();
+    Object.assign(lan.interfaces, ONE_LAN);
+    await lan.pass(11_000);
+    assert.deepEqual(
+      lan.take().map((sent) => `${sent.at} ${questionsOf(sent)}`),
+      [`17000 eth0: PTR ${SERVICE}`],
+    );
+  });
+
+  it('neither answers nor joins once it stops', async (t) => {
+    const { lan, discover, joins, agentsAt } = await started(t);
+    agentsAt(1);
+    lan.take();
+    const stopping = discover.stop();
+    agentsAt(2);
+    lan.receive({ type: 'query', questions: [{ type: 'PTR', name: SERVICE }] }, '10.0.0.1', { port: 999 });
+    await stopping;
+    assert.deepEqual([lan.sockets.size, lan.timers.size], [0, 0]);
+    await lan.pass(2_000);
+    assert.deepEqual([joins, lan.take()], [[], []]);
   });
 });
