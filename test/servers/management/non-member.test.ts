@@ -340,6 +340,23 @@ describe('a non-member', () => {
     assert.throws(() => first.connect(), StoppedError);
   });
 
+  it('keeps its watch on a voter when it closes the connection that its calls share', async (t) => {
+    lengthenTimeouts(t);
+    await using cluster = await clusterOfTwo();
+    const { handle } = await serveNonMember(t, cluster);
+    handle.change({ members: handle.view().members.filter(({ name }) => name === 'n1') });
+    using upstream = new Upstream(handle, undefined);
+    const followed = new FollowedView(handle, upstream);
+    const stats = (): number[] => [cluster.leader.server.stats().connections, cluster.leader.server.stats().streams];
+    await followed.acquire();
+    assert.deepEqual(stats(), [2, 1]);
+    upstream[Symbol.dispose]();
+    await until(() => stats()[0] === 1);
+    assert.deepEqual(stats(), [1, 1]);
+    followed.release();
+    await until(() => stats()[0] === 0);
+  });
+
   it('keeps the last state for its watchers, without a leader, when no voter is left', async (t) => {
     lengthenTimeouts(t);
     await using cluster = await clusterOfTwo();
@@ -374,6 +391,7 @@ describe('a non-member', () => {
   });
 
   it('prefers a voter with a leader, and then returns what is left', async (t) => {
+    lengthenTimeouts(t);
     await using cluster = await clusterOfTwo();
     cluster.follower.handle.change({ leader: undefined });
     using client = await connectManagement((await serveNonMember(t, cluster)).address);
@@ -381,7 +399,8 @@ describe('a non-member', () => {
     assert.ok(maps.every(({ map, mayBeStale }) => map !== null && !mayBeStale));
     assert.equal((await client.members()).members[0]?.role, 'Leader');
     const watch = client.watch();
-    await watch.next();
+    const { value } = await watch.next();
+    assert.equal(value?.kind === 'status' && value.status.leaderId, 'n1');
 
     await cluster.leader.server.close();
     assert.equal((await client.shardMap({ ownersOnly: true })).mayBeStale, true);

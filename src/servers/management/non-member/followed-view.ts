@@ -3,7 +3,6 @@
  * which is open only while there are watchers. If no node responds, they keep the last known state, without a leader.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Metadata } from '@grpc/grpc-js';
 import { loadProtos } from '../../../api/management/protos.ts';
 import type { NodeHandle } from '../../../api/node-handle.ts';
 import { backoffMs } from '../../../base/backoff.ts';
@@ -94,9 +93,9 @@ export class FollowedView {
     const node = await this.#upstream.find();
     signal.throwIfAborted();
     const { path, requestSerialize, responseDeserialize } = loadProtos().node.Watch;
-    const stream = node
-      .channel()
-      .makeServerStreamRequest(path, requestSerialize, responseDeserialize, { packed: true }, new Metadata());
+    // The shared channel is closed when no call has needed it for a while, which would end the watch.
+    const client = node.connect();
+    const stream = client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, { packed: true });
     // Canceling emits an error, possibly after the loop below has ended.
     stream.on('error', () => undefined);
     const cancel = (): void => stream.cancel();
@@ -119,6 +118,7 @@ export class FollowedView {
       clearTimeout(leaderless);
       signal.removeEventListener('abort', cancel);
       cancel();
+      client.close();
       if (!signal.aborted) this.#upstream.forget(node);
     }
   }

@@ -190,7 +190,7 @@ export class Upstream implements Disposable {
     return client;
   }
 
-  /** Calls in progress keep their connection open until they complete. */
+  /** Calls in progress continue only until the next keepalive ping, which fails on a closing connection. */
   #closeChannels(exceptAddress?: string): void {
     for (const [address, { client }] of this.#channels) {
       if (address === exceptAddress) continue;
