@@ -113,6 +113,23 @@ describe('a key-value request', () => {
     assert.deepEqual(await eventsOf(read('linearizable'), undefined, FORBIDDEN), ['released', 'not for ann']);
   });
 
+  it('that took effect before its permission was revoked says so, and withholds the previous value', async () => {
+    const state: { now: Decision } = { now: undefined };
+    const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
+    handle.answers.kv = () => {
+      state.now = FORBIDDEN;
+      return {
+        kind: 'done',
+        revision: 7,
+        result: { kind: 'put', prev: { key: utf8('a'), value: utf8('1') } },
+      } as never;
+    };
+    const put = { kind: 'mutate', mutation: { kind: 'put', key: utf8('a'), value: utf8('2') } } as KvRequest;
+    await assert.rejects(callKv({ handle, access: deciding(state, []) }, certified('ann'), put, {}), {
+      message: 'the request took effect at or before revision 7, but its result is withheld: not for ann',
+    });
+  });
+
   it('for a session is audited under its own method if it is refused', async () => {
     for (const [request, method] of [
       [{ kind: 'openSession' }, 'OpenSession'],

@@ -343,6 +343,13 @@ describe('requests about entities', () => {
     await users.setPassword('bob', 'secret');
     await call('Operations/ListFailingAlarms', { service: 'shop', limit: 5 }, await access.logIn('bob', 'secret'));
     assert.deepEqual(asked.at(-1), { service: 'shop', kind: 'failingAlarms', limit: 5 });
+    await users.add('cat', '@funknode-read', 'read funknode/shop/state/a-funknode/shop/state0');
+    await users.setPassword('cat', 'secret');
+    await assert.rejects(
+      call('Operations/ListFailingAlarms', { service: 'shop' }, await access.logIn('cat', 'secret')),
+      /may not read these keys/,
+      'alarms can belong to any class',
+    );
     for (const [code, status] of [
       ['FUNK_INVALID_ARGUMENT', 'INVALID_ARGUMENT'],
       ['FUNK_OUTCOME_UNKNOWN', 'DEADLINE_EXCEEDED'],

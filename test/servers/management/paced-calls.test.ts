@@ -4,6 +4,7 @@ import { EventEmitter } from 'node:events';
 import { it, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Metadata, type ServerInterceptingCallInterface, type StatusObject, status } from '@grpc/grpc-js';
+import { ReadThrottle } from '../../../src/io/pacing/read-throttle.ts';
 import { hasTime } from '../../../src/io/pacing/time-budget.ts';
 import { CallCounts } from '../../../src/servers/management/call-counts.ts';
 import { PacedCalls } from '../../../src/servers/management/paced-calls.ts';
@@ -21,7 +22,7 @@ const NO_METADATA = new Metadata();
 async function busyPort(t: TestContext) {
   await nextTurn();
   hasTime();
-  const later = performance.now() + 3;
+  let later = performance.now() + 3;
   const clock = t.mock.method(performance, 'now', () => later);
   const counts = new CallCounts();
   const { report, reported } = recordFailures();
@@ -51,14 +52,18 @@ async function busyPort(t: TestContext) {
     network?.onReceiveMetadata(metadata);
     network?.onReceiveMessage({});
     if (!isStream) network?.onReceiveHalfClose();
-    return { respond: () => paced.sendMessage({}, ignore), cancel: () => network?.onCancel() };
+    return {
+      respond: () => paced.sendMessage({}, ignore),
+      send: () => network?.onReceiveMessage({}),
+      cancel: () => network?.onCancel(),
+    };
   };
   const drain = async (last: string): Promise<void> => {
     clock.mock.restore();
     await until(() => events.includes(last));
   };
   const counted = (): string[] => counts.rows().map(({ method, code, count }) => `${count} ${method} ${code}`);
-  return { call, events, drain, counted, reported };
+  return { call, events, drain, counted, reported, spend: (ms: number) => (later += ms) };
 }
 
 it('an attached application never waits, and other connections take turns', async (t) => {
@@ -114,3 +119,37 @@ it('with 5,000 requests and responses waiting, only the unary calls of waiting c
     'stream ran',
   ]);
 });
+
+/** Returns the sessions of a port with ten connections, and the positions of those that are not being read. */
+function throttledSessions(t: TestContext) {
+  const throttle = new ReadThrottle(false);
+  const held = new Set<number>();
+  const sessions = Array.from({ length: 10 }, (_, at) => {
+    const _handle = { readStart: () => held.delete(at), readStop: () => held.add(at) };
+    const socket = Object.assign(new EventEmitter(), { _handle });
+    throttle.add(socket as never);
+    t.after(() => socket.emit('close'));
+    return Object.assign(new EventEmitter(), { socket });
+  });
+  return { session: (at: number) => sessions[at] as EventEmitter, held: () => [...held].sort((a, b) => a - b) };
+}
+
+for (const input of ['call', 'message', 'cancellation', 'ping', 'goaway'] as const)
+  it(`after 8 ms of input, a ${input} stops the reading of all but health probes and applications`, async (t) => {
+    const { call, drain, spend } = await busyPort(t);
+    const { session, held } = throttledSessions(t);
+    call(session(0), CHECK, 'probe');
+    call(session(1), CHECK, 'former probe');
+    const stream = call(session(1), EXCHANGE, 'stream');
+    call(session(2), OWN, 'application').respond();
+    call(session(3), OWN, 'not attached');
+    call(session(4), OWNS, 'last');
+    assert.deepEqual(held(), []);
+    spend(6);
+    if (input === 'call') call(session(5), OWN, 'new');
+    else if (input === 'message') stream.send();
+    else if (input === 'cancellation') stream.cancel();
+    else session(1).emit(input);
+    assert.deepEqual(held(), [1, 3, 4, 5, 6, 7, 8, 9]);
+    await drain('last ran');
+  });

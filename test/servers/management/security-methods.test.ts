@@ -1,6 +1,7 @@
 /** Tests the methods of funk.v1.Security that manage users and roles, rotate the CA and finish securing a cluster. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
+import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import type { Authority } from '../../../src/io/tls/authority.ts';
 import { fingerprintOf } from '../../../src/io/tls/token-text.ts';
 import { AuditLog } from '../../../src/servers/access/audit-log.ts';
@@ -287,5 +288,16 @@ describe('a cluster without a CA', () => {
     await assert.rejects(call('Security/FinishSecuring'), /you would be locked out/);
     await call('Security/FinishSecuring', {}, await access.logIn('root', 'secret'));
     assert.equal(finish.mock.callCount(), 1);
+  });
+
+  it('finishes securing for an administrator whom this node has not heard of yet', async (t) => {
+    const rights: string[] = [];
+    const access = {
+      ...OPEN_ACCESS,
+      settle: async () => void rights.push('admin'),
+      principalOf: () => ({ rights }) as never,
+    };
+    const { call } = await localLeader(t, { access, securing: { notReady: [], finish: () => Promise.resolve() } });
+    assert.deepEqual(await call('Security/FinishSecuring'), {});
   });
 });
