@@ -319,7 +319,11 @@ describe('managepb.ClusterManagement in states other than Operational', () => {
       const members = [{ name: 'n0' }, { name: 'n1', tags }];
       const view = fakeView({ id: 'n1', leader: 'n0', state: 'Draining', members });
       const node = await serve(new FakeNodeHandle({ ...view, ...change }));
-      return codeOf(await ask(node, 'ListShards').finally(() => node.server.close()));
+      try {
+        return codeOf(await ask(node, 'ListShards'));
+      } finally {
+        await node.server.close();
+      }
     };
     const drained = { 'fn.drained': '1' };
     assert.equal(await errorOf(drained), undefined);
