@@ -6,6 +6,7 @@ import { type ServiceError, status as grpcStatus } from '@grpc/grpc-js';
 import { X509Certificate } from 'node:crypto';
 import type { IssueCertificateResponse__Output } from '../gen/funk/v1/IssueCertificateResponse.ts';
 import { deadlineIn } from '../io/deadlines.ts';
+import { wasReset } from '../io/grpc-status.ts';
 import { type Authority, BACKDATE_MS, newKeyPair } from '../io/tls/authority.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { parseAuthority, certificatesIn } from '../io/tls/identity-directory.ts';
@@ -158,7 +159,8 @@ export function parsePlainConnections({
 }
 
 function errorFrom(error: ServiceError, where: string): Error {
-  if (TRANSIENT.includes(error.code)) return new NodeNotReachedError(`${where}: ${error.details}`, { cause: error });
+  if (TRANSIENT.includes(error.code) || wasReset(error))
+    return new NodeNotReachedError(`${where}: ${error.details}`, { cause: error });
   return new CallRefusedError({
     message: error.details,
     status: grpcStatus[error.code] ?? String(error.code),

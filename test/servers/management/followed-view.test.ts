@@ -26,8 +26,7 @@ function following(t: TestContext) {
     return Object.assign(stream, { cancel });
   };
   const upstream = {
-    find: async () =>
-      voter.isReachable ? { connect: () => ({ makeServerStreamRequest, close() {} }) } : assert.fail(),
+    find: async () => (voter.isReachable ? { channel: () => ({ makeServerStreamRequest }) } : assert.fail()),
     forget: () => events.push('forget'),
   };
   const own = new FakeNodeHandle({ ...fakeView({ id: 'web' }), ...NO_LEADER, shardMap: undefined });

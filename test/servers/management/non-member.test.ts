@@ -340,23 +340,6 @@ describe('a non-member', () => {
     assert.throws(() => first.connect(), StoppedError);
   });
 
-  it('keeps its watch on a voter when it closes the connection that its calls share', async (t) => {
-    lengthenTimeouts(t);
-    await using cluster = await clusterOfTwo();
-    const { handle } = await serveNonMember(t, cluster);
-    handle.change({ members: handle.view().members.filter(({ name }) => name === 'n1') });
-    using upstream = new Upstream(handle, undefined);
-    const followed = new FollowedView(handle, upstream);
-    const stats = (): number[] => [cluster.leader.server.stats().connections, cluster.leader.server.stats().streams];
-    await followed.acquire();
-    assert.deepEqual(stats(), [2, 1]);
-    upstream[Symbol.dispose]();
-    await until(() => stats()[0] === 1);
-    assert.deepEqual(stats(), [1, 1]);
-    followed.release();
-    await until(() => stats()[0] === 0);
-  });
-
   it('keeps the last state for its watchers, without a leader, when no voter is left', async (t) => {
     lengthenTimeouts(t);
     await using cluster = await clusterOfTwo();

@@ -1,5 +1,5 @@
 /**
- * The study behind bench/gossip.md: measurements for every cluster size and loss rate, and a comparison of failure
+ * Measures gossip for each cluster size and loss rate (bench/gossip.md). With `--slow`, it also compares failure
  * detectors.
  */
 import {

@@ -3,6 +3,7 @@
  * which is open only while there are watchers. If no node responds, they keep the last known state, without a leader.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Metadata } from '@grpc/grpc-js';
 import { loadProtos } from '../../../api/management/protos.ts';
 import type { NodeHandle } from '../../../api/node-handle.ts';
 import { backoffMs } from '../../../base/backoff.ts';
@@ -93,9 +94,10 @@ export class FollowedView {
     const node = await this.#upstream.find();
     signal.throwIfAborted();
     const { path, requestSerialize, responseDeserialize } = loadProtos().node.Watch;
-    // The shared channel is closed when no call has needed it for a while, which would end the watch.
-    const client = node.connect();
-    const stream = client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, { packed: true });
+    // The shared channel is closed regularly, so the watch moves to a new connection, whose peer is verified again.
+    const stream = node
+      .channel()
+      .makeServerStreamRequest(path, requestSerialize, responseDeserialize, { packed: true }, new Metadata());
     // Canceling emits an error, possibly after the loop below has ended.
     stream.on('error', () => undefined);
     const cancel = (): void => stream.cancel();
@@ -118,7 +120,6 @@ export class FollowedView {
       clearTimeout(leaderless);
       signal.removeEventListener('abort', cancel);
       cancel();
-      client.close();
       if (!signal.aborted) this.#upstream.forget(node);
     }
   }

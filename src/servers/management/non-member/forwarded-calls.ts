@@ -7,6 +7,7 @@ import { ForwardedRefusal, NodeUnreachableError } from '../../../api/management/
 import { findPolicy, methodTimeoutMs } from '../../../api/management/methods.ts';
 import { callUnary } from '../../../api/management/unary-call.ts';
 import { deadlineIn, earlierDeadline } from '../../../io/deadlines.ts';
+import { wasReset } from '../../../io/grpc-status.ts';
 import { whenBudgetAllows } from '../../../io/pacing/job-queues.ts';
 import type { Caller } from '../../../model/access.ts';
 import type { NodeId } from '../../../model/ids.ts';
@@ -112,7 +113,7 @@ export async function forwardStream(
 }
 
 function toError(upstream: Upstream, node: UpstreamNode, error: ServiceError, mayRepeat: boolean): Error {
-  if (error.code === status.UNAVAILABLE) upstream.forget(node);
+  if (error.code === status.UNAVAILABLE || wasReset(error)) upstream.forget(node);
   const converted = toForwardingError(error);
   if (converted instanceof ForwardedRefusal) return converted;
   const why = `it did not respond to the forwarded call (${error.details})`;
