@@ -73,3 +73,8 @@ export class TagsTooLargeError extends FunkError {
 export class StoppedError extends FunkError {
   readonly code = 'FUNK_STOPPED';
 }
+
+/** The call timed out. A call that changes state may still have taken effect. */
+export class TimedOutError extends FunkError {
+  readonly code = 'FUNK_TIMED_OUT';
+}

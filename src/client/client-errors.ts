@@ -1,6 +1,8 @@
 /** Errors thrown by the management client. Each has a stable `code`. */
 import { FunkError } from '../base/errors.ts';
 
+export { TimedOutError } from '../api/handle-errors.ts';
+
 /** The connection could not be established, or was lost. A call that changes state may still have taken effect. */
 export class UnreachableError extends FunkError {
   readonly code = 'FUNK_UNREACHABLE';
@@ -16,11 +18,6 @@ export class TurnedAwayError extends UnreachableError {
     );
     this.name = 'UnreachableError';
   }
-}
-
-/** The call timed out. A call that changes state may still have taken effect. */
-export class TimedOutError extends FunkError {
-  readonly code = 'FUNK_TIMED_OUT';
 }
 
 /** The call was rejected, either by the node or by the leader that it was forwarded to. Nothing was changed. */

@@ -25,7 +25,7 @@ import type {
   WriteId,
 } from '../../model/kv.ts';
 import { END_OF_KEYS } from '../../model/kv.ts';
-import { OutcomeUnknownError } from '../handle-errors.ts';
+import { OutcomeUnknownError, TimedOutError } from '../handle-errors.ts';
 import {
   KV_ARGUMENTS,
   type KvBytes,
@@ -355,6 +355,7 @@ export class KvClient implements AsyncDisposable {
       }
       turn.failed();
       const { error } = tried;
+      write.lastError = error;
       if (tried.kind === 'failed') {
         if (!isUncertain || DEFINITIVE_CODES.has(codeOf(error))) throw error;
         deadline.signal?.throwIfAborted();
@@ -395,7 +396,7 @@ export class KvClient implements AsyncDisposable {
     const { lane, seq } = write.ticket;
     let session: number;
     try {
-      session = lane.known ?? (await this.#openSession(lane, deadline));
+      session = lane.known ?? (await this.#openSession(lane, write));
     } catch (error) {
       if (deadline.signal?.aborted === true) return { kind: 'failed', error: deadline.signal.reason };
       // The session could not be opened, so the write has not been sent.
@@ -422,16 +423,20 @@ export class KvClient implements AsyncDisposable {
   async #read(request: KvRequest, options: KvCallOptions): Promise<KvDone> {
     const deadline = new Deadline(options, this.#timers());
     let refusal: unknown;
+    let unreachable: unknown;
     for (let retries = 0; ; retries++) {
       try {
         return await this.#try(request, deadline);
       } catch (error) {
         const code = codeOf(error);
         if (NOT_APPLIED_CODES.has(code)) refusal = error;
+        else if (code === 'FUNK_UNREACHABLE') unreachable = error;
         else if (!UNCERTAIN_CODES.has(code)) throw error;
+        const hidesCause = code === 'FUNK_TIMED_OUT' && unreachable !== undefined;
+        const latest = hidesCause ? new TimedOutError(withEarlierError(errorMessage(error), unreachable)) : error;
         // Prefer an earlier rejection that gives a reason, because it is more informative than a timeout on the last
         // attempt.
-        await this.#backOff(retries, deadline, false, refusal ?? error);
+        await this.#backOff(retries, deadline, false, refusal ?? latest);
       }
     }
   }
@@ -456,7 +461,7 @@ export class KvClient implements AsyncDisposable {
    * Opens the lane's session. All waiting requests share one attempt, each with its own deadline, because a duplicate
    * session would occupy a slot until it expired.
    */
-  async #openSession(lane: Lane, deadline: Deadline): Promise<number> {
+  async #openSession(lane: Lane, { deadline, lastError }: Write): Promise<number> {
     const opening = lane.session(async () => {
       const { result } = await this.#sendRequest({ kind: 'openSession' }, attemptTimeouts(deadline.tryMs));
       assert(result.kind === 'session', 'opening a session must return a session result');
@@ -464,7 +469,7 @@ export class KvClient implements AsyncDisposable {
     });
     return await deadline.within(
       opening,
-      () => new NoLeaderError('timed out while opening a session; nothing was written'),
+      () => new NoLeaderError(withEarlierError('timed out while opening a session; nothing was written', lastError)),
     );
   }
 }
@@ -475,6 +480,7 @@ interface Write {
   readonly deadline: Deadline;
   /** It is taken for the first attempt, so that waiting writes do not use up the sessions. */
   ticket?: Ticket;
+  lastError?: unknown;
 }
 
 type AttemptResult =
@@ -513,6 +519,14 @@ function valueBytes(operation: KvMutation | KvOperation): number {
 
 function timeoutError(isUncertain: boolean, cause: unknown): unknown {
   return isUncertain ? new OutcomeUnknownError(`timed out; ${OUTCOME_UNKNOWN_ADVICE}`, { cause }) : cause;
+}
+
+/**
+ * The deadline can cut the last attempt short, for example during a TLS handshake. Only an earlier attempt then knows
+ * the cause, such as a certificate for another name.
+ */
+function withEarlierError(timeout: string, earlier: unknown): string {
+  return earlier === undefined ? timeout : `${timeout} (an earlier attempt failed: ${errorMessage(earlier)})`;
 }
 
 function isRangeRead(request: KvRequest): boolean {

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import type { FunkError } from '../../../src/base/errors.ts';
@@ -12,7 +13,7 @@ import type { LogIndex, Term } from '../../../src/model/ids.ts';
 import type { KvReply, KvRequest } from '../../../src/model/kv.ts';
 import { OutcomeUnknownError, StorageShortError } from '../../../src/api/handle-errors.ts';
 import { toKeyRange } from '../../../src/api/kv/kv-arguments.ts';
-import { KvClient } from '../../../src/api/kv/kv-client.ts';
+import { type KvAsk, KvClient } from '../../../src/api/kv/kv-client.ts';
 import {
   BusyError,
   doneOrError,
@@ -20,6 +21,8 @@ import {
   type KvDone,
   NoLeaderError,
 } from '../../../src/api/kv/kv-errors.ts';
+import { TimedOutError, UnreachableError } from '../../../src/client/client-errors.ts';
+import { SYSTEM_TIMERS } from '../../../src/io/system-timers.ts';
 import { TEST_SEED } from '../../budget.ts';
 
 type Fate = 'done' | 'answer lost' | 'request lost' | 'no leader' | 'busy' | 'disk full';
@@ -180,6 +183,29 @@ test('compare-and-set, deletes and prefix ranges work', async () => {
   );
   assert.deepEqual([...toKeyRange({ prefix: Uint8Array.of(1, 255) }).rangeEnd], [2]);
   assert.deepEqual([...toKeyRange({ prefix: Uint8Array.of(255, 255) }).rangeEnd], [0]);
+});
+
+test('a call whose deadline cuts its last attempt short names the earlier failure', async () => {
+  const connect = (): KvClient => {
+    let attempts = 0;
+    const ask: KvAsk = async (_request, { timeoutMs }) => {
+      attempts += 1;
+      if (attempts === 1) throw new UnreachableError('the certificate is for another name');
+      await sleep(timeoutMs + 1);
+      throw new TimedOutError('10.0.0.1:7948 did not respond in time');
+    };
+    // The time runs out during the second attempt, however busy the machine is.
+    return new KvClient(ask, undefined, () => ({ ...SYSTEM_TIMERS, now: () => (attempts < 2 ? 0 : 50) }));
+  };
+  const earlier = '(an earlier attempt failed: the certificate is for another name)';
+  await assert.rejects(connect().put('cart/17', 'paid', { timeoutMs: 50 }), {
+    code: 'FUNK_NO_LEADER',
+    message: `timed out while opening a session; nothing was written ${earlier}`,
+  });
+  await assert.rejects(connect().get('cart/17', { timeoutMs: 50 }), {
+    code: 'FUNK_TIMED_OUT',
+    message: `10.0.0.1:7948 did not respond in time ${earlier}`,
+  });
 });
 
 test('a Buffer prefix matches its keys and is not modified', async () => {
