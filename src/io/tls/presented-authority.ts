@@ -19,7 +19,7 @@ const CAUSES: Readonly<Record<string, string>> = {
   ENOTFOUND: 'host not found (ENOTFOUND)',
 };
 
-/** No cluster node could be reached at the address. Nothing was sent, and a later attempt may succeed. */
+/** No cluster node could be reached at the address, or it did not respond. A later attempt may succeed. */
 export class NodeNotReachedError extends FunkError {
   readonly code = 'FUNK_NODE_NOT_REACHED';
   /** Whether a server accepted the connection, but is not a secured node. */
