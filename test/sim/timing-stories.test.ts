@@ -1,5 +1,6 @@
 /** Tests changes of the timing in simulated clusters of complete nodes. */
 // Command: npm run test:proofs
+import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
 import { playScenario } from './scenarios.ts';
@@ -12,4 +13,10 @@ describe('changes of the timing', () => {
     it(story.name, () => {
       for (let seed = 1; seed <= SEEDS; seed++) playScenario(story, seed);
     });
+
+  it('a stopping non-voter that misses the election, even one with a split vote, still hands over its shards', () => {
+    const story = TIMING_STORIES.find(({ name }) => name.includes('stops just after the leader has died'));
+    assert.ok(story);
+    for (const seed of [26, 40, 165, 229]) playScenario(story, seed);
+  });
 });

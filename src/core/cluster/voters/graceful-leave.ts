@@ -257,6 +257,7 @@ export class GracefulLeave {
       isHurried: this.#hasLocalVotersOnly(),
       // Transfers to spare nodes load the voters, so a slow election is no reason to give up.
       leaderlessUntil: this.#leaderlessUntil(now, awaitsSpare || isBeingReplaced),
+      isLeaderOverdue: this.#isLeaderOverdue(now),
       replacementUntil: awaitsSpare || isBeingReplaced ? replacementUntil : undefined,
       earlyRetryAt: this.#nextEarlyRetry(now),
     };
@@ -463,6 +464,19 @@ export class GracefulLeave {
     if (this.#leaderlessSince === undefined) return undefined;
     const waitMs = LEADERLESS_ELECTIONS * this.#context.timing.electionMs;
     return this.#leaderlessSince + (this.#hasQuorumWithout(undefined) ? waitMs : Math.min(waitMs, NO_QUORUM_MS));
+  }
+
+  /**
+   * A node outside the Raft group can miss a whole election, if it falls between two polls or while the node polls the
+   * dead leader. Its lease renewals then get no response, although it still knows of a leader.
+   */
+  #isLeaderOverdue(now: MonotonicMs): boolean {
+    const { replica, self, shardingDriver } = this.#context.ownMember;
+    if (!replica.hasVoters || replica.isInGroup(self)) return false;
+    const { intervalMs, retryMs } = followPace(this.#context.timing);
+    const silentMs = now - shardingDriver.sharding.respondedAt;
+    // Once the lease has expired, there is nothing left to hand over.
+    return silentMs > intervalMs + retryMs && silentMs < this.#context.timing.leaseMs;
   }
 
   /** Returns true if every node that may vote runs on this machine, and so can stand in for this one (raft.md 9.7). */

@@ -50,6 +50,8 @@ export interface LeaveInput {
    * The deadline for draining and retiring while there is no leader, because shards and votes cannot move without one.
    */
   readonly leaderlessUntil?: MonotonicMs | undefined;
+  /** Whether the leader's responses are overdue, so that an election may be in progress. */
+  readonly isLeaderOverdue?: boolean;
   /** While a spare node could take over the vote, the time until which the stop may wait for the leader's decision. */
   readonly replacementUntil?: MonotonicMs | undefined;
   /** The time at which to retry early, before the regular retry is due. */
@@ -107,7 +109,8 @@ export class LeaveSteps {
         if (this.#mustDrain) steps.push('drain');
       }
       // An election can take longer than the hand-over may, and has its own deadline.
-      const awaitsElection = input.leaderlessUntil !== undefined && input.isHurried !== true;
+      const hasNoLeader = input.leaderlessUntil !== undefined || input.isLeaderOverdue === true;
+      const awaitsElection = hasNoLeader && input.isHurried !== true;
       if (input.isMoving === true || awaitsElection) this.#handover.onMoving(now);
       this.#until = this.#handover.until;
       this.#retiresEarly = input.mustRetireEarly === true;

@@ -36,6 +36,19 @@ describe('a graceful stop', () => {
     assert.deepEqual(leaving.evaluate(drained, 14_000), ['release', 'leaveGossip']);
   });
 
+  it('extends the drain while the leader is overdue, up to the release timeout, unless the stop is hurried', () => {
+    const givesUpAt = (overdueUntil: number, isHurried = false): number => {
+      const leaving = new LeaveSteps(1 as RequestId, 0, 500, 5_000);
+      for (let now = 0; now < 60_000; now += 50) {
+        leaving.evaluate({ ...BUSY, isHurried, isLeaderOverdue: now <= overdueUntil }, now);
+        if (leaving.phase !== 'draining') return now;
+      }
+      return Number.POSITIVE_INFINITY;
+    };
+    assert.deepEqual([givesUpAt(0), givesUpAt(1_200), givesUpAt(60_000)], [1_500, 2_700, 6_500]);
+    assert.equal(givesUpAt(60_000, true), 650);
+  });
+
   it('that keeps its shards for a restart stops serving before giving up its vote, once another node is leader', () => {
     const facts = { ...BUSY, mustDrain: false };
     const leaving = new LeaveSteps(1 as RequestId, 0, 500);
