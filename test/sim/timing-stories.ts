@@ -25,6 +25,16 @@ export function formAdaptive(simulation: Simulation): void {
   form(simulation);
 }
 
+/** Forms a cluster with the production release timeout, which also limits a drain. Returns its non-voter. */
+function formWithLongReleases(simulation: Simulation): Machine {
+  const { leaseMs } = DEFAULT_TIMING;
+  const sharding = shardingConfig({ shardCount: simulation.options.shards, leaseMs, releaseTimeoutMs: 30_000 });
+  for (const machine of simulation.machines) machine.settings = { ...machine.settings, sharding };
+  formAdaptive(simulation);
+  simulation.run(3_000);
+  return nonVoters(simulation)[0] as Machine;
+}
+
 /** Returns the reason if the leader rejects the change, and otherwise `done`. */
 function setTiming(simulation: Simulation, change: TimingChange): string {
   const outcomes: ClusterOutcome[] = [];
@@ -452,6 +462,29 @@ export const TIMING_STORIES: readonly Scenario[] = [
         false,
       );
       return took;
+    },
+  },
+  {
+    name: 'with the default timing, a removed non-voter stops without waiting for an election',
+    options: { nonVoters: 1, isTimingAdaptive: true },
+    play: (simulation) => {
+      const stopping = formWithLongReleases(simulation);
+      simulation.request(leaderOf(simulation), { kind: 'removeNode', node: stopping.nodeId }, () => undefined);
+      simulation.run(300);
+      simulation.leave(stopping);
+      return mustBecome(simulation, 'the stop', () => stopping.process && 'the node is running', 2_500);
+    },
+  },
+  {
+    name: 'a non-voter that is cut off as it stops waits for an election, but not for its long lease',
+    options: { nonVoters: 1, isTimingAdaptive: true },
+    play: (simulation) => {
+      const stopping = formWithLongReleases(simulation);
+      assert.equal(setTiming(simulation, { leaseMs: 60_000 }), 'done');
+      mustUseLease(simulation, 60_000, 5_000);
+      split(simulation, [stopping]);
+      simulation.leave(stopping);
+      return mustBecome(simulation, 'the stop', () => stopping.process && 'the node is running', 12_000);
     },
   },
   {

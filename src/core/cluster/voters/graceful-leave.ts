@@ -2,6 +2,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { followPace } from '../../../model/follow-pace.ts';
 import { type MemberId, type NodeId, nodeIdOf, type RequestId } from '../../../model/ids.ts';
+import { worstElectionMs } from '../../../model/timing.ts';
 import type { BaseContext } from '../base-context.ts';
 import { REPLACEMENT_TIMEOUT_MS } from '../config.ts';
 import { refusal, reply, warn } from '../effects.ts';
@@ -468,15 +469,15 @@ export class GracefulLeave {
 
   /**
    * A node outside the Raft group can miss a whole election, if it falls between two polls or while the node polls the
-   * dead leader. Its lease renewals then get no response, although it still knows of a leader.
+   * dead leader. Its lease renewals then get no response, although it still knows of a leader. An election does
+   * not explain a longer silence, or the lack of responses to a removed node.
    */
   #isLeaderOverdue(now: MonotonicMs): boolean {
     const { replica, self, shardingDriver } = this.#context.ownMember;
-    if (!replica.hasVoters || replica.isInGroup(self)) return false;
+    if (!replica.hasVoters || replica.isInGroup(self) || replica.state.isExcluded(self)) return false;
     const { intervalMs, retryMs } = followPace(this.#context.timing);
     const silentMs = now - shardingDriver.sharding.respondedAt;
-    // Once the lease has expired, there is nothing left to hand over.
-    return silentMs > intervalMs + retryMs && silentMs < this.#context.timing.leaseMs;
+    return silentMs > intervalMs + retryMs && silentMs < intervalMs + worstElectionMs(this.#context.timing);
   }
 
   /** Returns true if every node that may vote runs on this machine, and so can stand in for this one (raft.md 9.7). */
