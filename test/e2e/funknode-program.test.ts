@@ -46,7 +46,8 @@ describe('funknode', { concurrency: true }, () => {
     const node = new Program('--zeroconf', '--cluster-name', clusterName('sig'), '--log-format', 'text');
     await node.says(/state Operational/);
     const [banner = '', ...rest] = node.err.split('member ');
-    assert.match(banner, /^funknode \d+\.\d+\.\d+\n {2}node /);
+    // The other tests' nodes may have taken the default ports.
+    assert.match(banner, /^(?:\S+ info: ports: .*\n)?funknode \d+\.\d+\.\d+\n {2}node /);
     for (const name of ['cluster', 'gossip', 'raft', 'management', 'data', 'try'])
       assert.ok(banner.includes(`  ${name} `), name);
     assert.ok(rest.length > 0);

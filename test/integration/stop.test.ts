@@ -62,7 +62,7 @@ async function cluster(
       join,
       bootstrapExpect: size,
     };
-    const common = { clusterName: 'stop', interface: HOST, shardHash: 'murmur3', shards: 12, lease: '3s' } as const;
+    const common = { clusterName: 'stop', interface: HOST, shardHash: 'murmur3', shards: 12 } as const;
     all.push({ ...options, port: await freePort(), node: { ...common, ...own, ...node } });
   }
   return async () => {

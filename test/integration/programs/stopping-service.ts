@@ -39,7 +39,8 @@ class Cart extends Entity {
   }
 
   async pay(jobMs: string): Promise<number> {
-    await receipts.put(jobMs, { id: 'receipt' });
+    // The method runs again if a pause costs the node its lease before the save, so a duplicate is expected.
+    await receipts.add(jobMs, { id: 'receipt' });
     this.state += 1;
     return this.state;
   }
