@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { status } from '@grpc/grpc-js';
 import type { Credential } from '../../src/client.ts';
 import { FunkNode } from '../../src/index.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
@@ -110,6 +111,17 @@ describe('requests to the store', { concurrency: true, timeout: 2 * WAIT_MS }, (
     const reads = Array.from({ length: 2_000 }, () => counter.get());
     await Promise.all(reads.map((read) => assert.rejects(read, { code: 'FUNK_UNREACHABLE' })));
     assert.ok(one.reads + other.reads < 1_000, `${one.reads + other.reads} requests were sent`);
+  });
+
+  it('name an earlier failure if the last attempt times out', async () => {
+    await using member = await FakeEtcdMember.start(1);
+    member.refusal = { code: status.UNAVAILABLE, details: 'etcdserver: no leader' };
+    await using shared = coordination(member.url, { namespace: 'earlier' });
+    const message = /the attempt timed out \(an earlier attempt failed: .*etcdserver: no leader\)$/;
+    const failed = assert.rejects(shared.counter('n').get(), { code: 'FUNK_UNREACHABLE', message });
+    await until('a read has failed', () => member.reads > 0, WAIT_MS);
+    member.isSilent = true;
+    await failed;
   });
 
   for (const [problem, cause] of [

@@ -6,7 +6,7 @@
 import { callback, checkCall, optional } from '../../base/arguments.ts';
 import { backoffMs, withJitter } from '../../base/backoff.ts';
 import { binaryText } from '../../base/bytes.ts';
-import { errorMessage } from '../../model/text/error-text.ts';
+import { errorMessage, withEarlierError } from '../../model/text/error-text.ts';
 import { withTimeLimit, sleep } from '../abortable.ts';
 import { CallOrder, type Span } from '../call-order.ts';
 import type { Turn } from '../turn.ts';
@@ -519,14 +519,6 @@ function valueBytes(operation: KvMutation | KvOperation): number {
 
 function timeoutError(isUncertain: boolean, cause: unknown): unknown {
   return isUncertain ? new OutcomeUnknownError(`timed out; ${OUTCOME_UNKNOWN_ADVICE}`, { cause }) : cause;
-}
-
-/**
- * The deadline can cut the last attempt short, for example during a TLS handshake. Only an earlier attempt then knows
- * the cause, such as a certificate for another name.
- */
-function withEarlierError(timeout: string, earlier: unknown): string {
-  return earlier === undefined ? timeout : `${timeout} (an earlier attempt failed: ${errorMessage(earlier)})`;
 }
 
 function isRangeRead(request: KvRequest): boolean {

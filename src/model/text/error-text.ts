@@ -28,3 +28,11 @@ function readErrorField(error: unknown, field: 'message' | 'stack'): string {
     return 'a value that cannot be converted to text';
   }
 }
+
+/**
+ * A deadline can cut a call's last attempt short, for example during a TLS handshake. Only an earlier attempt then
+ * knows the cause, such as a certificate for another name.
+ */
+export function withEarlierError(timeout: string, earlier: unknown): string {
+  return earlier === undefined ? timeout : `${timeout} (an earlier attempt failed: ${errorMessage(earlier)})`;
+}

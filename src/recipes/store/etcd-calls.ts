@@ -23,6 +23,7 @@ import {
   RPC,
 } from '../../io/etcd-client/etcd-rpc.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
+import { withEarlierError } from '../../model/text/error-text.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { EtcdLeader } from '../../io/etcd-client/etcd-leader.ts';
 import { type Attempt, EtcdProgress, type TimedCall } from './etcd-progress.ts';
@@ -189,6 +190,7 @@ export class EtcdCalls {
     call: PendingCall<Path>,
     isWrite: boolean,
   ): Promise<CallResponse<ResponseFor<Path>>> {
+    let cause: string | undefined;
     for (let retries = 0; ; retries++) {
       const { address } = await this.#open();
       const loginFailure = await this.#logIn(address, call);
@@ -205,11 +207,13 @@ export class EtcdCalls {
       } else if (response.isRefused) throw new StoreRefusedError(response.reason);
       await this.#followNode();
       if (response.reason.includes(TIMED_OUT.reason)) call.stallMsMax *= 2;
+      else cause = response.reason;
       const isInBudget = call.traffic === 'urgent' || this.#retries.spend();
       const pauseMs = isInBudget ? backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX) : BACKOFF_MS_MAX;
-      const advice = !this.#hasResponded && !this.#isClosed ? this.#adviseTls(address, response.reason) : '';
+      const advice = !this.#hasResponded && !this.#isClosed ? this.#adviseTls(address, cause ?? response.reason) : '';
       if (this.#isClosed || performance.now() + pauseMs >= call.until) {
-        const why = `no response: ${response.reason}${await advice}`;
+        const reason = response.reason === cause ? cause : withEarlierError(response.reason, cause);
+        const why = `no response: ${reason}${await advice}`;
         throw isWrite && call.doubtful > 0 ? new OutcomeUnknownError(why) : new UnreachableError(why);
       }
       await sleep(pauseMs);
