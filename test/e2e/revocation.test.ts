@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { describe, it } from 'node:test';
 import { connectManagement } from '../../src/client.ts';
 import type { FunkNode } from '../../src/index.ts';
@@ -78,7 +79,7 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
       assert.deepEqual(await servingListeners(n1, certificate), []);
     });
 
-    it('a node that has lost its leader still serves a backup to a user', async () => {
+    it('a node that has lost its leader serves a backup to root, but only its status to another user', async () => {
       await using cluster = new SecuredCluster(kind);
       const n1 = await cluster.create();
       const { cert: certificate, key } = await cluster.addUser('ann', n1);
@@ -87,8 +88,10 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
       await until(() => n2.leader === undefined);
       const credentials = { authorities: n2.tls?.ca ?? [], certificate: String(certificate), key: String(key) };
       using client = await connectManagement(addressOf(n2, 'clusterfunk.management'), { credentials });
+      assert.equal((await client.status()).status.nodeId, 'n2');
+      await assert.rejects(Readable.from(client.backup()).toArray(), { reason: 'FUNK_NO_LEADER' });
       let bytes = 0;
-      for await (const piece of client.backup()) bytes += piece.length;
+      for await (const piece of (await cluster.admin(n2)).backup()) bytes += piece.length;
       assert(bytes > 0);
     });
 
