@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget, IS_SOAK, TEST_SEED } from '../budget.ts';
 import { itInSoak } from '../support/soak-only.ts';
-import { DEPLOYMENT_STORIES } from './deployment-stories.ts';
+import { DEPLOYMENT_STORIES, sharedAddresses } from './deployment-stories.ts';
 import { playScenario } from './scenarios.ts';
 import { seedRangeStart } from './seed-ranges.ts';
 
@@ -25,14 +25,16 @@ describe('deployments', () => {
   itInSoak('pass with the seeds that once failed', () => {
     for (const [story, seed] of [
       // A voter left before the leader joined.
-      ['surge', 1_229_160_001],
+      [storyNamed('surge'), 1_229_160_001],
       // A stopping voter knew of a spare node before the leader did.
-      ['rolling replacement', 5_035],
+      [storyNamed('rolling replacement'), 5_035],
       // The other cluster's node with the same ID responded at a dead member's address.
-      ['addresses shared', 101],
+      [sharedAddresses(), 101],
       // Two new nodes with the same ID were joining different clusters.
-      ['addresses shared', 147],
+      [sharedAddresses(), 147],
+      // Like 101, but the dead member was already suspect when its replacement joined.
+      [storyNamed('addresses shared'), 3_997_840_001],
     ] as const)
-      playScenario(storyNamed(story), seed);
+      playScenario(story, seed);
   });
 });

@@ -15,6 +15,11 @@ import { Violation } from './violation.ts';
 
 const REQUEST_INTERVAL_MS = 200;
 const SETTLE_MS = 75_000;
+/**
+ * If the old member is already suspect, its replacement does not learn that another cluster's node responds to their
+ * name. It then waits for the suspicion to expire, and for its next regular push/pull (known-issues.md).
+ */
+const SUSPECT_NAMESAKE_MS = 60_000;
 
 /** Writes new keys through random nodes, and reads from every node. Returns the growing list of acknowledged keys. */
 function runClients(simulation: Simulation): readonly string[] {
@@ -49,12 +54,13 @@ function deployments(
   name: string,
   options: Partial<SimulationOptions>,
   kindsFor: (simulation: Simulation) => readonly DeploymentKind[],
+  readyTimeoutMs?: number,
 ): Scenario {
   const play = (simulation: Simulation): number => {
     form(simulation);
     const acknowledged = runClients(simulation);
     const neighbor = options.hasJoinName ? new NeighborCluster(simulation) : undefined;
-    const orchestrator = new Orchestrator(simulation, neighbor);
+    const orchestrator = new Orchestrator(simulation, neighbor, readyTimeoutMs);
     for (const kind of kindsFor(simulation)) {
       orchestrator.deploy(kind);
       mustBecome(simulation, `the voters after ${kind}`, () => missingVoters(simulation), SETTLE_MS);
@@ -69,6 +75,15 @@ function deployments(
     return simulation.now;
   };
   return { name, options, play };
+}
+
+export function sharedAddresses(readyTimeoutMs?: number): Scenario {
+  return deployments(
+    'addresses shared with another cluster of the same name',
+    { voters: 3, votersMin: 3, votersWanted: 3, hasJoinName: true },
+    ({ chance }) => ['rescheduling', ...chance.shuffled(DEPLOYMENT_KINDS).slice(0, 2)],
+    readyTimeoutMs,
+  );
 }
 
 /** Options that make a deployment as hard as possible: a long lease outlives the replacement of its holder. */
@@ -94,9 +109,5 @@ export const DEPLOYMENT_STORIES: readonly Scenario[] = [
       ({ chance }) => chance.shuffled(DEPLOYMENT_KINDS).slice(0, 2),
     ),
   ),
-  deployments(
-    'addresses shared with another cluster of the same name',
-    { voters: 3, votersMin: 3, votersWanted: 3, hasJoinName: true },
-    ({ chance }) => ['rescheduling', ...chance.shuffled(DEPLOYMENT_KINDS).slice(0, 2)],
-  ),
+  sharedAddresses(SUSPECT_NAMESAKE_MS),
 ];

@@ -27,10 +27,12 @@ export type DeploymentKind = (typeof DEPLOYMENT_KINDS)[number];
 export class Orchestrator {
   readonly #simulation: Simulation;
   readonly #neighbor: NeighborCluster | undefined;
+  readonly #readyTimeoutMs: number;
 
-  constructor(simulation: Simulation, neighbor?: NeighborCluster) {
+  constructor(simulation: Simulation, neighbor?: NeighborCluster, readyTimeoutMs: number = READY_TIMEOUT_MS) {
     this.#simulation = simulation;
     this.#neighbor = neighbor;
+    this.#readyTimeoutMs = readyTimeoutMs;
   }
 
   /** Runs a deployment, which ends with as many nodes as it started with. */
@@ -106,7 +108,7 @@ export class Orchestrator {
     for (const machine of machines) simulation.start(machine);
     const unready = (): string | undefined =>
       machines.find((machine) => simulation.view(machine)?.state !== 'Operational')?.nodeId;
-    mustBecome(simulation, 'readiness', unready, READY_TIMEOUT_MS);
+    mustBecome(simulation, 'readiness', unready, this.#readyTimeoutMs);
   }
 
   #stop(machines: readonly Machine[]): void {
