@@ -40,6 +40,12 @@ process.env['XDG_CONFIG_HOME'] = home;
 const endpointOf = (node: FunkNode): Endpoint => node.view().endpoints.get('ep.clusterfunk.management') as Endpoint;
 const addressOf = (node: FunkNode): string => formatEndpoint(endpointOf(node));
 
+/** Gossip can miss a node, which then learns of a changed tag only from a push/pull, up to a minute later. */
+function haveSameTags(nodes: readonly FunkNode[]): boolean {
+  const lists = nodes.map(({ members }) => new Map(members.map(({ name, tags }) => [name, tags])));
+  return lists.every((list) => isDeepStrictEqual(list, lists[0]));
+}
+
 /** Lists the leaves of a value as `path=value`, without those that depend on the called node or the time. */
 function leavesOf(value: unknown, path = ''): string[] {
   if (value instanceof Map) return leavesOf(Object.fromEntries(value), path);
@@ -167,6 +173,7 @@ for (const secure of [false, true])
             break;
           }
           await sleep(100 * attempt);
+          await until(() => haveSameTags(nodes));
           expected = await run(await leaderOf());
         }
       return problems;
