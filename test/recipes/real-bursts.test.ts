@@ -62,7 +62,11 @@ const BURSTS: Readonly<Record<string, Burst>> = {
   },
   'health checks': (shared, _, signal) => first(shared.health({ signal })),
   singletons: (shared, at) => untilCalled((callback) => shared.singleton(`${at}`, callback)),
-  schedules: (shared, at) => untilCalled((callback) => shared.schedule(`${at}`, '* * * * * *', callback)),
+  schedules: async (shared, at) => {
+    await untilCalled((callback) => shared.schedule(`${at}`, '* * * * * *', callback));
+    // The node would report an abandoned schedule as overdue a minute later, during another test.
+    await shared.deleteSchedule(`${at}`);
+  },
   'one queue': async (shared) => {
     await shared.queue('a').put('job');
     await (await shared.queue('a').take()).done();
