@@ -355,7 +355,7 @@ export class KvClient implements AsyncDisposable {
       }
       turn.failed();
       const { error } = tried;
-      write.lastError = error;
+      if (codeOf(error) !== 'FUNK_TIMED_OUT') write.lastError = error;
       if (tried.kind === 'failed') {
         if (!isUncertain || DEFINITIVE_CODES.has(codeOf(error))) throw error;
         deadline.signal?.throwIfAborted();
@@ -480,6 +480,7 @@ interface Write {
   readonly deadline: Deadline;
   /** It is taken for the first attempt, so that waiting writes do not use up the sessions. */
   ticket?: Ticket;
+  /** The latest failure other than an attempt's timeout, which would not explain anything. */
   lastError?: unknown;
 }
 

@@ -185,28 +185,29 @@ test('compare-and-set, deletes and prefix ranges work', async () => {
   assert.deepEqual([...toKeyRange({ prefix: Uint8Array.of(255, 255) }).rangeEnd], [0]);
 });
 
-test('a call whose deadline cuts its last attempt short names the earlier failure', async () => {
-  const connect = (): KvClient => {
-    let attempts = 0;
-    const ask: KvAsk = async (_request, { timeoutMs }) => {
-      attempts += 1;
-      if (attempts === 1) throw new UnreachableError('the certificate is for another name');
-      await sleep(timeoutMs + 1);
-      throw new TimedOutError('10.0.0.1:7948 did not respond in time');
+for (const last of [2, 3])
+  test(`a call that times out in attempt ${last} names the first attempt's failure`, async () => {
+    const connect = (): KvClient => {
+      let attempts = 0;
+      const ask: KvAsk = async (_request, { timeoutMs }) => {
+        attempts += 1;
+        if (attempts === 1) throw new UnreachableError('the certificate is for another name');
+        if (attempts === last) await sleep(timeoutMs + 1);
+        throw new TimedOutError('10.0.0.1:7948 did not respond in time');
+      };
+      // The time runs out during the last attempt, however busy the machine is.
+      return new KvClient(ask, undefined, () => ({ ...SYSTEM_TIMERS, now: () => (attempts < last ? 0 : 50) }));
     };
-    // The time runs out during the second attempt, however busy the machine is.
-    return new KvClient(ask, undefined, () => ({ ...SYSTEM_TIMERS, now: () => (attempts < 2 ? 0 : 50) }));
-  };
-  const earlier = '(an earlier attempt failed: the certificate is for another name)';
-  await assert.rejects(connect().put('cart/17', 'paid', { timeoutMs: 50 }), {
-    code: 'FUNK_NO_LEADER',
-    message: `timed out while opening a session; nothing was written ${earlier}`,
+    const earlier = '(an earlier attempt failed: the certificate is for another name)';
+    await assert.rejects(connect().put('cart/17', 'paid', { timeoutMs: 50 }), {
+      code: 'FUNK_NO_LEADER',
+      message: `timed out while opening a session; nothing was written ${earlier}`,
+    });
+    await assert.rejects(connect().get('cart/17', { timeoutMs: 50 }), {
+      code: 'FUNK_TIMED_OUT',
+      message: `10.0.0.1:7948 did not respond in time ${earlier}`,
+    });
   });
-  await assert.rejects(connect().get('cart/17', { timeoutMs: 50 }), {
-    code: 'FUNK_TIMED_OUT',
-    message: `10.0.0.1:7948 did not respond in time ${earlier}`,
-  });
-});
 
 test('a Buffer prefix matches its keys and is not modified', async () => {
   const client = new KvClient(new Store().ask);
