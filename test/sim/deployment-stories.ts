@@ -54,13 +54,13 @@ function deployments(
   name: string,
   options: Partial<SimulationOptions>,
   kindsFor: (simulation: Simulation) => readonly DeploymentKind[],
-  readyTimeoutMs?: number,
+  namesakeTimeoutMs?: number,
 ): Scenario {
   const play = (simulation: Simulation): number => {
     form(simulation);
     const acknowledged = runClients(simulation);
     const neighbor = options.hasJoinName ? new NeighborCluster(simulation) : undefined;
-    const orchestrator = new Orchestrator(simulation, neighbor, readyTimeoutMs);
+    const orchestrator = new Orchestrator(simulation, neighbor, namesakeTimeoutMs);
     for (const kind of kindsFor(simulation)) {
       orchestrator.deploy(kind);
       mustBecome(simulation, `the voters after ${kind}`, () => missingVoters(simulation), SETTLE_MS);
@@ -77,12 +77,12 @@ function deployments(
   return { name, options, play };
 }
 
-export function sharedAddresses(readyTimeoutMs?: number): Scenario {
+export function sharedAddresses(namesakeTimeoutMs?: number): Scenario {
   return deployments(
     'addresses shared with another cluster of the same name',
     { voters: 3, votersMin: 3, votersWanted: 3, hasJoinName: true },
     ({ chance }) => ['rescheduling', ...chance.shuffled(DEPLOYMENT_KINDS).slice(0, 2)],
-    readyTimeoutMs,
+    namesakeTimeoutMs,
   );
 }
 

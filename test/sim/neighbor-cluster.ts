@@ -10,6 +10,7 @@ export class NeighborCluster {
   readonly #simulation: Simulation;
   readonly #machines: readonly Machine[];
   readonly #clusterId: ClusterId | undefined;
+  #namesakeOf: Machine | undefined;
 
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
@@ -24,8 +25,10 @@ export class NeighborCluster {
   /** Restarts a pod, with or without its disk, at the stopped machine's address. The machine gets the pod's address. */
   swapAddresses(stopped: Machine): void {
     const simulation = this.#simulation;
+    this.#namesakeOf = undefined;
     if (this.#problem() !== undefined) return;
     const pod = simulation.chance.pick(this.#machines) as Machine;
+    if (pod.nodeId === stopped.nodeId) this.#namesakeOf = stopped;
     simulation.crash(pod, 'killed');
     [pod.host, stopped.host] = [hostOf(stopped), hostOf(pod)];
     if (simulation.chance.isHit(0.5)) {
@@ -36,6 +39,11 @@ export class NeighborCluster {
     simulation.run(simulation.chance.between(0, 2_000));
     simulation.start(pod);
     simulation.run(simulation.chance.between(0, 3_000));
+  }
+
+  /** Returns true if the last swap gave the machine's address to the pod with the same node ID. */
+  hasNamesakeOf(machine: Machine): boolean {
+    return this.#namesakeOf === machine;
   }
 
   /** Checks that the neighbor has recovered, and that no node lists a live member of the other cluster. */

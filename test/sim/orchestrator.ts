@@ -27,12 +27,13 @@ export type DeploymentKind = (typeof DEPLOYMENT_KINDS)[number];
 export class Orchestrator {
   readonly #simulation: Simulation;
   readonly #neighbor: NeighborCluster | undefined;
-  readonly #readyTimeoutMs: number;
+  readonly #namesakeTimeoutMs: number;
 
-  constructor(simulation: Simulation, neighbor?: NeighborCluster, readyTimeoutMs: number = READY_TIMEOUT_MS) {
+  /** `namesakeTimeoutMs` is for a node whose last address has gone to the neighbor's node with the same ID. */
+  constructor(simulation: Simulation, neighbor?: NeighborCluster, namesakeTimeoutMs: number = READY_TIMEOUT_MS) {
     this.#simulation = simulation;
     this.#neighbor = neighbor;
-    this.#readyTimeoutMs = readyTimeoutMs;
+    this.#namesakeTimeoutMs = namesakeTimeoutMs;
   }
 
   /** Runs a deployment, which ends with as many nodes as it started with. */
@@ -108,7 +109,8 @@ export class Orchestrator {
     for (const machine of machines) simulation.start(machine);
     const unready = (): string | undefined =>
       machines.find((machine) => simulation.view(machine)?.state !== 'Operational')?.nodeId;
-    mustBecome(simulation, 'readiness', unready, this.#readyTimeoutMs);
+    const hasNamesake = machines.some((machine) => this.#neighbor?.hasNamesakeOf(machine));
+    mustBecome(simulation, 'readiness', unready, hasNamesake ? this.#namesakeTimeoutMs : READY_TIMEOUT_MS);
   }
 
   #stop(machines: readonly Machine[]): void {
