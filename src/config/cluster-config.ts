@@ -62,7 +62,7 @@ export function toClusterConfig(
     kind: config.kind,
     creation: toCreationConfig(config),
     isServiceNode: !config.doors.has('raft'),
-    seekers: { zeroconf: config.zeroconf, join: config.join.length > 0 || remembersPeers },
+    seekers: { zeroconf: config.zeroconf, join: config.join.length > 0 || remembersPeers, remembersPeers },
     isAutoJoin: config.autoJoin,
     votersWanted: config.voters,
     votersMin: declaredVotersMin(config),

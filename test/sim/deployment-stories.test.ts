@@ -34,6 +34,9 @@ describe('deployments', () => {
       [sharedAddresses(), 147],
       // Like 101, but the dead member was already suspect when its replacement joined.
       [storyNamed('addresses shared'), 3_997_840_001],
+      // A node with an empty disk accepted a restarting voter of the other cluster.
+      [sharedAddresses(), 11],
+      [sharedAddresses(), 55],
     ] as const)
       playScenario(story, seed);
   });

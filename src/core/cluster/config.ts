@@ -145,4 +145,6 @@ interface DiscoveryMethods {
   readonly zeroconf: boolean;
   /** Whether `--join` is used. Its addresses arrive in the first `discovered` input that has `named`. */
   readonly join: boolean;
+  /** Whether the node also contacts the members that it knew before a restart. */
+  readonly remembersPeers?: boolean;
 }

@@ -155,7 +155,10 @@ export class ClusterBoundary implements ClusterRelations {
     if (tags.get(TAG_SERVICE_NAME) !== config.clusterName)
       return ours === undefined && !tags.has(TAG_EP_RAFT) ? 'none' : 'stranger';
     const they = { ...mergeStatusOf(tags), clusterId: theirs, hasYielded: tags.has(TAG_YIELDS) };
-    if (they.mode === 'closed' && !areRelated(this.own.status, they) && this.#isUninvited(theirs)) return 'stranger';
+    // A new node cannot go by the mode, because a restarting voter publishes `closed` only after opening its log.
+    const isNew = ours === undefined && config.seekers?.remembersPeers !== true;
+    const needsInvitation = isNew || (they.mode === 'closed' && !areRelated(this.own.status, they));
+    if (needsInvitation && this.#isUninvited(theirs)) return 'stranger';
     // A non-voter of the original has no record of it after a restart, and may start before the original's voters.
     const isAvoided = (): boolean =>
       they.profile?.isBesideOriginal === true && theirs !== config.followed && !this.#isJoinTarget(theirs);

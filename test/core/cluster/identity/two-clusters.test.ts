@@ -6,7 +6,7 @@ import { IS_SOAK } from '../../../budget.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { form } from '../../../sim/scenarios.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
+import { hostOf, type Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
 import {
@@ -331,6 +331,33 @@ describe('a cluster with a declared size', () => {
       assertSingleOwner(simulation, 10_000);
       for (const machine of lost) assert.equal(simulation.view(machine)?.waiting?.reason, 'conflict');
       assert.ok([survivor, ...added].every(serves));
+    });
+});
+
+describe("a node with an empty disk at the address of another cluster's restarting voter", () => {
+  for (const votersMin of [3, 0])
+    it(`joins the cluster at its --join addresses, with ${votersMin} voters declared`, () => {
+      for (let seed = 1; seed <= 3; seed++) {
+        const simulation = new Simulation(quietOptions(seed, { hasJoinName: true, votersMin }), new Trace());
+        const [ours, theirs] = [false, true].map((isNeighbor) =>
+          Array.from({ length: 3 }, () => Object.assign(simulation.addMachine('voter'), { isNeighbor })),
+        ) as [[Machine, Machine, Machine], [Machine, Machine, Machine]];
+        for (const machine of simulation.machines) simulation.start(machine);
+        simulation.run(4_000);
+        for (const [machine] of [ours, theirs]) put(simulation, machine, 'k');
+        const [[replaced, remaining], [restarted]] = [ours, theirs];
+        for (const machine of [replaced, restarted]) simulation.crash(machine, 'killed');
+        [replaced.host, restarted.host] = [hostOf(restarted), hostOf(replaced)];
+        replaced.directory.wipe();
+        replaced.lockHolder = undefined;
+        simulation.run(1_500);
+        simulation.start(replaced);
+        simulation.start(restarted);
+        const gossip = [replaced.process?.endpoints.get('gossip') ?? assert.fail('no address')];
+        restarted.process?.receive({ kind: 'discovered', gossip, searched: false });
+        simulation.runUntil(() => clusterOf(replaced) !== undefined, 10_000);
+        assert.equal(clusterOf(replaced), clusterOf(remaining) ?? assert.fail('no cluster'), `seed ${seed}`);
+      }
     });
 });
 
