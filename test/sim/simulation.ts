@@ -427,7 +427,7 @@ export class Simulation implements ProcessHost {
       creation: { isZeroconf: founders === undefined, isBootstrap: false, expect: 0, founders: founders ?? [] },
       ...(this.options.hasJoinName && {
         creation: { isZeroconf: false, isBootstrap: false, expect: 3 },
-        seekers: { zeroconf: false, join: true },
+        seekers: { zeroconf: false, join: true, remembersPeers: machine.directory.peers.length > 0 },
       }),
       isAutoJoin: true,
       votersWanted: this.options.votersWanted,

@@ -59,7 +59,7 @@ export class ClusterBoundary implements ClusterRelations {
   /** The last other cluster in which a node with this node's ID was found. */
   namesakeCluster: ClusterId | undefined;
   readonly #context: ClusterBoundaryContext;
-  /** The clusters that were found at a `--join` address, each with those addresses. */
+  /** The clusters that were found at a `--join` address or by a new node's explicit join, each with its addresses. */
   readonly #introduced: Map<string, readonly string[]> = new Map();
   /** The keys are gossip addresses. */
   readonly #sightings: Map<string, Sighting> = new Map();
@@ -156,8 +156,7 @@ export class ClusterBoundary implements ClusterRelations {
       return ours === undefined && !tags.has(TAG_EP_RAFT) ? 'none' : 'stranger';
     const they = { ...mergeStatusOf(tags), clusterId: theirs, hasYielded: tags.has(TAG_YIELDS) };
     // A new node cannot go by the mode, because a restarting voter publishes `closed` only after opening its log.
-    const isNew = ours === undefined && config.seekers?.remembersPeers !== true;
-    const needsInvitation = isNew || (they.mode === 'closed' && !areRelated(this.own.status, they));
+    const needsInvitation = this.#isNew || (they.mode === 'closed' && !areRelated(this.own.status, they));
     if (needsInvitation && this.#isUninvited(theirs)) return 'stranger';
     // A non-voter of the original has no record of it after a restart, and may start before the original's voters.
     const isAvoided = (): boolean =>
@@ -175,7 +174,8 @@ export class ClusterBoundary implements ClusterRelations {
     const known = this.#introduced.get(clusterId ?? '') ?? [];
     if (clusterId === undefined || known.includes(address)) return;
     const listed = this.#context.peers.joinAddresses();
-    if (!listed.includes(address)) return;
+    // A new node that dials any other address has been asked to join it.
+    if (!listed.includes(address) && !(this.#isNew && this.#isUninvited(clusterId))) return;
     if (this.#introduced.size >= INTRODUCED_MAX) this.#introduced.clear();
     this.#introduced.set(clusterId, [...known.filter((one) => listed.includes(one)), address]);
   }
@@ -230,6 +230,12 @@ export class ClusterBoundary implements ClusterRelations {
     else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined && !(isRelated && status.profile))
       this.#unreported = { theirs, node: config.nodeId, gossip };
     return false;
+  }
+
+  /** Whether this node has no cluster, and knows no members from an earlier run. */
+  get #isNew(): boolean {
+    const { config, ownMember } = this.#context;
+    return ownMember.replica.clusterId === undefined && config.seekers?.remembersPeers !== true;
   }
 
   /**
