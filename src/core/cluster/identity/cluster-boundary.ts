@@ -232,10 +232,11 @@ export class ClusterBoundary implements ClusterRelations {
     return false;
   }
 
-  /** Whether this node has no cluster, and knows no members from an earlier run. */
+  /** Whether this node has no cluster, and looks for one neither by mDNS nor among its former members. */
   get #isNew(): boolean {
     const { config, ownMember } = this.#context;
-    return ownMember.replica.clusterId === undefined && config.seekers?.remembersPeers !== true;
+    const { zeroconf, remembersPeers } = config.seekers ?? {};
+    return ownMember.replica.clusterId === undefined && !zeroconf && !remembersPeers;
   }
 
   /**
