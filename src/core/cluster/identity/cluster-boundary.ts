@@ -59,7 +59,7 @@ export class ClusterBoundary implements ClusterRelations {
   /** The last other cluster in which a node with this node's ID was found. */
   namesakeCluster: ClusterId | undefined;
   readonly #context: ClusterBoundaryContext;
-  /** The clusters that were found at a `--join` address or by a new node's explicit join, each with its addresses. */
+  /** The clusters that were found at a `--join` address, each with those addresses. */
   readonly #introduced: Map<string, readonly string[]> = new Map();
   /** The keys are gossip addresses. */
   readonly #sightings: Map<string, Sighting> = new Map();
@@ -71,6 +71,8 @@ export class ClusterBoundary implements ClusterRelations {
   #unreported: Pick<Conflict, 'theirs' | 'node' | 'gossip'> | undefined;
   /** Whether members may have refused this node's name because a process outside the cluster responds to it. */
   #hasNamesake = false;
+  /** Whether any address that this node dialed has responded with a member list. */
+  #hasResponse = false;
   #reportAt: MonotonicMs = 0;
 
   constructor(context: ClusterBoundaryContext) {
@@ -169,13 +171,13 @@ export class ClusterBoundary implements ClusterRelations {
   }
 
   onListed(tags: Tags, dialed: Endpoint): void {
+    this.#hasResponse = true;
     const clusterId = tags.get(TAG_CLUSTER_ID);
     const address = formatEndpoint(dialed);
     const known = this.#introduced.get(clusterId ?? '') ?? [];
     if (clusterId === undefined || known.includes(address)) return;
     const listed = this.#context.peers.joinAddresses();
-    // A new node that dials any other address has been asked to join it.
-    if (!listed.includes(address) && !(this.#isNew && this.#isUninvited(clusterId))) return;
+    if (!listed.includes(address)) return;
     if (this.#introduced.size >= INTRODUCED_MAX) this.#introduced.clear();
     this.#introduced.set(clusterId, [...known.filter((one) => listed.includes(one)), address]);
   }
@@ -232,11 +234,10 @@ export class ClusterBoundary implements ClusterRelations {
     return false;
   }
 
-  /** Whether this node has no cluster, and looks for one neither by mDNS nor among its former members. */
+  /** Whether this node has no response yet, and looks for its cluster neither by mDNS nor among former members. */
   get #isNew(): boolean {
-    const { config, ownMember } = this.#context;
-    const { zeroconf, remembersPeers } = config.seekers ?? {};
-    return ownMember.replica.clusterId === undefined && !zeroconf && !remembersPeers;
+    const { zeroconf, remembersPeers } = this.#context.config.seekers ?? {};
+    return !this.#hasResponse && !zeroconf && !remembersPeers;
   }
 
   /**

@@ -365,9 +365,9 @@ export class Peers {
     return false;
   }
 
-  /** Whether this node is alone, no join has succeeded, and a `--join` address has neither responded nor failed. */
+  /** Whether this node is alone, and has yet to get a response or an error from one of its `--join` addresses. */
   get isFirstJoinPending(): boolean {
-    return this.alive().length <= 1 && !this.hasJoined && (!this.areJoinNamesResolved || this.hasPendingJoins);
+    return this.alive().length <= 1 && (!this.areJoinNamesResolved || this.hasPendingJoins);
   }
 
   /** Returns the addresses that `--join` leads to, other than this node's. */
