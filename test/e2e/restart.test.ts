@@ -277,6 +277,8 @@ describe('three voters with persistent data', () => {
     const n2 = three.node('n2');
     await kill(three.node('n3'));
     rmSync(three.dataDir('n3'), { recursive: true });
+    // The lost node may have been the leader, and a removal fails during an election.
+    await settled([n1, n2], { voters: 3 });
     const n4 = three.start('n4', ['--zeroconf=false', '--join', await n1.endpoint('ep.serf')]);
     const removed = await funkctl(n1, 'node', 'rm', 'n3');
     assert.equal(removed.code, 0, removed.stderr);
