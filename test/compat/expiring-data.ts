@@ -32,6 +32,8 @@ export const EXPIRING_CASES: readonly (readonly [Release, Security])[] = [
   ['0.7.0', 'secured'],
   ['0.8.0', 'plain'],
   ['0.8.0', 'secured'],
+  ['0.9.0', 'plain'],
+  ['0.9.0', 'secured'],
 ];
 
 const ROOT_PASSWORD = 'root-secret';

@@ -22,6 +22,7 @@ export const RELEASES = {
   '0.6.0': 'ceb0fbb',
   '0.7.0': 'b049af2',
   '0.8.0': 'ea5ac7b',
+  '0.9.0': 'e6ff757',
 } as const;
 export type Release = keyof typeof RELEASES;
 export const LATEST_RELEASE: Release = Object.keys(RELEASES).at(-1) as Release;

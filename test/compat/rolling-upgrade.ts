@@ -45,6 +45,8 @@ export const UPGRADES: readonly (readonly [Release, Security])[] = [
   ['0.7.0', 'secured'],
   ['0.8.0', 'plain'],
   ['0.8.0', 'secured'],
+  ['0.9.0', 'plain'],
+  ['0.9.0', 'secured'],
 ];
 
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
