@@ -55,6 +55,7 @@ groups:
           unless (funknode:problem{problem="ApplicationsDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DatabaseDown|OwnerWithoutEntities"})
           unless (funknode:problem{problem="ApplicationUnhealthy"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|DatabaseDown"})
           unless (funknode:problem{problem="OwnerWithoutEndpoint"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown"})
+          unless (funknode:problem{problem="OwnerWithoutTasks"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown"})
           unless (funknode:problem{problem="DatabaseDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
           unless (funknode:problem{problem="PortUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping"})
           unless (funknode:problem{problem="DiscoveredUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping|PortUnreachable"})
@@ -244,6 +245,15 @@ groups:
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="OwnerWithoutEndpoint"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} owns shards but does not publish a service that is routed to it'
           description: 'See the application''s log for a failed start. Call setEndpoint() on every shard owner, set waitForApp so that a node takes no shards until then, and start other nodes with --no-shards.'
+
+      - alert: FunknodeOwnerWithoutTasks
+        expr: >-
+          group by (job, namespace, cluster) (funknode:problem:alerting{problem="OwnerWithoutTasks"})
+        for: 90s
+        labels: { severity: critical, problem: OwnerWithoutTasks }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="OwnerWithoutTasks"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} owns shards but does not run a task set that other nodes run'
+          description: 'Call runTasks() for each set on every shard owner, and start other nodes with --no-shards.'
 
       - alert: FunknodeOwnerWithoutEntities
         expr: >-
@@ -545,7 +555,7 @@ groups:
       # A problem that newer nodes report, and that has no rule above.
       - alert: FunknodeProblem
         expr: >-
-          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
+          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutTasks|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
         for: 2m
         labels: { severity: '{{ $labels.severity }}' }
         annotations:

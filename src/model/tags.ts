@@ -34,6 +34,8 @@ export const ENTITY_STATES = ['refused', 'checking', 'down', 'doubt'] as const;
  * its shards. On an embedded node with `waitForApp`, it is `starting` until the application has published an endpoint.
  */
 export const TAG_ATTACHMENT = 'fn.attachment';
+/** The task sets that the node's application runs (task-sets.ts). It is absent if there are none. */
+export const TAG_TASKS = 'fn.tasks';
 /** The node's deployment name and the process start time in Unix milliseconds, such as `v7@1797877607486`. */
 export const TAG_DEPLOYMENT = 'fn.deployment';
 /** The node's failure zone. Nodes with the same value may fail together. */

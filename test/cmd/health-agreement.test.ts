@@ -81,6 +81,7 @@ describe('check, top and the console', () => {
     ['an etcd alarm', 'fault', { tags: { 'fn.health': 'store=alarm' } }],
     ['a node that is too small', 'warning', { tags: { 'fn.health': 'small=n2' } }],
     ['unreachable entities', 'fault', { tags: { 'fn.health': 'entities=n2:7951' } }],
+    ['an owner without a task set', 'fault', { tags: { 'fn.health': 'noTasks=n2/relay' } }],
     ['an owner without an endpoint', 'fault', { tags: { 'fn.health': 'noEndpoint=n2/shop' } }],
     ['an application that has not started', 'warning', { tags: { 'fn.attachment': 'starting' } }],
     ['an owner without entities', 'fault', { tags: { 'fn.health': 'noEntities=n2' } }],

@@ -7,6 +7,7 @@ import { isClusterId, isNodeId, type NodeId } from '../ids.ts';
 import { isRuleTarget } from '../node-selector.ts';
 import type { ShardRule } from '../shard-settings.ts';
 import type { JobName } from '../recipe-keys.ts';
+import { TASK_SET_NAME } from '../task-sets.ts';
 
 /** The ports that nodes use among themselves. */
 export const SERVICES = {
@@ -32,6 +33,12 @@ export interface NodePort {
 export interface MissingEndpoint {
   readonly node: string;
   readonly service: string;
+}
+
+/** A shard owner, and a task set that other nodes run but that it does not. */
+export interface MissingTasks {
+  readonly node: string;
+  readonly set: string;
 }
 
 /** A node that mDNS advertises with this cluster's name. */
@@ -105,6 +112,7 @@ export interface HealthReport extends Readonly<Record<NodeList, readonly string[
   readonly jobs: JobProblems;
   readonly unreachable: readonly NodePort[];
   readonly noEndpoint: readonly MissingEndpoint[];
+  readonly noTasks: readonly MissingTasks[];
   /** The nodes that respond to mDNS queries, but that this node cannot join. */
   readonly discovered: readonly DiscoveredNode[];
   readonly otherClusters: readonly ClusterPair[];
@@ -150,6 +158,10 @@ function formatFields(report: HealthReport, itemsMax: number): string | undefine
       'noEndpoint',
       report.noEndpoint.map(({ node, service }) => formatJob({ namespace: node, name: service })),
     ),
+    ...field(
+      'noTasks',
+      report.noTasks.map(({ node, set }) => formatJob({ namespace: node, name: set })),
+    ),
     ...field('loading', report.loading > 0 ? [String(report.loading)] : []),
     ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
     ...RULE_PROBLEMS.flatMap((name) => field(name, rulesWith(name))),
@@ -180,6 +192,9 @@ export function parseHealthReport(text: string): HealthReport {
     noEndpoint: items('noEndpoint')
       .flatMap(parseJob)
       .flatMap(({ namespace: node, name: service }) => (isNodeId(node) ? [{ node, service }] : [])),
+    noTasks: items('noTasks')
+      .flatMap(parseJob)
+      .flatMap(({ namespace: node, name: set }) => (isNodeId(node) && TASK_SET_NAME.test(set) ? [{ node, set }] : [])),
     discovered: items('discovered')
       .map((item) => item.split('@'))
       .map(([node = '', address = '']) => ({ node, address }))

@@ -37,6 +37,7 @@ export type ProblemName =
   | 'ApplicationsDown'
   | 'ApplicationUnhealthy'
   | 'OwnerWithoutEndpoint'
+  | 'OwnerWithoutTasks'
   | 'OwnerWithoutEntities'
   | 'DatabaseDown'
   | 'EntitiesUnreachable'
@@ -225,6 +226,13 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     advice:
       "See the application's log for a failed start. Call setEndpoint() on every shard owner, set waitForApp so that " +
       'a node takes no shards until then, and start other nodes with --no-shards.',
+    causes: [...STOPPED, 'ApplicationsDown'],
+  },
+  OwnerWithoutTasks: {
+    severity: 'fault',
+    check: 'applications',
+    summary: `${SUBJECT} owns shards but does not run a task set that other nodes run`,
+    advice: 'Call runTasks() for each set on every shard owner, and start other nodes with --no-shards.',
     causes: [...STOPPED, 'ApplicationsDown'],
   },
   OwnerWithoutEntities: {

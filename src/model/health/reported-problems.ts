@@ -120,6 +120,7 @@ export function reportedFindings(members: readonly MemberFacts[]): Finding[] {
     ...storeFindings(reports),
     ...NODE_PROBLEMS.flatMap((problem) => describe(problem, members)),
     ...endpointFindings(members, reports),
+    ...taskFindings(members, reports),
     ...portFindings('EntitiesUnreachable', 'Entity calls fail: ', members, ({ service }) => service === 'entities'),
     ...portFindings('PortUnreachable', '', members, ({ service }) => service !== 'entities'),
     ...(discovered.length > 0 ? [findingFor('DiscoveredUnreachable', discoveredText(members), discovered)] : []),
@@ -161,6 +162,17 @@ function endpointFindings(members: readonly MemberFacts[], reports: readonly Hea
     const text = `Requests for ${printable(service)} fail: ${list(nodes)} ${predicate} not publish its endpoint.`;
     return findingFor('OwnerWithoutEndpoint', text, nodes);
   });
+}
+
+function taskFindings(members: readonly MemberFacts[], reports: readonly HealthReport[]): Finding[] {
+  const running = new Set(members.filter(isRunning).map(({ name }) => name));
+  const missing = reports.flatMap(({ noTasks }) => noTasks).filter(({ node }) => running.has(node));
+  if (missing.length === 0) return [];
+  const nodes = [...new Set(missing.map(({ node }) => node))].sort();
+  const sets = [...new Set(missing.map(({ set }) => set))].sort();
+  const predicate = nodes.length === 1 ? 'owns shards but does' : 'own shards but do';
+  const text = `Tasks are left out: ${list(nodes)} ${predicate} not run the task set${sets.length === 1 ? '' : 's'} ${list(sets)}.`;
+  return [findingFor('OwnerWithoutTasks', text, nodes)];
 }
 
 function jobFindings(field: JobList, reports: readonly HealthReport[]): Finding[] {

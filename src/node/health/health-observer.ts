@@ -7,6 +7,7 @@ import {
   type HealthReport,
   type JobProblems,
   type MissingEndpoint,
+  type MissingTasks,
   type NodePort,
   parseHealthReport,
   type PeerContact,
@@ -32,6 +33,7 @@ import {
   TAG_ZONE,
 } from '../../model/tags.ts';
 import { DiscoveredPeers, type PeerDiscovery } from './discovered-peers.ts';
+import { findMissingTasks, tasksMissedByOthers } from './missing-tasks.ts';
 import type { PortChecks } from './port-checks.ts';
 import { RecentActivity } from './recent-activity.ts';
 import { missedByOthers, RoutedServices } from './routed-services.ts';
@@ -40,7 +42,7 @@ import { missedByOthers, RoutedServices } from './routed-services.ts';
 const PERSISTS_MS = 2_500;
 /** The time that entities get to start, or to give up their shards. */
 const ENTITIES_FAILED_MS = 10_000;
-/** The time that a new owner gets to publish its endpoint. By default, routers hold requests for as long. */
+/** The time that a new owner gets to publish its endpoint or task sets. By default, routers hold requests as long. */
 const ENDPOINT_MS = 5_000;
 /** A voter is stalled if it lacks an entry that was committed this long ago. */
 const LAG_MS = 5_000;
@@ -127,6 +129,7 @@ export class HealthObserver {
         ...(this.#hasFailedEntities(sample) ? [view.id] : []),
       ],
       noEndpoint: [...this.#missingEndpoints(sample, peers), ...missedByOthers(view)],
+      noTasks: [...this.#missingTasks(sample, peers), ...tasksMissedByOthers(view)],
       noLease: this.#lacksLease(sample) ? [view.id] : [],
       loading: this.#countStillLoading(sample),
       sameZone: isLeader ? votersInCriticalZone(view) : [],
@@ -192,6 +195,13 @@ export class HealthObserver {
       .findMissing(view, stats.routing, peers, now)
       .filter(({ node }) => ownsShards(view, node))
       .filter(({ node, service }) => this.#persists(`endpoint ${service} ${node}`, now, ENDPOINT_MS));
+  }
+
+  #missingTasks({ view, now }: HealthSample, watched: readonly MemberView[]): MissingTasks[] {
+    if (view.leader === undefined) return [];
+    return findMissingTasks(view, view.members.length > REPORTERS_MAX ? watched : view.members)
+      .filter(({ node }) => ownsShards(view, node))
+      .filter(({ node, set }) => this.#persists(`tasks ${set} ${node}`, now, ENDPOINT_MS));
   }
 
   #countStillLoading({ stats: { sharding }, now }: HealthSample): number {

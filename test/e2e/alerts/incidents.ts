@@ -312,6 +312,16 @@ const WORKLOADS: readonly Scenario[] = [
     cause: (cluster) => cluster.nodes.get(2)?.signal('SIGUSR2'),
   },
   {
+    name: 'an owner that does not run a task set',
+    setup: { isEmbedded: true },
+    grade: 'critical',
+    alerts: ['OwnerWithoutTasks'],
+    says: /n3 owns shards but does not run the task set relay/,
+    cause: (cluster) => {
+      for (const at of [1, 2]) cluster.nodes.get(at)?.signal('SIGHUP');
+    },
+  },
+  {
     name: 'failing routed requests',
     setup: { isEmbedded: true, options: () => UNREACHABLE_SERVICE },
     grade: 'critical',

@@ -1,7 +1,7 @@
 /**
  * An application that embeds a node without a logger. Its arguments are the package's directory, the node's options as
  * JSON, and `entities` if it hosts entities. After SIGUSR2, it sends requests through a router for a service that no
- * node serves.
+ * node serves. After SIGHUP, it has a task set.
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -26,5 +26,6 @@ process.once('SIGUSR2', () => {
   );
   setInterval(() => void handle(new Request(`http://any/${Date.now()}`)).catch(() => undefined), 250);
 });
+process.once('SIGHUP', () => void node.setTags({ 'fn.tasks': 'relay:32' }));
 process.once('SIGTERM', () => void node.stop().then(() => process.exit()));
 await node.start();

@@ -233,3 +233,45 @@ describe('a missing endpoint', () => {
     assert.equal(await leader.after(1), 'noEndpoint=n1/shop');
   });
 });
+
+describe('a missing task set', () => {
+  /** n1 and n2 run `sets`. */
+  function running(sets: string, n3: Partial<FakeMember> = {}, owners = ['n1', 'n2', 'n3']): Leader {
+    const leader = new Leader();
+    const tags = { 'fn.tasks': sets };
+    const members = [
+      { name: 'n1', tags },
+      { name: 'n2', tags },
+      { name: 'n3', ...n3 },
+    ];
+    leader.view = { ...fakeView({ id: 'n1', leader: 'n1', members }), shardMap: fakeShardMap(owners, 12) };
+    return leader;
+  }
+
+  it('is reported after the time that a start may take', async () => {
+    const leader = running('relay:32,tenants', { tags: { 'fn.tasks': 'relay:16' } });
+    assert.equal(await leader.after(5), '');
+    assert.equal(await leader.after(1), 'noTasks=n3/tenants');
+  });
+
+  it('is not reported for a node that runs it, owns no shards or is leaving', async () => {
+    for (const leader of [
+      running('tenants', { tags: { 'fn.tasks': 'other,tenants' } }),
+      running('tenants', {}, ['n1', 'n2']),
+      running('tenants', { status: 'leaving' }),
+    ])
+      assert.doesNotMatch(await leader.after(60), /noTasks/);
+  });
+
+  it('is not reported if placement rules keep all its numbered tasks on other nodes', async () => {
+    const leader = running('few:1,many:12,named');
+    const pins = [{ from: 0, to: 0, node: 'n1' as NodeId }];
+    leader.view = { ...leader.view, shardSettings: { ...DEFAULT_SHARD_SETTINGS, pins } };
+    assert.equal(await leader.after(6), 'noTasks=n3/many,n3/named');
+  });
+
+  it('is repeated by the node that it concerns, unless that runs the set by now', async () => {
+    const leader = running('relay:32', { tags: { 'fn.health': 'noTasks=n1/relay,n1/tenants,n2/bank' } }, ['n1']);
+    assert.equal(await leader.after(1), 'noTasks=n1/tenants');
+  });
+});
