@@ -106,6 +106,8 @@ export const TAG_EP_SERF = 'ep.serf';
 export const TAG_EP_RAFT = 'ep.raft';
 export const TAG_EP_LIVENESS = 'ep.liveness';
 export const TAG_EP_HTTP = 'ep.http';
+/** The node's own HTTP endpoint. It is present only if the application has replaced or removed `ep.http`. */
+export const TAG_OWN_HTTP = 'fn.http';
 /** The endpoint that etcd clients connect to. */
 export const TAG_EP_CLIENT = 'ep.client';
 /** The management endpoint, under the name that clusterfunk's control tool looks for. */
@@ -140,6 +142,7 @@ export const META_ORDER: readonly string[] = [
   TAG_EP_SERF,
   TAG_EP_MANAGEMENT,
   TAG_EP_HTTP,
+  TAG_OWN_HTTP,
   TAG_EP_CLIENT,
   TAG_ZONE,
   TAG_WEIGHT,
@@ -158,6 +161,11 @@ export const ENDPOINT_ALIASES: Readonly<Record<string, string>> = {
   'ep.management': TAG_EP_MANAGEMENT,
   'ep.metrics': TAG_EP_HTTP,
 };
+
+/** Returns the `host:port` of a member's metrics and console. */
+export function ownHttpAddress(tags: ReadonlyMap<string, string>): string | undefined {
+  return tags.get(TAG_OWN_HTTP) ?? tags.get(TAG_EP_HTTP);
+}
 
 /** Combines the result of the application check with the state of the entities. Undefined means healthy. */
 export function applicationState(

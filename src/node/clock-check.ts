@@ -8,7 +8,7 @@ import type { NodeHandle } from '../api/node-handle.ts';
 import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
 import { describeMember } from '../model/node-location.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import { TAG_EP_HTTP } from '../model/tags.ts';
+import { ownHttpAddress } from '../model/tags.ts';
 import { formatDuration } from '../model/text/durations.ts';
 
 /** The delay before the first check, by which time the other nodes are known. Later checks run hourly. */
@@ -54,7 +54,7 @@ async function describeClockSkew({ handle, now }: ClockCheckOptions): Promise<st
   const others = members.filter(({ name, status }) => name !== id && status === 'alive').slice(0, SAMPLED_NODES_MAX);
   const samples = await Promise.all(
     others.map(async ({ name, tags }) => {
-      const at = parseEndpoint(tags.get(TAG_EP_HTTP) ?? '');
+      const at = parseEndpoint(ownHttpAddress(tags) ?? '');
       const theirs = at && (await fetchRemoteTime(at));
       return theirs === undefined ? undefined : { name, aheadMs: theirs - now() };
     }),

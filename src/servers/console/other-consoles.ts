@@ -8,7 +8,7 @@ import { SERVER_NAME } from '../../io/tls/secure-options.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { Member } from '../../model/member.ts';
-import { TAG_EP_HTTP } from '../../model/tags.ts';
+import { ownHttpAddress } from '../../model/tags.ts';
 
 const RESPONSE_TIMEOUT_MS = 1_500;
 /** The idle timeout for connections. It is shorter than the server's, so this side closes the connection first. */
@@ -31,7 +31,7 @@ export class OtherConsoles {
    * without a console.
    */
   async read({ name, tags }: Member, part: OwnPart): Promise<unknown> {
-    const endpoint = parseEndpoint(tags.get(TAG_EP_HTTP) ?? '');
+    const endpoint = parseEndpoint(ownHttpAddress(tags) ?? '');
     if (endpoint === undefined) return undefined;
     // The request includes the name because a different node may be listening at this address, for example if it is a
     // loopback address.

@@ -1,7 +1,7 @@
 /** Lists the other nodes that serve the console. The page fails over to one of them when its node goes down. */
-import { liveEndpoints } from '../../model/cluster-source.ts';
+import { parseEndpoint } from '../../model/endpoint.ts';
 import type { NodeView } from '../../model/node-view.ts';
-import { TAG_EP_HTTP, TAG_FEATURES } from '../../model/tags.ts';
+import { ownHttpAddress, TAG_FEATURES } from '../../model/tags.ts';
 
 /** The maximum number of origins. It is limited because they are listed in one of the page's response headers. */
 const OTHERS_MAX = 12;
@@ -12,8 +12,12 @@ const SOURCE = /^[A-Za-z0-9.-]+$/;
 export function otherOrigins(view: NodeView, scheme: 'http' | 'https'): readonly string[] {
   const voters = new Set<string>(view.members.filter(({ raft }) => raft === 'Voter').map(({ name }) => name));
   // Skip nodes running version 0.1.0, which do not serve a console and do not have this tag.
-  const serving = view.members.filter(({ tags }) => tags.has(TAG_FEATURES));
-  return [...liveEndpoints(serving, TAG_EP_HTTP)]
+  const serving = view.members.filter(({ status, tags }) => status === 'alive' && tags.has(TAG_FEATURES));
+  return serving
+    .flatMap(({ name, tags }) => {
+      const endpoint = parseEndpoint(ownHttpAddress(tags) ?? '');
+      return endpoint === undefined || endpoint.port === 0 ? [] : [[name, endpoint] as const];
+    })
     .filter(([node, { host }]) => node !== view.id && SOURCE.test(host))
     .sort(([a], [b]) => Number(voters.has(b)) - Number(voters.has(a)))
     .slice(0, OTHERS_MAX)

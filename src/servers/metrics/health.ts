@@ -4,7 +4,7 @@ import { isReplicating } from '../../model/health/member-facts.ts';
 import { NODE_PROBLEMS } from '../../model/health/reported-problems.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { storeProblem } from '../../model/health/store-problem.ts';
-import { TAG_EP_HTTP, TAG_HEALTH } from '../../model/tags.ts';
+import { ownHttpAddress, TAG_HEALTH } from '../../model/tags.ts';
 import type { Families, Reading } from './families.ts';
 import { type ClusterFacts, spareVoters } from '../../model/health/verdict.ts';
 import { clusterFactsOf, problemSamples } from './problems.ts';
@@ -91,7 +91,7 @@ function registerProblems(families: Families, factsOf: (reading: Reading) => Clu
     'Live members that publish a metrics endpoint.',
     ({ view }) =>
       view.members.filter(
-        ({ status, tags }) => status === 'alive' && (tags.has(TAG_EP_HTTP) || tags.has(TAG_EP_METRICS)),
+        ({ status, tags }) => status === 'alive' && (ownHttpAddress(tags) !== undefined || tags.has(TAG_EP_METRICS)),
       ).length,
   );
 }

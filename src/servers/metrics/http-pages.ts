@@ -11,6 +11,7 @@ import type { LoopWatch } from './loop-watch.ts';
 import type { MetricsFormat, MetricsSource } from './metrics-source.ts';
 import type { HttpPath } from './http-counts.ts';
 import type { ScrapeList } from './scrape-list.ts';
+import { labelDispensable, scrapeTargets } from './service-discovery.ts';
 import { statusHtml, statusReading } from './status-page.ts';
 
 export interface Page {
@@ -33,6 +34,8 @@ export interface PageSources {
 interface PageCaller {
   readonly tokenEndsAt?: number | undefined;
   readonly usesTls?: boolean;
+  /** The request's query string, without the question mark. */
+  readonly query?: string;
 }
 
 const TEXT = 'text/plain; charset=utf-8';
@@ -57,7 +60,7 @@ export async function renderPage(
   path: HttpPath,
   accept: string,
   sources: PageSources,
-  { tokenEndsAt, usesTls = false }: PageCaller = {},
+  { tokenEndsAt, usesTls = false, query = '' }: PageCaller = {},
 ): Promise<Page> {
   switch (path) {
     case '/':
@@ -72,7 +75,7 @@ export async function renderPage(
     case '/readyz':
       return readyPage(sources.handle, sources.identity);
     case '/sd':
-      return discoveryPage(sources, usesTls);
+      return endpointsPage(sources.handle, query) ?? discoveryPage(sources, usesTls);
     case '/console':
     case 'other':
       return notFound('not found; see /');
@@ -186,6 +189,17 @@ function statusJson(handle: NodeHandle): Page {
 function discoveryPage({ scrapeList, identity }: PageSources, usesTls: boolean): Page {
   const scheme = identity === undefined || (identity.plain === 'sent' && !usesTls) ? {} : { __scheme__: 'https' };
   const targets = scrapeList.targets().map((target) => ({ ...target, labels: { ...target.labels, ...scheme } }));
+  return { status: 200, contentType: JSON_TYPE, body: JSON.stringify(targets) };
+}
+
+/** Lists an application's endpoint, if the query names one. Only the scrape job knows whether that server uses TLS. */
+function endpointsPage(handle: NodeHandle, query: string): Page | undefined {
+  const [name, ...others] = new URLSearchParams(query).getAll('endpoint');
+  if (name === undefined) return undefined;
+  if (name === '' || others.length > 0)
+    return { status: 400, contentType: TEXT, body: 'name exactly one endpoint, as in /sd?endpoint=app\n' };
+  const view = handle.view();
+  const targets = labelDispensable(scrapeTargets(view, name), view);
   return { status: 200, contentType: JSON_TYPE, body: JSON.stringify(targets) };
 }
 

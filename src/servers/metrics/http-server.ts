@@ -14,6 +14,7 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import { type AccessControl, OPEN_ACCESS } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { HEADER_MAP, HEADER_REASON } from '../../api/routing/route-headers.ts';
 import { AUTHENTICATE, maySeeAll, tokenExpiry, checkPageAccess } from '../../api/access/page-access.ts';
 import { type BadConnectionReason, HttpCounts, type HttpPath } from './http-counts.ts';
 import { knownPath, renderPage, type Page, type PageSources, minimalReadyPage } from './http-pages.ts';
@@ -203,6 +204,11 @@ class RunningServer implements HttpServer {
   #respond(path: HttpPath, request: IncomingMessage, response: ServerResponse): void {
     const { console } = this.#options;
     const respond = async (): Promise<void> => {
+      if (HEADER_MAP in request.headers) {
+        this.#counts.onRequest('other', NOT_PUBLISHED.status);
+        send(request, response.setHeader(HEADER_REASON, 'no-endpoint'), NOT_PUBLISHED);
+        return;
+      }
       if (console?.canHandle(request) === true) {
         this.#counts.onRequest('/console', await console.respond(request, response));
         return;
@@ -234,13 +240,14 @@ class RunningServer implements HttpServer {
     return true;
   }
 
-  async #pageFor(path: HttpPath, { headers, socket }: IncomingMessage): Promise<Page> {
+  async #pageFor(path: HttpPath, { headers, socket, url = '/' }: IncomingMessage): Promise<Page> {
     const { access = OPEN_ACCESS, identity } = this.#options;
     const peer = (): Peer => peerOf(socket, identity);
     if (path === '/readyz' && !maySeeAll(access, peer, headers)) return minimalReadyPage(this.#sources);
     const refused = isProbe(path) ? undefined : await checkPageAccess(access, peer, headers, path);
     if (refused !== undefined) return { ...refused, contentType: 'text/plain; charset=utf-8' };
-    const caller = { tokenEndsAt: tokenExpiry(access, peer, headers), usesTls: 'encrypted' in socket };
+    const query = url.slice(pathnameOf(url).length + 1);
+    const caller = { tokenEndsAt: tokenExpiry(access, peer, headers), usesTls: 'encrypted' in socket, query };
     return await renderPage(path, headers.accept ?? '', this.#sources, caller);
   }
 
@@ -294,6 +301,12 @@ const NOT_ALLOWED: Page = {
   status: 405,
   contentType: 'text/plain; charset=utf-8',
   body: 'only GET and HEAD are allowed\n',
+};
+/** Requests for a service named `http` are routed to this port until the application has published its own. */
+const NOT_PUBLISHED: Page = {
+  status: 503,
+  contentType: 'text/plain; charset=utf-8',
+  body: 'the application on this node has not published its endpoint "http" yet\n',
 };
 const FAILED: Page = { status: 500, contentType: 'text/plain; charset=utf-8', body: 'failed to render this page\n' };
 

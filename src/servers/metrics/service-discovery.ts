@@ -2,11 +2,12 @@
  * Lists the nodes in the format of Prometheus HTTP service discovery (`http_sd_configs`). Every node returns all nodes,
  * so Prometheus needs only one address.
  */
+import { endpointTag } from '../../model/cluster-source.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { markDispensable, type MemberFacts, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
 import type { MemberStatus } from '../../model/member.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { ENDPOINT_ALIASES, TAG_ROLE } from '../../model/tags.ts';
+import { ownHttpAddress, TAG_ROLE } from '../../model/tags.ts';
 
 export interface ScrapeTarget {
   readonly targets: readonly string[];
@@ -21,10 +22,15 @@ export const TAG_EP_METRICS = 'ep.metrics';
 const KINDS: readonly string[] = ['voter', 'non-voter', 'non-member'];
 
 /**
- * Returns all members that publish `ep.metrics` or `ep.http`, except those that have left. Failed members stay listed
- * so that `up == 0` alerts can fire, unless another node has taken over their address.
+ * Returns all members that publish the named endpoint, or by default `ep.metrics` or their own HTTP endpoint, except
+ * those that have left. Failed members stay listed so that `up == 0` alerts can fire, unless another node has taken
+ * over their address.
  */
-export function scrapeTargets(view: NodeView): ScrapeTarget[] {
+export function scrapeTargets(view: NodeView, endpoint?: string): ScrapeTarget[] {
+  const addressOf = ({ tags }: MemberView): string | undefined =>
+    validAddress(
+      endpoint === undefined ? (tags.get(TAG_EP_METRICS) ?? ownHttpAddress(tags)) : tags.get(endpointTag(endpoint)),
+    );
   const taken = new Set(view.members.flatMap((member) => (member.status === 'alive' ? addressOf(member) : [])));
   return view.members.flatMap((member) => {
     const target = isGone(member.status) ? undefined : addressOf(member);
@@ -69,9 +75,7 @@ export function isGone(status: MemberStatus): boolean {
   return status === 'left' || status === 'none';
 }
 
-function addressOf(member: MemberView): string | undefined {
-  const alias = ENDPOINT_ALIASES[TAG_EP_METRICS];
-  const value = member.tags.get(TAG_EP_METRICS) ?? (alias === undefined ? undefined : member.tags.get(alias));
+function validAddress(value: string | undefined): string | undefined {
   const endpoint = value === undefined ? undefined : parseEndpoint(value);
   return endpoint === undefined || endpoint.port === 0 ? undefined : formatEndpoint(endpoint);
 }

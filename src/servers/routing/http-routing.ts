@@ -254,8 +254,11 @@ export class HttpRouting implements Disposable {
           sendToOwner(router, this.#agents, placed, this.#forwarded(head, routeRequest, placed));
         const response = await (trace === undefined ? send() : trace.send(send));
         const { reason, map } = routeResponseOf(response.message);
+        // The node's own port has the name `http` until the application has published its server under it.
+        const isStarting = reason === 'no-endpoint' && router.service === 'http';
         // Check the status too, because an application may have copied the header from another response.
-        const isRefused = isForAnotherNode(reason) && response.message.statusCode === statusOfRefusal(reason);
+        const isRefused =
+          (isStarting || isForAnotherNode(reason)) && response.message.statusCode === statusOfRefusal(reason);
         if (!isRefused || head.body !== undefined) {
           router.onAway(routeRequest, placed);
           if (trace !== undefined) endWith(response, trace);

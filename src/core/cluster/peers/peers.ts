@@ -16,20 +16,22 @@ import type { NodeKind } from '../../../model/node-state.ts';
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../../model/shard-settings.ts';
 import {
   applicationState,
-  TAG_HEALTH,
-  TAG_HEALTH_PROBLEM,
+  TAG_CAPACITY,
   TAG_CLUSTER_ID,
+  TAG_DATA_ID,
+  TAG_DEPLOYMENT,
+  TAG_EP_HTTP,
   TAG_EP_LIVENESS,
   TAG_EP_RAFT,
   TAG_FEATURES,
-  TAG_CAPACITY,
+  TAG_HEALTH,
+  TAG_HEALTH_PROBLEM,
   TAG_MIN_VOTERS,
+  TAG_OWN_HTTP,
   TAG_PRIORITY,
   TAG_ROLE,
   TAG_SERVICE_NAME,
-  TAG_DATA_ID,
   TAG_STORAGE,
-  TAG_DEPLOYMENT,
   TAG_WEIGHT,
   TAG_YIELDS,
   TAG_ZONE,
@@ -297,6 +299,10 @@ export class Peers {
       if (value === undefined) tags.delete(name);
       else tags.set(name, value);
     }
+    // An application may publish its own server as `http`, which must not hide the node's metrics.
+    const http = this.endpoints.get(TAG_EP_HTTP);
+    if (http === undefined || tags.get(TAG_EP_HTTP) === formatEndpoint(http)) tags.delete(TAG_OWN_HTTP);
+    else tags.set(TAG_OWN_HTTP, formatEndpoint(http));
     return tags;
   }
 
@@ -319,8 +325,8 @@ export class Peers {
       const before = this.endpoints.get(name);
       return before === undefined || this.#tags.get(name) === formatEndpoint(before);
     });
-    this.setTags(this.tagsWith(new Map(changes.map(([name, at]) => [name, formatEndpoint(at)]))));
     this.endpoints = endpoints;
+    this.setTags(this.tagsWith(new Map(changes.map(([name, at]) => [name, formatEndpoint(at)]))));
     this.addressLost = undefined;
     const sameHost = this.#serf.members().filter(({ name, address }) => name !== this.#self && address.host === from);
     const gossip = sameHost.map(({ address }) => ({ host: to, port: address.port }));

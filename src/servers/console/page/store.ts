@@ -1,5 +1,5 @@
 /** The page's state store, which holds the current cluster state and its history. */
-import { TAG_FEATURES } from '../../../model/tags.ts';
+import { TAG_FEATURES, TAG_OWN_HTTP } from '../../../model/tags.ts';
 import type { Action } from '../view/actions.ts';
 import { type TimelineEvent, timelineEventsBetween } from '../view/timeline-events.ts';
 import type { ClusterStateMessage } from '../view/messages.ts';
@@ -159,14 +159,16 @@ const OTHERS_MAX = 12;
 export function otherConsoleNodes(clusterState: ClusterState | undefined): readonly OtherNode[] {
   if (clusterState === undefined) return [];
   const voters = new Set(clusterState.node.voters);
+  const addressOf = (tags: Readonly<Record<string, string>>): string | undefined =>
+    tags[TAG_OWN_HTTP] ?? tags['ep.http'];
   return clusterState.members
     .filter(
-      ({ name, status, tags }) => status === 'alive' && name !== clusterState.node.id && isAddress(tags['ep.http']),
+      ({ name, status, tags }) => status === 'alive' && name !== clusterState.node.id && isAddress(addressOf(tags)),
     )
     .filter(({ tags }) => TAG_FEATURES in tags)
     .sort((a, b) => Number(voters.has(b.name)) - Number(voters.has(a.name)))
     .slice(0, OTHERS_MAX)
-    .map(({ name, tags }) => ({ name, url: `${location.protocol}//${tags['ep.http']}` }));
+    .map(({ name, tags }) => ({ name, url: `${location.protocol}//${addressOf(tags)}` }));
 }
 
 /**
