@@ -10,6 +10,7 @@ import { optionFields } from '../io/option-fields.ts';
 import type { KeyValue, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
+import { KeysOutside } from './keys-outside.ts';
 import { retryDuringOutage } from './store/outage-retry.ts';
 import { entryBytes, isMissingRevision, type ReadAnswer, reading, type StoreWatchOutcome } from './store/store.ts';
 import { stallReporter } from './stall-reports.ts';
@@ -92,6 +93,7 @@ export async function* followBatches(
   const onOutage = stallReporter(context, what);
   const waiting = new Waiting(context, signal && { signal });
   const read: Read = (query) => retryDuringOutage(context, () => waiting.read(what, query), signal, onOutage);
+  using outside = new KeysOutside(context, prefix.slice(base.length));
   let position = start && (await resume(read, prefix, start));
   let compacted: Revision | 'unknown' | undefined = start && 'unknown';
   for (; ; position = undefined) {
@@ -99,6 +101,8 @@ export async function* followBatches(
       const now = await read(reading({ prefix }));
       if (now === undefined) return;
       const { revision, kvs } = now;
+      if (kvs.length === 0) void outside.check();
+      else outside[Symbol.dispose]();
       if (compacted !== undefined)
         yield { kind: 'compacted', revision: compacted === 'unknown' ? revision : compacted };
       position = { prefix, revision, next: revision + 1, state: new ReportedState(kvs) };
@@ -110,6 +114,7 @@ export async function* followBatches(
         if (outcome.kind === 'ended') throw new StoreRefusedError(outcome.reason);
         if (outcome.kind === 'compacted') compacted = outcome.compacted;
         if (outcome.kind !== 'events') break;
+        if (outcome.events.length > 0) outside[Symbol.dispose]();
         position.revision = outcome.revision;
         position.next = outcome.revision + 1;
         const digests = position.state.apply(outcome.events);
