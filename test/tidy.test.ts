@@ -40,6 +40,7 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   config: 'base model wire io core/cluster core/liveness core/raft core/serf core/sharding core/swim',
   node: '*',
   entities: 'base model io api node',
+  tasks: 'base model io api node',
   testing: '*',
 };
 /** The only files of a core that other directories may import, besides the file named after the core. */
@@ -56,6 +57,7 @@ const PUBLIC = [
   'src/offline.ts',
   'src/recipes.ts',
   'src/routing.ts',
+  'src/tasks.ts',
   'src/testing.ts',
   'src/base/timer-limit.ts',
   'src/model/',

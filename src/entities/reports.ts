@@ -2,18 +2,11 @@
 import type { CumulativeBuckets } from '../base/histogram.ts';
 import type { EntityClassStats } from '../model/entity-counts.ts';
 import type { Timer } from '../model/ports/timers.ts';
+import { NO_ROUTING } from '../model/routing-report.ts';
 import { classOf } from './calls/messages.ts';
 import type { EntityRuntime } from './runtime.ts';
 
 const INTERVAL_MS = 1_000;
-const NO_ROUTING = {
-  requests: [],
-  refusals: [],
-  retries: 0,
-  waiting: 0,
-  connections: 0,
-  waits: { sum: 0, count: 0, counts: [] },
-} as const;
 
 /** Returns a function that stops the reports after a final one. */
 export function startReports(runtime: EntityRuntime): () => void {

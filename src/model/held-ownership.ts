@@ -8,6 +8,10 @@ import type { Ownership } from './shard-map.ts';
 /** The keys of hidden members of nodes and ownerships. They are registered, because each entry point may have a copy. */
 const HELD_SHARDS: unique symbol = Symbol.for('funknode.heldShards');
 export const HOLD_FOR_ENTITY: unique symbol = Symbol.for('funknode.holdForEntity');
+export const HOLD_FOR_TASK: unique symbol = Symbol.for('funknode.holdForTask');
+
+/** A hold that has delayed a release for this long, or for half of `releaseTimeout`, causes a warning. */
+export const SLOW_HOLD_MS = 5_000;
 
 interface HeldShards {
   findHeld(shard: ShardId): Ownership | undefined;
@@ -34,4 +38,9 @@ export function heldOwnership(node: object, shard: ShardId): Ownership | undefin
 /** Works like `hold`, but `heldOwnership` ignores it. Otherwise, a steady flow of calls would prolong the release. */
 export function holdForEntity(ownership: Ownership & { readonly [HOLD_FOR_ENTITY]?: () => () => void }): () => void {
   return ownership[HOLD_FOR_ENTITY]?.() ?? ownership.hold();
+}
+
+/** Works like `hold`, but causes no warning if it delays a release, because a task set names its slow tasks itself. */
+export function holdForTask(ownership: Ownership & { readonly [HOLD_FOR_TASK]?: () => () => void }): () => void {
+  return ownership[HOLD_FOR_TASK]?.() ?? ownership.hold();
 }

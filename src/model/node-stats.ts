@@ -3,6 +3,7 @@
  * milliseconds.
  */
 import type { EntityClassStats, EntityCounts } from './entity-counts.ts';
+import type { TaskCounts } from './task-sets.ts';
 import type { DestinationTrouble } from './destination-troubles.ts';
 import type { KvStats } from './kv.ts';
 import type { LoadSummary } from './shard-load.ts';
@@ -244,6 +245,8 @@ export interface RoutingStats {
     /** The reason why the entities cannot use their store or are refused, if there is one. */
     readonly problem?: string;
   }[];
+  /** The counters of `funknode/tasks`. The list is absent if the application has no task sets. */
+  readonly tasks?: readonly { readonly set: string; readonly counts: TaskCounts }[];
   readonly requests: readonly {
     readonly service: string;
     readonly destination: string;

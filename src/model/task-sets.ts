@@ -6,6 +6,13 @@ export interface TaskSetInfo {
   readonly count: number | undefined;
 }
 
+/** One node's figures for a set. `keys` includes those whose tasks run on other nodes. */
+export interface TaskCounts {
+  readonly keys: number;
+  readonly running: number;
+  readonly failures: number;
+}
+
 /** The names appear in tags, metrics and messages. */
 export const TASK_SET_NAME: RegExp = /^[\w.-]{1,64}$/;
 /** The maximum number of sets on one node, which keeps the tag near 2 kB. */

@@ -82,6 +82,7 @@ export class LocalNodeHandle extends NodeHandle {
     ownerships.attach({
       node: this,
       servedEpoch: (slot) => this.#servedEpoch(slot),
+      assignedEpoch: (slot) => this.#servedEpoch(slot) ?? this.#assignedEpoch(slot),
       isStopping: () => this.view().state === 'Stopping',
     });
   }
@@ -153,9 +154,19 @@ export class LocalNodeHandle extends NodeHandle {
   #servedEpoch(shard: ShardId): LogIndex | undefined {
     if (this.#loop.isStopped) return undefined;
     const epoch = this.#loop.cluster.serving(shard);
-    if (epoch === undefined) return undefined;
-    const isHeld = this.#clock.monotonic() + this.#loop.watch.peek() < this.#loop.cluster.mayServeUntil;
-    return isHeld ? epoch : undefined;
+    if (epoch === undefined || this.#hasLease) return epoch;
+    this.#ownerships.onLapse();
+    return undefined;
+  }
+
+  #assignedEpoch(shard: ShardId): LogIndex | undefined {
+    const { cluster, isStopped } = this.#loop;
+    if (isStopped || cluster.servingEdition === undefined || !this.#hasLease) return undefined;
+    return cluster.activeMap?.epochs[shard] as LogIndex | undefined;
+  }
+
+  get #hasLease(): boolean {
+    return this.#clock.monotonic() + this.#loop.watch.peek() < this.#loop.cluster.mayServeUntil;
   }
 
   released(version: number, states: readonly ShardState[] = []): void {
@@ -179,7 +190,7 @@ export class LocalNodeHandle extends NodeHandle {
 
   /** Reports that the application is ready to serve these shards, which were announced in a `shardsStarted` event. */
   acquired(shards: readonly ShardId[], epoch: LogIndex): void {
-    this.#loop.post({ kind: 'acquired', shards, epoch });
+    void this.#loop.take({ kind: 'acquired', shards, epoch }).then(() => this.#ownerships.onAcquired());
   }
 
   /**

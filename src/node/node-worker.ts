@@ -5,6 +5,7 @@ import { THREAD } from '../io/platform/own-thread.ts';
 import { LocalNode } from './local-node.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { AcquireCall } from '../model/ports/shard-hooks.ts';
+import { Ownerships } from './ownership/ownerships.ts';
 import { OwnershipWriter } from './thread/shared-ownership.ts';
 import { ThreadHost } from './thread/thread-host.ts';
 import type { ThreadMemory } from './thread/thread-messages.ts';
@@ -38,6 +39,8 @@ function run(main: MessagePort, data: NodeThreadData): void {
     onRelease: async (call) => (hasReleaseHook || ownership.hasRecentOwnsCall ? await host.release(call) : []),
     ...(hasAcquireHook && { onAcquire: (call: AcquireCall) => host.acquire(call) }),
     servesBeforeAcquired,
+    // In this thread, it receives no events, so the end of `onAcquire` is the only change that it reports.
+    ownerships: new Ownerships({}, { onChange: () => host.acquired() }),
     onReloadRequested: () => host.reload(),
     onMoved: (to) => host.moved(to),
     manageEntities: (name, request, signal) => host.manageEntities(name, request, signal),

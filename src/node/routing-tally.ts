@@ -4,6 +4,7 @@ import type { EntityClassStats, EntityCounts } from '../model/entity-counts.ts';
 import type { RoutingStats } from '../model/node-stats.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/routing-report.ts';
 import type { Member } from '../model/member.ts';
+import type { TaskCounts } from '../model/task-sets.ts';
 
 /**
  * The maximum number of destination and method combinations across all services. Beyond this, requests are counted
@@ -24,6 +25,7 @@ export class RoutingTally {
   readonly #troubles: DestinationTroubles = new DestinationTroubles();
   readonly #entities: Map<string, { counts: EntityCounts; classes: readonly EntityClassStats[]; problem?: string }> =
     new Map();
+  readonly #tasks: Map<string, TaskCounts> = new Map();
   /** The number of open routers for each service. */
   readonly #routers: Map<string, number> = new Map();
   #waitSum = 0;
@@ -55,6 +57,8 @@ export class RoutingTally {
         classes: report.entityClasses?.slice(0, ROWS_MAX) ?? [],
         ...(report.entityProblem !== undefined && { problem: report.entityProblem }),
       });
+    if (report.tasks !== undefined && (this.#tasks.size < ROWS_MAX || this.#tasks.has(service)))
+      this.#tasks.set(service, report.tasks);
     const routers = (this.#routers.get(service) ?? 0) + (report.routers ?? 0);
     if (routers <= 0) this.#routers.delete(service);
     else if (this.#routers.size < ROWS_MAX || this.#routers.has(service)) this.#routers.set(service, routers);
@@ -99,6 +103,7 @@ export class RoutingTally {
       ...(this.#routers.size > 0 && { services: [...this.#routers.keys()] }),
       ...(troubles.length > 0 && { troubles }),
       ...(entities.length > 0 && { entities }),
+      ...(this.#tasks.size > 0 && { tasks: [...this.#tasks].map(([set, counts]) => ({ set, counts })) }),
     };
   }
 }

@@ -3,7 +3,7 @@ import { checkCall, InvalidArgumentError, kind, optional, text, wholeNumber } fr
 import { SeededRandom } from '../base/random.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { NodeId } from '../model/ids.ts';
+import type { NodeId, ShardId } from '../model/ids.ts';
 import { FunkNode } from '../node/library/funk-node.ts';
 import { NotReadyError } from '../node/library/node-ready.ts';
 import { NotRunningError } from '../node/node-runner.ts';
@@ -106,6 +106,11 @@ export class TestCluster implements AsyncDisposable {
    *
    * @throws {NotReadyError} if no reachable node owns the shard.
    */
+  ownerOf(key: Exclude<ShardKey, number>): FunkNode;
+  /** @deprecated This hashes the shard's number as if it were a key. Pass the key instead. */
+  ownerOf(shard: ShardId): FunkNode;
+  /** A number is an integer key, not a shard. */
+  ownerOf(key: ShardKey): FunkNode;
   ownerOf(key: ShardKey): FunkNode {
     const id = this.leader.ownerOf(key);
     const owner = this.#findMajority().find((node) => node.id === id);

@@ -1,4 +1,5 @@
 /** A `FunkNode` in a test cluster, together with the controls that the cluster uses for it. */
+import { type TaskHost, taskHostOf } from '../api/task-host.ts';
 import { checkCall, optional } from '../base/arguments.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { CREATE_ENVIRONMENT, type CreateEnvironment, type Environment } from '../entities/environment.ts';
@@ -39,6 +40,8 @@ export class TestNode {
     };
     this.#hooks = { [CREATE_RUNNER]: createRunner } as FunkNodeHooks;
     const node = new FunkNode(config, this.#hooks);
+    (taskHostOf(node) as TaskHost).inRealTime = (work) =>
+      environment.clusterClock.hold(work, new AbortController().signal);
     const stop = node.stop.bind(node);
     this.node = Object.defineProperties(node, {
       id: { value: environment.id },

@@ -95,6 +95,7 @@ export function readPrograms(root: string): Program[] {
         prints: [/^7$/mu],
       }),
       ...(/new WebSocketServer\(\{\s+(?:port|host)/u.test(text) && SERVER),
+      ...(text.includes("runTasks(node, 'relay'") && { ...SELF_CONTAINED, interruptAfter: 'runs here' }),
       ...(text.includes("schedule('tick'") && { ...SELF_CONTAINED, interruptAfter: 'tick at' }),
     }));
   const names = readdirSync(join(root, 'examples')).filter((name) => name.endsWith('.ts'));

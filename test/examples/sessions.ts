@@ -63,6 +63,7 @@ const MONITORING = 'docs/guides/monitoring.md';
 const RECOVERY = 'docs/guides/recovery.md';
 const SECURITY = 'docs/guides/security.md';
 const SERVERS = 'docs/guides/servers.md';
+const TASKS = 'docs/guides/tasks.md';
 const TOUR = 'docs/guides/tour.md';
 const DATA = 'var/lib/funknode/data';
 const TO_N1 = { '127.0.0.1': '10.0.0.1' };
@@ -355,6 +356,32 @@ export const SESSIONS: readonly Session[] = [
         after: `echo 'exec prometheus --config.file prometheus.yml --storage.tsdb.path tsdb' >prometheus.command
           background start prometheus
           ${awaitOutput("promtool query instant http://127.0.0.1:9090 'count(funknode_node_info)'", '=> 2 ')}`,
+      },
+    ],
+  },
+  {
+    name: 'adding a tenant',
+    nodes: 0,
+    only: { security: 'plain', placement: 'remote', because: 'the program creates its own cluster' },
+    steps: [
+      { page: TASKS, block: "'tenants'", saveAs: 'tenants.mjs' },
+      {
+        page: TASKS,
+        block: 'kv put',
+        before: `echo 'exec node tenants.mjs' >tenants.command
+          background start tenants
+          ${awaitOutput('curl -s "127.0.0.1:7950/sd?endpoint=app"', 'targets')}
+          ${awaitOutput('curl -s 127.0.0.1:7950/readyz', '"ready":true')}`,
+        after: "background await tenants 'connected to acme'",
+      },
+      {
+        page: TASKS,
+        block: 'scrape_configs',
+        saveAs: 'prometheus.yml',
+        after: `echo 'exec prometheus --config.file prometheus.yml --storage.tsdb.path tsdb' >prometheus.command
+          background start prometheus
+          ${awaitOutput('promtool query instant http://127.0.0.1:9090 shop_connections', 'cluster="shop".*=> 1 ')}
+          background stop tenants`,
       },
     ],
   },

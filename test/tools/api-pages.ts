@@ -61,7 +61,7 @@ class PageWriter {
   #describe(symbol: TypeSymbol): string[] {
     const checker = this.#checker;
     const comment = this.#comment(symbol);
-    if (this.#tag(symbol, 'deprecated') !== undefined) return [comment];
+    if (this.#deprecation(symbol) !== undefined) return [comment];
     if (!(symbol.flags & SymbolFlags.Type)) return [this.#format(checker.getTypeOfSymbol(symbol)), comment];
     const type = checker.getDeclaredTypeOfSymbol(symbol);
     const hasMembers = type?.isObjectType() === true || type?.isIntersectionType() === true;
@@ -110,10 +110,16 @@ class PageWriter {
   }
 
   #comment(symbol: TypeSymbol): string {
-    const deprecated = this.#tag(symbol, 'deprecated');
+    const deprecated = this.#deprecation(symbol);
     return toMarkdown(
       deprecated === undefined ? symbol.getDocumentationComment(this.#checker) : `Deprecated. ${deprecated}`,
     );
+  }
+
+  /** A method with overloads is not deprecated just because one of them is. */
+  #deprecation(symbol: TypeSymbol): string | undefined {
+    const isOverloaded = Boolean(symbol.flags & SymbolFlags.Method) && symbol.declarations.length > 1;
+    return isOverloaded ? undefined : this.#tag(symbol, 'deprecated');
   }
 
   #tag(symbol: TypeSymbol, wanted: string): string | undefined {

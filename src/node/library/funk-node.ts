@@ -43,6 +43,7 @@ import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
 import { sendThroughHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { provideStart } from '../../api/node-start.ts';
+import { type HostedTaskSet, provideTaskHost } from '../../api/task-host.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import { provideHeldOwnerships } from '../../model/held-ownership.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
@@ -112,6 +113,7 @@ export class FunkNode implements AsyncDisposable {
   /** The functions to call when `start` has succeeded. */
   readonly #startListeners: (() => void)[] = [];
   readonly #parts: OwnParts = new OwnParts(this);
+  readonly #taskSets: Map<string, HostedTaskSet> = new Map();
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
   #ownerships: Ownerships | undefined;
@@ -135,6 +137,13 @@ export class FunkNode implements AsyncDisposable {
     this.#hooks = hooks;
     provideIdentity(this, () => this.#runner?.identity);
     provideHeldOwnerships(this, () => this.#ownerships);
+    provideTaskHost(this, {
+      sets: this.#taskSets,
+      handle: () => this.#runner?.handle,
+      isStopping: () => this.#stopRequested.signal.aborted,
+      isExclusive: (ownership) => this.#ownerships?.isExclusive(ownership) === true,
+      warn: (text) => this.#report('warn', 'tasks', text),
+    });
     provideStart(this, (listener) => {
       if (this.#runner?.handle === undefined) this.#startListeners.push(listener);
       else listener();
@@ -179,9 +188,9 @@ export class FunkNode implements AsyncDisposable {
   /**
    * Stops the node and everything that was built on it, and leaves the cluster gracefully. Queue workers and schedules
    * take no new work, singletons are handed over, and running work gets the coordination's `stopTimeoutMs` to finish.
-   * Meanwhile, the node hands over its shards. It then releases the coordinations' leases, transfers leadership, leaves
-   * gossip, and closes everything. A voter keeps its vote unless a spare replaces it or the cluster must shrink to keep
-   * its quorum (see `minVoters`).
+   * Tasks are aborted, and get `releaseTimeout` to return. Meanwhile, the node hands over its shards. It then releases
+   * the coordinations' leases, transfers leadership, leaves gossip, and closes everything. A voter keeps its vote unless
+   * a spare replaces it or the cluster must shrink to keep its quorum (see `minVoters`).
    *
    * Without running work, stopping normally takes less than a second. It takes less than 1.6 s when the nodes are
    * workers on one machine, or when all nodes stop together. In the worst case, leaving takes 13 s, and closing each
@@ -404,6 +413,11 @@ export class FunkNode implements AsyncDisposable {
    * no map, so use {@link openReader} there.
    * @throws {ShardKeyError} if the key is not a string, bytes or a non-negative integer.
    */
+  ownerOf(key: Exclude<ShardKey, number>): NodeId | undefined;
+  /** @deprecated This hashes the shard's number as if it were a key. Pass the key, or call `shards.ownerOf(shard)`. */
+  ownerOf(shard: ShardId): NodeId | undefined;
+  /** A number is an integer key, not a shard. */
+  ownerOf(key: ShardKey): NodeId | undefined;
   ownerOf(key: ShardKey): NodeId | undefined {
     return ownerOfKey(this.#runner?.handle?.view().shardMap, key);
   }
@@ -539,7 +553,12 @@ export class FunkNode implements AsyncDisposable {
     const logger = this.#logger ?? fallback;
     if (logger !== undefined && !(LOGS_EVENTS in this.#hooks))
       this.#logCluster(logger.child(CLUSTER_COMPONENT), isReal);
-    const ownerships = new Ownerships(this.#hooks);
+    const ownerships = new Ownerships(this.#hooks, {
+      onChange: () => {
+        for (const set of this.#taskSets.values()) set.onOwnershipChange();
+      },
+      warn: (text) => this.#report('warn', 'shards', text),
+    });
     this.#ownerships = ownerships;
     const services = entityServicesOf(this);
     const config: RunnerConfig = services.size > 0 ? { ...this.#config, hasEntities: true } : this.#config;
@@ -598,9 +617,10 @@ export class FunkNode implements AsyncDisposable {
     }
     // If the shards do not move, no release waits for their holders, and no other node serves their entities.
     const hasEntities = entityServicesOf(this).size > 0;
-    const keepsEntities = hasEntities && (this.#config.restartGraceMs > 0 || this.#isAlone);
-    if (keepsEntities) await this.#ownerships?.whenHoldsEnd(LATE_HOLDS_MS);
-    if (hasParts) {
+    const hasHolds = this.#ownerships?.hasHolds === true;
+    const waitsFirst = (hasEntities || (hasHolds && !hasParts)) && (this.#config.restartGraceMs > 0 || this.#isAlone);
+    if (waitsFirst) await this.#ownerships?.whenHoldsEnd(LATE_HOLDS_MS);
+    if (hasParts || (hasHolds && !waitsFirst)) {
       const limitMs = STOP_SERVING_MS + (this.#config.releaseTimeoutMs ?? 0);
       if (this.#hasStarted) await settledWithin(this.handle.ask('stopServing', {}), limitMs);
       await this.#ownerships?.whenHoldsEnd(LATE_HOLDS_MS);

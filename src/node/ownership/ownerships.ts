@@ -8,7 +8,7 @@ import { sleep } from '../../api/abortable.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
-import { HOLD_FOR_ENTITY } from '../../model/held-ownership.ts';
+import { HOLD_FOR_ENTITY, HOLD_FOR_TASK, SLOW_HOLD_MS } from '../../model/held-ownership.ts';
 import { type LogIndex, NO_INDEX, type ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import {
@@ -43,6 +43,16 @@ const HOLD_POLL_MS = 10;
 /** Such a hold is forgotten after this time, because an application does not have to end it. */
 const FORGET_HOLD_MS = 10_000;
 
+/** The events after which `owns` may have a different result. */
+const CHANGES: ReadonlySet<NodeEvent['kind']> = new Set([
+  'shardsStarted',
+  'shardsReleasing',
+  'shardMapChanged',
+  'leaseGained',
+  'eventsForgotten',
+] as const);
+const SHARDS_NAMED_MAX = 5;
+
 interface OwnedSlot {
   readonly shard: ShardId;
   readonly epoch: LogIndex;
@@ -53,11 +63,20 @@ export interface OwnershipHost {
   readonly node: Pick<NodeHandle, 'now' | 'timers'>;
   /** Returns the epoch under which the node is serving the shard at this moment, if it is. */
   servedEpoch(slot: ShardId): LogIndex | undefined;
+  /** Like `servedEpoch` for a shard that the node has served, but it includes one that is being released. */
+  assignedEpoch?(slot: ShardId): LogIndex | undefined;
   isStopping(): boolean;
   /** Returns the current layout, if the events that report it can be dropped. */
   layout?(): ShardLayout | undefined;
   /** Called when the application starts to depend on notifications, by using a signal, a hold or `onLost`. */
   onWatched?(): void;
+}
+
+export interface OwnershipObserver {
+  /** Called whenever a result of `owns` may have changed. It must not call application code. */
+  onChange?(): void;
+  /** Default: a process warning. */
+  warn?(text: string): void;
 }
 
 interface TenureListener {
@@ -75,7 +94,9 @@ class Tenure {
   /** The time until which entities accept calls if the application holds the shard. */
   acceptsCallsUntil = Number.POSITIVE_INFINITY;
   #holds = 0;
+  /** The holds of the application's own code, which includes its tasks. */
   #applicationHolds = 0;
+  #taskHolds = 0;
   #onFree: (() => void) | undefined;
 
   constructor(shard: ShardId, epoch: LogIndex, listener: TenureListener, isHookRunning: () => boolean) {
@@ -95,17 +116,19 @@ class Tenure {
       { shard, epoch },
       {
         signal: { get },
-        hold: { value: () => this.#hold(true) },
-        [HOLD_FOR_ENTITY]: { value: () => this.#hold(false) },
+        hold: { value: () => this.#hold('application') },
+        [HOLD_FOR_TASK]: { value: () => this.#hold('task') },
+        [HOLD_FOR_ENTITY]: { value: () => this.#hold('entity') },
         [IS_HOOK_RUNNING]: { value: isHookRunning },
       },
     ) as Ownership;
   }
 
-  #hold(isApplication: boolean): () => void {
+  #hold(holder: 'application' | 'task' | 'entity'): () => void {
     const count = (change: 1 | -1): void => {
       this.#holds += change;
-      if (!isApplication) return;
+      if (holder === 'entity') return;
+      if (holder === 'task') this.#taskHolds += change;
       this.#applicationHolds += change;
       this.#listener.onApplicationHolds(this, this.#applicationHolds);
     };
@@ -122,6 +145,10 @@ class Tenure {
 
   get isHeldByApplication(): boolean {
     return this.#ended === undefined && this.#applicationHolds > 0;
+  }
+
+  get hasExplicitHold(): boolean {
+    return this.#applicationHolds > this.#taskHolds;
   }
 
   get isHeld(): boolean {
@@ -162,6 +189,7 @@ interface HookRelease {
 
 export class Ownerships {
   readonly #hooks: ShardHooks;
+  readonly #observer: OwnershipObserver;
   readonly #tenures: Map<ShardId, Tenure> = new Map();
   /** The tenures in the new numbering during a resize, keyed by their number in it. */
   readonly #nextTenures: Map<ShardId, Tenure> = new Map();
@@ -176,6 +204,7 @@ export class Ownerships {
   #hookRelease: HookRelease | undefined;
   #layout: ShardLayout = { shardCount: 0 };
   #resumeCheck: Timer | undefined;
+  #lapseCheck: Timer | undefined;
   readonly #report: ReportFailure = applicationErrorReporter('FunkNode', undefined);
   #host: OwnershipHost | undefined;
   #hasLease = false;
@@ -190,8 +219,9 @@ export class Ownerships {
     },
   };
 
-  constructor(hooks: ShardHooks = {}) {
+  constructor(hooks: ShardHooks = {}, observer: OwnershipObserver = {}) {
     this.#hooks = hooks;
+    this.#observer = observer;
   }
 
   attach(host: OwnershipHost): void {
@@ -218,6 +248,12 @@ export class Ownerships {
     return this.#findOrStart(this.#nextTenures, shard, epoch);
   }
 
+  /** Returns true if no other node can be serving the shard of an ownership that is held, even during its release. */
+  isExclusive(ownership: Ownership): boolean {
+    const { shard, epoch } = ownership;
+    return this.#tenures.get(shard)?.ownership === ownership && this.#host?.assignedEpoch?.(shard) === epoch;
+  }
+
   /** See `heldOwnership`. */
   findHeld(shard: ShardId): Ownership | undefined {
     if (this.#host === undefined) return undefined;
@@ -234,10 +270,13 @@ export class Ownerships {
 
   /** Returns whether the application holds a shard that is being released. If not, its hook may be cleaning up. */
   isReleaseHeld(): boolean {
-    return [...this.#held].some(
-      ({ isHeldByApplication, ownership }) =>
-        isHeldByApplication && this.#host?.servedEpoch(ownership.shard) === undefined,
-    );
+    for (const { isHeldByApplication, ownership } of this.#held)
+      if (isHeldByApplication && this.#host?.servedEpoch(ownership.shard) === undefined) return true;
+    return false;
+  }
+
+  get hasHolds(): boolean {
+    return [...this.#held].some(({ isHeldByApplication }) => isHeldByApplication);
   }
 
   /** Records the shards of a release that cannot move until the application has finished something else. */
@@ -262,10 +301,30 @@ export class Ownerships {
     else if (event.kind === 'shardMapChanged') this.renumber(event.map);
     else if (event.kind === 'eventsForgotten') this.#revalidate();
     else if (event.kind === 'stopped') this.#onStopped();
+    if (CHANGES.has(event.kind)) this.#observer.onChange?.();
+  }
+
+  /** Called when the node serves the shards for which `onAcquire` has resolved. No event reports that. */
+  onAcquired(): void {
+    this.#observer.onChange?.();
+  }
+
+  /**
+   * Called when `owns` has denied a shard only because the lease had expired. If the lease is renewed before the expiry
+   * has been noticed, no event reports that the shard is served again.
+   */
+  onLapse(): void {
+    if (!this.#hasLease || this.#lapseCheck !== undefined) return;
+    this.#lapseCheck = timersOf(this.#host?.node).after(RESUME_CHECK_MS, () => {
+      this.#lapseCheck = undefined;
+      this.#observer.onChange?.();
+    });
+    this.#lapseCheck.keepAlive(false);
   }
 
   /** Called when the lease is known to be valid, which the events do not report if it was renewed just in time. */
   onLeaseValid(): void {
+    if (!this.#hasLease) this.#observer.onChange?.();
     this.#hasLease = true;
     this.#resume();
   }
@@ -321,10 +380,11 @@ export class Ownerships {
     let rest = call.shards;
     if (node === undefined || this.#isIdle()) return rest;
     const giveUpAt = node.now() + holdTimeMs(deadlineMs - node.now());
-    const listHeld = (): Tenure[] => rest.flatMap(({ shard }) => this.#listHeld(shard));
+    const listHeld = (): Tenure[] => rest.flatMap((slot) => this.#listHeld(slot));
+    let warnAt = node.now() + Math.min(SLOW_HOLD_MS, (deadlineMs - node.now()) / 2);
     const mustWait = (): boolean => !signal.aborted && node.now() < giveUpAt && listHeld().length > 0;
     const hasState = ({ shard }: OwnedSlot): boolean => withState.has(shard);
-    const mustStay = (slot: OwnedSlot): boolean => hasState(slot) || this.#listHeld(slot.shard).length > 0;
+    const mustStay = (slot: OwnedSlot): boolean => hasState(slot) || this.#listHeld(slot).length > 0;
     for (let isFirst = true; mustWait(); isFirst = false) {
       if (withState.size > 0) this.#setWaiting(call, rest.filter(hasState));
       await new Promise<void>((resolve) => {
@@ -339,6 +399,10 @@ export class Ownerships {
       });
       this.#setWaiting(call, undefined);
       if (!mustWait()) break;
+      if (node.now() >= warnAt) {
+        warnAt = Number.POSITIVE_INFINITY;
+        this.#warnOfHolds(listHeld(), giveUpAt - node.now());
+      }
       const free = rest.filter((shard) => !mustStay(shard));
       rest = rest.filter(mustStay);
       this.onReleased(free);
@@ -347,9 +411,24 @@ export class Ownerships {
     return rest;
   }
 
-  #listHeld(slot: ShardId): Tenure[] {
+  /** A node that has missed a release may already serve the shard again. The release must not wait for those holds. */
+  #listHeld({ shard: slot, epoch }: OwnedSlot): Tenure[] {
     const next = this.#nextTenures.get((slot - this.#layout.shardCount) as ShardId);
-    return [this.#tenures.get(slot), next].filter((tenure): tenure is Tenure => tenure?.isHeld === true);
+    return [this.#tenures.get(slot), next].filter(
+      (tenure): tenure is Tenure => tenure?.isHeld === true && tenure.ownership.epoch <= epoch,
+    );
+  }
+
+  #warnOfHolds(held: readonly Tenure[], leftMs: number): void {
+    const shards = held.filter(({ hasExplicitHold }) => hasExplicitHold).map(({ ownership }) => ownership.shard);
+    if (shards.length === 0) return;
+    const more = shards.length > SHARDS_NAMED_MAX ? ` and ${shards.length - SHARDS_NAMED_MAX} more` : '';
+    const text =
+      `a hold or a routed request is delaying the release of shard ${shards.slice(0, SHARDS_NAMED_MAX).join(', ')}${more}, ` +
+      `which nobody serves for up to ${Math.ceil(leftMs / 1_000)} s more. An ownership's signal is aborted only after ` +
+      'its holds have ended. For work that must stop when a release begins, use runTasks() from funknode/tasks.';
+    if (this.#observer.warn === undefined) process.emitWarning(text, 'FunknodeWarning');
+    else this.#observer.warn(text);
   }
 
   /** Ends the ownership of shards that the application has finished releasing. */
@@ -434,7 +513,7 @@ export class Ownerships {
     }
     if (this.#hooks.onRelease !== undefined || this.#isIdle()) return;
     const shards = slots.map((shard, i) => ({ shard, epoch: epochs[i] as LogIndex }));
-    this.onReleased(shards.filter(({ shard }) => this.#listHeld(shard).length === 0));
+    this.onReleased(shards.filter((slot) => this.#listHeld(slot).length === 0));
   }
 
   #end(shards: readonly OwnedSlot[], error: OwnershipEndedError): void {
@@ -446,6 +525,7 @@ export class Ownerships {
       if (nextShardCount !== undefined && slot >= shardCount)
         endTenure(this.#nextTenures, { shard: (slot - shardCount) as ShardId, epoch }, error);
     }
+    if (shards.length > 0) this.#observer.onChange?.();
   }
 
   #endAll(reason: ShardLoss['reason']): void {
@@ -456,6 +536,7 @@ export class Ownerships {
     this.#nextTenures.clear();
     const error = new OwnershipEndedError(reason);
     for (const tenure of tenures) tenure.end(error);
+    if (tenures.length > 0) this.#observer.onChange?.();
     if (hadLease) this.#reportLoss(listShards(this.#assigned), reason);
   }
 

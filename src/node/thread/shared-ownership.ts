@@ -8,7 +8,7 @@
  */
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { KeyLayout } from '../../model/shard-hash.ts';
-import type { Ownership, ServingEdition } from '../../model/shard-map.ts';
+import type { Ownership, ServingEdition, ShardMap } from '../../model/shard-map.ts';
 import { jumpBeyond, type ReadableClock } from '../../io/system-clock.ts';
 
 /** The maximum value of `--shards`. */
@@ -35,6 +35,7 @@ export interface OwnershipSource {
   readonly cluster: {
     readonly servingEdition: ServingEdition | undefined;
     readonly shownMap?: KeyLayout | undefined;
+    readonly activeMap?: Pick<ShardMap, 'epochs'> | undefined;
     readonly mayServeUntil: number;
     serving(shard: ShardId): LogIndex | undefined;
   };
@@ -47,7 +48,10 @@ export function ownershipMemory(): SharedArrayBuffer {
 export class OwnershipWriter {
   readonly #words: Int32Array;
   readonly #number: NumberInWords = new NumberInWords();
-  /** The epoch that was last written for each shard. 0 means that the shard is not served. */
+  /**
+   * The epoch that was last written for each shard. 0 means that the shard is not served. A negative epoch means that
+   * it is no longer served, but has not moved yet.
+   */
   readonly #epochs: Float64Array = new Float64Array(SHARDS_MAX);
   #edition: ServingEdition | undefined;
   #shardCount = 0;
@@ -89,8 +93,11 @@ export class OwnershipWriter {
 
   #writeEpochs(edition: ServingEdition | undefined, cluster: OwnershipSource['cluster']): void {
     const shardCount = edition?.shardCount ?? 0;
+    const assigned = cluster.activeMap?.epochs;
     for (let shard = 0; shard < Math.max(shardCount, this.#shardCount); shard++) {
-      const epoch = shard < shardCount ? (cluster.serving(shard as ShardId) ?? 0) : 0;
+      const before = Math.abs(this.#epochs[shard] as number);
+      const unserved = before > 0 && before === assigned?.[shard] ? -before : 0;
+      const epoch = shard < shardCount ? (cluster.serving(shard as ShardId) ?? unserved) : 0;
       if (this.#epochs[shard] === epoch) continue;
       this.#epochs[shard] = epoch;
       this.#number.write(this.#words, EPOCHS + 2 * shard, epoch);
@@ -108,12 +115,14 @@ export class OwnershipReader {
   knownShardCount = 0;
   readonly #words: Int32Array;
   readonly #clock: ReadableClock;
+  readonly #onLapse: () => void;
   readonly #number: NumberInWords = new NumberInWords();
   #isCallFlagSet = false;
   #isCallFlagKept = false;
 
-  /** The monotonic time of `clock` must not be behind the writer's. See `ThreadClock`. */
-  constructor(memory: SharedArrayBuffer, clock: ReadableClock) {
+  /** The monotonic time of `clock` must not be behind the writer's. See `ThreadClock` and `Ownerships.onLapse`. */
+  constructor(memory: SharedArrayBuffer, clock: ReadableClock, onLapse: () => void = () => undefined) {
+    this.#onLapse = onLapse;
     this.#words = new Int32Array(memory);
     this.#clock = clock;
   }
@@ -125,7 +134,18 @@ export class OwnershipReader {
 
   /** Checks whether the node is currently serving `shard` (O-1, O-2). */
   owns(shard: ShardId): Pick<Ownership, 'shard' | 'epoch'> | undefined {
-    if (!Number.isInteger(shard) || shard < 0 || shard >= SHARDS_MAX) return undefined;
+    const epoch = this.#readEpoch(shard);
+    return epoch > 0 ? { shard, epoch: epoch as LogIndex } : undefined;
+  }
+
+  /** Returns the epoch of a shard that the node is serving or releasing, while its lease is valid. */
+  assignedEpoch(shard: ShardId): LogIndex | undefined {
+    return (Math.abs(this.#readEpoch(shard)) || undefined) as LogIndex | undefined;
+  }
+
+  /** Returns the epoch as it was written, or 0 without a lease. */
+  #readEpoch(shard: ShardId): number {
+    if (!Number.isInteger(shard) || shard < 0 || shard >= SHARDS_MAX) return 0;
     if (!this.#isCallFlagSet) this.#setCallFlag();
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       const sequence = Atomics.load(this.#words, SEQUENCE);
@@ -138,12 +158,13 @@ export class OwnershipReader {
       const ahead = this.#number.read(this.#words, AHEAD);
       const shardCount = Math.abs(Atomics.load(this.#words, LAYOUT));
       if (Atomics.load(this.#words, SEQUENCE) !== sequence) continue;
-      if (epoch === 0 || (this.knownShardCount !== 0 && shardCount !== this.knownShardCount)) return undefined;
+      if (epoch === 0 || (this.knownShardCount !== 0 && shardCount !== this.knownShardCount)) return 0;
       // Read the clocks last, so that the time spent reading the memory is included.
-      const isHeld = this.#clock.monotonic() + jumpBeyond(this.#clock, ahead) < until;
-      return isHeld ? { shard, epoch: epoch as LogIndex } : undefined;
+      if (this.#clock.monotonic() + jumpBeyond(this.#clock, ahead) < until) return epoch;
+      break;
     }
-    return undefined;
+    this.#onLapse();
+    return 0;
   }
 
   /** Returns the time until the lease expires, which is not positive if there is no lease. */

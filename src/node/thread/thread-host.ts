@@ -101,6 +101,10 @@ export class ThreadHost {
     this.#queue.send({ kind: 'moved', to });
   }
 
+  acquired(): void {
+    this.#queue.send({ kind: 'acquired' });
+  }
+
   send(event: NodeEvent): void {
     this.#queue.sendEvent(event);
   }

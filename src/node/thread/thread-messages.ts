@@ -72,6 +72,8 @@ export type ToThread =
 
 /** The messages from the node's thread, which arrive in the order that the node produced them. */
 export type FromThread =
+  /** See `Ownerships.onAcquired`. */
+  | { readonly kind: 'acquired' }
   /** The core has been created. This message precedes all events. */
   | {
       readonly kind: 'running';

@@ -85,13 +85,14 @@ export class ThreadNodeHandle extends NodeHandle {
     super();
     this.#link = link;
     this.#clock = link.clock;
-    this.#ownership = new OwnershipReader(link.memory.ownership, this.#clock);
+    this.#ownership = new OwnershipReader(link.memory.ownership, this.#clock, () => ownerships.onLapse());
     this.#views.take(view);
     this.#stats = stats;
     this.#ownerships = ownerships;
     ownerships.attach({
       node: this,
       servedEpoch: (slot) => this.#ownership.owns(slot)?.epoch,
+      assignedEpoch: (slot) => this.#ownership.assignedEpoch(slot),
       isStopping: () => this.#isStopping,
       layout: () => {
         const map = this.view().shardMap;

@@ -210,6 +210,9 @@ export class ThreadNode implements NodeRunner {
           return [];
         });
         return;
+      case 'acquired':
+        this.#hooks.ownerships?.onAcquired();
+        return;
       case 'reloadRequested':
         void this.#onReloadRequested(notice.id);
         return;

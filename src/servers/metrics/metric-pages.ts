@@ -12,6 +12,7 @@ import { registerPeers } from './peers.ts';
 import { registerProcess } from './process.ts';
 import { registerRaft } from './raft.ts';
 import { registerEntities } from './entities.ts';
+import { registerTasks } from './tasks.ts';
 import { registerRecipes } from './recipes.ts';
 import { registerRouting } from './routing.ts';
 import { registerSerf } from './serf.ts';
@@ -59,6 +60,7 @@ export class MetricPages {
       registerServices,
       registerRouting,
       registerEntities,
+      registerTasks,
       registerRecipes,
     ];
     for (const register of groups) register(families);

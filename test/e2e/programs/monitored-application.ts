@@ -3,6 +3,7 @@
  * JSON, and `entities` if it hosts entities. After SIGUSR2, it sends requests through a router for a service that no
  * node serves. After SIGHUP, it has a task set.
  */
+import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 
@@ -10,6 +11,7 @@ const [root = '', options = '', hosts] = process.argv.slice(2);
 const load = createRequire(join(root, 'package.json'));
 const { FunkNode } = load('funknode') as typeof import('../../../src/index.ts');
 const { Entity, entities } = load('funknode/entities') as typeof import('../../../src/entities.ts');
+const { runTasks } = load('funknode/tasks') as typeof import('../../../src/tasks.ts');
 
 class Cart extends Entity {
   state: string[] = [];
@@ -26,6 +28,6 @@ process.once('SIGUSR2', () => {
   );
   setInterval(() => void handle(new Request(`http://any/${Date.now()}`)).catch(() => undefined), 250);
 });
-process.once('SIGHUP', () => void node.setTags({ 'fn.tasks': 'relay:32' }));
+process.once('SIGHUP', () => void runTasks(node, 'relay', 32, ({ signal }) => once(signal, 'abort')));
 process.once('SIGTERM', () => void node.stop().then(() => process.exit()));
 await node.start();

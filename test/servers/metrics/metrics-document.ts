@@ -28,6 +28,7 @@ const SUBSYSTEMS: readonly (readonly [string, string])[] = [
   ['http', 'HTTP'],
   ['routing', 'Routing'],
   ['entities', 'Entities'],
+  ['tasks', 'Tasks'],
   ['recipes', 'Queues and schedules'],
 ];
 
@@ -37,7 +38,7 @@ const INTRODUCTION = `# Metrics
 
 Every node serves these metrics at \`/metrics\` on its HTTP endpoint (\`--http-endpoint\`, published as \`ep.http\`), in the Prometheus
 text format or, if the scraper requests it, as OpenMetrics. Values are read at scrape time, apart from [what nodes observe](health.md#what-nodes-observe).
-Units are seconds, bytes and plain counts. Label values come from small fixed sets, or name at most 100 queues and 100 schedules. \`--metrics none\` disables metrics.
+Units are seconds, bytes and plain counts. Label values come from small fixed sets, or name the task sets, or at most 100 queues and 100 schedules. \`--metrics none\` disables metrics.
 
 Prometheus needs only one address: \`/sd\` on any node lists every member that publishes \`ep.metrics\` or \`ep.http\`, with the
 labels \`cluster\`, \`node\` and \`node_kind\`. A failed member stays in the list, so that \`up == 0\` reports it, until it is marked as

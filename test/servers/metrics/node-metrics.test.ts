@@ -248,7 +248,7 @@ describe('metrics: names and formats', () => {
   it('every funknode family is named funknode_<subsystem>_<name>, has a help sentence, and ends in _total if and only if it is a counter', async () => {
     const families = await describeFamilies();
     const subsystems =
-      'build|node|health|swim|serf|raft|kv|sharding|liveness|storage|peers|loop|management|discovery|http|routing|entities|recipes|timing';
+      'build|node|health|swim|serf|raft|kv|sharding|liveness|storage|peers|loop|management|discovery|http|routing|entities|tasks|recipes|timing';
     const name = new RegExp(`^funknode_(${subsystems})_[a-z0-9_]+$`);
     const ours = families.filter((family) => !/^(process|nodejs)_/.test(family.name));
     assert.ok(ours.length > 90, `${ours.length} families`);

@@ -69,6 +69,7 @@ export function countingStats(): NodeStats {
           classes: [{ name: 'Cart', mailboxDepth: 3, callDurations: ONE_SAMPLE, alarmLateness: ONE_SAMPLE }],
         },
       ],
+      tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2 } }],
       refusals: [{ service: 'demo', reason: 'moving', count: 2 }],
       waits: { sum: 1.5, count: 3, buckets: [{ le: 1, count: 2 }] },
     },

@@ -235,6 +235,9 @@ funknode_entities_alarm_lateness_seconds_bucket{service="shop",class="Cart",le="
 funknode_entities_alarm_lateness_seconds_bucket{service="shop",class="Cart",le="+Inf"} 8
 funknode_entities_alarm_lateness_seconds_sum{service="shop",class="Cart"} 9.5
 funknode_entities_alarm_lateness_seconds_count{service="shop",class="Cart"} 8
+funknode_tasks_keys{set="relay"} 32
+funknode_tasks_running{set="relay"} 11
+funknode_tasks_failures_total{set="relay"} 2
 funknode_recipes_queue_items{recipe_namespace="shop",queue="mail",state="waiting"} 4
 funknode_recipes_queue_items{recipe_namespace="shop",queue="mail",state="active"} 3
 funknode_recipes_queue_items{recipe_namespace="shop",queue="mail",state="delayed"} 2
@@ -286,6 +289,7 @@ function busyStats(): NodeStats {
       refusals: [{ service: 'demo', reason: 'moving', count: 2 }],
       waits: histogram(1, 2, 1.5),
       entities: [{ service: 'shop', counts, classes: [cart] }],
+      tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2 } }],
     },
   };
 }
@@ -331,7 +335,10 @@ funknode_storage_room 2`;
       'funknode_health_targets_running',
       'funknode_health_store_used_ratio',
     ]);
-    assert.deepEqual(named(/^funknode_(management|serf_rpc|serf_coordinate|discovery|http|recipes|entities)/), []);
+    assert.deepEqual(
+      named(/^funknode_(management|serf_rpc|serf_coordinate|discovery|http|recipes|entities|tasks)/),
+      [],
+    );
     // These have no value yet, and are documented as 0 rather than absent.
     assert.equal(named(/^funknode_(timing_|kv_(history|quota)_bytes|sharding_(load_total|owners))/).length, 8);
   });
