@@ -124,6 +124,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/local-development',
   'e2e/copied-data',
   'integration/routing',
+  'integration/tasks',
   'peers/etcd-migration',
   'peers/etcd-restore',
   'peers/etcdctl',

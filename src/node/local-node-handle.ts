@@ -67,6 +67,8 @@ export class LocalNodeHandle extends NodeHandle {
   readonly #clock: SystemClock;
   readonly #io: IoStats;
   readonly #ownerships: Ownerships;
+  /** Notifies the application's ownerships, also from the servers' handle, which calls the hooks. */
+  #onAcquired: () => void = () => this.#ownerships.onAcquired();
   #routing: RoutingTally = new RoutingTally();
   #reportFailure: ReportFailure | undefined;
   #membership: MembershipChanges | undefined;
@@ -94,6 +96,7 @@ export class LocalNodeHandle extends NodeHandle {
   forServers(reportFailure: ReportFailure): LocalNodeHandle {
     const handle = new LocalNodeHandle(this.#loop, this.#clock, this.#io);
     handle.#routing = this.#routing;
+    handle.#onAcquired = this.#onAcquired;
     handle.#reportFailure = reportFailure;
     handle.#membership = this.#membership;
     handle.#reusesViews = true;
@@ -190,7 +193,7 @@ export class LocalNodeHandle extends NodeHandle {
 
   /** Reports that the application is ready to serve these shards, which were announced in a `shardsStarted` event. */
   acquired(shards: readonly ShardId[], epoch: LogIndex): void {
-    void this.#loop.take({ kind: 'acquired', shards, epoch }).then(() => this.#ownerships.onAcquired());
+    void this.#loop.take({ kind: 'acquired', shards, epoch }).then(this.#onAcquired);
   }
 
   /**

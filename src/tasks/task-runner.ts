@@ -96,6 +96,7 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
     this.#isStopped = true;
     const over = [...this.#runs.values()].map((run) => run.whenOver());
     if (over.length > 0) await settledWithin(Promise.all(over), this.#options.releaseTimeoutMs, this.#timers);
+    for (const run of this.#runs.values()) this.#end(run, false);
   }
 
   #update(): void {
