@@ -13,7 +13,7 @@ import {
   UnreachableError,
   WrongClusterError,
 } from '../../src/client.ts';
-import { TurnedAwayError } from '../../src/client/client-errors.ts';
+import { TurnedAwayError, UnverifiedServerError } from '../../src/client/client-errors.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import { candidates, chooseInterface, thisHost } from '../../src/config/host-interface.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
@@ -36,11 +36,20 @@ const LOCAL_TIMEOUT_MS = 5_000;
 const MDNS_SEARCH_MS = 1_000;
 /** The maximum number of mDNS-discovered nodes to try concurrently. */
 const CANDIDATES_MAX = 8;
+/** The nodes of a cluster usually fail for the same reason, so only this many are reported. */
+const REASONS_MAX = 3;
 
 /**
  * The node was removed from its cluster, so its state is stale. Such a node is skipped unless `--endpoint` selects it.
  */
 class RemovedNodeError extends Error {}
+
+/** The search ended without a usable node. */
+class NotFoundError extends ExitError {
+  constructor(what: string, options?: ErrorOptions) {
+    super(EXIT_UNREACHABLE, what, options);
+  }
+}
 
 type Work<T> = (client: ManagementClient) => Promise<T>;
 
@@ -101,11 +110,34 @@ async function connect(
   { mayGuess }: { readonly mayGuess: boolean },
 ): Promise<ManagementClient> {
   if (options.endpoint !== undefined) return await connectToEndpoint(options.endpoint, options);
-  const local = await connectLocal(options);
+  const failures: unknown[] = [];
+  return await search(options, mayGuess, failures).catch((error: unknown) => {
+    throw error instanceof NotFoundError ? (explainUnusable(failures, error) ?? error) : error;
+  });
+}
+
+/** Reports the nodes that were found but could not be used, because advice on how to find one would mislead. */
+function explainUnusable(failures: readonly unknown[], cause: unknown): ExitError | undefined {
+  const unusable = failures.filter(isUnusable);
+  if (unusable.length === 0) return undefined;
+  const reasons = [...new Set(unusable.map(({ message }) => message))];
+  return new ExitError(EXIT_UNREACHABLE, reasons.slice(0, REASONS_MAX).join('; '), { cause });
+}
+
+/** Returns true if a server responded, but it could not be verified or it rejected this client. */
+function isUnusable(error: unknown): error is Error {
+  return [UnverifiedServerError, TurnedAwayError, CallRefusedError, NoCredentialError].some(
+    (kind) => error instanceof kind && !isUnknownCall(error),
+  );
+}
+
+/** Finds a node without `--endpoint`. It adds the error of every failed attempt to `failures`. */
+async function search(options: GlobalOptions, mayGuess: boolean, failures: unknown[]): Promise<ManagementClient> {
+  const local = await connectLocal(options, failures);
   if (typeof local !== 'string' && !(local instanceof Error)) return local;
   const stored = storedEndpoints(options.clusterName);
   // A local node without a leader says more about the cluster than a stored address that does not respond.
-  const logged = await connectToFirst(stored, options).catch((error: unknown) => {
+  const logged = await connectToFirst(stored, options, failures).catch((error: unknown) => {
     throw isLeaderless(local) ? local : error;
   });
   if (logged !== undefined) return logged;
@@ -123,7 +155,7 @@ async function connect(
       },
     );
     const candidates = found.slice(0, CANDIDATES_MAX).map(({ endpoint }) => endpoint);
-    const client = await connectToFirst(candidates, options);
+    const client = await connectToFirst(candidates, options, failures);
     if (client !== undefined) return client;
     if (found.length === 0) break;
     isAnotherMeant = true;
@@ -132,7 +164,7 @@ async function connect(
   const name = options.clusterName ?? DEFAULT_CLUSTER_NAME;
   const tried = `${local}, and mDNS found no reachable node of cluster "${name}"`;
   if (options.clusterName !== undefined) throw noNodeError(tried);
-  return await searchOtherClusters(options, tried, mayGuess && !isAnotherMeant);
+  return await searchOtherClusters(options, tried, mayGuess && !isAnotherMeant, failures);
 }
 
 /**
@@ -143,6 +175,7 @@ async function searchOtherClusters(
   options: GlobalOptions,
   tried: string,
   mayGuess: boolean,
+  failures: unknown[],
 ): Promise<ManagementClient> {
   const { searchClusters } = await import('./mdns.ts');
   const nodes = await searchClusters(options, MDNS_SEARCH_MS);
@@ -151,7 +184,7 @@ async function searchOtherClusters(
   const [clusterName, ...others] = new Set(local.map((node) => node.clusterName));
   if (mayGuess && clusterName !== undefined && others.length === 0) {
     const endpoints = local.slice(0, CANDIDATES_MAX).map(({ endpoint }) => endpoint);
-    const client = await connectToFirst(endpoints, { ...options, clusterName });
+    const client = await connectToFirst(endpoints, { ...options, clusterName }, failures);
     if (client !== undefined) {
       printNotice(`using cluster "${printable(clusterName)}", the only one that mDNS found on this machine`);
       return client;
@@ -160,7 +193,7 @@ async function searchOtherClusters(
   const names = [...new Set(nodes.map((node) => `"${printable(node.clusterName)}"`))];
   if (names.length === 0) throw noNodeError(tried);
   const found = formatList(names, CANDIDATES_MAX);
-  throw new ExitError(EXIT_UNREACHABLE, `${tried}, but it found ${found}: choose a cluster with --cluster-name`);
+  throw new NotFoundError(`${tried}, but it found ${found}: choose a cluster with --cluster-name`);
 }
 
 /**
@@ -170,7 +203,7 @@ async function searchOtherClusters(
  * it returns a string that describes what was tried, or an error if it found a node that requires a credential or
  * cannot check one.
  */
-async function connectLocal(options: GlobalOptions): Promise<ManagementClient | Error | string> {
+async function connectLocal(options: GlobalOptions, failures: unknown[]): Promise<ManagementClient | Error | string> {
   const endpoints = ownAddresses(options.interface).map((host) => ({ host, port: MANAGEMENT_PORT }));
   const tries = endpoints.map((endpoint) => connectAndVerify(endpoint, options, { timeoutMs: LOCAL_TIMEOUT_MS }));
   const results = await Promise.allSettled(tries);
@@ -184,13 +217,15 @@ async function connectLocal(options: GlobalOptions): Promise<ManagementClient | 
   }
   for (const client of clients) client.close();
   const reasons: readonly unknown[] = results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
+  // An unreadable --ca-file fails in the same way at every address.
+  const misuse = reasons.find((reason) => exitCodeOf(reason) === EXIT_USAGE);
+  if (misuse instanceof ExitError) throw misuse;
+  failures.push(...reasons);
   const closed = reasons.find((reason) => reason instanceof NoCredentialError);
   if (closed !== undefined && options.clusterName === undefined) return closed;
   const leaderless = reasons.find(isLeaderless);
   if (leaderless !== undefined) return leaderless;
-  const others = reasons.flatMap((reason) =>
-    isNotInCluster(reason) || reason instanceof TurnedAwayError ? [reason.message] : [],
-  );
+  const others = reasons.filter(isNotInCluster).map(({ message }) => message);
   return others.length > 0 ? others.join(', ') : `no node responds at ${endpoints.map(formatEndpoint).join(' or ')}`;
 }
 
@@ -277,6 +312,7 @@ function storedEndpoints(clusterName: string | undefined): readonly string[] {
 async function connectToFirst(
   candidates: readonly (string | Endpoint)[],
   options: GlobalOptions,
+  failures: unknown[],
 ): Promise<ManagementClient | undefined> {
   const aborter = new AbortController();
   const { timeoutMs } = options;
@@ -291,7 +327,8 @@ async function connectToFirst(
     const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [];
     const refusal = errors.find(isLeaderless) ?? errors.find((one) => one instanceof NoCredentialError);
     if (refusal !== undefined) throw refusal;
-    return undefined; // No candidate responded.
+    failures.push(...errors);
+    return undefined;
   } finally {
     aborter.abort(new Error('another node responded first'));
   }
@@ -366,5 +403,5 @@ function noNodeError(what: string, cause?: unknown): ExitError {
   const login = isNew
     ? '. For a secured cluster, log in once with "funkctl --endpoint HOST login" and a token; later commands then find the cluster automatically'
     : '';
-  return new ExitError(EXIT_UNREACHABLE, `${what}; ${advice}${login}`, { cause });
+  return new NotFoundError(`${what}; ${advice}${login}`, { cause });
 }

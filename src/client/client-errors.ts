@@ -20,6 +20,14 @@ export class TurnedAwayError extends UnreachableError {
   }
 }
 
+/** A server is running at the address, but the TLS handshake failed or its certificate is not acceptable. */
+export class UnverifiedServerError extends UnreachableError {
+  constructor(address: string, problem: string, cause: unknown) {
+    super(`cannot connect to ${address}: ${problem}`, { cause });
+    this.name = 'UnreachableError';
+  }
+}
+
 /** The call was rejected, either by the node or by the leader that it was forwarded to. Nothing was changed. */
 export class CallRefusedError extends FunkError {
   readonly code = 'FUNK_CALL_REFUSED';

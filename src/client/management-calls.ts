@@ -12,7 +12,13 @@ import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import type { CallableMethod } from '../api/management/unary-call.ts';
 import { statusOf, wasReset } from '../io/grpc-status.ts';
 import { ClientConnection } from './client-connection.ts';
-import { CallRefusedError, TimedOutError, TurnedAwayError, UnreachableError } from './client-errors.ts';
+import {
+  CallRefusedError,
+  TimedOutError,
+  TurnedAwayError,
+  UnreachableError,
+  UnverifiedServerError,
+} from './client-errors.ts';
 import { type ConnectOptions, authorizationMetadata } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 import { serverCertificateProblem } from './tls-failure.ts';
@@ -48,9 +54,9 @@ export async function openConnection(
     const problem = hasFailed ? await credentialProblem(endpoint, presented) : undefined;
     if (problem !== undefined) throw problem;
     const tlsProblem = hasFailed ? await serverCertificateProblem(endpoint, presented) : undefined;
-    if (tlsProblem === undefined && wasTurnedAway(client)) throw new TurnedAwayError(connection.address, error);
-    const why = tlsProblem === undefined ? '' : `: ${tlsProblem}`;
-    throw new UnreachableError(`cannot connect to ${connection.address}${why}`, { cause: error });
+    if (tlsProblem !== undefined) throw new UnverifiedServerError(connection.address, tlsProblem, error);
+    if (wasTurnedAway(client)) throw new TurnedAwayError(connection.address, error);
+    throw new UnreachableError(`cannot connect to ${connection.address}`, { cause: error });
   } finally {
     options.signal?.removeEventListener('abort', onAbort);
   }

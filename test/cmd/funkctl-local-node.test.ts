@@ -1,13 +1,20 @@
 /** Tests `funkctl` without `--endpoint`, on a machine with one network interface. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, it } from 'node:test';
 import { addressOf, namespaceOf, Namespaces, skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
 import { freshClusterName, FUNKCTL, type NodeProcess, Scratch } from '../e2e/node-process.ts';
 import { kill } from '../e2e/program-runs.ts';
+import { Lan } from '../e2e/lan.ts';
+import { CA, issue } from '../io/tls/openssl-authority.ts';
+import { skipWithout } from '../peers/peer.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 
@@ -82,6 +89,32 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
       const { code, err } = await askIn(netns, 'members');
       return (code === 3 && /found "lab".*"shop": choose a cluster with --cluster-name/.test(err)) || err;
     });
+  });
+
+  it('says why a node that it has found cannot be verified', { skip: skipWithout('openssl') }, async () => {
+    await using lan = new Lan(2);
+    const directory = tempDir('unverified');
+    const ca = issue(directory, 'issuer', { extensions: CA });
+    const otherCa = issue(directory, 'other', { extensions: CA });
+    const { certFile, keyFile } = issue(directory, 'n1', { by: ca });
+    const files = ['--ca-file', ca.certFile, '--cert-file', certFile, '--key-file', keyFile];
+    const keyring = join(directory, 'keyring');
+    writeFileSync(keyring, JSON.stringify([randomBytes(32).toString('base64')]), { mode: 0o600 });
+    await lan.serve(1, ['--cluster-name', 'lab', '--node-id', 'n1', '--keyring-file', keyring, ...files]);
+    const wrongName = ['--ca-file', ca.certFile, '--server-name', 'shop.example'];
+    const rows: readonly [machine: number, args: readonly string[], expected: RegExp][] = [
+      [1, wrongName, /certificate is for .*, not for shop\.example/],
+      [1, [...wrongName, '--zeroconf=false'], /not for shop\.example/],
+      [2, [...wrongName, '--cluster-name', 'lab'], /10\.91\.0\.1:7948: .*not for shop\.example/],
+      [2, ['--ca-file', otherCa.certFile, '--cluster-name', 'lab'], /which the client does not trust/],
+      [1, ['--cluster-name', 'lab', '--zeroconf=false'], /secured cluster for which you have no credential/],
+      [2, ['--ca-file', join(directory, 'missing')], /--ca-file: .*missing/],
+    ];
+    for (const [machine, args, expected] of rows) {
+      const output = await lan.run(machine, 'funkctl', ...args, 'status');
+      assert.match(output, expected);
+      assert.doesNotMatch(output, /no node|choose a cluster/);
+    }
   });
 });
 
