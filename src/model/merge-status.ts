@@ -23,6 +23,8 @@ export interface MergeStatus {
   readonly comparesAge?: boolean;
   /** It is absent before version 0.9.0, and while the node does not know its cluster's origin. */
   readonly profile?: ClusterProfile | undefined;
+  /** Set for a node that has the `voter` role, but only follows the cluster. Versions before 0.10.0 do not say so. */
+  readonly hasNoLog?: boolean;
 }
 
 /** These facts rarely change, because every member of the cluster gossips each change. */
@@ -50,18 +52,19 @@ export function fingerprintOf(clusterId: string): string {
 }
 
 /** Returns a value such as `closed:mx3k9q1c:2:3dm7ps`. Empty fields at the end are left out. */
-export function formatMergeStatus({ mode, origin, profile }: MergeStatus): string {
+export function formatMergeStatus({ mode, origin, profile, hasNoLog }: MergeStatus): string {
   const fields = [mode, origin, RULES_VERSION];
   if (profile !== undefined) {
     const { voters, contents, layout, generation, replaces, isBesideOriginal } = profile;
     fields.push(`${voters}${contents[0]}${layout}`, generation === 0 ? '' : generation.toString(36));
     fields.push(replaces.join(), isBesideOriginal ? 'b' : '');
-  }
+  } else fields.push('', '', '', '');
+  if (hasNoLog) fields.push('f');
   return fields.join(':').replace(/:+$/, '');
 }
 
 export function parseMergeStatus(text: string, defaultMode: MergeMode = 'ranked'): MergeStatus {
-  const [name, origin = '', rules, summary = '', generation = '', replaces, beside] = text.split(':');
+  const [name, origin = '', rules, summary = '', generation = '', replaces, beside, follows] = text.split(':');
   const mode = MERGE_MODES.find((known) => known === name) ?? defaultMode;
   const contents = CLUSTER_CONTENTS.find(([initial]) => initial === summary[1]);
   const profile = contents && {
@@ -72,7 +75,13 @@ export function parseMergeStatus(text: string, defaultMode: MergeMode = 'ranked'
     replaces: replaces ? replaces.split(',') : [],
     isBesideOriginal: beside === 'b',
   };
-  return { mode, origin, comparesAge: Number(rules) >= RULES_VERSION, profile };
+  return {
+    mode,
+    origin,
+    comparesAge: Number(rules) >= RULES_VERSION,
+    profile,
+    ...(follows === 'f' && { hasNoLog: true }),
+  };
 }
 
 export function mergeStatusOf(tags: ReadonlyMap<string, string>): MergeStatus {

@@ -4,6 +4,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
+import type { MergeStatus } from '../../../model/merge-status.ts';
 import type { NodeKind, NodeRole, NodeState } from '../../../model/node-state.ts';
 import { applicationState, TAG_ATTACHMENT } from '../../../model/tags.ts';
 import type { BaseContext } from '../base-context.ts';
@@ -71,6 +72,7 @@ export interface NodeStateInput {
     readonly node: NodeId;
     readonly member: MemberId;
     readonly kind?: NodeKind;
+    readonly merge?: MergeStatus;
     readonly clusterId: ClusterId | undefined;
   }[];
   /** Returns true if the node is alive and gossip does not suspect it. */

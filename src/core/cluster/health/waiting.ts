@@ -6,6 +6,7 @@ import { formatNodesToStart } from '../../../model/node-location.ts';
 import type { Waiting } from '../../../model/node-view.ts';
 import { removedText } from '../../../model/removal.ts';
 import { conflictAdvice } from '../identity/conflict-advice.ts';
+import { holdsLog } from '../peers/peers.ts';
 import { type EtcdStatus, type NodeStateInput, deriveNodeState } from './node-state.ts';
 import { SLOW_SYNC_MS, slowDiskAdvice } from './slow-disk.ts';
 import { waitingForData } from './waiting-for-data.ts';
@@ -145,7 +146,7 @@ function waitingWithoutVoters(input: NodeStateInput, clusterId: ClusterId): Wait
   }
   const others = aliveOthers().filter((other) => other.clusterId === clusterId);
   const nodes = others.map(({ node }) => node);
-  if (others.length > 0 && others.every(({ kind }) => kind === 'non-voter' || kind === 'non-member')) {
+  if (others.length > 0 && !others.some(holdsLog)) {
     const advice =
       `only non-voting nodes of cluster ${clusterId} remain: start its voters with their ` +
       'data; if the data is lost, restore a backup (funknode restore --replace) or start an empty ' +

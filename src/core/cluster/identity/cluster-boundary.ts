@@ -21,7 +21,7 @@ import { notify, warn } from '../effects.ts';
 import type { NodeStateTracker } from '../health/node-state-tracker.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Gossip } from '../peers/gossip.ts';
-import type { Peers } from '../peers/peers.ts';
+import { holdsLog, type Peers } from '../peers/peers.ts';
 import type { ClusterIdentity, Conflict } from './cluster-identity.ts';
 import { avoidedCopyAdvice, strangerAdvice } from './conflict-advice.ts';
 import { isCopyOf, isRestoredCopy, mustYield, verdictFor } from './merge-rules.ts';
@@ -105,7 +105,7 @@ export class ClusterBoundary implements ClusterRelations {
     const voters = peers
       .withVoterRole()
       .filter(({ clusterId, node }) => clusterId === this.#clusterId && node !== config.nodeId);
-    if (voters.some(({ isAlive }) => isAlive)) return false;
+    if (voters.some((peer) => peer.isAlive && holdsLog(peer))) return false;
     const former = voters.flatMap(({ node }) => peers.gossipOf(node) ?? []).map(formatEndpoint);
     return [...this.#sightings.values()].some(
       ({ theirs, isBesideOriginal }) =>

@@ -13,7 +13,7 @@ import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { Yielded } from '../../../model/yielded-cluster.ts';
 import type { BaseContext } from '../base-context.ts';
-import type { Peers, Peer } from '../peers/peers.ts';
+import { holdsLog, type Peer, type Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { ClusterCreation } from './cluster-creation.ts';
 import { isCopyOf, type OwnCluster } from './merge-rules.ts';
@@ -316,7 +316,7 @@ export class ClusterIdentity {
     const members = inActiveClusters(others).filter((peer) => !this.hasLeft(peer.clusterId));
     // Prefer clusters that have a voter. Non-voters keep their cluster ID after all its voters are gone, and may
     // outnumber the voters of the cluster that replaces it.
-    const voters = members.filter((peer) => peer.kind === 'voter');
+    const voters = members.filter(holdsLog);
     const served = members.filter(({ clusterId }) => hasVoter(clusterId, voters));
     const largest = largestCluster(served.length > 0 ? served : members);
     if (largest !== undefined) return { kind: 'follow', clusterId: largest };
@@ -343,11 +343,11 @@ export class ClusterIdentity {
    * its own has no voters left.
    */
   #reconsider(others: readonly Peer[], haveVotersMoved: boolean): ClusterIdentityStep | undefined {
-    // Ignore nodes that cannot vote. Otherwise, two of them would each stay in the cluster because of the other.
+    // Ignore nodes without the log. Otherwise, two of them would each stay in the cluster because of the other.
     const isServed = hasVoter(this.#clusterId, others);
     const { status } = this.#context.boundary.own;
     const hasChoice = inActiveClusters(others)
-      .filter((peer) => peer.kind === 'voter' && isInOtherCluster(peer, this.#clusterId))
+      .filter((peer) => holdsLog(peer) && isInOtherCluster(peer, this.#clusterId))
       .some(({ merge }) => merge === undefined || !isCopyOf(merge, status));
     const isOver = hasYielded(this.#clusterId, others) && inActiveClusters(others).length > 0;
     const hasBetterCluster = !isServed && hasChoice;
@@ -464,7 +464,7 @@ function isEmpty(claim: ClusterClaim | undefined): boolean {
 }
 
 function hasVoter(clusterId: ClusterId | undefined, peers: readonly Peer[]): boolean {
-  return peers.some((peer) => peer.clusterId === clusterId && peer.kind === 'voter');
+  return peers.some((peer) => peer.clusterId === clusterId && holdsLog(peer));
 }
 
 /** Returns the cluster that has the most of these nodes. Ties are broken by the smallest ID. */

@@ -11,7 +11,7 @@ import {
 } from '../../../model/merge-status.ts';
 import { isKvCommand } from '../../../wire/command/command.ts';
 import type { BaseContext } from '../base-context.ts';
-import type { Peer, Peers } from '../peers/peers.ts';
+import { holdsLog, type Peer, type Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import { findCreationRecord, findReplaced } from '../replica/replicated-state.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
@@ -89,7 +89,7 @@ export class OwnStatus implements OwnCluster {
   }
 
   update(now: MonotonicMs, isBesideOriginal: boolean): void {
-    const { clusterIdentity, clusterJoin, ownMember } = this.#context;
+    const { clusterIdentity, clusterJoin, config, ownMember } = this.#context;
     const { clusterId, state, yieldsTo } = ownMember.replica;
     if (!this.#hasRival(clusterId)) this.#unrivaledAt = now;
     if (clusterId === undefined) {
@@ -102,7 +102,7 @@ export class OwnStatus implements OwnCluster {
     const origin = this.#lineage?.createdMs.toString(36) ?? published?.origin ?? this.status.origin;
     if (!clusterIdentity.isBound) {
       const profile = published === undefined ? withoutVoters(this.status.profile) : published.profile;
-      this.status = { mode: published?.mode ?? 'open', origin, profile };
+      this.status = { mode: published?.mode ?? 'open', origin, profile, hasNoLog: config.kind === 'voter' };
       return;
     }
     const isVoter = ownMember.replica.configuration.voters.includes(ownMember.self);
@@ -117,7 +117,7 @@ export class OwnStatus implements OwnCluster {
     const { clusterIdentity, ownMember, peers } = this.#context;
     const { clusterId, configuration } = ownMember.replica;
     const isOtherVoter = (peer: Peer | undefined): peer is Peer =>
-      peer?.isAlive === true && peer.clusterId === clusterId && peer.member !== ownMember.self;
+      peer?.isAlive === true && peer.clusterId === clusterId && peer.member !== ownMember.self && holdsLog(peer);
     const known = configuration.voters.map((voter) => peers.peer(voter)).filter(isOtherVoter);
     const isCurrent = configuration.voters.length > 0 && (known.length > 0 || !clusterIdentity.isBound);
     const voters = isCurrent ? known : peers.withVoterRole().filter(isOtherVoter);

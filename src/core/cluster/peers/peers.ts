@@ -539,6 +539,14 @@ export class Peers {
 }
 
 /**
+ * Returns true if the peer has its cluster's log, and so can keep that cluster going. The role is not enough, because
+ * a machine with an empty disk advertises the ID that it has heard from any other node.
+ */
+export function holdsLog({ kind = 'voter', merge }: Partial<Pick<Peer, 'kind' | 'merge'>>): boolean {
+  return kind === 'voter' && merge?.hasNoLog !== true;
+}
+
+/**
  * Returns a filter that rejects gossip merges with nodes that have a different cluster name. Plain Serf agents and
  * seeds are accepted.
  */
