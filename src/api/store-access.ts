@@ -6,6 +6,7 @@
  * be modified, because they are shared with the store.
  */
 import type { AuthView } from '../model/auth.ts';
+import type { ClusterId } from '../model/ids.ts';
 import type { Reader } from '../model/item-list.ts';
 import type { Revision } from '../model/kv.ts';
 import type { StoreResponse, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
@@ -35,6 +36,8 @@ export interface StoreAccess {
   readonly revision: Revision;
   /** Whether `revision` may be older than it was before this node restarted, in which case it must not be shown. */
   readonly isReplaying?: boolean;
+  /** The same as in the node's view, but cheap enough to read for every request. */
+  readonly supersededBy?: ClusterId | undefined;
   /** This node's view of users, roles and tokens. The same object is returned until they change. */
   readonly auth: AuthView;
   /** Calls `listener` after each change to `auth`. Returns a function that removes the listener. */

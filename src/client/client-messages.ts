@@ -23,7 +23,9 @@ import { decodeMap } from '../wire/sharding/map-image.ts';
 import type { ShardSettingsAnswer } from './client-shards.ts';
 
 /** The status of a node. `endpoints` holds its published endpoints, keyed by tag. */
-export type NodeStatus = Omit<Status__Output, 'endpoints'> & { readonly endpoints: Readonly<Record<string, string>> };
+export type NodeStatus = Omit<Status__Output, 'endpoints' | 'stoppedClusterId'> & {
+  readonly endpoints: Readonly<Record<string, string>>;
+};
 /** A member as the queried node sees it. `ageMs` and `heardMsAgo` are measured by that node's clock. */
 export type ClusterMember = Omit<Member__Output, 'tags'> & { readonly tags: Readonly<Record<string, string>> };
 /** A node as the leader sees it, in clusterfunk's format. */
@@ -151,8 +153,8 @@ export function unpackShardMap(map: ShardMap__Output): ShardMap__Output {
   };
 }
 
-export function toNodeStatus(status: Status__Output): NodeStatus {
-  return { ...status, endpoints: byName(status.endpoints) };
+export function toNodeStatus({ stoppedClusterId, ...status }: Status__Output): NodeStatus {
+  return { ...status, clusterId: stoppedClusterId || status.clusterId, endpoints: byName(status.endpoints) };
 }
 
 export function toClusterMember(member: Member__Output): ClusterMember {

@@ -1227,6 +1227,10 @@ export const DEFINITIONS: object = {
         "isBesideOriginal": {
          "type": "bool",
          "id": 53
+        },
+        "stoppedClusterId": {
+         "type": "string",
+         "id": 54
         }
        }
       },

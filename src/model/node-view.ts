@@ -31,6 +31,8 @@ export interface NodeView {
   readonly ignoredClusters?: readonly IgnoredCluster[];
   /** Set if the cluster is a restored copy that has recently seen its original running. */
   readonly isBesideOriginal?: boolean;
+  /** Set if the cluster has stopped in favor of this one, which has the same name. It then has no leader. */
+  readonly supersededBy?: ClusterId;
   readonly state: NodeState;
   /** The time at which the node entered `state`, in monotonic milliseconds. */
   readonly stateSince: number;

@@ -120,6 +120,10 @@ export class LocalStoreAccess implements StoreAccess {
     return this.#loop.cluster.clusterId;
   }
 
+  get supersededBy(): ClusterId | undefined {
+    return this.#loop.cluster.supersededBy;
+  }
+
   get revision(): Revision {
     return this.#loop.cluster.revision;
   }

@@ -67,9 +67,9 @@ describe('two clusters with the same name that meet', () => {
     const loser = await Promise.race(nodes.map(async (node) => stopped(node).then(() => node)));
     const winner = nodes[loser === nodes[0] ? 1 : 0];
     const refused = await put(loser, 'late');
-    assert.equal(refused.code, 1);
-    assert.match(refused.stderr, /this cluster has stopped .* superseded by cluster \S+, which has the same name/);
-    assert.match((await funkctl(loser, 'kv', 'get', loser.id)).stdout, /1/);
+    assert.notEqual(refused.code, 0);
+    assert.match(refused.stderr, /has no leader: cluster \S+ has the same name and takes precedence/);
+    assert.match((await funkctl(loser, 'kv', 'get', loser.id, '--stale')).stdout, /1/);
     assert.equal((await put(winner, 'late')).code, 0);
     const { clusterId: winnerId } = await statusOf(winner);
     const again = await follow(await stopped(loser), loser, (args) => start(loser.id, ...args));

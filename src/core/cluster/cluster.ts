@@ -310,6 +310,10 @@ export class Cluster {
     return this.#context.ownMember.replica.clusterId;
   }
 
+  get supersededBy(): ClusterId | undefined {
+    return this.#context.ownMember.supersededBy;
+  }
+
   /** How long a peer link may stay unconfirmed before it is reopened. Reopening links adds load to a slow cluster. */
   get linkTimeoutMs(): number {
     const { electionMs, leaseMs } = this.#context.timing;
@@ -602,7 +606,7 @@ export class Cluster {
     livenessWatch.refresh(now, effects);
     gossip.rememberPeers(now, effects);
     const known = replica.knownLeader(self, now);
-    nodeState.onLeader(known, now, effects);
+    nodeState.onLeader(known, now, effects, this.supersededBy !== undefined);
     const input = this.#stateInput(now);
     if (nodeState.evaluate(input, known.term, effects)) livenessWatch.refreshSoon();
     shardHolds.evaluate(input, effects);

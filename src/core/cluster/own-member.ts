@@ -85,6 +85,14 @@ export class OwnMember {
     return this.#shardingDriver;
   }
 
+  /**
+   * Set if the cluster has stopped in favor of another. Raft keeps running, so that stale reads and logins work after a
+   * restart, but its leader is hidden from clients.
+   */
+  get supersededBy(): ClusterId | undefined {
+    return this.#context.clusterIdentity.supersededBy;
+  }
+
   #createShardingDriver(boot: Boot, now: MonotonicMs): ShardingDriver {
     const { config, random } = this.#context;
     const wallOffsetMs = this.#context.wallMs(0);

@@ -3,10 +3,11 @@ import { InvariantError, unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { isHealthy } from '../../model/endpoint-health.ts';
-import { type MemberId, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
+import { type ClusterId, type MemberId, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
 import { parseHealthReport } from '../../model/health/health-report.ts';
 import { hasLongSelector } from '../../model/node-selector.ts';
 import type { ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
+import { stoppedReason } from '../../model/stopped-cluster.ts';
 import {
   TAG_ATTACHMENT,
   TAG_CERTIFICATE,
@@ -27,7 +28,6 @@ import { encodeShardCommand } from '../../wire/sharding/map-entry.ts';
 import type { RaftOutcome } from '../raft/messages.ts';
 import type { BaseContext } from './base-context.ts';
 import { type Done, toFailedOutcome, refusal, reply } from './effects.ts';
-import { yieldedMessage } from './identity/conflict-advice.ts';
 import type { StartCheck } from './identity/start-check.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from './messages.ts';
 import type { EarlyBroadcasts } from './peers/early-broadcasts.ts';
@@ -70,15 +70,6 @@ const OWN_TAGS: readonly string[] = [
 /** A placeholder with the length of a cluster ID. */
 const NO_CLUSTER_ID: string = '0'.repeat(22);
 
-/** The requests that a cluster rejects after it has yielded to another. */
-const CHANGES: ReadonlySet<ClusterRequest['kind']> = new Set([
-  'configureShards',
-  'takePermit',
-  'pause',
-  'addNode',
-  'setTiming',
-]);
-
 type LeaderRequest =
   | 'addNode'
   | 'removeNode'
@@ -104,17 +95,10 @@ interface RequestsContext extends Pick<BaseContext, 'check' | 'serf'> {
     readonly proposals: Pick<Proposals, 'submit'>;
     readonly replica: Pick<
       Replica,
-      | 'configuration'
-      | 'hasVoters'
-      | 'isLeader'
-      | 'isShortOfDiskSpace'
-      | 'knownLeader'
-      | 'snapshots'
-      | 'state'
-      | 'step'
-      | 'yieldsTo'
+      'configuration' | 'hasVoters' | 'isLeader' | 'isShortOfDiskSpace' | 'knownLeader' | 'snapshots' | 'state' | 'step'
     >;
     readonly self: MemberId;
+    readonly supersededBy: ClusterId | undefined;
     readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
     readonly timingChanges: Pick<TimingChanges, 'request'>;
   };
@@ -223,12 +207,12 @@ export class Requests {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    const { self, replica, autopilot, permits, pauses, timingChanges } = this.#context.ownMember;
+    const { self, replica, autopilot, permits, pauses, timingChanges, supersededBy } = this.#context.ownMember;
     const done = (outcome: ClusterOutcome, _now: MonotonicMs, out: ClusterEffect[]): void => {
       reply(requestId, outcome, out);
     };
-    if (replica.yieldsTo !== undefined && CHANGES.has(request.kind)) {
-      done(refusal('REFUSED', yieldedMessage(replica.yieldsTo)), now, effects);
+    if (supersededBy !== undefined) {
+      done(refusal('REFUSED', stoppedReason(supersededBy)), now, effects);
     } else if (!replica.isLeader) {
       const { leader } = replica.knownLeader(self, now);
       done(refusal('NOT_LEADER', 'this node is not the leader', leader), now, effects);

@@ -12,7 +12,7 @@ import type { OwnMember } from './own-member.ts';
 
 export function makeView(context: ClusterContext, input: NodeStateInput, now: MonotonicMs): NodeView {
   const { config, gossip, peers, nodeState, ownMember } = context;
-  const { self, replica, shardingDriver, features } = ownMember;
+  const { self, replica, shardingDriver, features, supersededBy } = ownMember;
   const { sharding } = shardingDriver;
   const { configuration } = replica;
   const known = replica.knownLeader(self, now);
@@ -28,11 +28,12 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     clusterCreatedMs: replica.state.creation?.createdMs,
     ...(ignored.length > 0 && { ignoredClusters: ignored }),
     ...(own.status.profile?.isBesideOriginal && { isBesideOriginal: true }),
+    ...(supersededBy !== undefined && { supersededBy }),
     state: nodeState.state,
     stateSince: nodeState.stateSince,
     role: nodeState.role,
     term: known.term,
-    leader: known.leader,
+    leader: supersededBy === undefined ? known.leader : undefined,
     members: gossip.views.list(now),
     configuration,
     minVoters: ownMember.size.agreedVotersMin,
@@ -82,7 +83,7 @@ export function makeStats({
         : {
             ...raft.stats,
             term: raft.term ?? NO_TERM,
-            isLeader: replica.isLeader,
+            isLeader: replica.isLeader && ownMember.supersededBy === undefined,
             commitIndex: raft.commitIndex ?? NO_INDEX,
             appliedIndex: state.appliedIndex,
             lastIndex: raft.lastIndex,
@@ -115,6 +116,6 @@ export function shardMapStatus(
 
 /** A cluster that has yielded to another does not own any shards, so clients must not be routed to its nodes. */
 export function shownMap({ ownMember, startCheck }: ClusterContext): ShardMap | undefined {
-  if (ownMember.replica.yieldsTo !== undefined || startCheck.isReplaying) return undefined;
+  if (ownMember.supersededBy !== undefined || startCheck.isReplaying) return undefined;
   return ownMember.hash.addTo(ownMember.shardingDriver.sharding.activeMap());
 }

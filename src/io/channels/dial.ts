@@ -43,16 +43,20 @@ export function checkHealth(
   metadata: grpc.Metadata,
   signal: AbortSignal,
   service = '',
-): Promise<{ readonly isServing: boolean; readonly headers: grpc.Metadata }> {
+): Promise<{ readonly isServing: boolean; readonly headers: grpc.Metadata; readonly trailers: grpc.Metadata }> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     let headers = new grpc.Metadata();
+    let isServing = false;
     // The name is field 1 of the request, and is short enough for a one-byte length.
     const request = Buffer.from([0x0a, service.length, ...Buffer.from(service)]);
     const same = (bytes: Buffer): Buffer => bytes;
-    const call = client.makeUnaryRequest(HEALTH_CHECK, same, same, request, metadata, (error, response) =>
-      error ? reject(error) : resolve({ isServing: response?.equals(SERVING) === true, headers }),
-    );
+    const call = client.makeUnaryRequest(HEALTH_CHECK, same, same, request, metadata, (error, response) => {
+      if (error) reject(error);
+      else isServing = response?.equals(SERVING) === true;
+    });
+    // This event follows the callback.
+    call.on('status', ({ metadata: trailers }: grpc.StatusObject) => resolve({ isServing, headers, trailers }));
     call.on('metadata', (received: grpc.Metadata) => {
       headers = received;
     });

@@ -8,10 +8,11 @@ import { type Client, Metadata } from '@grpc/grpc-js';
 import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { BESIDE_ORIGINAL_SERVICE } from '../../model/merge-status.ts';
+import { STOPPED_ID_KEY, STOPPED_SERVICE, SUCCESSOR_ID_KEY } from '../../model/stopped-cluster.ts';
 import { settledWithin } from '../with-timeout.ts';
 import { checkHealth, dial, type DialOptions } from './dial.ts';
 import type { Handshake } from './handshake.ts';
-import { type Identity, type Sighting, Survey } from './survey.ts';
+import { type Identity, type Sighting, type StoppedCluster, Survey } from './survey.ts';
 
 /** How long the cluster may be restarting, or a DNS cache may list its former addresses, as Kubernetes' does. */
 const FOLLOW_AFTER_MS = 30_000;
@@ -36,7 +37,7 @@ const REMEMBERED_MAX = 64;
 const UNKNOWN_CA =
   /self.signed certificate|unable to verify the first|issuer certificate|certificate signature failure/;
 
-/** The cluster ID of a node that has not joined or created a cluster yet. */
+/** The cluster ID of a node that has not joined or created a cluster yet, or whose cluster has stopped. */
 export const NO_CLUSTER = '';
 
 /**
@@ -87,7 +88,7 @@ export class HomeCluster {
   readonly #neighbors: Set<string> = new Set();
   /** The addresses that the names had when they last led to this cluster. */
   #formerAddresses: readonly string[] = [];
-  /** The connections to servers that have not revealed their cluster, although the client has one. */
+  /** The connections of last resort: to a stopped cluster, or to servers that have not revealed their cluster. */
   readonly #unidentified: Set<AbortController> = new Set();
   /** The cluster that the client has left. It may only have been down, or missing from DNS. */
   #formerId: string | undefined;
@@ -138,23 +139,28 @@ export class HomeCluster {
     });
     handshake.onIdentified();
     this.#roundTripMs = handshake.roundTripMs;
-    if (this.id === undefined && id) await this.#choose(id, label);
+    const stopped = id === NO_CLUSTER ? await findStopped(client, signal) : undefined;
+    if (this.id === undefined && stopped !== undefined) await this.#chooseStopped(stopped, label, signal);
+    else if (this.id === undefined && id) await this.#choose(id, label);
     else if (this.#choosing === undefined) this.#firstSurvey?.endIn(FINAL_CHOICE_MS);
     if (this.id !== undefined && id !== this.id) {
       const isReachable = await this.#findHome();
       if (id && id !== this.id) throw new Error(this.#reportForeign(label));
+      if (stopped !== undefined && (isReachable || stopped.id !== this.id)) throw new Error(stoppedText(label));
       // A server that rejects the credentials is used as a last resort, so that the caller gets its error.
-      const isUsable = !isReachable && (id === undefined || this.#options.diagnostics !== undefined);
+      const isUsable =
+        !isReachable && (id === undefined || stopped !== undefined || this.#options.diagnostics !== undefined);
       if (!id && !isUsable) throw new Error(`${label} has not shown that it belongs to this client's cluster`);
     }
     signal.throwIfAborted();
     this.#noteResponse(id, label);
     if (id) this.#createdMs = lineage?.createdMs;
     if (id) this.#formerAddresses = [...this.addresses.values()].flat();
-    if (id === NO_CLUSTER && this.id !== undefined) this.#restricted.add(connection);
+    if (id === NO_CLUSTER && this.id !== undefined && stopped === undefined) this.#restricted.add(connection);
     else this.#restricted.delete(connection);
     if (id === NO_CLUSTER) this.#admitLater(client, label, handshake, connection);
-    if (id === undefined && this.id !== undefined) this.#unidentified.add(connection);
+    if (stopped !== undefined || (id === undefined && this.id !== undefined)) this.#unidentified.add(connection);
+    else this.#unidentified.delete(connection);
     this.#recheckLater();
     if (this.#connections.has(connection)) return;
     this.#connections.add(connection);
@@ -259,6 +265,18 @@ export class HomeCluster {
     return this.#choosing;
   }
 
+  /** A new client settles for a stopped cluster, which still serves stale reads, only if no endpoint leads to another. */
+  async #chooseStopped({ id }: StoppedCluster, label: string, signal: AbortSignal): Promise<void> {
+    const survey = this.#survey(this.#addressCount > 1 ? this.#options.endpoints() : [], FIRST_SURVEY);
+    const hasOther = (seen: readonly Sighting[]): boolean => seen.some((one) => one.id !== undefined);
+    survey.endIn(CHOICE_MS + PROBE_ROUND_TRIPS * this.#roundTripMs);
+    signal.addEventListener('abort', () => survey.end());
+    const seen = await survey.result(hasOther);
+    signal.throwIfAborted();
+    if (hasOther(seen)) throw new Error(stoppedText(label));
+    this.id ??= id;
+  }
+
   /** Probes the first addresses that are not skipped, as many as the client's own needs for a majority. */
   #startSpotCheck(skipped: readonly string[]): Survey {
     return new Survey(this.#isClosed ? [] : this.#options.endpoints(), {
@@ -326,7 +344,10 @@ export class HomeCluster {
     const mayFollow = !this.#isReachable && others.length === 0 && this.#options.stayAdvice === undefined;
     const isNeighbor = this.#neighbors.has(id ?? '') || seen.some((one) => one.isBesideOriginal);
     const isCandidate = id !== undefined && mayFollow && (isUnanimous || !isNeighbor);
-    if (!isCandidate) this.#successor = undefined;
+    // A stopped cluster never returns, and names its successor, so there is nothing to wait for.
+    const named = all.find(({ stopped }) => stopped?.id === this.id)?.stopped?.successor;
+    if (named !== undefined && named === id && mayFollow) this.#follow(named, seen);
+    else if (!isCandidate) this.#successor = undefined;
     else {
       if (this.#successor?.id !== id) this.#successor = { id, since: performance.now() };
       const waitedMs = performance.now() - this.#successor.since;
@@ -403,7 +424,7 @@ export class HomeCluster {
     // A node that a recovery has left behind keeps the old ID, and must not hold the client back.
     if (id !== undefined && (id === this.id || id === this.#formerId))
       await this.#options.identify(client, signal, true);
-    if (id === NO_CLUSTER) return {};
+    if (id === NO_CLUSTER) return { stopped: await findStopped(client, signal) };
     const isForeign = id !== undefined && id !== (this.id ?? id);
     return { id, lineage, isBesideOriginal: isForeign && (await isBesideOriginal(client, signal)) };
   }
@@ -420,6 +441,21 @@ function isBesideOriginal(client: Client, signal: AbortSignal): Promise<boolean>
     ({ isServing }) => isServing,
     () => false,
   );
+}
+
+/** Servers whose cluster has not stopped, including etcd and older nodes, do not know the service. */
+function findStopped(client: Client, signal: AbortSignal): Promise<StoppedCluster | undefined> {
+  return checkHealth(client, new Metadata(), signal, STOPPED_SERVICE).then(
+    ({ trailers }) => {
+      const [id, successor] = [STOPPED_ID_KEY, SUCCESSOR_ID_KEY].map((key) => trailers.get(key)[0]?.toString());
+      return id && successor ? { id, successor } : undefined;
+    },
+    () => undefined,
+  );
+}
+
+function stoppedText(label: string): string {
+  return `${label} is ignored because its cluster has stopped in favor of another with the same name`;
 }
 
 function count(seen: readonly Sighting[], id: string): number {

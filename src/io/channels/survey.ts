@@ -13,6 +13,12 @@ export interface Lineage {
   readonly hasLeader: boolean;
 }
 
+/** A cluster that has stopped in favor of its successor. */
+export interface StoppedCluster {
+  readonly id: string;
+  readonly successor: string;
+}
+
 export interface Identity {
   /** The ID of the server's cluster, or undefined if the server does not reveal it. */
   readonly id?: string | undefined;
@@ -20,6 +26,8 @@ export interface Identity {
   readonly lineage?: Lineage | undefined;
   /** Whether it is a restored copy that has recently seen its original running. Only a survey finds that out. */
   readonly isBesideOriginal?: boolean;
+  /** Set instead of `id` for a node of a stopped cluster. Only a survey finds that out. */
+  readonly stopped?: StoppedCluster | undefined;
 }
 
 /** It has no ID unless the address has responded with one. */

@@ -19,6 +19,7 @@ import { LeaderRequirement } from './leader-requirement.ts';
 import { ReplyHeader } from './reply-header.ts';
 import { guardedMethods } from './guarded-methods.ts';
 import { SERVICES } from './services.ts';
+import { refuseWhenStopped } from './stopped-cluster.ts';
 import type { ContainedFailures } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 import type { ClientPortTls } from '../../io/tls/secure-accept.ts';
@@ -74,13 +75,13 @@ export class EtcdServer {
     this.#options = options;
     const writer = new MessageWriter();
     const view = handle.view();
-    const header = new ReplyHeader(view);
+    const header = new ReplyHeader(view, () => store.supersededBy !== undefined);
     const leader = new LeaderRequirement(() => handle.view().leader !== undefined);
     leader.update(view.leader !== undefined);
     this.#leaderChanges = Number(view.leader !== undefined);
     const context = { handle, store, header, writer, logins: access, identity, requestBytesMax, progressIntervalMs };
     const guarded = guardedMethods({ ...context, leaderClients: new Map() }, access, SERVICES);
-    const all = [...leader.guard(guarded), ...healthMethods(() => handle.view().isBesideOriginal === true)];
+    const all = [...refuseWhenStopped(leader.guard(guarded), store), ...healthMethods(() => handle.view())];
     const methods = new Map(
       all.map(([path, method]) => {
         const isLongLived = method.kind === 'stream' || WAITING_METHODS.has(path);

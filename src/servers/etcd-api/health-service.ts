@@ -3,10 +3,13 @@
  * without a leader, and individual services have no status. Callers do not need credentials.
  */
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
-import { STATUS } from '../../io/grpc/status.ts';
+import { OK, STATUS } from '../../io/grpc/status.ts';
 import { BESIDE_ORIGINAL_SERVICE } from '../../model/merge-status.ts';
+import type { NodeView } from '../../model/node-view.ts';
+import { STOPPED_SERVICE, stoppedTrailers } from '../../model/stopped-cluster.ts';
 import { FieldReader } from '../../wire/etcd/field-reader.ts';
 import { endWithError } from './etcd-error.ts';
+import { etcdIdOf } from './reply-header.ts';
 
 export const HEALTH_WATCH = '/grpc.health.v1.Health/Watch';
 
@@ -14,16 +17,18 @@ export const HEALTH_WATCH = '/grpc.health.v1.Health/Watch';
 const SERVING: Uint8Array = Uint8Array.of(8, 1);
 const SERVICE_UNKNOWN: Uint8Array = Uint8Array.of(8, 3);
 
-export function healthMethods(isBesideOriginal: () => boolean): GrpcMethods {
-  const isServing = (service: string): boolean =>
-    service === '' || (service === BESIDE_ORIGINAL_SERVICE && isBesideOriginal());
+export function healthMethods(
+  view: () => Pick<NodeView, 'clusterId' | 'isBesideOriginal' | 'supersededBy'>,
+): GrpcMethods {
+  const check = (call: GrpcCall, service: string): void => {
+    if (service === '' || (service === BESIDE_ORIGINAL_SERVICE && view().isBesideOriginal)) return call.reply(SERVING);
+    const trailers = service === STOPPED_SERVICE ? stoppedTrailers(view(), etcdIdOf) : undefined;
+    if (trailers === undefined) return call.end({ code: STATUS.notFound, message: 'unknown service' });
+    call.send(SERVING);
+    call.end({ ...OK, trailers });
+  };
   return new Map([
-    [
-      '/grpc.health.v1.Health/Check',
-      healthMethod((call, service) =>
-        isServing(service) ? call.reply(SERVING) : call.end({ code: STATUS.notFound, message: 'unknown service' }),
-      ),
-    ],
+    ['/grpc.health.v1.Health/Check', healthMethod(check)],
     // The status never changes, so the call stays open until the client cancels it or the server stops.
     [HEALTH_WATCH, healthMethod((call, service) => void call.send(service === '' ? SERVING : SERVICE_UNKNOWN))],
   ]);

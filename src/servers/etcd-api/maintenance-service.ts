@@ -1,6 +1,7 @@
 /** Implements etcd's Maintenance service. */
 import type { AlarmRequest } from '../../gen/etcd-messages.ts';
 import type { Alarm } from '../../model/alarm.ts';
+import { stoppedReason } from '../../model/stopped-cluster.ts';
 import { activeAlarms, includesAlarm } from './alarms.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { databaseSize } from './database-size.ts';
@@ -33,9 +34,10 @@ export function maintenanceService(context: ServiceContext): Service {
     ...unary('/etcdserverpb.Maintenance/Status', async (_, call) => {
       await replayed(call);
       const view = handle.view();
-      const { leader, term, commitIndex, appliedIndex } = view;
+      const { leader, term, commitIndex, appliedIndex, supersededBy } = view;
       const size = databaseSize(handle.stats().kv);
       const errors = activeAlarms(handle).map(({ memberId, type }) => `memberID:${memberId} alarm:${type} `);
+      if (supersededBy !== undefined) errors.unshift(stoppedReason(supersededBy));
       return {
         header: header.at(store.revision),
         version: ETCD_VERSION,

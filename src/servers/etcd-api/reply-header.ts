@@ -24,14 +24,19 @@ export function etcdIdOf(id: ClusterId | NodeId): string {
 
 export class ReplyHeader {
   readonly #memberId: string;
+  readonly #hasStopped: () => boolean;
   #responder: Responder;
   #clusterId = '0';
   /** The encoded form of the fields that rarely change. */
   #ids: Uint8Array = new Uint8Array(0);
   #term: Uint8Array = new Uint8Array(0);
+  readonly #idsWithoutCluster: Uint8Array;
 
-  constructor(responder: Responder) {
+  /** While `hasStopped` returns true, the header has no cluster ID (model/stopped-cluster.ts). */
+  constructor(responder: Responder, hasStopped: () => boolean = () => false) {
     this.#memberId = etcdIdOf(responder.id);
+    this.#hasStopped = hasStopped;
+    this.#idsWithoutCluster = encodeMessage('etcdserverpb.ResponseHeader', { memberId: this.#memberId });
     this.#responder = responder;
     this.#encode();
   }
@@ -46,7 +51,8 @@ export class ReplyHeader {
 
   /** Returns the header as an object for {@link encodeMessage}. */
   at(revision: Revision): ResponseHeader {
-    return { clusterId: this.#clusterId, memberId: this.#memberId, revision, raftTerm: this.#responder.term };
+    const clusterId = this.#hasStopped() ? '0' : this.#clusterId;
+    return { clusterId, memberId: this.#memberId, revision, raftTerm: this.#responder.term };
   }
 
   /** Writes the header as the first field of a reply. */
@@ -54,7 +60,7 @@ export class ReplyHeader {
     const before = out.size;
     out.raw(this.#term);
     if (revision !== 0) out.number(3, revision);
-    out.raw(this.#ids);
+    out.raw(this.#hasStopped() ? this.#idsWithoutCluster : this.#ids);
     out.message(1, before);
   }
 

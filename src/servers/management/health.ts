@@ -3,6 +3,7 @@ import { Metadata, type sendUnaryData, type ServerUnaryCall, type ServerWritable
 import { SystemClock } from '../../io/system-clock.ts';
 import { BESIDE_ORIGINAL_SERVICE } from '../../model/merge-status.ts';
 import type { NodeState } from '../../model/node-state.ts';
+import { presentedClusterId, STOPPED_SERVICE, stoppedTrailers } from '../../model/stopped-cluster.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, NOW_KEY, TERM_KEY } from '../../api/management/grpc-options.ts';
 import { serviceDefinition } from '../../api/management/service-definition.ts';
@@ -49,7 +50,9 @@ export function addHealth(options: {
     Check: (call: ServerUnaryCall<HealthRequest, HealthResponse>, callback: sendUnaryData<HealthResponse>): void => {
       const { service } = call.request;
       if (call.metadata.get(CLUSTER_ID_KEY).length > 0) call.sendMetadata(identityHeaders(handle));
+      const stopped = service === STOPPED_SERVICE ? stoppedTrailers(handle.view()) : undefined;
       if (names.has(service)) callback(null, { status: statusOf(service) });
+      else if (stopped !== undefined) callback(null, { status: 'SERVING' }, toMetadata(stopped));
       else if (service === BESIDE_ORIGINAL_SERVICE && handle.view().isBesideOriginal)
         callback(null, { status: 'SERVING' });
       else
@@ -84,8 +87,16 @@ function toServingStatus(state: NodeState): 'SERVING' | 'NOT_SERVING' {
   return state === 'Operational' ? 'SERVING' : 'NOT_SERVING';
 }
 
+function toMetadata(fields: Readonly<Record<string, string>>): Metadata {
+  const metadata = new Metadata();
+  for (const [key, value] of Object.entries(fields)) metadata.set(key, value);
+  return metadata;
+}
+
 function identityHeaders(handle: NodeHandle): Metadata {
-  const { clusterId, clusterCreatedMs = 0, leader, term } = handle.view();
+  const view = handle.view();
+  const { clusterCreatedMs = 0, leader, term } = view;
+  const clusterId = presentedClusterId(view);
   const headers = new Metadata();
   if (clusterId !== undefined) headers.set(CLUSTER_ID_KEY, clusterId);
   headers.set(HAS_LEADER_KEY, String(leader !== undefined));

@@ -18,6 +18,7 @@ import { TAG_DRAINED, TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_ROLE } from '../../mod
 import type { TimingView } from '../../model/timing.ts';
 import type { ClusterTiming } from '../../gen/funk/v1/ClusterTiming.ts';
 import { aliveCount, raftStates, shardCounts } from './clusterfunk-messages.ts';
+import { presentedClusterId } from '../../model/stopped-cluster.ts';
 import { encodeMap } from '../../wire/sharding/map-image.ts';
 import { endpointOf } from './endpoint-directory.ts';
 
@@ -35,7 +36,8 @@ export function statusMessage(view: NodeView, now: number): Status {
     boot: view.boot,
     kind: view.kind,
     clusterName: view.clusterName,
-    clusterId: view.clusterId ?? '',
+    clusterId: presentedClusterId(view) ?? '',
+    stoppedClusterId: view.supersededBy === undefined ? '' : (view.clusterId ?? ''),
     createdMs: view.clusterCreatedMs ?? 0,
     state: view.state,
     stateForMs: age(now, view.stateSince),

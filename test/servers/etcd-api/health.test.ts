@@ -62,7 +62,7 @@ test('a learner is not ready', async () => {
 test('the gRPC health service knows only the server as a whole', async () => {
   const call = (name: string, ...request: number[]): FakeCall => {
     const made = new FakeCall();
-    const method = healthMethods(() => false).get(`/grpc.health.v1.Health/${name}`);
+    const method = healthMethods(() => ({ clusterId: undefined })).get(`/grpc.health.v1.Health/${name}`);
     if (method?.kind === 'unary') method.handle(made, Uint8Array.from(request));
     return made;
   };

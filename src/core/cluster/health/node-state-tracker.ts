@@ -23,6 +23,8 @@ export class NodeStateTracker {
   #stateSince: MonotonicMs;
   #role: NodeRole = 'Unknown';
   #leader: NodeId | undefined;
+  /** The leader according to the last event. A cluster that has stopped announces none. */
+  #announcedLeader: NodeId | undefined;
   #leaderChangedAt: MonotonicMs;
   #leaderTerm: Term = NO_TERM;
   #leaderHeardAt: MonotonicMs = 0;
@@ -59,18 +61,26 @@ export class NodeStateTracker {
     return this.#isLost;
   }
 
-  onLeader({ leader, term }: KnownLeader, now: MonotonicMs, effects: ClusterEffect[]): void {
+  onLeader(known: KnownLeader, now: MonotonicMs, effects: ClusterEffect[], hasClusterStopped = false): void {
+    this.#track(known, now);
+    const { term } = known;
+    const before = this.#announcedLeader;
+    const leader = hasClusterStopped ? undefined : this.#leader;
+    if (leader === before) return;
+    this.#announcedLeader = leader;
+    if (leader !== undefined) notify({ kind: 'leaderChanged', leader, term }, effects);
+    else if (before !== undefined) notify({ kind: 'leaderLost', leader: before, term }, effects);
+  }
+
+  #track({ leader, term }: KnownLeader, now: MonotonicMs): void {
     this.#isLost = leader === undefined && leader === this.#leader && now - this.#leaderChangedAt >= LOST_MS;
     if (leader === undefined && this.#isLeaderGapExpected(term, now)) return;
     this.#leaderTerm = term;
     this.#leaderHeardAt = now;
     if (leader === this.#leader) return;
-    const before = this.#leader;
     this.#leader = leader;
     this.hasSeenLeader = true;
     this.#leaderChangedAt = now;
-    if (leader !== undefined) notify({ kind: 'leaderChanged', leader, term }, effects);
-    else if (before !== undefined) notify({ kind: 'leaderLost', leader: before, term }, effects);
   }
 
   /**

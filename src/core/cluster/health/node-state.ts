@@ -123,6 +123,7 @@ interface NodeStateContext extends Pick<BaseContext, 'config'> {
   readonly locations: NodeStateInput['locations'];
   readonly nodeState: Pick<NodeStateTracker, 'hasSeenLeader' | 'leader' | 'leaderChangedAt' | 'stateSince'>;
   readonly ownMember: {
+    readonly supersededBy: ClusterId | undefined;
     readonly features: Pick<Features, 'requiredUpgrade'>;
     readonly pauses: Pick<Pauses, 'active'>;
     readonly replica: Pick<
@@ -175,7 +176,7 @@ export function buildNodeStateInput(
     isDraining: gracefulLeave.isDraining,
     clusterId: replica.clusterId,
     leader: nodeState.leader,
-    isLeader: replica.isLeader,
+    isLeader: replica.isLeader && ownMember.supersededBy === undefined,
     isInGroup: replica.isInGroup(self),
     configuration: replica.configuration,
     hasMap: sharding.activeMap() !== undefined,

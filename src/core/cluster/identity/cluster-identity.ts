@@ -96,7 +96,7 @@ interface ClusterIdentityContext extends Pick<BaseContext, 'config'> {
   };
   readonly peers: Pick<
     Peers,
-    'alive' | 'all' | 'gossipOf' | 'hasLeft' | 'hasOtherCluster' | 'hasSearchResponse' | 'peer'
+    'alive' | 'all' | 'gossipOf' | 'hasLeft' | 'hasOtherCluster' | 'hasSearchResponse' | 'peer' | 'withVoterRole'
   >;
 }
 
@@ -111,6 +111,8 @@ export class ClusterIdentity {
   /** This cluster's claim, as of the last time that it was compared with another cluster's. */
   #claim: ClusterClaim | undefined;
   #conflict: Conflict | undefined;
+  /** The cluster to which the voters say that they have yielded. Only a node that is not bound uses it. */
+  #reportedSuccessor: ClusterId | undefined;
   /**
    * The cluster that this node left most recently. Other nodes may still advertise it for a while, but this node does
    * not return to it.
@@ -137,6 +139,11 @@ export class ClusterIdentity {
 
   get conflict(): Conflict | undefined {
     return this.#conflict;
+  }
+
+  /** The cluster in whose favor this node's cluster has stopped. */
+  get supersededBy(): ClusterId | undefined {
+    return this.#isBound ? this.#others.successorOf(this.#clusterId) : this.#reportedSuccessor;
   }
 
   /**
@@ -200,6 +207,7 @@ export class ClusterIdentity {
     this.#conflict = undefined;
     this.#claim = undefined;
     this.#others.setYielded(undefined);
+    this.#reportedSuccessor = undefined;
     this.#abandonedBy = undefined;
   }
 
@@ -260,6 +268,7 @@ export class ClusterIdentity {
     // This runs after every member change, so a non-voter must not pass over all members unless it has to.
     const others = (): Peer[] => peers.alive().filter((peer) => peer.member !== ownMember.self);
     if (this.#clusterId === undefined) return this.#decide(others(), now);
+    if (!this.#isBound) this.#reportedSuccessor = reportedSuccessor(this.#clusterId, peers.withVoterRole());
     const foreignPeers = peers.hasOtherCluster(this.#clusterId) ? this.#findForeignPeers(now) : [];
     const yieldStep = this.#isBound ? this.#checkYielded(this.#clusterId, others()) : undefined;
     if (yieldStep !== undefined) return yieldStep;
@@ -436,10 +445,12 @@ export class ClusterIdentity {
 
   /** Reports the conflict, and repeats the report every minute. */
   #reportConflict(theirs: ClusterId, node: NodeId, now: MonotonicMs): ClusterIdentityStep | undefined {
-    const gossip = this.#context.peers.gossipOf(node);
+    const { peers } = this.#context;
+    const gossip = peers.gossipOf(node);
     const claim = this.#others.claimOf(theirs);
     if (this.#others.yielded === undefined) {
-      const hasStopped = claim?.yieldsTo !== undefined;
+      // No claim arrives if that cluster has a node with this node's ID, because the responses go to that node.
+      const hasStopped = (claim?.yieldsTo ?? reportedSuccessor(theirs, peers.withVoterRole())) !== undefined;
       // Do not report the conflict yet, because the other cluster may still stop or be abandoned.
       if (!hasStopped && now - (this.#conflictSince ?? now) < DECISION_MS) return undefined;
       const goesOn = hasStopped ? 'ours' : undefined;
@@ -517,6 +528,10 @@ function replaces(one: ClusterClaim, other: ClusterClaim): boolean {
 /** Returns true if any node of the cluster reports that it has yielded. */
 function hasYielded(clusterId: ClusterId | undefined, others: readonly Peer[]): boolean {
   return others.some((peer) => peer.clusterId === clusterId && peer.yieldsTo !== undefined);
+}
+
+function reportedSuccessor(clusterId: ClusterId, voters: readonly Peer[]): ClusterId | undefined {
+  return voters.find((peer) => peer.isAlive && peer.clusterId === clusterId && peer.yieldsTo !== undefined)?.yieldsTo;
 }
 
 /** Returns the peers that belong to a cluster that has not yielded. */

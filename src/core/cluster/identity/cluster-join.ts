@@ -146,8 +146,8 @@ export class ClusterJoin {
   }
 
   /**
-   * Stops this cluster, so that it does not grant leases, move shards or accept writes. Its data stays readable. If
-   * `yielded` is undefined, the cluster resumes instead.
+   * Stops this cluster, so that it does not grant leases, move shards or accept writes. Clients see no leader, and get
+   * only stale reads. If `yielded` is undefined, the cluster resumes instead.
    */
   #yieldTo(yielded: Yielded | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { clusterIdentity, ownMember } = this.#context;

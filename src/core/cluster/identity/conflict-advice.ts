@@ -34,7 +34,7 @@ export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }:
       ? ' and, because its ID is in use there, restart it as a new node with a new, empty --data-dir and'
       : `${aside} and restart it with`;
     return (
-      `${what}: it serves no shards and accepts no writes, but its data can still be read. Keys that only this ` +
+      `${what}: it serves nothing but stale reads. Keys that only this ` +
       `cluster has are lost when its nodes move, so first save them with ${saveKeysCommand(locations.management)}. ` +
       "To import them later, or to continue with this data instead of the other cluster's, " +
       'see `funknode recover --help`. ' +
@@ -75,13 +75,5 @@ export function avoidedCopyAdvice({ theirs, gossip }: Pick<Conflict, 'theirs' | 
   return (
     `cluster ${theirs} is a restored copy whose original was recently running, so this node looks for the original: ` +
     `to join the copy instead, restart it with --join ${gossip ? shellWord(formatEndpoint(gossip)) : 'ADDRESS'}`
-  );
-}
-
-/** Returns the error message for writes and changes that are rejected because the cluster has yielded. */
-export function yieldedMessage(clusterId: ClusterId): string {
-  return (
-    'this cluster has stopped and accepts no changes: ' +
-    `it was superseded by cluster ${clusterId}, which has the same name`
   );
 }

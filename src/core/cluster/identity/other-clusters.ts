@@ -63,6 +63,12 @@ export class OtherClusters {
     return this.#yielded;
   }
 
+  /** Returns the cluster to which this one has yielded, in this run or an earlier one, or is about to yield. */
+  successorOf(ours: ClusterId | undefined): ClusterId | undefined {
+    const yielded = this.#yielded ?? this.#remembered;
+    return yielded?.ours === ours ? yielded?.to : undefined;
+  }
+
   /**
    * Records that this cluster has yielded. Pass undefined if the cluster resumes, or if this node has moved to another
    * cluster.

@@ -8,12 +8,13 @@ import { InvariantError } from '../../../base/assert.ts';
 import { FunkError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
-import type { LogIndex, MemberId, RequestId } from '../../../model/ids.ts';
+import type { ClusterId, LogIndex, MemberId, RequestId } from '../../../model/ids.ts';
 import type { Reader } from '../../../model/item-list.ts';
 import type { KvReply, KvRequest } from '../../../model/kv.ts';
 import type { Entry } from '../../../model/log.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
 import type { KvServiceStats } from '../../../model/node-stats.ts';
+import { stoppedReason } from '../../../model/stopped-cluster.ts';
 import type { StoreRequest } from '../../../model/store-request.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { decodeKvItem, encodeKvItem, isAuthItem, itemBytesMax } from '../../../wire/kv/batch.ts';
@@ -29,7 +30,6 @@ import type { KvMessage } from '../../../wire/peer/peer-message.ts';
 import type { WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';
-import { yieldedMessage } from '../identity/conflict-advice.ts';
 import type { ClusterEffect, KvCall, StoreCall } from '../messages.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { Features } from '../replica/features.ts';
@@ -86,6 +86,7 @@ type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs
         'clusterId' | 'isInGroup' | 'isLeader' | 'knownLeader' | 'raft' | 'state' | 'yieldsTo'
       >;
       readonly self: MemberId;
+      readonly supersededBy: ClusterId | undefined;
     };
     readonly peers: Pick<Peers, 'peer' | 'votersOf'>;
   };
@@ -388,10 +389,11 @@ export class KvService {
 
   /** Passes a request to the component or node that can execute it. Returns false if none is currently known. */
   #dispatch(open: OpenRequest, now: MonotonicMs, effects: ClusterEffect[]): boolean {
-    const { self, replica, features } = this.#context.ownMember;
+    const { self, replica, features, supersededBy } = this.#context.ownMember;
     const { request } = open;
-    if ((request.kind === 'item' || request.kind === 'renewLease') && replica.yieldsTo !== undefined) {
-      this.#pending.respond(open.caller, refused('NOT_A_MEMBER', yieldedMessage(replica.yieldsTo)));
+    if (supersededBy !== undefined && !isServedWhenStopped(open)) {
+      // NO_LEADER makes a client try its next endpoint.
+      this.#pending.respond(open.caller, refused('NO_LEADER', stoppedReason(supersededBy)));
       return true;
     }
     if (replica.state.hasRemoved(self) && !isAuthRequest(request)) {
@@ -533,6 +535,12 @@ function readRequest(request: KvRequest): ForwardedKvRequest | string {
     if (error instanceof InvariantError) throw error;
     return error instanceof FunkError ? error.message : `failed to decode the request: ${String(error)}`;
   }
+}
+
+/** Stale reads depend on the node's own initial read (monotonic-reads.ts), and their authorization on `readAuth`. */
+function isServedWhenStopped({ request, caller }: OpenRequest): boolean {
+  if ('consistency' in request) return request.consistency === 'stale' || caller.kind === 'nobody';
+  return request.kind === 'readAuth';
 }
 
 function writeKindOf(request: ForwardedKvRequest): WriteKind | undefined {

@@ -5,8 +5,9 @@
  */
 import { unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { MemberId } from '../../../model/ids.ts';
+import type { ClusterId, MemberId } from '../../../model/ids.ts';
 import type { Revision } from '../../../model/kv.ts';
+import { stoppedReason } from '../../../model/stopped-cluster.ts';
 import type { Kv } from '../../kv/kv.ts';
 import type { WatchId } from '../../kv/messages.ts';
 import type { ClusterEffect, WatchChange } from '../messages.ts';
@@ -29,6 +30,7 @@ interface KvWatchesContext {
     readonly kv: Pick<KvService, 'beginHistory' | 'keysMax'>;
     readonly replica: Pick<Replica, 'state'>;
     readonly self: MemberId;
+    readonly supersededBy: ClusterId | undefined;
   };
 }
 
@@ -80,7 +82,8 @@ export class KvWatches {
   /** Called at the end of a turn. */
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     const watchers = this.#watchers();
-    const { replica, self } = this.#context.ownMember;
+    const { replica, self, supersededBy } = this.#context.ownMember;
+    if (watchers.size > 0 && supersededBy !== undefined) watchers.end(stoppedReason(supersededBy));
     if (watchers.size > 0 && replica.state.hasRemoved(self)) watchers.end(NODE_REMOVED);
     if (watchers.isBehind && now >= this.#stepAt) {
       watchers.catchUp(STEP_EVENTS);

@@ -58,6 +58,7 @@ export interface Status {
   'certificateLifetimeMs'?: (number | string | Long);
   'expiringCa'?: (string);
   'isBesideOriginal'?: (boolean);
+  'stoppedClusterId'?: (string);
 }
 
 export interface Status__Output {
@@ -109,4 +110,5 @@ export interface Status__Output {
   'certificateLifetimeMs': (number);
   'expiringCa': (string);
   'isBesideOriginal': (boolean);
+  'stoppedClusterId': (string);
 }

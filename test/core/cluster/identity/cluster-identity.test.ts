@@ -65,12 +65,13 @@ class Harness {
   ) {
     const peers: Pick<
       Peers,
-      'alive' | 'all' | 'hasOtherCluster' | 'peer' | 'hasLeft' | 'hasSearchResponse' | 'gossipOf'
+      'alive' | 'all' | 'hasOtherCluster' | 'peer' | 'hasLeft' | 'hasSearchResponse' | 'gossipOf' | 'withVoterRole'
     > = {
       hasOtherCluster: (ours) => this.peers.some(({ clusterId = ours }) => clusterId !== ours),
       all: () => this.peers,
       hasLeft: () => false,
       gossipOf: () => undefined,
+      withVoterRole: () => this.peers.filter(({ kind }) => kind === 'voter'),
       alive: () => this.peers.filter(({ isAlive }) => isAlive),
       peer: (node) => this.peers.find((one) => one.node === node),
       hasSearchResponse: true,

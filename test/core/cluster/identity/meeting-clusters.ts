@@ -4,7 +4,7 @@ import { utf8 } from '../../../../src/base/bytes.ts';
 import { copyOfLog, forcedState, logOfCopy } from '../../../../src/core/cluster/cluster.ts';
 import type { ClusterId, ShardId, DataId } from '../../../../src/model/ids.ts';
 import { memberId } from '../../../../src/model/ids.ts';
-import type { KvResponse, KvRequest } from '../../../../src/model/kv.ts';
+import type { KvConsistency, KvResponse, KvRequest } from '../../../../src/model/kv.ts';
 import { EMPTY_CONFIGURATION, type RecoveredLog } from '../../../../src/model/log.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';
@@ -37,9 +37,14 @@ export function put(simulation: Simulation, machine: Machine, key: string): KvRe
   return ask(simulation, machine, { kind: 'mutate', mutation, session: undefined });
 }
 
-export function read(simulation: Simulation, machine: Machine, key: string): number {
+export function read(
+  simulation: Simulation,
+  machine: Machine,
+  key: string,
+  consistency: KvConsistency = 'linearizable',
+): number {
   const query = { key: utf8(key), rangeEnd: new Uint8Array(0), limit: 0, keysOnly: false, countOnly: false };
-  const answer = ask(simulation, machine, { kind: 'read', query, consistency: 'linearizable' });
+  const answer = ask(simulation, machine, { kind: 'read', query, consistency });
   assert.equal(answer.kind, 'reply');
   const { reply } = answer as Extract<KvResponse, { kind: 'reply' }>;
   return reply.kind === 'done' && reply.result.kind === 'range' ? reply.result.count : -1;

@@ -35,7 +35,7 @@ describe('when two clusters with the same name meet', () => {
     assert.ok(serves(winner) && !serves(loser));
     assert.equal(simulation.view(loser)?.waiting?.reason, 'conflict');
     assert.equal(put(simulation, loser, 'late').kind, 'refused');
-    assert.equal(read(simulation, loser, 'k'), 1, 'its data can still be read');
+    assert.equal(read(simulation, loser, 'k', 'stale'), 1, 'its data can still be read');
     for (let i = 0; i < 4; i++) {
       partitionMachines(simulation, [winner], [loser]);
       assertSingleOwner(simulation, 7_000);
