@@ -10,6 +10,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TaskContext } from '../../../src/tasks.ts';
 import type { Statement } from '../task-recorder.ts';
+import { testRandom } from '../test-random.ts';
 
 const [root = '', options = '', port] = process.argv.slice(2);
 const load = createRequire(join(root, 'package.json'));
@@ -20,6 +21,7 @@ const { runTasks } = load('funknode/tasks') as typeof import('../../../src/tasks
 const database = connect({ host: '127.0.0.1', port: Number(port), noDelay: true });
 const pending = new Map<number, (result: number) => void>();
 const ids = { last: 0 };
+const random = testRandom('tasks');
 createInterface(database).on('line', (line) => {
   const [id, result] = JSON.parse(line) as [number, number];
   pending.get(id)?.(result);
@@ -55,7 +57,7 @@ function withRow(set: string, work: (task: TaskContext, execute: Execute, positi
 
 function writeEvery(set: string, intervalMs: number): (task: TaskContext) => Promise<void> {
   return withRow(set, async ({ signal }, execute) => {
-    for (let delayMs = Math.random() * intervalMs; !signal.aborted; delayMs = intervalMs) {
+    for (let delayMs = random.next() * intervalMs; !signal.aborted; delayMs = intervalMs) {
       await sleep(delayMs, undefined, { signal });
       await execute('write');
     }
