@@ -1,5 +1,5 @@
 /**
- * Runs the README's library example, followed by `programs/checks.ts`, as the application of a project that has
+ * Runs an embedded node, followed by `programs/checks.ts`, as the application of a project that has
  * installed the package.
  */
 import assert from 'node:assert/strict';
@@ -16,6 +16,15 @@ import { ROOT } from '../tools/source-tree.ts';
 const ENDPOINTS = ['serf', 'raft', 'management', 'liveness', 'http', 'client'];
 /** Without these variables, Bun and Deno would send crash reports and check for updates. */
 const OFFLINE = { DO_NOT_TRACK: '1', DENO_NO_UPDATE_CHECK: '1', NO_COLOR: '1', CI: '1' };
+
+const STEPS = `
+  const node = new FunkNode({ shardHash: 'murmur3', zeroconf: true, ...OPTIONS });
+  await node.start();
+  await node.ready();
+  console.log('cart-17 is served here, fencing token ' + node.owns(node.shardOf('cart-17'))?.epoch);
+  await check(node);
+  await node.stop();
+`;
 
 export interface RunOptions {
   readonly node?: NodeOptions;
@@ -39,17 +48,8 @@ export function writeFiles(directory: string, files: Readonly<Record<string, str
 
 /** Returns a TypeScript module that exports the example as `async function example()`, followed by `end`. */
 export function exampleSource(end = 'void example();'): string {
-  const readme = /```ts\n(import .*)\n([^`]*(?:`[^`][^`]*)*)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'));
-  const [, imports = '', body = ''] = readme ?? [];
-  const options = "{ clusterName: 'shop', shardHash: 'murmur3', zeroconf: true, interface: '127.0.0.1' }";
-  const stop = 'await node.stop();';
-  assert.ok(body.includes(options) && body.includes(stop), `the README has another example:\n${body}`);
-  assert.equal(imports, "import { FunkNode } from 'funknode';", 'checks.ts has the only import of the example');
-  const steps = body
-    .replace(options, "{ shardHash: 'murmur3', zeroconf: true, ...OPTIONS }")
-    .replace(stop, `await check(node);\n${stop}`);
   const checks = readFileSync(join(ROOT, 'test/install/programs/checks.ts'), 'utf8');
-  return `${checks}\nexport async function example(): Promise<void> {${steps}}\n${end}\n`;
+  return `${checks}\nexport async function example(): Promise<void> {${STEPS}}\n${end}\n`;
 }
 
 export function exampleScript(format: 'cjs' | 'esm', end?: string): string {

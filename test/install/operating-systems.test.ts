@@ -56,7 +56,7 @@ describe('the installed package', { skip: skipWithoutPreload() || skipWithoutNam
         `mount -t proc none ${root}/proc; env -i ${env} ${programPath('chroot')} --userspec=54321:54321 ${root} /node ${args}`,
       );
 
-    it("runs the README's library example and recipes", () => {
+    it('runs an embedded node and recipes', () => {
       assert.match(run('/app/example.mjs', 'XDG_STATE_HOME=/data'), EXAMPLE_RAN);
     });
 
@@ -97,7 +97,7 @@ describe('the installed package', { skip: skipWithoutPreload() || skipWithoutNam
         ].join('; '),
       );
 
-    it("runs the README's library example and recipes", () => {
+    it('runs an embedded node and recipes', () => {
       assert.match(run('example.mjs'), EXAMPLE_RAN);
     });
 

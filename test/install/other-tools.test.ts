@@ -1,5 +1,5 @@
 /**
- * Runs the README's example from the installed tarball with third-party test runners, frameworks, bundlers and
+ * Runs an embedded node from the installed tarball with third-party test runners, frameworks, bundlers and
  * runtimes.
  */
 import assert from 'node:assert/strict';

@@ -107,8 +107,9 @@ describe('several processes of the installed package', { skip: skipWithoutNamesp
     await pm2('delete', 'shop');
     assert.deepEqual(ticks(), [...new Set(ticks())]);
 
-    const example = /```ts\n(import \{ FunkNode[\s\S]*?)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1];
-    writeFileSync(join(project, 'readme.mjs'), example ?? assert.fail('the README has a library example'));
-    assert.match(await node('readme.mjs'), /^cart-17 is served here, fencing token \d+$/m);
+    const embedding = readFileSync(join(ROOT, 'docs/guides/embedding.md'), 'utf8');
+    const example = /```ts\n(import \{ FunkNode[\s\S]*?)```/.exec(embedding)?.[1];
+    writeFileSync(join(project, 'embedded.mjs'), example ?? assert.fail('the guide has an example'));
+    assert.match(await node('embedded.mjs'), /^serving cart-17 with fencing token \d+$/m);
   });
 });

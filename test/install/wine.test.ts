@@ -81,7 +81,7 @@ describe('the package on Windows (Wine)', { skip: skipWithoutWine() }, () => {
     return until(`funkctl ${verb.join(' ')} prints ${pattern}`, ask, TIMEOUT_MS);
   }
 
-  it("runs the README's library example and recipes, with its data in %LOCALAPPDATA%", async () => {
+  it('runs an embedded node and recipes, with its data in %LOCALAPPDATA%', async () => {
     const output = await run('node', 'example.mjs');
     assert.match(output, /cart-17 is served here, fencing token \d+[\s\S]*all checks passed/);
     assert.ok(

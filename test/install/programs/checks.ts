@@ -1,5 +1,5 @@
 /**
- * The checks that run after the README's example in each environment, before the node stops. They exercise a recipe and
+ * The checks that run on an embedded node in each environment, before it stops. They exercise a recipe, a task, and
  * each feature that could depend on a file in the package, a second thread or a shared clock. This file is copied into
  * the installed project, so it imports only the package and Node.js built-in modules.
  */
@@ -10,6 +10,7 @@ import { connect } from 'node:http2';
 import { FunkError, FunkNode, formatEndpoint, type NodeOptions, UnknownNodeError } from 'funknode';
 import { connectKv, connectManagement, readCredential } from 'funknode/client';
 import { coordination, TimedOutError } from 'funknode/recipes';
+import { runTasks } from 'funknode/tasks';
 
 export const OPTIONS: NodeOptions = JSON.parse(process.env['EXAMPLE_OPTIONS'] ?? '{}') as NodeOptions;
 
@@ -19,6 +20,7 @@ const CLOCK_ERROR_MS = 500;
 export async function check(node: FunkNode): Promise<void> {
   assert.notStrictEqual(node.dataDir, undefined, 'the log is on disk');
   await checkRecipes(node);
+  await checkTasks(node);
   await assert.rejects(node.handle.removeNode('nobody' as never), (error: Error) => {
     assert.ok(error instanceof UnknownNodeError && error instanceof FunkError, String(error));
     return error.name === 'UnknownNodeError';
@@ -46,6 +48,21 @@ async function checkRecipes(node: FunkNode): Promise<void> {
   assert.ok(second.held() && second.token > first.token);
   await new Promise((resolve) => other.schedule('report', '* * * * * *', async () => resolve(undefined)));
   await Promise.all([embedded.close(), other.close()]);
+}
+
+async function checkTasks(node: FunkNode): Promise<void> {
+  const checkpoints: boolean[] = [];
+  let onStarted = (): void => undefined;
+  const relay = runTasks(node, 'relay', 1, async ({ signal, held }) => {
+    onStarted();
+    await new Promise((resolve) => signal.addEventListener('abort', resolve));
+    checkpoints.push(held());
+  });
+  await new Promise<void>((resolve) => {
+    onStarted = resolve;
+  });
+  await relay.stop();
+  assert.strictEqual(checkpoints.join(), 'true');
 }
 
 async function checkServers(node: FunkNode): Promise<void> {
