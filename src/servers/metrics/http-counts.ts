@@ -18,6 +18,7 @@ export type BadConnectionReason =
   | 'timeout'
   | 'reset'
   | 'error'
+  // Nothing has this reason, but it is a released label value.
   | 'upgrade'
   | 'connect'
   | 'too-many-connections';

@@ -2,12 +2,13 @@
  * A node's read-only HTTP endpoint, which serves metrics, health, readiness and service discovery. Malformed requests
  * are counted, and logged at most a few times per minute.
  */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Peer } from '../../model/access.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { createHttp1Server } from '../../io/http1-server.ts';
 import { PacedRequests } from '../../io/pacing/http-requests.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
@@ -72,15 +73,6 @@ export interface HttpServer extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** The timeout for receiving a request's headers. */
-const HEADERS_TIMEOUT_MS = 5_000;
-const REQUEST_TIMEOUT_MS = 10_000;
-/**
- * The keep-alive timeout. It is more than 1.5 times the usual scrape interval of 15 s, so that scrapers can reuse their
- * connection.
- */
-const KEEP_ALIVE_MS = 30_000;
-const HEADER_BYTES_MAX = 8_192;
 /**
  * The maximum number of pipelined requests per connection. Node.js starts handling all of them immediately, and one
  * packet can hold thousands.
@@ -117,13 +109,10 @@ class RunningServer implements HttpServer {
     const { handle, metrics, identity, leaselessMs = 0 } = options;
     const lease = new LeaseWatch(handle, leaselessMs);
     this.#sources = { handle, metrics, loop: new LoopWatch(handle), lease, scrapeList, identity };
-    this.#server = createServer({
-      headersTimeout: HEADERS_TIMEOUT_MS,
-      requestTimeout: REQUEST_TIMEOUT_MS,
-      keepAliveTimeout: KEEP_ALIVE_MS,
-      connectionsCheckingInterval: 1_000,
-      maxHeaderSize: HEADER_BYTES_MAX,
-    });
+    this.#server = createHttp1Server(
+      (request, response) => this.#onRequest(request, response),
+      (reason) => this.#onGarbage(reason),
+    );
     this.#listener = new TcpListener({
       admit: options.admit,
       tls: { identity, protocols: ['http/1.1'] },
@@ -135,10 +124,6 @@ class RunningServer implements HttpServer {
     });
     // The server never calls `listen` itself, so emit this event to make it start enforcing its timeouts.
     this.#server.emit('listening');
-    this.#server.on('request', (request, response) => this.#onRequest(request, response));
-    this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket));
-    this.#server.on('upgrade', (_request, socket) => this.#refuse(socket, 'upgrade'));
-    this.#server.on('connect', (_request, socket) => this.#refuse(socket, 'connect'));
   }
 
   get local(): Endpoint {
@@ -244,23 +229,6 @@ class RunningServer implements HttpServer {
     return await renderPage(path, headers.accept ?? '', this.#sources, caller);
   }
 
-  #onClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
-    this.#onGarbage(classifyClientError(error.code));
-    if (!socket.writable) {
-      socket.destroy();
-      return;
-    }
-    socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
-    destroyLater(socket);
-  }
-
-  #refuse(socket: Duplex, reason: BadConnectionReason): void {
-    this.#onGarbage(reason);
-    socket.on('error', () => socket.destroy());
-    socket.end('HTTP/1.1 405 Method Not Allowed\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
-    destroyLater(socket);
-  }
-
   #onGarbage(reason: BadConnectionReason): void {
     this.#counts.onGarbage(reason);
     // A connection that was reset is not logged as malformed.
@@ -329,24 +297,4 @@ function send(request: IncomingMessage, response: ServerResponse, page: Page): v
 
 function hasBody(request: IncomingMessage): boolean {
   return request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length'] ?? 0) > 0;
-}
-
-function classifyClientError(code: string | undefined): BadConnectionReason {
-  switch (code) {
-    case 'HPE_HEADER_OVERFLOW':
-      return 'header-overflow';
-    case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return 'timeout';
-    case 'ECONNRESET':
-    case 'EPIPE':
-      return 'reset';
-    default:
-      return code?.startsWith('HPE_') === true ? 'malformed' : 'error';
-  }
-}
-
-/** Closes the connection after a short delay, even if the client does not. */
-function destroyLater(socket: Duplex): void {
-  const timer = setTimeout(() => socket.destroy(), CLOSE_GRACE_MS).unref();
-  socket.once('close', () => clearTimeout(timer));
 }

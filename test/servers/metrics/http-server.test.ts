@@ -358,6 +358,18 @@ describe('http: invalid requests and failures', () => {
     await server.close();
   });
 
+  it("ignores an offer to upgrade, and accepts a login proxy's cookies", async () => {
+    const { server } = await serve(sampleNode());
+    const offer = 'Connection: Upgrade, HTTP2-Settings, close\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk';
+    for (const headers of [offer, `Connection: close\r\nCookie: session=${'x'.repeat(40_000)}`])
+      for (const path of ['/healthz', '/sd', '/status.json'])
+        assert.match(
+          await raw(server.local.port, `GET ${path} HTTP/1.1\r\nHost: a\r\n${headers}\r\n\r\n`),
+          /^HTTP\/1\.1 200/,
+        );
+    await server.close();
+  });
+
   it('garbage is counted, is logged once every ten seconds, and does not affect the next scrape', {
     timeout: 30_000,
   }, async () => {
@@ -370,19 +382,20 @@ describe('http: invalid requests and failures', () => {
       noise,
       '\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03',
       'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n',
-      `GET / HTTP/1.1\r\nHost: a\r\nX: ${'y'.repeat(20_000)}\r\n\r\n`,
+      `GET / HTTP/1.1\r\nHost: a\r\nX: ${'y'.repeat(70_000)}\r\n\r\n`,
       'GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n',
       'CONNECT 10.0.0.1:80 HTTP/1.1\r\nHost: a\r\n\r\n',
-      'GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n',
+      'GET / HTTP/1.1\r\n\r\n',
+      'GET / HTTP/1.1\r\nHost: a\r\nExpect: much\r\n\r\n',
     ];
     const answers = await Promise.all(garbage.map((bytes) => raw(port, bytes)));
     assert.ok(
-      answers.every((answer) => answer === '' || /^HTTP\/1\.1 4/.test(answer)),
+      answers.every((answer) => /^HTTP\/1\.1 4.*\r\n\r\n.*\w+ \w+/s.test(answer)),
       answers.join('|'),
     );
     assert.deepEqual(
       Object.entries(server.stats().garbage).filter(([, count]) => count > 0),
-      Object.entries({ malformed: 5, 'header-overflow': 1, upgrade: 1, connect: 1 }),
+      Object.entries({ malformed: 5, 'header-overflow': 1, connect: 1 }),
     );
     assert.equal(logger.lines.length, 1);
     handle.monotonicMs += 10_001;
@@ -391,7 +404,7 @@ describe('http: invalid requests and failures', () => {
       logger.lines.map(({ event, fields }) => [event, fields['count']]),
       [
         ['httpGarbage', 1],
-        ['httpGarbage', garbage.length],
+        ['httpGarbage', 7],
       ],
     );
     assert.equal((await fetch(`${base}/healthz`)).status, 200);

@@ -4,7 +4,7 @@ import { type KnownVitals, type VitalsMessage, VITALS_NAMES_MAX } from '../view/
 import { usePolled } from './use-polled.ts';
 import { callNode, fetchFromNode } from './calls.ts';
 
-/** The query string must stay short, because a node accepts only 8 KiB of headers. */
+/** The query string must stay short, because a proxy may accept only 8 KiB for the request line. */
 const QUERY_LENGTH_MAX = 4_000;
 /** How long to keep a member's vitals after it is no longer visible. */
 const CACHE_TTL_MS = 120_000;

@@ -6,11 +6,12 @@
  * these cannot simply be rejected because `curl` may send them too. The gateway therefore checks the `Origin` header,
  * which browsers add to every such request and other clients do not.
  */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { type AccessControl, decide, OPEN_ACCESS } from '../../../api/access/access-control.ts';
 import { AUTHENTICATE, checkPageAccess } from '../../../api/access/page-access.ts';
 import { callerOf } from '../../../api/access/forwarded-caller.ts';
 import { contained } from '../../../model/contained-failures.ts';
+import { createHttp1Server } from '../../../io/http1-server.ts';
 import { PacedRequests } from '../../../io/pacing/http-requests.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { GrpcMethod, GrpcMethods } from '../../../io/grpc/grpc-call.ts';
@@ -50,10 +51,6 @@ export interface GatewayOptions extends HttpCallOptions {
 /** The pages that do not require credentials, as in etcd. */
 const OPEN_PAGES = /^\/(?:version|health|livez|readyz)(?:\/|$)/;
 
-const HEADERS_TIMEOUT_MS = 5_000;
-const REQUEST_TIMEOUT_MS = 10_000;
-const KEEP_ALIVE_MS = 30_000;
-const HEADER_BYTES_MAX = 8_192;
 /** The body limit as a multiple of the request limit. Base64 encoding alone increases the size by a third. */
 const BODY_FACTOR = 2;
 
@@ -76,30 +73,20 @@ const BROWSER_REJECTED: GrpcStatus = {
 /** Creates the HTTP server. It does not need to listen, because connections are handed to it. */
 export function createGateway(options: GatewayOptions): Server {
   const paced = new PacedRequests();
-  const server = createServer(
-    {
-      headersTimeout: HEADERS_TIMEOUT_MS,
-      requestTimeout: REQUEST_TIMEOUT_MS,
-      keepAliveTimeout: KEEP_ALIVE_MS,
-      connectionsCheckingInterval: 1_000,
-      maxHeaderSize: HEADER_BYTES_MAX,
-    },
-    (request, response) => {
-      const handle = contained(
-        options.reportFailure,
-        'an HTTP request',
-        () => route(options, request, response),
-        () => response.destroy(),
-      );
-      const isProbe = OPEN_PAGES.test((request.url ?? '/').replace(/\?.*/s, ''));
-      const start = (): void => paced.run(request.socket, isProbe, handle);
-      // Delay a pipelined request until the earlier responses have been sent. Otherwise, one connection could hold an
-      // unlimited number of results in memory.
-      if (response.socket === null) response.once('socket', () => setImmediate(start));
-      else start();
-    },
-  );
-  return server;
+  return createHttp1Server((request, response) => {
+    const handle = contained(
+      options.reportFailure,
+      'an HTTP request',
+      () => route(options, request, response),
+      () => response.destroy(),
+    );
+    const isProbe = OPEN_PAGES.test((request.url ?? '/').replace(/\?.*/s, ''));
+    const start = (): void => paced.run(request.socket, isProbe, handle);
+    // Delay a pipelined request until the earlier responses have been sent. Otherwise, one connection could hold an
+    // unlimited number of results in memory.
+    if (response.socket === null) response.once('socket', () => setImmediate(start));
+    else start();
+  });
 }
 
 function route(options: GatewayOptions, request: IncomingMessage, response: ServerResponse): void {
