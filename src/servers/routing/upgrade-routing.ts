@@ -32,6 +32,14 @@ const LINGER_MS = 60_000;
 /** The idle time before TCP keepalive probes are sent to the owner's end of a tunnel. */
 const KEEPALIVE_MS = 30_000;
 
+/**
+ * Returns true if the request stream has the body of an upgrade request, as it does since Node.js 26. Older releases end
+ * the request after its headers, and leave any body in the socket.
+ */
+export function hasParsedBody(request: IncomingMessage): boolean {
+  return !request.complete || request.readableLength > 0;
+}
+
 /** Serves or tunnels an upgrade request. Never rejects. */
 export async function serveUpgrade(
   host: UpgradeHost,
@@ -50,11 +58,9 @@ export async function serveUpgrade(
   const bytesBefore = (socket as Socket).bytesWritten;
   let isHandled = false;
   try {
-    // Older Node.js releases end the request after its headers and leave any body in the socket, where the tunnel picks
-    // it up.
     const requestHead = incomingHead(request, shardOf, {
       signal: gone.signal,
-      withBody: !request.complete,
+      withBody: hasParsedBody(request),
       behindProxy: host.behindProxy(request),
     });
     const routed = await host.bring({ ...requestHead, upgrade: request.headers.upgrade });

@@ -1,0 +1,50 @@
+/**
+ * Serves a request that offers an upgrade to HTTP/2 as an ordinary one. Java's client and `curl --http2` make that offer
+ * with every request, and Node.js passes it to the server's `upgrade` listener if there is one, which expects WebSockets.
+ */
+import { type IncomingMessage, Server } from 'node:http';
+import type { Socket } from 'node:net';
+import { Duplex, Readable } from 'node:stream';
+import { formatFields, toHeaderPairs } from './http-headers.ts';
+import { hasParsedBody, type UpgradeRequest } from './upgrade-routing.ts';
+
+const OFFER_HEADERS: ReadonlySet<string> = new Set(['upgrade', 'connection', 'http2-settings']);
+
+/** Hands the connection back to the server, without the offer. Returns false if this is another kind of upgrade. */
+export function declineHttp2({ request, socket, head }: UpgradeRequest, server: unknown): boolean {
+  // The offer is made only without TLS, and an HTTPS server is not an instance of this class.
+  if (request.headers.upgrade !== 'h2c' || !(server instanceof Server)) return false;
+  const fields = toHeaderPairs(request.rawHeaders).filter(([name]) => !OFFER_HEADERS.has(name.toLowerCase()));
+  // Otherwise, every further request on the connection would add another set of listeners to it.
+  fields.push(['Connection', 'close']);
+  const line = `${request.method} ${request.url} HTTP/${request.httpVersion}`;
+  const plain = Buffer.from(`${line}\r\n${formatFields(fields)}\r\n`, 'latin1');
+  const isRaw = !hasParsedBody(request);
+  if (isRaw) socket.unshift(Buffer.concat([plain, head]));
+  server.emit('connection', isRaw ? socket : replayOn(socket, plain, request));
+  return true;
+}
+
+/** Returns a connection on which the request arrives again, with its body. `stream` carries only what follows that. */
+function replayOn(stream: Duplex, head: Buffer, request: IncomingMessage): Duplex {
+  const isChunked = request.headers['transfer-encoding'] !== undefined;
+  async function* bytes(): AsyncGenerator<Buffer | string> {
+    yield head;
+    for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>)
+      yield* isChunked ? [`${chunk.length.toString(16)}\r\n`, chunk, '\r\n'] : [chunk];
+    if (isChunked) yield `0\r\n${formatFields(toHeaderPairs(request.rawTrailers))}\r\n`;
+    yield* stream;
+  }
+  const connection = Duplex.from({ readable: Readable.from(bytes(), { objectMode: false }), writable: stream });
+  const real: Socket = request.socket;
+  connection.once('close', () => real.destroy());
+  const { remoteAddress, remotePort, remoteFamily, localAddress, localPort } = real;
+  const methods = { setTimeout: real.setTimeout.bind(real), address: real.address.bind(real) };
+  const options = { setNoDelay: real.setNoDelay.bind(real), setKeepAlive: real.setKeepAlive.bind(real) };
+  return Object.assign(
+    connection,
+    { remoteAddress, remotePort, remoteFamily, localAddress, localPort },
+    methods,
+    options,
+  );
+}
