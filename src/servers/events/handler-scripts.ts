@@ -4,6 +4,7 @@
  * serf-wire.md 19.3.
  */
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
+import type { Socket } from 'node:net';
 import type { AgentEvent, AgentEventSource } from '../../model/agent-event.ts';
 import type { Member } from '../../model/member.ts';
 import type { Logger } from '../../model/ports/logger.ts';
@@ -22,6 +23,8 @@ const OUTPUT_BYTES_MAX = 8 * 1024;
 const SLOW_MS = 1_000;
 /** The script timeout. Serf has none, but a hung script would block all later events. */
 const RUN_MS_MAX = 60_000;
+/** How long to read a script's output after it has exited, if a background process keeps that output open. */
+const OUTPUT_WAIT_MS = 50;
 /** The maximum number of queued script runs. When it is exceeded, the oldest is dropped. */
 const WAITING_MAX = 1_024;
 
@@ -116,32 +119,32 @@ export class HandlerScripts {
         resolve({ output: Buffer.alloc(0), cut: 0, trouble: `could not be run: ${message}` });
       const child = startShell(script, env, notRun);
       if (child === undefined) return;
-      let wasKilled = false;
+      const tail = new Tail();
+      const outputs = [child.stdout, child.stderr];
+      const onOutput = (bytes: Buffer): void => tail.add(bytes);
+      let killed: string | undefined;
       const kill = (): void => {
-        wasKilled = true;
-        // Kill the whole process group, because the shell may have exited while a child keeps its output open.
+        killed = `was killed after ${formatExactDuration(RUN_MS_MAX)}, or because the node stopped`;
         const refusal = killShell(child);
         if (refusal !== undefined) this.#warn(`handler ${script} could not be killed: ${refusal.message}`);
-        // A process that left the group, or that runs as another user, must not block later events.
-        for (const stream of [child.stdout, child.stderr]) stream.destroy();
       };
       const limit = setTimeout(kill, RUN_MS_MAX);
       this.#kill = kill;
       if (this.#isClosed) kill();
-      const tail = new Tail();
-      const end = (trouble: string | undefined): void => {
-        clearTimeout(limit);
-        this.#kill = undefined;
-        resolve({ output: tail.bytes, cut: tail.cut, trouble });
-      };
-      for (const stream of [child.stdout, child.stderr]) stream.on('data', (bytes: Buffer) => tail.add(bytes));
+      for (const stream of outputs) stream.on('data', onOutput);
       // The script might not read its stdin.
       child.stdin.on('error', () => undefined);
       child.stdin.end(input);
-      child.once('close', (code, signal) => {
-        if (wasKilled) end(`was killed after ${formatExactDuration(RUN_MS_MAX)}, or because the node stopped`);
-        else if (signal !== null) end(`was terminated by ${signal}`);
-        else end(code === 0 ? undefined : `exited with code ${code}: ${tail.bytes.toString().trim()}`);
+      child.once('exit', (code, signal) => {
+        clearTimeout(limit);
+        this.#kill = undefined;
+        afterOutput(child, () => {
+          // Further output is read and discarded, because closing the pipe would kill its writer with SIGPIPE.
+          for (const stream of outputs) (stream as Socket).off('data', onOutput).resume().unref();
+          const failed = code === 0 ? undefined : `exited with code ${code}: ${tail.bytes.toString().trim()}`;
+          const trouble = killed ?? (signal === null ? failed : `was terminated by ${signal}`);
+          resolve({ output: tail.bytes, cut: tail.cut, trouble });
+        });
       });
     });
   }
@@ -170,6 +173,18 @@ function startShell(
     onError(error as Error);
     return undefined;
   }
+}
+
+/** Calls `done` once everything that an exited shell has written has been read. */
+function afterOutput(shell: Shell, done: () => void): void {
+  const finish = (): void => {
+    clearTimeout(timer);
+    shell.off('close', finish);
+    // Timers run before I/O, so after a stall the output may still be in the pipe.
+    setImmediate(done);
+  };
+  const timer = setTimeout(finish, OUTPUT_WAIT_MS);
+  shell.once('close', finish);
 }
 
 /** Keeps the last bytes of the output. */

@@ -1,8 +1,9 @@
 /** Tests event handler scripts: their event filters, their input and their limits. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, mock } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { AgentEvents, Coalescer } from '../../../src/servers/events/agent-events.ts';
 import type { AgentTiming } from '../../../src/model/agent-event.ts';
@@ -308,14 +309,28 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
 
   it('are terminated along with their child processes when the node stops', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    // The second script leaves a background process that keeps its output open.
-    for (const script of ['sleep 600 & sleep 600', 'sleep 600 &']) {
-      const scripts = run(`user=${script}`, handle);
-      handle.emit(userEvent('x', 1, false));
-      await new Promise((resolve) => setTimeout(resolve, 50));
-      const begunAt = performance.now();
-      await scripts.close();
-      assert.ok(performance.now() - begunAt < 5_000);
-    }
+    const [started, survived] = [join(folder, 'started'), join(folder, 'survived')];
+    const scripts = run(`user=(touch ${started}; sleep 0.5; touch ${survived}) & sleep 600`, handle);
+    handle.emit(userEvent('x', 1, false));
+    await until('the script has started', () => existsSync(started));
+    await scripts.close();
+    await sleep(700);
+    assert.equal(existsSync(survived), false);
+  });
+
+  it('have finished when they exit, and what they started in the background lives on', async () => {
+    const [go, done] = [join(folder, 'go'), join(folder, 'done')];
+    const wait = `for i in $(seq 400); do [ -e ${go} ] && break; sleep 0.05; done`;
+    const before = warnings.length;
+    // This is more than a pipe holds, so the writer finishes only if its output is being read.
+    const response = await asked(`query=(${wait}; head -c 5000000 /dev/zero && touch ${done}) & echo started`);
+    assert.equal(response, 'started\n');
+    assert.equal(existsSync(done), false);
+    writeFileSync(go, '');
+    await until('the background process has written its output', () => existsSync(done));
+    assert.deepEqual(
+      warnings.slice(before).filter((text) => !text.includes('was slow')),
+      [],
+    );
   });
 });
