@@ -332,7 +332,22 @@ function pairsIn(value: unknown): readonly string[] {
 
 /** Splits only at commas that precede a `key=`, because values may contain commas. */
 function splitPairs(text: string): string[] {
-  return text.split(/,(?=[^,=\s]+=)/).filter((pair) => pair !== '');
+  const pairs: string[] = [];
+  for (const part of text.split(/,(?=[^,=\s]+=)/)) {
+    const last = pairs.at(-1);
+    if (last !== undefined && continuesValue(last, part.slice(0, part.indexOf('='))))
+      pairs[pairs.length - 1] += `,${part}`;
+    else if (part !== '') pairs.push(part);
+  }
+  return pairs;
+}
+
+/**
+ * Returns true if what looks like the next key is a part of a URL, as `b/shop?replicaSet` is in
+ * `mongodb://a,b/shop?replicaSet=rs0`, or of a JSON value. A colon or a slash is not enough, because keys have them too.
+ */
+function continuesValue(pair: string, key: string): boolean {
+  return (pair.includes('://') && /[?&;]./.test(key)) || (/^[^=]+=[[{]/.test(pair) && key.includes('"'));
 }
 
 /**

@@ -127,6 +127,25 @@ describe('settings', () => {
     }
   });
 
+  it('split a list of tags, but not a URL or a JSON value that contains a comma', () => {
+    const mongo = 'mongodb://a:27017,b:27017/shop?replicaSet=rs0';
+    const lists: readonly Readonly<Record<string, string>>[] = [
+      { db: mongo },
+      { zone: 'a', db: `${mongo}&readPreferenceTags=dc:ny,rack:1&w=1`, 'app.kubernetes.io/name': 'x' },
+      { db: 'jdbc:sqlserver://a,b;databaseName=shop', 'aws:autoscaling:groupName': 'web' },
+      { url: 'http://a/?x=1', 'ready?': 'yes', 'example.com/team': 'a,b' },
+      { team: 'a', 'r&d': 'yes', json: '{"a":1,"b":"x=y"}', zone: 'b' },
+    ];
+    for (const tags of lists) {
+      const tag = [
+        Object.entries(tags)
+          .map(([key, value]) => `${key}=${value}`)
+          .join(),
+      ];
+      assert.deepEqual(Object.fromEntries(resolve({ tag }).tags), tags);
+    }
+  });
+
   it('accept both strings from flags and typed values from programs', () => {
     const texts = {
       lease: '2s',

@@ -33,6 +33,15 @@ describe('setting sources', () => {
     );
   });
 
+  it('accept tags under their plural name', () => {
+    for (const yaml of ['tags:\n  zone: a\n  dn: cn=x,dc=y\n', '{"tags": {"zone": "a", "dn": "cn=x,dc=y"}}'])
+      assert.deepEqual(Object.fromEntries(configOf({ yaml }).tags), { zone: 'a', dn: 'cn=x,dc=y' });
+    assert.deepEqual(Object.fromEntries(configOf({ environment: { FUNKNODE_TAGS: 'a=1,b=2' } }).tags), {
+      a: '1',
+      b: '2',
+    });
+  });
+
   it('accept every alias', () => {
     const config = configOf({
       argv: [

@@ -32,12 +32,12 @@ export interface TagValues {
 export const TAG_OPTIONS: OptionTable<TagValues> = {
   tag: option(tagMap().default(new Map()), {
     group: 'Cluster',
-    text: 'tag to publish through gossip, such as zone=a',
+    text: 'tag to publish through gossip, such as zone=a. A comma before another key=value starts the next tag, so set values such as cn=x,dc=y as a map in the settings file',
     expected: 'key=value',
     valueName: 'key=value',
     fallback: 'none',
     isRepeatable: true,
-    aliases: [{ name: 'labels' }],
+    aliases: [{ name: 'tags' }, { name: 'labels' }],
   }),
 };
 
