@@ -56,7 +56,15 @@ export function permissionAdvice(path: string): string {
   );
 }
 
-function explainErrno(errno: string, path: string): string {
+/** How fsync(2) reports that a file system does not implement it, usually only for directories. */
+const CANNOT_SYNC: readonly string[] = ['EINVAL', 'ENOTSUP', 'ENOSYS'];
+
+function explainErrno(operation: string, errno: string, path: string): string {
+  if (operation.startsWith('sync') && CANNOT_SYNC.includes(errno))
+    return (
+      `${errno}: this file system cannot sync it, so a power cut could lose acknowledged writes; ` +
+      "put the data directory on a local disk, and not in a virtual machine's shared folder"
+    );
   if (errno === 'EACCES') return `${errno}: permission denied; ${permissionAdvice(path)}`;
   if (errno === 'ENOENT') return `${errno}: it does not exist, or has been deleted`;
   if (FULL.includes(errno)) return `${errno}: no space left; free disk space`;
@@ -78,7 +86,7 @@ export class DiskFailedError extends StorageError {
   readonly errno: string;
 
   constructor(operation: string, path: string, errno: string, options?: ErrorOptions) {
-    super(`${operation} of ${path} failed: ${explainErrno(errno, path)}`, options);
+    super(`${operation} of ${path} failed: ${explainErrno(operation, errno, path)}`, options);
     this.operation = operation;
     this.path = path;
     this.errno = errno;

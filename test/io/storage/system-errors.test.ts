@@ -1,4 +1,4 @@
-/** Tests the system errors that Node.js 20 reports as `UNKNOWN`. */
+/** Tests the system errors whose names do not explain them. Node.js 20 reports some as `UNKNOWN`. */
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
@@ -10,7 +10,7 @@ import { readOrDamage, writeFileDurably } from '../../../src/io/storage/disk-fil
 import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
-function failing(call: 'readSync' | 'writeSync', code: string, errno: number): Disposable {
+function failing(call: 'readSync' | 'writeSync' | 'fsyncSync', code: string, errno: number): Disposable {
   const mocked = mock.method(fs, call, () => {
     throw Object.assign(new Error(`${code}: unknown error`), { code, errno: -errno });
   });
@@ -22,6 +22,12 @@ function failing(call: 'readSync' | 'writeSync', code: string, errno: number): D
     },
   };
 }
+
+it('a file system that cannot sync a directory is named as the cause', { skip: process.platform === 'win32' }, () => {
+  using _ = failing('fsyncSync', 'EINVAL', constants.errno.EINVAL);
+  const message = /EINVAL: this file system cannot sync it, .* on a local disk/;
+  assert.throws(() => new SystemDisk().syncDirectory(tempDir('shared')), { exitCode: 74, message });
+});
 
 describe('a system error without a name', { skip: process.platform === 'win32' && 'Windows has other codes' }, () => {
   const directory = tempDir('errno');
