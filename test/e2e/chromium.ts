@@ -58,16 +58,16 @@ interface Playwright {
 }
 
 /** Without these flags, Chromium contacts its vendor's servers for updates on every start. */
-const QUIET: readonly string[] = [
+export const QUIET: readonly string[] = [
   ...['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'],
   ...['--disable-component-update', '--disable-sync'],
 ];
 
 const load: NodeJS.Require = createRequire(import.meta.url);
 
-export async function startChromium(): Promise<Browser> {
+export async function startChromium(args: readonly string[] = []): Promise<Browser> {
   const { chromium } = load('playwright-core') as Playwright;
-  return await chromium.launch({ executablePath: programPath('chromium') ?? 'chromium', args: QUIET });
+  return await chromium.launch({ executablePath: programPath('chromium') ?? 'chromium', args: [...QUIET, ...args] });
 }
 
 /** Presses Tab until the element has focus. */

@@ -92,6 +92,14 @@ const LOGIN_HELP =
 /** Unlike a Basic challenge, this one does not make the browser open its login dialog. */
 const SILENT_CHALLENGE = 'Bearer realm="funknode"';
 const CROSS_SITE: Result = { status: 403, body: 'the console does not accept cross-site requests\n' };
+/** A request without `Sec-Fetch-Site` looks the same if it comes from another site, or if a proxy has replaced its Host. */
+const OTHER_ORIGIN: Result = {
+  status: 403,
+  body:
+    'the console does not accept cross-site requests, and the Origin and Host headers of this one differ. A reverse ' +
+    "proxy must pass on the browser's Host header, and add X-Forwarded-For. In nginx, set " +
+    '"proxy_set_header Host $http_host;" and "proxy_set_header X-Forwarded-For $remote_addr;"\n',
+};
 const FAILED: PageResponse = { status: 500, body: { problem: "internal error; see this node's log" } };
 const FULL: Result = {
   status: 503,
@@ -261,7 +269,7 @@ export class Console {
       const foreign =
         request.socket instanceof TLSSocket ? undefined : foreignHost(headers.host, this.#options.ownNames);
       if (foreign !== undefined) return unknownName(foreign);
-      if (isForeignScript(headers)) return CROSS_SITE;
+      if (isForeignScript(headers)) return headers['sec-fetch-site'] === undefined ? OTHER_ORIGIN : CROSS_SITE;
     }
     if (!this.#access.isEnforced) return undefined;
     const caller = this.#callerOf(request);

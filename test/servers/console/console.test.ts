@@ -168,7 +168,9 @@ describe('the console on the HTTP port', () => {
     const named = await ask(port, '/console/stream', { host: 'evil.example.com:7950' });
     assert.equal(named.status, 421);
     assert.match(named.body, /host name evil\.example\.com, because anyone/);
-    assert.equal((await ask(port, '/console/stream', { origin: 'http://evil.example.com' })).status, 403);
+    const proxied = await ask(port, '/console/stream', { origin: 'http://evil.example.com' });
+    assert.equal(proxied.status, 403);
+    assert.match(proxied.body, /proxy_set_header Host \$http_host;/);
     assert.equal((await ask(port, '/console/stream', { host: 'Ops.example.com:443' })).status, 200);
   });
 

@@ -13,14 +13,32 @@ export interface Follower {
   onBreak(reason: string, how: { readonly isRefused: boolean; readonly needsLogin: boolean }): void;
 }
 
-export async function followNode(follower: Follower): Promise<void> {
-  for (;;) {
-    const { hadNews, text, isRefused, needsLogin = false } = await readOnce(follower);
+/** Follows the node until the signal is aborted. Each stream begins with the whole state. */
+export async function followNode(follower: Follower, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    const { hadNews, text, isRefused, needsLogin = false } = await readOnce(follower, signal);
+    if (signal.aborted) return;
     follower.onBreak(text, { isRefused, needsLogin });
     // Do not retry until the user logs in again, because the attempts would only fill the audit log.
     if (needsLogin) return;
     await new Promise((resolve) => setTimeout(resolve, hadNews ? FIRST_RECONNECT_MS : RECONNECT_MS));
   }
+}
+
+/** Reads the current state, and closes the stream again. */
+export function readState(follower: Follower): Promise<void> {
+  const aborter = new AbortController();
+  const once: Follower = {
+    onMessage: (message) => {
+      aborter.abort();
+      if (document.hidden) follower.onMessage(message);
+    },
+    onBreak: (reason, how) => {
+      aborter.abort();
+      if (document.hidden) follower.onBreak(reason, how);
+    },
+  };
+  return followNode(once, aborter.signal);
 }
 
 interface Disconnect {
@@ -30,8 +48,9 @@ interface Disconnect {
   readonly hadNews: boolean;
 }
 
-async function readOnce(follower: Follower): Promise<Disconnect> {
+async function readOnce(follower: Follower, signal: AbortSignal): Promise<Disconnect> {
   const aborter = new AbortController();
+  signal.addEventListener('abort', () => aborter.abort(), { signal: aborter.signal });
   let hadNews = false;
   let watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
   try {
@@ -58,6 +77,7 @@ async function readOnce(follower: Follower): Promise<Disconnect> {
     return { text: 'the node is not responding', isRefused: false, hadNews };
   } finally {
     clearTimeout(watchdog);
+    aborter.abort();
   }
 }
 

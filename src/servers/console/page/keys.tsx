@@ -4,6 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { groupByDirectory, type KeyPair, type KeysMessage } from '../view/keys.ts';
 import { countText } from '../view/times.ts';
 import { usePolled } from './use-polled.ts';
+import { whileVisible } from './visibility.ts';
 import { callNode, decodeBase64Text, fetchFromNode } from './calls.ts';
 import { useRoute } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
@@ -78,17 +79,15 @@ export function KeysView(): JSX.Element {
 function useChanges(prefix: string, revision: number | undefined, onChange: () => void): void {
   useEffect(() => {
     if (revision === undefined) return;
-    const controller = new AbortController();
     const path = `console/changed?under=${encodeURIComponent(prefix)}&after=${revision}`;
-    const follow = async (): Promise<void> => {
-      while (!controller.signal.aborted) {
-        const { changed } = await fetchFromNode<{ changed: boolean }>(path, controller.signal);
+    const follow = async (signal: AbortSignal): Promise<void> => {
+      while (!signal.aborted) {
+        const { changed } = await fetchFromNode<{ changed: boolean }>(path, signal);
         await new Promise((resolve) => setTimeout(resolve, REFRESH_THROTTLE_MS));
-        if (changed && !controller.signal.aborted) return onChange();
+        if (changed && !signal.aborted) return onChange();
       }
     };
-    follow().catch(() => undefined); // The view itself reports the error.
-    return () => controller.abort();
+    return whileVisible((signal) => void follow(signal).catch(() => undefined)); // The view itself reports the error.
   }, [prefix, revision]);
 }
 

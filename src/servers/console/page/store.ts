@@ -5,11 +5,14 @@ import { type TimelineEvent, timelineEventsBetween } from '../view/timeline-even
 import type { ClusterStateMessage } from '../view/messages.ts';
 import { type ClusterState, withMessage } from '../view/cluster-state.ts';
 import { type PageCaller, readJson } from './calls.ts';
-import { firstResponding, followNode } from './follow.ts';
+import { firstResponding, type Follower, followNode, readState } from './follow.ts';
+import { whileVisible } from './visibility.ts';
 
 /** The maximum number of past states to keep. Unchanged parts are shared between states. */
 const PAST_MAX = 1_000;
 const TIMELINE_EVENTS_MAX = 500;
+/** A hidden tab has no stream, but its title still shows an outage. Browsers may stretch this to a minute. */
+const HIDDEN_POLL_MS = 10_000;
 
 export interface HistoryEntry {
   readonly clusterState: ClusterState;
@@ -67,7 +70,7 @@ export class PageStore {
   }
 
   run(): void {
-    void followNode({
+    const follower: Follower = {
       onMessage: (message) => this.take(message),
       onBreak: (reason, { isRefused, needsLogin }) => {
         this.#breaks += 1;
@@ -76,7 +79,13 @@ export class PageStore {
         // failed.
         if (!isRefused && this.#breaks > 1) void this.#failOver();
       },
+    };
+    whileVisible((signal) => {
+      if (this.#known.broken?.needsLogin !== true) void followNode(follower, signal);
     });
+    setInterval(() => {
+      if (document.hidden && this.#known.broken?.needsLogin !== true) void readState(follower);
+    }, HIDDEN_POLL_MS);
   }
 
   take(message: ClusterStateMessage): void {

@@ -146,7 +146,9 @@ function useHistory(changes: number): readonly ReportedEvent[] {
     const readQuietly = (): void => void read().catch(() => undefined);
     const soon = setTimeout(readQuietly, fetchedAt.current === undefined ? 0 : REFETCH_DELAY_MS);
     const timer = setInterval(readQuietly, POLL_INTERVAL_MS);
+    document.addEventListener('visibilitychange', readQuietly);
     return () => {
+      document.removeEventListener('visibilitychange', readQuietly);
       clearTimeout(soon);
       clearInterval(timer);
     };
