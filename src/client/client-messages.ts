@@ -24,6 +24,9 @@ import type { ShardSettingsAnswer } from './client-shards.ts';
 
 /** The status of a node. `endpoints` holds its published endpoints, keyed by tag. */
 export type NodeStatus = Omit<Status__Output, 'endpoints' | 'stoppedClusterId'> & {
+  /** Set if the cluster has stopped in favor of another with the same name. */
+  readonly hasStopped?: boolean;
+
   readonly endpoints: Readonly<Record<string, string>>;
 };
 /** A member as the queried node sees it. `ageMs` and `heardMsAgo` are measured by that node's clock. */
@@ -154,7 +157,8 @@ export function unpackShardMap(map: ShardMap__Output): ShardMap__Output {
 }
 
 export function toNodeStatus({ stoppedClusterId, ...status }: Status__Output): NodeStatus {
-  return { ...status, clusterId: stoppedClusterId || status.clusterId, endpoints: byName(status.endpoints) };
+  const stopped = stoppedClusterId ? { clusterId: stoppedClusterId, hasStopped: true } : {};
+  return { ...status, ...stopped, endpoints: byName(status.endpoints) };
 }
 
 export function toClusterMember(member: Member__Output): ClusterMember {

@@ -1,6 +1,6 @@
 /** Two of three machines lose power, the third is recovered, and the two boot again. Clients list all three. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -110,6 +110,8 @@ async function expectStaleService(site: Site, at: number, build: Build): Promise
   const { kvs } = JSON.parse(await funkctl('--json', 'kv', 'get', '', '--prefix', '--stale'));
   assert.equal(kvs.find(({ key }: { key: string }) => key === 'app/color').valueBase64, btoa('old'));
   const file = `stopped-${build.manifest.version}.backup`;
+  assert.match(await funkctl('backup', '--require-leader', file), /no leader/);
+  assert.equal(existsSync(`${site.home(SURVIVOR)}/${file}`), false);
   await funkctl('backup', file);
   assert.ok(readFileSync(`${site.home(SURVIVOR)}/${file}`).includes('app/color'));
 }
@@ -154,7 +156,7 @@ describe('a cluster that was replaced', { skip: skipWithoutNamespaces() || skipW
         for (const watch of [runningWatch, newWatch]) await logs(watch, /^newer$/m);
         for (const [index, clients] of all.entries()) {
           await seeColor(clients, 'newer', paintedAt[index] as number);
-          assert.doesNotMatch(clients.output.slice(bootedAt[index] ?? 0), /: old$|is back/m);
+          assert.doesNotMatch(clients.output.slice(bootedAt[index] ?? 0), /^\w+: old$|is back/m);
         }
       });
 
@@ -168,14 +170,20 @@ describe('a cluster that was replaced', { skip: skipWithoutNamespaces() || skipW
     await site.paint('new');
     const clients = site.clients(BUILD);
     await seeColor(clients, 'old', 0);
+    await logs(clients, /^stale read: old$/m);
     reconnect(cut.prefix, cut.at);
     await seeColor(clients, 'new', 0);
-    await seeColor(site.clients(BUILD), 'new', 0);
+    await logs(clients, /^stale read: new$/m);
+    const late = site.clients(BUILD);
+    await seeColor(late, 'new', 0);
+    assert.doesNotMatch(late.output, /: old$/m);
+    await site.expect(APPLICATION, 'kv get app/color', /new/);
     await site.expectEtcdctl(LISTED, 'lock printer echo locked', /^locked$/m);
     // A client that has no other endpoint learns the cause.
     const stranded = site.clients(BUILD, LOST);
     await logs(stranded, /^read: failed with .*superseded by cluster/m);
     await logs(stranded, /^lock: failed with/m);
-    assert.doesNotMatch(stranded.output, /: old$/m);
+    await logs(stranded, /^stale read: old$/m);
+    assert.doesNotMatch(stranded.output, /^\w+: old$/m);
   });
 });

@@ -67,7 +67,7 @@ describe('two clusters with the same name that meet', () => {
     const loser = await Promise.race(nodes.map(async (node) => stopped(node).then(() => node)));
     const winner = nodes[loser === nodes[0] ? 1 : 0];
     const refused = await put(loser, 'late');
-    assert.notEqual(refused.code, 0);
+    assert.equal(refused.code, 1);
     assert.match(refused.stderr, /has no leader: cluster \S+ has the same name and takes precedence/);
     assert.match((await funkctl(loser, 'kv', 'get', loser.id, '--stale')).stdout, /1/);
     assert.equal((await put(winner, 'late')).code, 0);

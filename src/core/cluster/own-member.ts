@@ -86,8 +86,8 @@ export class OwnMember {
   }
 
   /**
-   * Set if the cluster has stopped in favor of another. Raft keeps running, so that stale reads and logins work after a
-   * restart, but its leader is hidden from clients.
+   * Set if the cluster has stopped in favor of another. Raft keeps running, so that stale reads and their authorization
+   * work after a restart, but its leader is hidden from clients.
    */
   get supersededBy(): ClusterId | undefined {
     return this.#context.clusterIdentity.supersededBy;

@@ -271,7 +271,7 @@ export class Requests {
   }
 
   #copy(requestId: RequestId, inParts: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { self, replica, shardingDriver } = this.#context.ownMember;
+    const { self, replica, shardingDriver, supersededBy } = this.#context.ownMember;
     const { creation } = replica.state;
     const { leader, term } = replica.knownLeader(self, now);
     const mapVersion = shardingDriver.sharding.activeMap()?.version ?? NO_INDEX;
@@ -296,7 +296,7 @@ export class Requests {
         meta: { ...meta, configuration },
         image: bytes instanceof Uint8Array ? bytes : EMPTY_BYTES,
         term,
-        ledBy: leader ?? '',
+        ledBy: supersededBy === undefined ? (leader ?? '') : '',
         uncertain: 0,
         mapVersion,
       } as const;

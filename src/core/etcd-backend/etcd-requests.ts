@@ -64,8 +64,10 @@ export class EtcdRequests {
       this.#onRefusable(open.refusable, response.kind === 'failed' ? response.reason : undefined);
     if (response.kind === 'range' || response.kind === 'txn') {
       const { revision, store } = response;
-      this.#store ??= store;
-      if (store !== this.#store) this.#rollbackReason ??= 'the response came from a different etcd cluster than before';
+      // A funknode cluster presents the ID 0 once it has stopped, and refuses the requests that follow.
+      if (store !== 0) this.#store ??= store;
+      if (store !== 0 && store !== this.#store)
+        this.#rollbackReason ??= 'the response came from a different etcd cluster than before';
       if (open !== undefined && revision < open.atLeast)
         this.#rollbackReason ??= `etcd went back from revision ${open.atLeast} to ${revision}`;
       this.#note(revision);

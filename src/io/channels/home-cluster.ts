@@ -158,7 +158,7 @@ export class HomeCluster {
     if (id) this.#formerAddresses = [...this.addresses.values()].flat();
     if (id === NO_CLUSTER && this.id !== undefined && stopped === undefined) this.#restricted.add(connection);
     else this.#restricted.delete(connection);
-    if (id === NO_CLUSTER) this.#admitLater(client, label, handshake, connection);
+    if (id === NO_CLUSTER && stopped === undefined) this.#admitLater(client, label, handshake, connection);
     if (stopped !== undefined || (id === undefined && this.id !== undefined)) this.#unidentified.add(connection);
     else this.#unidentified.delete(connection);
     this.#recheckLater();
@@ -273,7 +273,8 @@ export class HomeCluster {
     signal.addEventListener('abort', () => survey.end());
     const seen = await survey.result(hasOther);
     signal.throwIfAborted();
-    if (hasOther(seen)) throw new Error(stoppedText(label));
+    // A client that never moves could not correct this choice.
+    if (hasOther(seen) || this.#options.stayAdvice !== undefined) throw new Error(stoppedText(label));
     this.id ??= id;
   }
 
@@ -344,7 +345,7 @@ export class HomeCluster {
     const mayFollow = !this.#isReachable && others.length === 0 && this.#options.stayAdvice === undefined;
     const isNeighbor = this.#neighbors.has(id ?? '') || seen.some((one) => one.isBesideOriginal);
     const isCandidate = id !== undefined && mayFollow && (isUnanimous || !isNeighbor);
-    // A stopped cluster never returns, and names its successor, so there is nothing to wait for.
+    // A stopped cluster names its successor, so there is no doubt to wait out.
     const named = all.find(({ stopped }) => stopped?.id === this.id)?.stopped?.successor;
     if (named !== undefined && named === id && mayFollow) this.#follow(named, seen);
     else if (!isCandidate) this.#successor = undefined;

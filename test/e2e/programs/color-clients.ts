@@ -14,6 +14,7 @@ const { coordination } = await importEntry<typeof Recipes>(build, './recipes');
 const hosts = list.split(',');
 const options = credential ? { credentials: readCredential(credential) } : {};
 const kv = connectKv(hosts, options);
+const staleKv = connectKv(hosts, options);
 const shared = coordination({ endpoints: hosts.map((host) => `${host}:2379`), ...options }, { namespace: 'app' });
 const own = `seen/${process.pid}`;
 setTimeout(() => process.exit(1), 600_000);
@@ -26,6 +27,7 @@ async function repeat(client: string, use: () => Promise<string | undefined>): P
 }
 
 void repeat('read', async () => (await kv.get('app/color'))?.text);
+void repeat('stale read', async () => (await staleKv.get('app/color', { consistency: 'stale' }))?.text);
 void repeat('write', async () => {
   const [color] = (
     await kv.txn(

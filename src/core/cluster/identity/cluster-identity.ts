@@ -268,7 +268,7 @@ export class ClusterIdentity {
     // This runs after every member change, so a non-voter must not pass over all members unless it has to.
     const others = (): Peer[] => peers.alive().filter((peer) => peer.member !== ownMember.self);
     if (this.#clusterId === undefined) return this.#decide(others(), now);
-    if (!this.#isBound) this.#reportedSuccessor = reportedSuccessor(this.#clusterId, peers.withVoterRole());
+    if (!this.#isBound) this.#noteSuccessor(this.#clusterId);
     const foreignPeers = peers.hasOtherCluster(this.#clusterId) ? this.#findForeignPeers(now) : [];
     const yieldStep = this.#isBound ? this.#checkYielded(this.#clusterId, others()) : undefined;
     if (yieldStep !== undefined) return yieldStep;
@@ -285,6 +285,12 @@ export class ClusterIdentity {
     if (haveVotersMoved) this.#left = this.#clusterId;
     if (!this.#isBound) return this.#reconsider(others(), haveVotersMoved);
     return this.#onConflict(foreignPeers, now);
+  }
+
+  /** The cluster remains stopped after the operator has shut down its voters. */
+  #noteSuccessor(ours: ClusterId): void {
+    const voters = this.#context.peers.withVoterRole().filter((peer) => peer.isAlive && holdsLog(peer));
+    if (hasVoter(ours, voters)) this.#reportedSuccessor = reportedSuccessor(ours, voters);
   }
 
   /**

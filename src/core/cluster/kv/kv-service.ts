@@ -391,7 +391,8 @@ export class KvService {
   #dispatch(open: OpenRequest, now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const { self, replica, features, supersededBy } = this.#context.ownMember;
     const { request } = open;
-    if (supersededBy !== undefined && !isServedWhenStopped(open)) {
+    const isInGroup = replica.isInGroup(self);
+    if (supersededBy !== undefined && !isServedWhenStopped(open, isInGroup)) {
       // NO_LEADER makes a client try its next endpoint.
       this.#pending.respond(open.caller, refused('NO_LEADER', stoppedReason(supersededBy)));
       return true;
@@ -406,11 +407,12 @@ export class KvService {
       this.#dispatchOnServiceNode(open, now, effects);
       return true;
     }
-    const isInGroup = replica.isInGroup(self);
     const isRead = request.kind === 'read' || request.kind === 'store' || request.kind === 'readAuth';
     const isStale = 'consistency' in request && request.consistency === 'stale';
     const mayRegress = request.kind === 'store' && request.mayRegress === true;
-    if (isStale && replica.state.creation !== undefined) {
+    // The voters of a stopped cluster refuse the initial read of a node outside the group, so they serve its reads.
+    const needsVoter = supersededBy !== undefined && !isInGroup && !this.#monotonic.hasInitialRead;
+    if (isStale && replica.state.creation !== undefined && (mayRegress || !needsVoter)) {
       if (mayRegress) this.#reads.serveStale(open, now);
       else this.#monotonic.whenCaughtUp(open, now, (at) => this.#reads.serveStale(open, at));
       return true;
@@ -439,7 +441,8 @@ export class KvService {
       this.#pending.respond(open.caller, refused('BUSY', 'a node with an older version cannot order pipelined writes'));
       return true;
     }
-    this.#forwarding.forward(isStale && !mayRegress ? this.#monotonic.forForwarding(open) : open, to, now, effects);
+    const isGuarded = isStale && !mayRegress && !needsVoter;
+    this.#forwarding.forward(isGuarded ? this.#monotonic.forForwarding(open) : open, to, now, effects);
     return true;
   }
 
@@ -538,8 +541,8 @@ function readRequest(request: KvRequest): ForwardedKvRequest | string {
 }
 
 /** Stale reads depend on the node's own initial read (monotonic-reads.ts), and their authorization on `readAuth`. */
-function isServedWhenStopped({ request, caller }: OpenRequest): boolean {
-  if ('consistency' in request) return request.consistency === 'stale' || caller.kind === 'nobody';
+function isServedWhenStopped({ request, caller }: OpenRequest, isInGroup: boolean): boolean {
+  if ('consistency' in request) return request.consistency === 'stale' || (caller.kind === 'nobody' && isInGroup);
   return request.kind === 'readAuth';
 }
 

@@ -64,6 +64,10 @@ export class MonotonicReads {
     this.#pending = pending;
   }
 
+  get hasInitialRead(): boolean {
+    return this.#initial !== Number.POSITIVE_INFINITY;
+  }
+
   nextDeadline(): MonotonicMs {
     let next = Number.POSITIVE_INFINITY;
     for (const { isReady, until } of this.#waiters) next = Math.min(next, isReady() ? Number.NEGATIVE_INFINITY : until);

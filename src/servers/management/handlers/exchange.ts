@@ -65,6 +65,7 @@ class Exchange {
   readonly #caller: Caller;
   readonly #leave: () => void;
   #forget: () => void = () => undefined;
+  #unsubscribe: () => void = () => undefined;
   #responses: KvTold[] = [];
   /** The large responses that are waiting to be sent. They must be released if the stream is canceled first. */
   readonly #large: Set<LargeReply> = new Set();
@@ -72,7 +73,7 @@ class Exchange {
   readonly #aborter: AbortController = new AbortController();
   #open = 0;
   #isOver = false;
-  /** Whether the client has finished sending requests. */
+  /** Whether the stream ends once its requests have their responses. */
   #isHalfClosed = false;
   /** The error to end the stream with once its pending requests have completed. */
   #abortError: Error | undefined;
@@ -103,9 +104,16 @@ class Exchange {
       else for (const [position, requestMessage] of message.asks.entries()) this.#onRequest(requestMessage, position);
     });
     call.on('drain', () => call.resume());
-    call.on('end', () => {
+    const end = (): void => {
       this.#isHalfClosed = true;
       this.#endAfterResponses();
+    };
+    call.on('end', end);
+    // A client that makes only stale reads would never notice that its cluster has stopped. Now it chooses again.
+    const { handle } = this.#context;
+    this.#unsubscribe = handle.subscribe(({ kind }) => {
+      const mayHaveStopped = kind === 'leaderLost' || kind === 'waiting';
+      if (mayHaveStopped && !this.#isClosed && handle.view().supersededBy !== undefined) end();
     });
     call.on('cancelled', () => this.#cancel());
     call.on('error', () => this.#finish('CANCELLED'));
@@ -197,6 +205,7 @@ class Exchange {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#forget();
+    this.#unsubscribe();
     this.#leave();
     this.#context.counts.add(METHOD, code);
   }

@@ -152,7 +152,8 @@ export class Upstream implements Disposable {
         errorOf: ({ details }) => new Error(details),
       },
     );
-    if (status?.nodeId !== name || status.kind === 'non-member' || status.clusterId !== this.#handle.view().clusterId)
+    const clusterId = status?.stoppedClusterId || status?.clusterId;
+    if (status?.nodeId !== name || status.kind === 'non-member' || clusterId !== this.#handle.view().clusterId)
       throw new Error('the node at its address is not a member of this cluster');
     return {
       name,

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import type { NodeEvent } from '../../../../src/model/node-event.ts';
+import type { NodeKind } from '../../../../src/model/node-state.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { form } from '../../../sim/scenarios.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';
@@ -11,15 +12,18 @@ import { Trace } from '../../../sim/trace.ts';
 import { ask, FORCED, forceNewCluster, partitionMachines, put, read, serves, SHARDS } from './meeting-clusters.ts';
 
 /** Starts a replacement beside three running voters, and returns just before the two clusters meet. */
-function replace(withOldId: boolean): [Simulation, Machine[], Machine] {
+function replace(withOldId: boolean, otherKinds: readonly NodeKind[] = []): [Simulation, Machine[], Machine] {
   const simulation = new Simulation(quietOptions(1, { shards: SHARDS, votersMin: 3 }), new Trace());
   const old = [1, 2, 3].map(() => simulation.addMachine('voter'));
   const [first] = old as [Machine];
   form(simulation);
   put(simulation, first, 'k');
+  const others = otherKinds.map((kind) => simulation.addMachine(kind));
+  for (const machine of others) simulation.start(machine);
+  simulation.run(5_000);
   const restored = simulation.addMachine('voter', withOldId ? first.nodeId : undefined);
   forceNewCluster(restored, false, first.directory);
-  partitionMachines(simulation, old, [restored]);
+  partitionMachines(simulation, [...old, ...others], [restored]);
   simulation.start(restored);
   mustBecome(simulation, 'serving', () => (serves(restored) ? undefined : 'not yet'), 30_000);
   return [simulation, old, restored];
@@ -27,7 +31,7 @@ function replace(withOldId: boolean): [Simulation, Machine[], Machine] {
 
 function assertStopped(simulation: Simulation, machine: Machine): void {
   const { leader, role, supersededBy, shardMap } = simulation.view(machine) ?? {};
-  assert.deepEqual([leader, role, supersededBy, shardMap], [undefined, 'Follower', FORCED, undefined]);
+  assert.deepEqual([leader, role === 'Leader', supersededBy, shardMap], [undefined, false, FORCED, undefined]);
   const query = { key: utf8('k'), rangeEnd: new Uint8Array(0), limit: 0, keysOnly: false, countOnly: false };
   const linearizable = ask(simulation, machine, { kind: 'read', query, consistency: 'linearizable' });
   for (const response of [linearizable, put(simulation, machine, 'other')]) {
@@ -57,6 +61,18 @@ describe('a stopped cluster', () => {
     for (const { number } of old) assert.equal(events.get(number), 'leaderLost');
   });
 
+  it('is stopped on the nodes outside its Raft group too, if they cannot join its successor', () => {
+    // Gossip does not list a successor whose only node has a member's ID.
+    const [simulation, voters, restored] = replace(true, ['non-voter', 'non-member']);
+    const others = simulation.machines.filter(({ kind }) => kind !== 'voter');
+    simulation.network.heal();
+    simulation.run(20_000);
+    for (const machine of others) assertStopped(simulation, machine);
+    for (const machine of [restored, ...voters]) simulation.crash(machine, 'killed');
+    simulation.run(20_000);
+    for (const machine of others) assert.equal(simulation.view(machine)?.supersededBy, FORCED);
+  });
+
   for (const withOldId of [false, true])
     it(`is reported as stopped by a restored node with ${withOldId ? "an old machine's" : 'a new'} ID`, () => {
       const [simulation, old, restored] = replace(withOldId);
@@ -67,6 +83,7 @@ describe('a stopped cluster', () => {
       simulation.network.heal();
       simulation.run(150_000);
       assert.ok(serves(restored) && !old.some(serves));
+      assert.match(advice.at(-1) ?? '', /has yielded to this one and stopped serving/);
       assert.doesNotMatch([...advice, simulation.view(restored)?.waiting?.advice].join('\n'), /both (may|keep)/);
     });
 });
