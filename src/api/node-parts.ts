@@ -17,6 +17,8 @@ export interface NodePart {
   release(): Promise<void>;
   /** Frees everything else, after the node has stopped. */
   dispose(): void;
+  /** Replaces all other steps if the node has stopped itself, as after `serf leave` or a failure. */
+  onNodeLost?(hasFailed: boolean): void;
 }
 
 /** The symbol is global, because a framework can bundle several copies of this package into one process. */

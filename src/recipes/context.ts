@@ -13,12 +13,15 @@ import type { Timers } from '../model/ports/timers.ts';
 import { recipePrefix } from '../model/recipe-keys.ts';
 import { CoordinationClosedError, LostError } from './errors.ts';
 import type { Clocks } from './lease-clock.ts';
+import { RetriedWaits, sleepInBackground } from './retried-waits.ts';
 import { type AbortWork, RunningWork } from './running-work.ts';
 import type { ScheduleDefinition } from './schedule/schedule.ts';
 import { manyListeners, Session } from './session.ts';
 import { isOutage, pause } from './store/outage-retry.ts';
+import { NoClientEndpointError } from './store/source.ts';
 import type { WaitOptions } from './waiting.ts';
 import { stallReporter } from './stall-reports.ts';
+import type { StopErrors } from './stop-errors.ts';
 import { type Caller, reading, type Store } from './store/store.ts';
 import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
 
@@ -63,6 +66,17 @@ export class Context {
    * @internal
    */
   cleanupEndsAt: number = Number.POSITIVE_INFINITY;
+  /**
+   * Receives the errors that the node's stop causes. It is set once the stop takes the lease away.
+   * @internal
+   */
+  stopErrors: StopErrors | undefined;
+  /**
+   * Whether the node has stopped although the application has not stopped it.
+   * @internal
+   */
+  hasLostNode = false;
+  readonly #retriedWaits: RetriedWaits = new RetriedWaits();
   readonly #work: RunningWork;
   readonly #warnedOf: Set<string> = new Set();
   readonly #deps: ContextDependencies;
@@ -269,10 +283,15 @@ export class Context {
 
   /** Revokes the lease. Calls that need a new one wait until `close` rejects them. */
   async release(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
-    this.#released.abort(closedError());
+    this.#released.abort(this.#closedError());
     // A lease that is granted even later has no keys, and expires. An error goes to the caller that opened the session.
     if (this.#opening !== undefined) await this.awaitAll([this.#opening], CLOSE_WAIT_MS);
-    await this.#session?.close(() => this.awaitAll([...this.#unfinished], waitMs));
+    const session = this.#session;
+    if (session === undefined || session.signal.aborted) return;
+    const closed = session.close(() => this.awaitAll([...this.#unfinished], waitMs));
+    // The signals of all holds have this reason, which `fetch` and `throwIfAborted` throw.
+    this.stopErrors?.add(session.signal.reason as LostError);
+    await closed;
   }
 
   /** With a `waitMs` of 0, it does not wait for jobs either. */
@@ -288,39 +307,53 @@ export class Context {
     this.cleanupEndsAt = Math.min(this.cleanupEndsAt, this.timers.now() + cleanupMs);
     this.#stopWaitingForJobs?.();
     if (!this.closing.aborted) this.#closure = this.#close(0);
+    // No node is left to revoke the lease, and the attempt would delay the calls in flight and the process's exit.
+    if (this.hasLostNode) this.store.close();
   }
 
   /**
    * Works like `outlastCleanup`, for a call that waits for its turn. A standby rarely handles a rejection, so a wait
-   * without a limit that began before `lateFrom` was aborted remains pending until `close`.
+   * without a limit that began before `lateFrom` was aborted remains pending until `close`. `what` identifies the wait,
+   * as in `lock invoice-17`.
    */
   outlastStop<Result>(
     options: WaitOptions | undefined,
     wait: Promise<Result>,
+    what: string,
     lateFrom: AbortSignal = this.released,
   ): Promise<Result> {
     const isLimited = options?.signal !== undefined || options?.timeoutMs !== undefined;
-    if (isLimited || lateFrom.aborted) return this.outlastCleanup(wait, options);
-    return wait.catch(async (error: unknown) => {
+    if (this.#retriedWaits.isRetry(what)) return wait.catch((error) => this.#rejectRetry(error, what, options));
+    const remainsPending = !isLimited && !lateFrom.aborted;
+    const holdBack = async (error: unknown): Promise<Result> => {
+      if (this.hasLostNode) return await this.outlastCleanup(wait);
       if (this.#isReleasedByNode) await new Promise<void>((resolve) => void onAbort(this.#closeCalled.signal, resolve));
+      throw this.#attribute(error);
+    };
+    return (remainsPending ? wait.catch(holdBack) : this.outlastCleanup(wait, options)).catch((error: unknown) => {
+      // A loop that polls with a timeout still needs the final rejection to end.
+      if (this.stopErrors !== undefined && error instanceof CoordinationClosedError)
+        this.#retriedWaits.onRejected(what);
       throw error;
     });
   }
 
   /**
    * Delays the rejection of a call that has failed because the node has stopped. In a timer or a loop that does not
-   * handle it, it would end the process during its cleanup. The call's signal and timeout still apply.
+   * handle it, it would reach the application's `unhandledRejection` handler, which may end the process during its
+   * cleanup. The call's signal and timeout still apply.
    */
   outlastCleanup<Result>(call: Promise<Result>, { signal, timeoutMs }: WaitOptions = {}): Promise<Result> {
     // After a single attempt, a timeout would be taken to mean that another process holds the lock.
     const timesOutAt = timeoutMs ? this.timers.now() + timeoutMs : Number.POSITIVE_INFINITY;
-    return call.catch(async (error: unknown) => {
+    return call.catch(async (cause: unknown) => {
+      const error = this.#attribute(cause, signal);
       if (!this.work.stopping.aborted) throw error;
       const isDueToStop = error instanceof CoordinationClosedError || isOutage(error);
       await this.paceAfterStop();
       while (isDueToStop && this.#isReleasedByNode && this.timers.now() < this.cleanupEndsAt) {
         if (this.timers.now() >= timesOutAt && !(error instanceof OutcomeUnknownError))
-          throw new TimedOutError('the call timed out, because its node has stopped');
+          throw this.#attribute(new TimedOutError('the call timed out, because its node has stopped'));
         await pause({ closed: this.#closeCalled.signal, timers: this.timers }, CLEANUP_POLL_MS, signal);
       }
       throw error;
@@ -332,12 +365,46 @@ export class Context {
     if (this.work.stopping.aborted) await sleep(STOPPED_PACE_MS);
   }
 
+  /**
+   * Like `paceAfterStop`, for a wait that is retried after the stop. It does not keep the process alive.
+   * @internal
+   */
+  paceRetry(backoffMs: number, signal: AbortSignal | undefined): Promise<void> {
+    return sleepInBackground(Math.max(backoffMs, STOPPED_PACE_MS), signal, this.timers);
+  }
+
   get #isReleasedByNode(): boolean {
     return this.released.aborted && !this.#closeCalled.signal.aborted;
   }
 
+  /**
+   * Returns the error that a call rejects with. Once the lease has been given up, the store is unreachable only because
+   * it is being closed. An unknown outcome and a lost hold are still reported as such.
+   */
+  #attribute(error: unknown, signal?: AbortSignal): unknown {
+    if (!this.released.aborted || error === signal?.reason) return error;
+    if (error instanceof UnreachableError || error instanceof NoClientEndpointError) return this.#closedError(error);
+    if (isOutage(error) || error instanceof TimedOutError) this.stopErrors?.add(error as Error);
+    return error;
+  }
+
+  #closedError(cause?: Error): CoordinationClosedError {
+    const message = 'the Coordination instance was closed, or its node was stopped';
+    const error = new CoordinationClosedError(message, cause && { cause });
+    this.stopErrors?.add(error);
+    return error;
+  }
+
+  async #rejectRetry(error: unknown, what: string, options: WaitOptions = {}): Promise<never> {
+    const backoffMs = this.stopErrors?.isOver === true ? this.#retriedWaits.backoffMs(what, options) : 0;
+    // A call that ends because of its own signal is not the loop's retry, and the application may be waiting for it.
+    await (options.signal?.aborted === true ? this.paceAfterStop() : this.paceRetry(backoffMs, options.signal));
+    this.#retriedWaits.onRejected(what);
+    throw this.#attribute(error, options.signal);
+  }
+
   async #close(waitMs: number): Promise<void> {
-    this.#closing.abort(closedError());
+    this.#closing.abort(this.#closedError());
     for (const onClosing of this.#jobs) onClosing();
     if (waitMs > 0 && this.#jobs.size > 0) {
       const finished = new Promise<void>((resolve) => {
@@ -369,10 +436,6 @@ export class Context {
     if (this.#isDisconnected) await this.#session.close();
     return this.#session;
   }
-}
-
-function closedError(): CoordinationClosedError {
-  return new CoordinationClosedError('the Coordination instance was closed, or its node was stopped');
 }
 
 function newLeaseId(): LeaseId {

@@ -141,28 +141,33 @@ export class Coordination implements AsyncDisposable {
 
   /** Acquires an exclusive lock. Resolves once the lock has been acquired. */
   lock(name: string, options?: WaitOptions): Promise<Hold> {
-    return this.#context.outlastStop(options, lock(this.#context, name, options));
+    return this.#context.outlastStop(options, lock(this.#context, name, options), `lock ${name}`);
   }
 
   /** Acquires one of a semaphore's `permits`. Resolves as soon as a permit is available. */
   semaphore(name: string, permits: number, options?: WaitOptions): Promise<Hold> {
-    return this.#context.outlastStop(options, semaphore(this.#context, name, permits, options));
+    return this.#context.outlastStop(options, semaphore(this.#context, name, permits, options), `semaphore ${name}`);
   }
 
   /** Acquires a shared lock for reading. Resolves when no writer holds the lock or is queued ahead of this call. */
   readLock(name: string, options?: WaitOptions): Promise<Hold> {
-    return this.#context.outlastStop(options, readLock(this.#context, name, options));
+    return this.#context.outlastStop(options, readLock(this.#context, name, options), `read lock ${name}`);
   }
 
   /** Acquires an exclusive lock for writing. Resolves when no other reader or writer holds the lock. */
   writeLock(name: string, options?: WaitOptions): Promise<Hold> {
-    return this.#context.outlastStop(options, writeLock(this.#context, name, options));
+    return this.#context.outlastStop(options, writeLock(this.#context, name, options), `write lock ${name}`);
   }
 
   /** Campaigns in an election. Resolves when this process is the leader. */
   lead(name: string, options?: LeadOptions): Promise<Hold> {
     // An election loop stands again as soon as the stop has ended its leadership.
-    return this.#context.outlastStop(options, lead(this.#context, name, options), this.#context.closing);
+    return this.#context.outlastStop(
+      options,
+      lead(this.#context, name, options),
+      `lead ${name}`,
+      this.#context.closing,
+    );
   }
 
   /** Yields the current leader, and then each new one. Yields undefined while there is no leader. */
@@ -180,7 +185,7 @@ export class Coordination implements AsyncDisposable {
    * one, and even if it completed earlier, unless that result has expired.
    */
   once(name: string, job: OnceJob, options?: OnceOptions): Promise<OnceResult> {
-    return this.#context.outlastStop(options, once(this.#context, name, job, options));
+    return this.#context.outlastStop(options, once(this.#context, name, job, options), `once ${name}`);
   }
 
   /**
@@ -256,7 +261,7 @@ export class Coordination implements AsyncDisposable {
 
   /** Resolves when `count` processes have reached the barrier. */
   barrier(name: string, count: number, options?: WaitOptions): Promise<void> {
-    return this.#context.outlastStop(options, barrier(this.#context, name, count, options));
+    return this.#context.outlastStop(options, barrier(this.#context, name, count, options), `barrier ${name}`);
   }
 
   /**

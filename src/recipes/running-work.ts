@@ -42,11 +42,15 @@ export class RunningWork {
   }
 
   /** Aborts and reports all running work, unless it has been aborted before. */
-  abortAll(why: string): void {
+  abortAll(why: string, onCreated?: (error: WorkFailedError) => void): void {
     for (const work of this.#running) {
       const { abort } = work;
       work.abort = undefined;
-      abort?.((what) => new WorkFailedError(`${what} was aborted: ${why}`));
+      abort?.((what) => {
+        const error = new WorkFailedError(`${what} was aborted: ${why}`);
+        onCreated?.(error);
+        return error;
+      });
     }
   }
 }

@@ -3,6 +3,7 @@ import { onAbort } from '../api/abortable.ts';
 import { type NodePart, partsOf } from '../api/node-parts.ts';
 import type { NodeView } from '../model/node-view.ts';
 import type { Context } from './context.ts';
+import { StopErrors } from './stop-errors.ts';
 import { StopQuorum } from './stop-quorum.ts';
 
 /** The time for aborted work to return, so that it is not counted as a crash. */
@@ -17,6 +18,9 @@ const PM2_KILL_MS = 1_600;
  */
 const CLEANUP_MS = PM2_KILL_MS / 2;
 
+/** A node's coordinations share one instance, so that its stop is reported once. */
+const STOP_ERRORS: WeakMap<EmbeddedNode, StopErrors> = new WeakMap();
+
 interface EmbeddedNode {
   readonly state: string;
   view(): NodeView;
@@ -28,7 +32,10 @@ export function stopWithNode(source: unknown, context: Context, timeoutMs: numbe
   if (parts === undefined || context.closing.aborted) return;
   const part = new CoordinationPart(source as EmbeddedNode, context, timeoutMs);
   parts.add(part);
-  onAbort(context.closed, () => parts.delete(part));
+  onAbort(context.closed, () => {
+    // If the application closes the coordination during the stop, the time for its errors must still start.
+    if (context.stopErrors === undefined) parts.delete(part);
+  });
 }
 
 class CoordinationPart implements NodePart {
@@ -64,7 +71,8 @@ class CoordinationPart implements NodePart {
     this.stopTakingWork();
     await context.awaitWork(Math.max(0, this.#deadline - timers.now()));
     if (!work.isIdle && !context.closed.aborted) {
-      work.abortAll(`the node is stopping, and stopTimeoutMs (${this.#timeoutMs}) has passed`);
+      this.#recordErrors();
+      this.#abortWork(`the node is stopping, and stopTimeoutMs (${this.#timeoutMs}) has passed`);
       await context.awaitAll([work.whenIdle()], ABORTED_WAIT_MS);
     }
   }
@@ -77,11 +85,38 @@ class CoordinationPart implements NodePart {
 
   async release(): Promise<void> {
     const context = this.#context;
-    context.work.abortAll('the node stopped before it had finished');
+    this.#recordErrors();
+    this.#abortWork('the node stopped before it had finished');
     await context.awaitAll([context.release()], this.#quorum.isPresent ? RELEASE_WAIT_MS : 0);
   }
 
   dispose(): void {
+    this.#recordErrors().onStopped();
+    this.#close();
+  }
+
+  onNodeLost(hasFailed: boolean): void {
+    this.#context.hasLostNode = true;
+    // After a failure, an error that nothing handles must still end the process, so that its supervisor restarts it.
+    if (!hasFailed) this.#recordErrors().onStopped();
+    this.stopTakingWork();
+    this.#abortWork('the node stopped before it had finished');
+    this.#close();
+  }
+
+  #abortWork(why: string): void {
+    const { work, stopErrors } = this.#context;
+    work.abortAll(why, (error) => stopErrors?.add(error));
+  }
+
+  #recordErrors(): StopErrors {
+    const errors = STOP_ERRORS.get(this.#node) ?? new StopErrors();
+    STOP_ERRORS.set(this.#node, errors);
+    this.#context.stopErrors = errors;
+    return errors;
+  }
+
+  #close(): void {
     this.stopTakingWork();
     const stopMs = this.#context.timers.now() - this.#startedAt;
     // The delay counts from the start of the stop, unless pm2 would have killed the process by now anyway.

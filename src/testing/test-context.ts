@@ -67,6 +67,11 @@ export class TestContext extends Context {
     await new Promise((resolve) => port1.once('close', resolve).close());
   }
 
+  /** A test awaits every rejection, and nothing else may be keeping its process alive. */
+  override paceRetry(): Promise<void> {
+    return this.paceAfterStop();
+  }
+
   override async session(): Promise<Session> {
     const session = await super.session();
     this.lease = session.lease;

@@ -29,6 +29,15 @@ export const STOP_CASES = {
   'timer-with-slow-job': 'cleaned up',
   'many-late-calls': 'cleaned up',
   'election-loop-with-server': 'cleaned up',
+  'timer-with-slow-stop': 'cleaned up',
+  'timer-on-three-voters': 'cleaned up',
+  'timer-with-server': 'cleaned up',
+  'background-lock-loop': 'cleaned up',
+  'sleeping-lock-loop': 'exited with 0',
+  'sleeping-lock-loops': 'exited with 0',
+  // These were written for 0.9.0.
+  'awaited-late-locks': 'cleaned up',
+  'bounded-retries': 'cleaned up',
 } as const;
 export type StopCase = keyof typeof STOP_CASES;
 

@@ -1,4 +1,5 @@
 /** Keeps a mistake in one method from killing its process, and a retry from carrying the mistake to the next owner. */
+import { containUncaught } from '../../io/uncaught-errors.ts';
 import { RUNS } from '../entity.ts';
 import { EntityError } from '../errors.ts';
 import type { MethodRun } from './method-run.ts';
@@ -36,19 +37,17 @@ export function watchIfNested<Value>(result: Promise<Value>, run: MethodRun | un
 /** Installs the process-wide listeners, which act only on code that a method has started. */
 export function containCrashes(): void {
   if (process.listeners('exit').includes(onExit)) return;
-  process.on('uncaughtExceptionMonitor', onUncaught).on('exit', onExit);
+  containUncaught(claimForMethod);
+  process.on('exit', onExit);
 }
 
 /**
- * A monitor runs before the handlers, so it can add one for this error alone. Other errors stay fatal. The context
- * cannot tell the entity's error from another module's on a connection that the method has opened. Both are contained,
- * because a fatal error in a repeating alarm would kill each owner in turn.
+ * The context cannot tell the entity's error from another module's on a connection that the method has opened. Both are
+ * contained, because a fatal error in a repeating alarm would kill each owner in turn.
  */
-function onUncaught(error: unknown): void {
+function claimForMethod(error: unknown): (() => void) | undefined {
   const run = RUNS.getStore();
-  const hasHandler = process.listenerCount('uncaughtException') > 0 || process.hasUncaughtExceptionCaptureCallback();
-  if (run === undefined || hasHandler) return;
-  process.once('uncaughtException', () => run.runtime.reportUncaught(error, `code that ${run.name} started`));
+  return run && (() => run.runtime.reportUncaught(error, `code that ${run.name} started`));
 }
 
 /** Fails the call whose method ends the process, and the calls here that wait for it, so that none is retried. */

@@ -556,6 +556,7 @@ export class FunkNode implements AsyncDisposable {
         this.#warnings?.onEvent(event);
         this.#clusterLog?.onEvent(event);
         for (const listener of this.#listeners.values()) listener(event);
+        if (event.kind === 'stopped' && this.#hasStarted && !this.#stopping) this.#parts.onNodeLost(event.exitCode);
       },
     };
     const createRunner = (this.#hooks as { readonly [CREATE_RUNNER]?: CreateRunner })[CREATE_RUNNER];

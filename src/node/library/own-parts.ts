@@ -29,4 +29,11 @@ export class OwnParts {
   dispose(): void {
     for (const part of this.#parts) part.dispose();
   }
+
+  /** Handles a node that has stopped itself. A test cluster that kills a node first closes its parts in its own way. */
+  onNodeLost(exitCode: number): void {
+    void Promise.resolve().then(() => {
+      for (const part of this.#parts) part.onNodeLost?.(exitCode !== 0);
+    });
+  }
 }

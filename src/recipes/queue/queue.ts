@@ -242,7 +242,7 @@ export class Queue implements AsyncIterable<QueueItem> {
    */
   async take(options?: WaitOptions): Promise<QueueItem> {
     const taking = this.#dispatcher.take(this.#settings, options ?? {});
-    return new QueueItem(await this.#context.outlastStop(options, taking));
+    return new QueueItem(await this.#context.outlastStop(options, taking, `queue ${this.name}`));
   }
 
   /**

@@ -53,10 +53,27 @@ async function poll(): Promise<void> {
   }
 }
 
-async function workBesidePeer(): Promise<void> {
+/** Takes a lock again whenever it is lost, and sleeps after an error. */
+async function retryLock(name: string, sleepMs: number): Promise<void> {
+  for (;;) await holdAgainAndAgain(() => shared.lock(name)).catch(() => sleep(sleepMs));
+}
+
+/** Stops the node, and lets the process end on its own. */
+async function stopAndDrain(): Promise<void> {
+  process.on('exit', (code) => console.log(`exited with ${code}`));
+  await signaled;
+  await node.stop();
+}
+
+async function startPeer(role: 'voter' | 'non-voter'): Promise<typeof node> {
   const { host, port } = node.view().endpoints.get('ep.serf') ?? {};
-  const peer = new FunkNode({ ...common, role: 'non-voter', join: [`${host}:${port}`] });
+  const peer = new FunkNode({ ...common, role, join: [`${host}:${port}`] });
   await peer.start();
+  return peer;
+}
+
+async function workBesidePeer(): Promise<void> {
+  const peer = await startPeer('non-voter');
   while (![0, 1, 2, 3, 4, 5, 6, 7].some((shard) => peer.owns(shard))) await sleep(50);
   console.log('running');
   await sleep(60_000);
@@ -185,6 +202,57 @@ const HABITS: Record<StopCase, () => Promise<unknown>> = {
     })();
     await serveDuringShutdown(async () => 'done');
     await sleep(2_000);
+    finish();
+  },
+  'timer-with-slow-stop': async () => {
+    await startJob(1_000);
+    setInterval(() => void count(), 100);
+    await stopAndCleanUp(300);
+  },
+  'timer-on-three-voters': async () => {
+    const peers = [await startPeer('voter'), await startPeer('voter')];
+    while (node.view().configuration.voters.length < 3) await sleep(50);
+    for (const peer of peers) {
+      const counter = coordination(peer, { namespace: 'shop' }).counter('ticks');
+      setInterval(() => void counter.add(), 100);
+    }
+    setInterval(() => void count(), 100);
+    await signaled;
+    await Promise.all([node, ...peers].map((voter) => voter.stop()));
+    await sleep(1_000);
+    finish();
+  },
+  'timer-with-server': async () => {
+    await shared.counter('ticks').add();
+    setInterval(() => void shared.counter('ticks').add(), 20);
+    await serveDuringShutdown(async () => 'done');
+    await sleep(300);
+    finish();
+  },
+  'background-lock-loop': () => {
+    void holdAgainAndAgain(() => shared.lock('sweeper'));
+    return stopAndCleanUp(2_000);
+  },
+  'sleeping-lock-loop': () => {
+    void retryLock('sweeper', 200);
+    return stopAndDrain();
+  },
+  'sleeping-lock-loops': async () => {
+    for (const [at, name] of ['sweeper', 'mailer', 'indexer'].entries()) void retryLock(name, 310 + 170 * at);
+    await stopAndDrain();
+  },
+  // Nothing but the calls keeps this process alive.
+  'awaited-late-locks': async () => {
+    await count();
+    await stopUnderPm2();
+    for (const name of ['a', 'b', 'c']) await shared.lock(name).catch(ignore);
+    finish();
+  },
+  'bounded-retries': async () => {
+    setInterval(ignore, 1_000);
+    await count();
+    await stopUnderPm2();
+    for (let attempt = 0; attempt < 10; attempt++) await shared.lock('a').catch(ignore);
     finish();
   },
 };
