@@ -100,6 +100,8 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/surface',
   'compat/data-sets',
   'compat/stopping',
+  'recipes/stop-errors',
+  'e2e/misspelled-credentials',
   'install/tarball-cluster',
   'install/package-contents',
   'e2e/any-node-access',

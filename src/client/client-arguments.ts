@@ -52,15 +52,21 @@ const serverName: Check = (value, name) => {
     throw new InvalidArgumentError(`${name} must be a DNS name or an IP address without a port, or a list of them`);
 };
 
-export const CREDENTIALS: Check = fields({
-  authorities: listOf(text),
-  domain: optional(text),
-  serverName: optional(serverName),
-  certificate: optional(text),
-  key: optional(text),
-  token: optional(token),
-  login: optional(fields({ user: text, password: text })),
-});
+/** An unknown field causes a warning, because it may be a misspelled check. */
+export const CREDENTIALS: Check = optionFields(
+  {
+    authorities: listOf(text),
+    domain: optional(text),
+    serverName: optional(serverName),
+    servername: optional(serverName),
+    certificate: optional(text),
+    key: optional(text),
+    token: optional(token),
+    login: optional(fields({ user: text, password: text })),
+  },
+  // A stored credential and a node's own credentials have these too.
+  ['clusterName', 'user', 'endpoints', 'path', 'peerRules', 'forClients'],
+);
 
 export const CONNECT_OPTIONS: Check = optional(
   optionFields({

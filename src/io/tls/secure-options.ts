@@ -23,6 +23,8 @@ export type ClientMaterial = Pick<TlsMaterial, 'authorities'> &
      * needs one. Default: none, so any server certificate from the CA is accepted.
      */
     readonly serverName?: string | readonly string[] | undefined;
+    /** The same as `serverName`, as `node:tls` spells it. Default: none. If both are set, `serverName` applies. */
+    readonly servername?: string | readonly string[] | undefined;
   };
 
 /**
@@ -59,10 +61,12 @@ function isNodeCertificate(certificate: PeerCertificate, { domain, peerRules, fo
 
 export function serverNameError(
   { raw, subjectaltname }: PeerCertificate,
-  { domain, serverName }: Partial<ClientMaterial>,
+  { domain, serverName, servername }: Partial<ClientMaterial>,
 ): Error | undefined {
-  if (domain !== undefined || serverName === undefined) return undefined;
-  const names = [serverName].flat();
+  // The result of `clusterTls` has a fixed `servername`, which is not a name to check, and may have been spread here.
+  const wanted = serverName ?? (servername === SERVER_NAME ? undefined : servername);
+  if (domain !== undefined || wanted === undefined) return undefined;
+  const names = [wanted].flat();
   if (names.some((name) => isValidForHost(raw, name))) return undefined;
   return new Error(
     `the server's certificate is for ${subjectaltname ?? 'no host name'}, not for ${names.join(' or ')}`,
