@@ -46,6 +46,13 @@ describe("a machine's own name, which Debian maps to 127.0.1.1", { skip: skipWit
     await lan.expect(1, '--endpoint pc1 status', /Operational/);
   });
 
+  it("can be listed in the client URLs together with the machine's address", async () => {
+    await using lan = new Lan(1, { hasDebianHosts: true });
+    const urls = ['pc1', addressOf(1), '127.0.0.1'].map((host) => `http://${host}:2379`);
+    await logs(startWith(lan, 1, `--bootstrap --listen-client-urls ${urls.join()}`), /state Operational/);
+    for (const url of urls) assert.match(await fetched(lan, 1, `${url}/health`), /"health":"true"/);
+  });
+
   it('works with a token, and passes TLS verification', async () => {
     await using lan = new Lan(2, { hasDebianHosts: true });
     await logs(startWith(lan, 1, '--secure'), /root user's credential/);
