@@ -375,4 +375,24 @@ describe('an application beside the program', () => {
     await untilOwned([application, 0]);
     await until(() => logged.some((text) => text.includes('detached')));
   });
+
+  it('waits for a secured cluster to regain its quorum', async () => {
+    await using site = new Site();
+    const node = site.start('n1', '--secure', '--wait-for-app', '--min-voters', '3');
+    const { credentials: root, token } = await securedStart(site.scratch, node);
+    node.credentials = root;
+    const join = ['--join', await node.endpoint('ep.serf'), '--token', token, '--no-shards'];
+    const others = ['n2', 'n3'].map((id) => site.start(id, ...join));
+    const admin = await node.client();
+    const { token: login } = await admin.createToken({ user: 'worker', roles: ['funknode-operate'] });
+    const worker = await logIn(await addressOf(node), login);
+    const status = (): Promise<string> => site.funkctl(node, 'status');
+    await until('three voters', async () => /Voters: +3/.test(await status()), E2E_TIMEOUT_MS);
+    for (const other of others) other.signal('SIGSTOP');
+    await until('no leader', async () => (await admin.status()).status.leaderId === '', E2E_TIMEOUT_MS);
+    const application = await site.attach(node, {}, { credentials: worker, timeoutMs: 1_000 });
+    assert.deepEqual(owned(application, SHARDS), []);
+    for (const other of others) other.signal('SIGCONT');
+    await untilOwned([application, SHARDS]);
+  });
 });

@@ -89,7 +89,8 @@ export interface OwnedShards extends AsyncDisposable {
  * The lease is renewed from the event loop, so a process that blocks it for most of a lease loses its shards.
  *
  * It retries for `timeoutMs`, because the node may be starting too, and then rejects with `UnreachableError` or
- * `CallRefusedError`. It rejects immediately if the credentials or the node's version do not allow the call.
+ * `CallRefusedError`. It rejects immediately if the credentials or the node's version do not allow the call. If the
+ * node cannot check the credentials because it has no leader, it resolves after `timeoutMs`, and keeps trying.
  */
 export async function ownShards(
   address: string | Endpoint,
@@ -273,6 +274,12 @@ export class ShardOwner implements OwnedShards {
       if (failures === 0 && hasAttached) failingSince = this.now();
       const failingMs = this.now() - failingSince;
       if (!hasAttached) given?.throwIfAborted();
+      // Without a quorum, a secured node cannot check the credentials. An unsecured one would accept the application,
+      // which then waits for its shards, so this one waits too.
+      if (!hasAttached && failingMs >= timeoutMs && isWaitingForLeader(error)) {
+        hasAttached = true;
+        onAttached();
+      }
       if (!hasAttached && (failingMs >= timeoutMs || !isTransient(error))) throw error;
       if (this.#closing.signal.aborted) return;
       if (hasAttached && (failingMs >= QUIET_MS || !(error instanceof UnreachableError)))
@@ -495,6 +502,10 @@ export class ShardOwner implements OwnedShards {
 
 function toOwner({ nodeId, boot }: { readonly nodeId: string; readonly boot: number }): { node: NodeId; boot: Boot } {
   return { node: nodeId as NodeId, boot: boot as Boot };
+}
+
+function isWaitingForLeader(error: unknown): boolean {
+  return error instanceof CallRefusedError && error.reason === 'FUNK_NO_LEADER';
 }
 
 /** The node may be starting, or the previous process of this application may still be attached. */
