@@ -174,6 +174,9 @@ function parseTokenFloor(text: string | undefined): Date | undefined {
 const COPY_NOTICE =
   'this copy never stops the old cluster: if the old machines might return, restore with --replace instead; for a drill, give it its own --cluster-name';
 
+const MEETING_NOTICE =
+  "keep the old machines' addresses in the new nodes' --join, unless mDNS finds them: otherwise the two clusters never meet, and both serve";
+
 const RESTORE_WARNING =
   'if the old cluster still has a leader, do not start from this data, which lacks every write since the backup: start the node with an empty data directory, and it copies the current data';
 
@@ -250,7 +253,7 @@ function outcomeLines(outcome: Outcome, directory: string): string[] {
     `it includes ${formatEntryCount(uncertain)} that may not have been committed`,
     ...(replaces === undefined
       ? []
-      : [`it replaces cluster ${replaces}: nodes of that cluster stop serving when they see it`]),
+      : [`it replaces cluster ${replaces}: nodes of that cluster stop serving when they see it`, MEETING_NOTICE]),
   ];
 }
 
