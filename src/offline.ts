@@ -10,7 +10,12 @@ export type { Backup } from './model/backup.ts';
 export { BackupExistsError, BadBackupError, storeBackup, verifyBackup } from './io/storage/backup-store.ts';
 export { StorageError } from './io/storage/disk-errors.ts';
 export { describeEntry, meaningOf } from './io/storage/describe-entry.ts';
-export { type RecoveredCluster, type BegunCluster, NotAPeerError } from './io/offline/new-cluster.ts';
+export {
+  type RecoveredCluster,
+  type BegunCluster,
+  NotAPeerError,
+  NothingToRecoverError,
+} from './io/offline/new-cluster.ts';
 export {
   EtcdRecoveryError,
   type EtcdRecoveryOptions,
@@ -27,7 +32,6 @@ export {
   forceNewCluster,
   type Inspection,
   inspectDirectory,
-  NothingToRecoverError,
   type Outcome,
   requireNodeData,
   refuseWithoutNode,

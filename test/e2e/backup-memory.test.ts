@@ -1,9 +1,9 @@
-/** Tests that a restart and a backup do not need memory for further copies of the store. */
+/** Tests that a restart, a backup and a recovery do not need memory for further copies of the store. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { verifyBackup } from '../../src/offline.ts';
+import { inspectDirectory, verifyBackup } from '../../src/offline.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { BUILD, Lan, pressCtrlC } from './lan.ts';
 import { skipWithoutNamespaces } from './network-namespaces.ts';
@@ -22,7 +22,7 @@ function peakMiB(status: string): number {
 }
 
 describe('a large store', { skip: skipWithoutNamespaces() }, () => {
-  it('is loaded at most once by a restart and by each backup command', async (t) => {
+  it('is loaded at most once by a restart and by each backup and recovery command', async (t) => {
     await using lan = new Lan(1);
     const preload = join(tempDir('peak'), 'peak.cjs');
     writeFileSync(preload, PRINT_PEAK);
@@ -44,13 +44,17 @@ describe('a large store', { skip: skipWithoutNamespaces() }, () => {
 
     // After a restore, the whole store is in the snapshot.
     await peakOf(BUILD.funknode, `recover rejoin ${DATA} --yes`);
-    await peakOf(BUILD.funknode, `restore live --data-dir ${DATA}`);
+    await isBelow('restore', await peakOf(BUILD.funknode, `restore live --data-dir ${DATA}`), idle, 2);
     // In a whole node, the peak would depend on whether a garbage collection precedes the loading of the store.
     const choose = join(dirname(preload), 'choose.cjs');
     writeFileSync(choose, CHOOSE);
     const slots = join(BUILD.root, 'dist/src/io/storage/data-slots.js');
     await isBelow('choosing the directory at a restart', await peakOf(choose, slots), idle, 0.4);
     await isBelow('backup save', await peakOf(BUILD.funknode, `backup save ${DATA} stopped`), idle, 2);
+    writeFileSync(join(lan.home(1), 'peers.json'), JSON.stringify([inspectDirectory(join(lan.home(1), DATA)).nodeId]));
+    const force = `recover force-new-cluster ${DATA} --yes`;
+    for (const command of [`recover inspect ${DATA}`, force, `${force} --peers peers.json --from live`])
+      await isBelow(command, await peakOf(BUILD.funknode, command), idle, 2);
     const { image } = await verifyBackup(join(lan.home(1), 'stopped'));
     assert.ok(image.length > STORE_MIB * 1024 * 1024);
   });

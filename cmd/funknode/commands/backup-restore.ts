@@ -7,21 +7,27 @@ import type { Command } from 'commander';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import {
   encodeBackup,
-  forceNewCluster,
   type Inspection,
   inspectDirectory,
   InvalidArgumentError,
   isEtcdSnapshot,
   type Outcome,
   readEtcdSnapshot,
-  restoreBackup,
-  type JointRecoveryOptions,
   storeEtcdSnapshot,
   type StoreSummary,
   verifyBackup,
 } from '../../../src/offline.ts';
-import { copyDirectoryInParts } from '../../../src/io/offline/offline-recovery.ts';
-import { type BackupSummary, storeInParts, verifyInParts } from '../../../src/io/storage/backup-store.ts';
+import {
+  copyDirectoryInParts,
+  forceNewClusterInParts,
+  restoreBackupInParts,
+} from '../../../src/io/offline/offline-recovery.ts';
+import {
+  type BackupSummary,
+  storeInParts,
+  verifyInParts,
+  withBackupInParts,
+} from '../../../src/io/storage/backup-store.ts';
 import { printable } from '../../../src/model/text/printed-text.ts';
 import { isNodeId, type NodeId } from '../../../src/model/ids.ts';
 import { ConfigError } from '../../../src/config/node-config.ts';
@@ -124,18 +130,28 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
       const together = peers === undefined ? undefined : readPeers(peers);
       const options = { nodeId: own, peers: together, tokenFloor: parseTokenFloor(flags.tokenFloor) };
       const snapshot = isEtcdSnapshot(file) ? readEtcdSnapshot(file, { clusterName, shardHash }) : undefined;
-      const source = snapshot ?? (await verifyBackup(file));
-      if (shardHash !== undefined && snapshot === undefined)
-        throw new ConfigError([`--shard-hash: ${file} is a backup, which keeps its cluster's hash: remove the option`]);
-      const outcome = await restoreBackup(dataDir, source, { ...options, raiseRevisions, replace, clusterName }).catch(
-        (error: unknown) => {
+      const restore = async (source: Parameters<typeof restoreBackupInParts>[1]): Promise<[Outcome, string]> => {
+        if (shardHash !== undefined && snapshot === undefined)
+          throw new ConfigError([
+            `--shard-hash: ${file} is a backup, which keeps its cluster's hash: remove the option`,
+          ]);
+        const restored = await restoreBackupInParts(dataDir, source, {
+          ...options,
+          raiseRevisions,
+          replace,
+          clusterName,
+        }).catch((error: unknown) => {
           throw error instanceof InvalidArgumentError ? new ConfigError([error.message]) : error;
-        },
-      );
+        });
+        return [restored, source.clusterName];
+      };
+      const [outcome, formerName] = await (snapshot === undefined
+        ? withBackupInParts(file, restore)
+        : restore(snapshot));
       if (snapshot !== undefined && outcome.kind === 'begun')
         for (const line of storeLines(snapshot.etcd)) printLine(line);
       for (const line of outcomeLines(outcome, dataDir)) printLine(line);
-      if (clusterName !== undefined && clusterName !== source.clusterName)
+      if (clusterName !== undefined && clusterName !== formerName)
         printLine(`start its nodes with --cluster-name ${clusterName}`);
       else if (snapshot === undefined)
         for (const line of replace ? [RESTORE_WARNING] : [COPY_NOTICE, RESTORE_WARNING]) printLine(line);
@@ -149,15 +165,18 @@ export async function runForceNewCluster(directory: string, flags: ForceOptions)
   const tokenFloor = parseTokenFloor(flags.tokenFloor);
   if ((peers === undefined) !== (from === undefined))
     throw new ConfigError(['--peers and --from must be given together']);
-  const shared: JointRecoveryOptions | undefined =
-    peers === undefined || from === undefined
-      ? undefined
-      : { peers: readPeers(peers), backup: await verifyBackup(from) };
-  if (yes !== true) {
+  const force = async (shared: Parameters<typeof forceNewClusterInParts>[1]): Promise<Outcome | number> => {
+    if (yes === true) return await forceNewClusterInParts(directory, shared, { tokenFloor });
     for (const line of inspectionLines(inspectDirectory(directory))) printLine(line);
-    return refuseWithoutYes(shared === undefined ? SINGLE_NODE_WARNING : jointRecoveryWarning(shared));
-  }
-  const outcome = await forceNewCluster(directory, shared, { tokenFloor });
+    return refuseWithoutYes(
+      shared === undefined ? SINGLE_NODE_WARNING : jointRecoveryWarning(shared.peers, shared.backup),
+    );
+  };
+  const together = peers === undefined ? undefined : readPeers(peers);
+  const outcome = await (together === undefined || from === undefined
+    ? force(undefined)
+    : withBackupInParts(from, (backup) => force({ peers: together, backup })));
+  if (typeof outcome === 'number') return outcome;
   for (const line of outcomeLines(outcome, directory)) printLine(line);
   if (outcome.kind === 'begun') printLine(`the old data is in ${directory}/quarantine`);
   return EXIT_DONE;
@@ -183,7 +202,7 @@ const RESTORE_WARNING =
 const SINGLE_NODE_WARNING =
   'This node will be the only voter of a NEW cluster with this state, including entries that may not be committed. Do this on one node only: the one whose last entry has the highest term (break ties by the highest index). Stop every other node of the old cluster first, and start it again only after `funknode recover rejoin`: a node that keeps running may still serve shards.';
 
-function jointRecoveryWarning({ peers, backup }: JointRecoveryOptions): string {
+function jointRecoveryWarning(peers: readonly NodeId[], backup: BackupSummary): string {
   return `This node will create a NEW cluster with ${peers.join(', ')}, from the state of the backup (up to index ${backup.meta.lastLog.index}) and not from the data above. Run this once on each of them, with the same list and the same backup. Stop every other node of the old cluster first, and start it again only after \`funknode recover rejoin\`: a node that keeps running may still serve shards.`;
 }
 

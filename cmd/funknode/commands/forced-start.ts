@@ -88,7 +88,8 @@ async function findLiveVoter(config: NodeConfig, voters: readonly string[]): Pro
   say(
     `waiting up to ${formatExactDuration(POLL_COUNT * POLL_INTERVAL_MS)} for the other voters to respond: ${voters.join(', ')}`,
   );
-  const node = new FunkNode({ ...config, thread: 'caller' });
+  // The thread's end frees its copy of the store, before the recovery loads another.
+  const node = new FunkNode({ ...config, thread: 'own' });
   await node.start();
   try {
     for (let poll = 0; poll < POLL_COUNT; poll++) {

@@ -49,7 +49,7 @@ import { makeStats, makeView, shardMapStatus, shownMap } from './view.ts';
 
 export { mintClusterId } from './identity/cluster-creation.ts';
 export { copyOfLog, forcedState, logOfCopy, recoveredState } from './replica/recovered-state.ts';
-export { copyOfLogInParts, shardMapVersionOf } from './replica/recovered-state.ts';
+export { copyOfLogInParts, forcedStateInParts, shardMapVersionOf } from './replica/recovered-state.ts';
 export type { ForcedState, RecoveredState } from './replica/recovered-state.ts';
 export { exportStore, importStore } from './replica/imported-state.ts';
 export type { NewCluster } from './replica/replicated-state.ts';

@@ -8,7 +8,8 @@ import type { Credential } from '../tls/credential-file.ts';
 import { IdentityDirectory } from '../tls/identity-directory.ts';
 import { StorageError } from '../storage/disk-errors.ts';
 import { SystemClock } from '../system-clock.ts';
-import { inspectDirectory, NothingToRecoverError } from './offline-recovery.ts';
+import { NothingToRecoverError } from './new-cluster.ts';
+import { inspectDirectory } from './offline-recovery.ts';
 
 /** The `root` user has all permissions, and cannot be deleted while authentication is enforced. */
 const ROOT = 'root';

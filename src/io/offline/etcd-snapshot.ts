@@ -41,7 +41,7 @@ export interface EtcdExport {
   readonly withoutPassword: readonly string[];
 }
 
-export function isFromEtcd(backup: BackupFile): backup is EtcdSnapshot {
+export function isFromEtcd(backup: Omit<BackupFile, 'image'>): backup is EtcdSnapshot {
   return 'etcd' in backup;
 }
 

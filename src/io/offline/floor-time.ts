@@ -75,7 +75,11 @@ function clockProblem(nowMs: number, takenAtMs: number): string | undefined {
  * cluster's state and from `earlierIndex`, which comes from other data left by the same cluster.
  * @throws {TokenFloorError}
  */
-export function checkFloor({ timeMs, isStated }: ChosenFloor, forced: ForcedState, earlierIndex: LogIndex): void {
+export function checkFloor(
+  { timeMs, isStated }: ChosenFloor,
+  forced: ForcedState<unknown>,
+  earlierIndex: LogIndex,
+): void {
   // The other data may belong to an unrelated cluster, so the operator can override this check.
   const isAboveEarlier = isStated || forced.base.index > earlierIndex;
   if (isAboveEarlier && timeMs >= forced.floorNeededMs - SKEW_MS) return;

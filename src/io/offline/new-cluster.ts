@@ -11,13 +11,15 @@
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { present } from '../../base/assert.ts';
+import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { FunkError } from '../../base/errors.ts';
-import { forcedState, logOfCopy, mintClusterId } from '../../core/cluster/cluster.ts';
+import { forcedStateInParts, logOfCopy, mintClusterId } from '../../core/cluster/cluster.ts';
 import type { AgreedCopy } from '../../model/backup.ts';
 import { type ClusterId, type DataId, type LogIndex, memberId, type NodeId, type Term } from '../../model/ids.ts';
 import type { Revision } from '../../model/kv.ts';
-import { EMPTY_CONFIGURATION, type SnapshotMeta } from '../../model/log.ts';
+import { EMPTY_CONFIGURATION, type RecoveredLog, type SnapshotMeta } from '../../model/log.ts';
 import type { DiskPort } from '../../model/ports/disk-port.ts';
+import type { ImageInParts } from '../../model/snapshot-parts.ts';
 import type { BackupFile } from '../../wire/raft/backup-file.ts';
 import { type ChosenFloor, checkFloor } from './floor-time.ts';
 import { randomHex } from '../storage/node-storage.ts';
@@ -26,6 +28,7 @@ import { encodeClusterFile, encodeIdentity, type Identity } from '../../wire/raf
 import { INCOMING, placeData, replaceData } from '../storage/quarantine.ts';
 import { memberHash } from '../storage/data-directory.ts';
 import { writeFileDurably } from '../storage/disk-files.ts';
+import { draftFromParts } from '../storage/disk-snapshots.ts';
 import { encodePersistBatch, Wal } from '../storage/disk-log-wal.ts';
 
 const CLUSTER_ID_BYTES = 16;
@@ -35,6 +38,12 @@ const DATA_ID_BYTES = 8;
  * ID.
  */
 const DERIVATION = 2;
+
+/** The directory contains no state that can be recovered. */
+export class NothingToRecoverError extends FunkError {
+  readonly code = 'FUNK_NOTHING_TO_RECOVER';
+  readonly exitCode = 1;
+}
 
 /** This node is not in the list of members. Nothing was changed. */
 export class NotAPeerError extends FunkError {
@@ -61,7 +70,7 @@ export function generateClusterIds(nodeId: NodeId): NewClusterIds {
  * gets the IDs of a replacement.
  */
 export function deriveClusterIds(
-  { sha256 }: BackupFile,
+  { sha256 }: Pick<BackupFile, 'sha256'>,
   peers: readonly NodeId[],
   variant: readonly string[] = [],
 ): NewClusterIds {
@@ -102,11 +111,32 @@ export interface RecoveredCluster {
 /** @deprecated Use {@link RecoveredCluster}. */
 export interface BegunCluster extends RecoveredCluster {}
 
+/** The state that a new cluster starts from. A large snapshot stays in its file until it is decoded. */
+export interface OldState {
+  readonly clusterId: ClusterId | undefined;
+  readonly log: RecoveredLog;
+  /** The content of the log's snapshot, if the log does not have all of it. */
+  readonly snapshot: ImageInParts | undefined;
+  /** The number of entries in the snapshot that are not known to be committed. */
+  readonly uncertain: number;
+}
+
+export function stateOfCopy(copy: Omit<AgreedCopy, 'image'> & { readonly image: Uint8Array | ImageInParts }): OldState {
+  const { image, meta, uncertain } = copy;
+  const isWhole = !('parts' in image);
+  const log = logOfCopy({ ...copy, image: isWhole ? image : EMPTY_BYTES });
+  return { clusterId: meta.clusterId, log, snapshot: isWhole ? undefined : image, uncertain };
+}
+
+export function neverJoinedError(directory: string): NothingToRecoverError {
+  return new NothingToRecoverError(`the node in ${directory} has never belonged to a cluster`);
+}
+
 export interface NewClusterOptions {
-  /** Default: the name in `copy`. */
+  /** Default: the name in `old`. */
   readonly clusterName?: string | undefined;
   readonly nodeId: NodeId;
-  readonly copy: AgreedCopy;
+  readonly old: OldState;
   readonly names: NewClusterIds;
   /**
    * Whether the new cluster replaces the cluster that the backup came from. If so, the old cluster's nodes stop serving
@@ -116,9 +146,9 @@ export interface NewClusterOptions {
   /** The current time, in Unix milliseconds. */
   readonly now: number;
   readonly floor: ChosenFloor;
-  /** An index that the cluster is known to have reached, according to data other than `copy`. */
+  /** An index that the cluster is known to have reached, according to data other than `old`. */
   readonly earlierIndex: LogIndex;
-  /** Whether the store continues at the revision in `copy`, instead of at the floor. */
+  /** Whether the store continues at the revision in `old`, instead of at the floor. */
   readonly keepsRevision?: boolean;
   readonly segmentBytes?: number;
 }
@@ -133,15 +163,16 @@ export function initializeNewCluster(
   clusterOptions: NewClusterOptions,
   aside: string | undefined,
 ): RecoveredCluster {
-  const { nodeId, copy, names, replacesOld, now, floor, earlierIndex, segmentBytes } = clusterOptions;
+  const { nodeId, old, names, replacesOld, now, floor, earlierIndex, segmentBytes } = clusterOptions;
   const dataId = names.voters.get(nodeId);
   const voters = [...names.voters.keys()];
   if (dataId === undefined)
     throw new NotAPeerError(`node ${nodeId} is not in the list of peers (${voters.join(', ')}); nothing was changed`);
-  const replaces = replacesOld ? copy.meta.clusterId : undefined;
+  const replaces = replacesOld ? old.clusterId : undefined;
   const [firstLeader, firstDataId] = present([...names.voters][0], 'a new cluster must have a voter');
   const floorMs = nodeId === firstLeader ? floor.timeMs : undefined;
-  const forced = forcedState(logOfCopy(copy), replaces, floorMs, clusterOptions);
+  const forced = forcedStateInParts(old.log, old.snapshot, { ...clusterOptions, replaced: replaces, floorMs });
+  if (forced.founding === undefined) throw neverJoinedError(directory);
   if (nodeId === firstLeader) checkFloor(floor, forced, earlierIndex);
   const { base, image, revision } = forced;
   const members = [...names.voters].map(([voter, own]) => memberId(voter, own)).sort();
@@ -161,7 +192,7 @@ export function initializeNewCluster(
     firstRevision: revision,
     firstLeader,
     replaces,
-    uncertain: copy.uncertain,
+    uncertain: old.uncertain + forced.uncertain,
   };
 }
 
@@ -170,7 +201,7 @@ const SEGMENT_BYTES: number = 1024 * 1024;
 interface FreshContents {
   readonly identity: Identity;
   readonly meta: SnapshotMeta;
-  readonly image: Uint8Array;
+  readonly image: Uint8Array | ImageInParts;
   /** The size of the first segments. Default: 1 MiB, the same as for a new node. */
   readonly segmentBytes?: number | undefined;
 }
@@ -205,7 +236,8 @@ function writeLog(disk: DiskPort, directory: string, contents: FreshContents, te
   });
   try {
     wal.write([encodePersistBatch({ batchSeq: 1, underTerm: term, hardState: { term, vote: null } })]);
-    for (const _slice of wal.installSnapshot(meta, image));
+    const content = 'parts' in image ? draftFromParts(disk, `${directory}/snap`, meta, image) : image;
+    for (const _slice of wal.installSnapshot(meta, content));
     wal.close();
   } catch (error) {
     wal.abandon();

@@ -5,11 +5,10 @@
  */
 import { booleanValue, checkCall, fields, InvalidArgumentError, listOf, optional, text } from '../../base/arguments.ts';
 import { existsSync, readdirSync } from 'node:fs';
-import { FunkError } from '../../base/errors.ts';
 import { copyOfLog, copyOfLogInParts, type RecoveredState, recoveredState } from '../../core/cluster/cluster.ts';
 import type { Backup, BackupInParts } from '../../model/backup.ts';
 import { type ClusterId, type DataId, type LogIndex, NAME_PATTERN, type NodeId, type Term } from '../../model/ids.ts';
-import type { BackupFile } from '../../wire/raft/backup-file.ts';
+import type { BackupFile, ScannedBackup } from '../../wire/raft/backup-file.ts';
 import { optionFields } from '../option-fields.ts';
 import { finishMovingAside, isMoveInProgress } from '../storage/quarantine.ts';
 import {
@@ -25,7 +24,16 @@ import {
 import { DirectoryUnusableError, StorageError } from '../storage/disk-errors.ts';
 import { isFromEtcd } from './etcd-snapshot.ts';
 import { chooseFloor, highestSnapshotIndex, VALID_DATE } from './floor-time.ts';
-import { initializeNewCluster, type RecoveredCluster, generateClusterIds, deriveClusterIds } from './new-cluster.ts';
+import {
+  initializeNewCluster,
+  neverJoinedError,
+  NothingToRecoverError,
+  type OldState,
+  type RecoveredCluster,
+  generateClusterIds,
+  deriveClusterIds,
+  stateOfCopy,
+} from './new-cluster.ts';
 import { readSnapshotParts } from '../storage/disk-snapshots.ts';
 import type { Identity } from '../../wire/raft/identity.ts';
 import { snapshotFileName } from '../../wire/raft/snapshot-file.ts';
@@ -66,12 +74,6 @@ const NO_DATA: readonly string[] = [
   'lost+found',
 ];
 
-/** The directory contains no state that can be recovered. */
-export class NothingToRecoverError extends FunkError {
-  readonly code = 'FUNK_NOTHING_TO_RECOVER';
-  readonly exitCode = 1;
-}
-
 export interface Inspection extends RecoveredState {
   readonly nodeId: NodeId;
   readonly stamp: DataId;
@@ -88,12 +90,20 @@ export function inspectDirectory(directory: string): Inspection {
     const what = `a command was interrupted while moving the data in ${directory}`;
     throw new NothingToRecoverError(`${what}: run the command again or start the node to finish the move`);
   }
-  const { identity, clusterId, log } = readDirectory(directory);
+  const { identity, clusterId, log, snapshot: content } = readInParts(directory);
   if (identity === undefined) throw new NothingToRecoverError(`${directory} contains no node data`);
   const { nodeId, dataId } = identity;
   const { hardState, commitHint, snapshot } = log;
   const snapshotIndex = snapshot?.meta.lastLog.index;
-  return { ...recoveredState(log), nodeId, stamp: dataId, clusterId, term: hardState.term, commitHint, snapshotIndex };
+  return {
+    ...recoveredState(log, content),
+    nodeId,
+    stamp: dataId,
+    clusterId,
+    term: hardState.term,
+    commitHint,
+    snapshotIndex,
+  };
 }
 
 /** Throws {@link NothingToRecoverError} if the directory contains no node data, whether intact or damaged. */
@@ -182,21 +192,31 @@ export async function forceNewCluster(
     shared,
     options,
   );
+  return await forceNewClusterInParts(directory, shared, options);
+}
+
+/** Like {@link forceNewCluster}, for a backup whose image may still be in its file. */
+export async function forceNewClusterInParts(
+  directory: string,
+  shared: { readonly peers: readonly NodeId[]; readonly backup: BackupFile | ScannedBackup } | undefined,
+  options: TokenFloorOptions,
+): Promise<Outcome> {
   return await holdingLock(directory, () => {
     const disk = new SystemDisk();
     if (finishMovingAside(disk, directory)) return { kind: 'finished', now: inspectDirectory(directory) };
     const { identity } = peekDirectory(directory);
     if (identity === undefined) throw new NothingToRecoverError(`${directory} contains no node data`);
     const { nodeId } = identity;
-    const copy = shared?.backup ?? copyOf(directory);
+    const old = shared === undefined ? readInParts(directory) : stateOfCopy(shared.backup);
+    if (old.clusterId === undefined) throw neverJoinedError(directory);
     const now = Date.now();
-    const floor = chooseFloor({ nowMs: now, stated: options.tokenFloor, takenAtMs: copy.takenAt });
+    const floor = chooseFloor({ nowMs: now, stated: options.tokenFloor, takenAtMs: shared?.backup.takenAt ?? now });
     const names = shared === undefined ? generateClusterIds(nodeId) : deriveClusterIds(shared.backup, shared.peers);
     // Reusing the same node ID and data ID would create a member that has forgotten its votes.
     if (shared !== undefined && belongsToCluster(directory, names.clusterId))
       throw new NothingToRecoverError(`node ${nodeId} already belongs to the new cluster ${names.clusterId}: start it`);
     const earlierIndex = highestSnapshotIndex(directory);
-    const clusterOptions = { nodeId, copy, names, replacesOld: true, now, floor, earlierIndex };
+    const clusterOptions = { nodeId, old, names, replacesOld: true, now, floor, earlierIndex };
     return { kind: 'begun', ...initializeNewCluster(disk, directory, clusterOptions, quarantineName(now)) };
   });
 }
@@ -246,6 +266,15 @@ export async function restoreBackup(
     backup,
     options,
   );
+  return await restoreBackupInParts(directory, backup, options);
+}
+
+/** Like {@link restoreBackup}, for a backup whose image may still be in its file. */
+export async function restoreBackupInParts(
+  directory: string,
+  backup: BackupFile | ScannedBackup,
+  options: RestoreOptions,
+): Promise<Outcome> {
   const { nodeId = backup.takenBy, peers, tokenFloor, raiseRevisions = false, replace = false } = options;
   const problem = restoreProblem(backup, options);
   if (problem !== undefined) throw new InvalidArgumentError(problem);
@@ -265,7 +294,7 @@ export async function restoreBackup(
     const earlierIndex = highestSnapshotIndex(directory);
     const clusterOptions = {
       nodeId,
-      copy: backup,
+      old: stateOfCopy(backup),
       names,
       replacesOld: replace,
       clusterName,
@@ -278,7 +307,10 @@ export async function restoreBackup(
   });
 }
 
-function restoreProblem(backup: BackupFile, { clusterName, replace }: RestoreOptions): string | undefined {
+function restoreProblem(
+  backup: BackupFile | ScannedBackup,
+  { clusterName, replace }: RestoreOptions,
+): string | undefined {
   if (clusterName !== undefined && !NAME_PATTERN.test(clusterName))
     return `${JSON.stringify(clusterName)} is not a cluster name: use 1 to 64 letters, digits, "-", "_" and ".", and do not start with "."`;
   if (replace !== true) return undefined;
@@ -305,14 +337,20 @@ function copyOf(directory: string): Backup {
 export async function copyDirectoryInParts(directory: string): Promise<Backup | BackupInParts> {
   requireNodeData(directory);
   return await holdingLock(directory, () => {
-    const disk = new SystemDisk();
-    finishMovingAside(disk, directory);
-    const { identity, clusterId, log } = readDirectory(directory, disk, { readsInParts: true });
-    const { size, meta } = log.snapshot ?? {};
-    const parts = meta && readSnapshotParts(disk, `${directory}/snap/${snapshotFileName(meta.lastLog)}`);
-    const snapshot = parts && size !== undefined ? { length: size, parts } : undefined;
+    finishMovingAside(new SystemDisk(), directory);
+    const { identity, clusterId, log, snapshot } = readInParts(directory);
     return takenFrom(directory, identity, copyOfLogInParts(log, clusterId, snapshot)) as Backup | BackupInParts;
   });
+}
+
+/** Reads a directory, but leaves a large snapshot in its file, which can then be read once. */
+function readInParts(directory: string): OldState & { readonly identity: Identity | undefined } {
+  const disk = new SystemDisk();
+  const { identity, clusterId, log } = readDirectory(directory, disk, { readsInParts: true });
+  const { size, meta } = log.snapshot ?? {};
+  const parts = meta && readSnapshotParts(disk, `${directory}/snap/${snapshotFileName(meta.lastLog)}`);
+  const snapshot = parts && size !== undefined ? { length: size, parts } : undefined;
+  return { identity, clusterId, log, snapshot, uncertain: 0 };
 }
 
 function takenFrom<Copy>(
@@ -321,13 +359,13 @@ function takenFrom<Copy>(
   copy: Copy | undefined,
 ): Copy & Pick<Backup, 'takenBy' | 'takenAt'> {
   if (identity === undefined) throw new NothingToRecoverError(`${directory} contains no node data`);
-  if (copy === undefined) throw new NothingToRecoverError(`the node in ${directory} has never belonged to a cluster`);
+  if (copy === undefined) throw neverJoinedError(directory);
   return { ...copy, takenBy: identity.nodeId, takenAt: Date.now() };
 }
 
 function belongsToCluster(directory: string, clusterId: ClusterId): boolean {
   try {
-    return readDirectory(directory).clusterId === clusterId;
+    return readInParts(directory).clusterId === clusterId;
   } catch (error) {
     // Damaged data can be replaced as well.
     if (error instanceof StorageError) return false;

@@ -4,12 +4,12 @@
  */
 import { type Check, checkCall, kind, text } from '../../base/arguments.ts';
 import { randomBytes } from 'node:crypto';
-import { link, open, unlink } from 'node:fs/promises';
+import { link, open, stat, unlink } from 'node:fs/promises';
 import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DecodeError, FunkError } from '../../base/errors.ts';
 import { logOfCopy, recoveredState, shardMapVersionOf } from '../../core/cluster/cluster.ts';
-import { type BackupFile, decodeBackup, scanBackup } from '../../wire/raft/backup-file.ts';
+import { type BackupFile, decodeBackup, type ScannedBackup, scanBackup } from '../../wire/raft/backup-file.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
 import { DiskFailedError } from './disk-errors.ts';
 import { windowsOf } from './disk-snapshots.ts';
@@ -69,6 +69,31 @@ export function verifyInParts(path: string, { keepsKeys }: { readonly keepsKeys:
   }
 }
 
+/**
+ * Verifies a backup, and passes it to `use`, which reads the image from the file. Decoding that image checks the store's
+ * digest, so the store is loaded only once. Rejects like {@link verifyBackup}, or with the error of `use`.
+ */
+export async function withBackupInParts<T>(
+  path: string,
+  use: (backup: BackupFile | ScannedBackup) => Promise<T>,
+): Promise<T> {
+  // A pipe can be read only once.
+  if (!(await attempt('reading', path, () => stat(path))).isFile()) return await use(await verifyBackup(path));
+  const file = new SystemDisk().openToRead(path);
+  try {
+    const scanned = scanBackup(windowsOf(file), file.size());
+    return await use(requireUsable(path, scanned, ({ image }) => shardMapVersionOf(image, false)));
+  } catch (cause) {
+    throw cause instanceof DecodeError ? unusableState(path, cause) : cause;
+  } finally {
+    file.close();
+  }
+}
+
+function unusableState(path: string, cause: DecodeError): BadBackupError {
+  return new BadBackupError(`the state in ${path} cannot be used: ${cause.message}`, { cause });
+}
+
 function requireUsable<T extends BackupSummary>(
   path: string,
   backup: T | FormatFault | 'newer',
@@ -83,7 +108,7 @@ function requireUsable<T extends BackupSummary>(
       throw new DecodeError(`its header specifies shard map ${backup.mapVersion}, but it contains map ${version}`);
   } catch (cause) {
     if (!(cause instanceof DecodeError)) throw cause;
-    throw new BadBackupError(`the state in ${path} cannot be used: ${cause.message}`, { cause });
+    throw unusableState(path, cause);
   }
   return backup;
 }

@@ -4,7 +4,7 @@ import { ByteWriter, EMPTY_BYTES, equalBytes } from '../../base/bytes.ts';
 import type { ClusterId } from '../../model/ids.ts';
 import type { LogId, SnapshotMeta } from '../../model/log.ts';
 import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
-import { PART_BYTES, WHOLE_PARTS_MAX } from '../../model/snapshot-parts.ts';
+import { type ImageInParts, PART_BYTES, WHOLE_PARTS_MAX } from '../../model/snapshot-parts.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
 import type { SnapshotReference } from '../../wire/raft/record.ts';
 import {
@@ -121,6 +121,26 @@ export function* writeSnapshot(
     draft.write(bytes.subarray(at, at + PART_BYTES));
   }
   return draft.finish();
+}
+
+/** Writes an image that is not in memory as a whole. {@link writeSnapshot} finishes the draft. */
+export function draftFromParts(
+  disk: DiskPort,
+  directory: string,
+  meta: SnapshotMeta,
+  image: ImageInParts,
+): SnapshotDraft {
+  const draft = new SnapshotDraft(disk, directory, `${snapshotFileName(meta.lastLog)}.tmp`, meta, image.length);
+  try {
+    for (const part of image.parts) {
+      if (draft.isFull) break;
+      draft.write(part);
+    }
+  } catch (error) {
+    draft.discard();
+    throw error;
+  }
+  return draft;
 }
 
 /** Yields the content of a snapshot file whose SHA-256 is known to match. The block checksums are verified again. */

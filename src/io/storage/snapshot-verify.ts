@@ -5,8 +5,8 @@
 import { checkCall, text } from '../../base/arguments.ts';
 import type { SnapshotMeta } from '../../model/log.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
-import { decodeSnapshotFile, parseSnapshotFileName } from '../../wire/raft/snapshot-file.ts';
-import { readWholeFile } from './disk-files.ts';
+import { parseSnapshotFileName, scanSnapshotFile } from '../../wire/raft/snapshot-file.ts';
+import { windowsOf } from './disk-snapshots.ts';
 import { SystemDisk } from './system-disk.ts';
 
 export interface SnapshotVerdict {
@@ -26,8 +26,14 @@ export function verifySnapshots(directory: string): SnapshotVerdict[] {
   const names = disk.exists(snap) ? disk.list(snap).filter((name) => parseSnapshotFileName(name) !== undefined) : [];
   return names.sort().map((name) => {
     const file = `${snap}/${name}`;
-    const content = readWholeFile(disk, file);
-    const decoded = decodeSnapshotFile(content);
-    return { file, bytes: content.length, result: decoded instanceof FormatFault ? decoded : decoded.meta };
+    const opened = disk.openToRead(file);
+    try {
+      const scan = scanSnapshotFile(windowsOf(opened), { verifiesHash: true });
+      let next = scan.next();
+      while (next.done !== true) next = scan.next();
+      return { file, bytes: opened.size(), result: next.value instanceof FormatFault ? next.value : next.value.meta };
+    } finally {
+      opened.close();
+    }
   });
 }

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { adminCredential } from '../../../src/io/offline/admin-credential.ts';
-import { NothingToRecoverError } from '../../../src/io/offline/offline-recovery.ts';
+import { NothingToRecoverError } from '../../../src/io/offline/new-cluster.ts';
 import { IdentityDirectory, parseCertificateIdentity } from '../../../src/io/tls/identity-directory.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { TestAuthority } from '../tls/test-authority.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { concatBytes, utf8 } from '../../../src/base/bytes.ts';
 import { logOfNewCluster } from '../../../src/core/cluster/identity/cluster-creation.ts';
-import { copyOfLog } from '../../../src/core/cluster/replica/recovered-state.ts';
+import { copyOfLog, forcedState, logOfCopy } from '../../../src/core/cluster/replica/recovered-state.ts';
 import { ReplicatedState } from '../../../src/core/cluster/replica/replicated-state.ts';
 import type { Backup } from '../../../src/model/backup.ts';
 import { type ClusterId, memberId, type NodeId, type DataId, type LogIndex } from '../../../src/model/ids.ts';
@@ -20,23 +20,25 @@ import {
   storeInParts,
   verifyInParts,
   verifyBackup,
+  withBackupInParts,
 } from '../../../src/io/storage/backup-store.ts';
 import { readDirectory } from '../../../src/io/storage/data-directory.ts';
 import { DirectoryUnusableError } from '../../../src/io/storage/disk-errors.ts';
-import { NotAPeerError } from '../../../src/io/offline/new-cluster.ts';
+import { NotAPeerError, NothingToRecoverError } from '../../../src/io/offline/new-cluster.ts';
 import {
   copyDirectory,
   copyDirectoryInParts,
   forceNewCluster,
   inspectDirectory,
-  NothingToRecoverError,
   restoreBackup,
+  restoreBackupInParts,
   setAside,
 } from '../../../src/io/offline/offline-recovery.ts';
 import { type BackupFile, decodeBackup, encodeBackup, encodePaddedBackup } from '../../../src/wire/raft/backup-file.ts';
 import { encodeKvCommand } from '../../../src/wire/command/command.ts';
 import { encodeKvItem, type KvItem } from '../../../src/wire/kv/batch.ts';
 import { FormatFault } from '../../../src/wire/raft/format-fault.ts';
+import { PART_BYTES, WHOLE_PARTS_MAX } from '../../../src/model/snapshot-parts.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
 const root: string = tempDir('backup');
@@ -136,6 +138,36 @@ describe('a backup file', () => {
     const image = Buffer.from(backup.image);
     image.write('G', image.indexOf('green'));
     await assert.rejects(storeInParts(newPath(), [bytesOf({ ...backup, image })]), /do not match its checksum/);
+  });
+
+  it("is not restored if a value differs from the store's digest", async () => {
+    const operation = { kind: 'put', key: utf8('color'), value: utf8('green'), prevKv: false } as const;
+    const backup = sample([{ kind: 'store', operation }]);
+    const image = Buffer.from(backup.image);
+    image.write('G', image.indexOf('green'));
+    const [path, folder] = [newPath(), newPath()];
+    writeFileSync(path, bytesOf({ ...backup, image }));
+    const restoring = withBackupInParts(path, (scanned) => restoreBackupInParts(folder, scanned, {}));
+    await assert.rejects(restoring, { code: 'FUNK_BAD_BACKUP', message: /do not match its checksum/ });
+    assert.equal(readDirectory(folder).identity, undefined);
+  });
+
+  it('is restored and recovered in parts to the same bytes as in memory', async () => {
+    const puts = Array.from({ length: 20 }, (_, at): KvItem => {
+      const value = new Uint8Array(300_000).fill(at);
+      return { kind: 'store', operation: { kind: 'put', key: utf8(`key/${at % 17}`), value, prevKv: false } };
+    });
+    const [path, folder] = [newPath(), newPath()];
+    const backup = await storeBackup(path, encodeBackup(sample(puts)));
+    const [first, second] = [new Date('2027-02-01T00:00:00Z'), new Date('2027-03-01T00:00:00Z')];
+    await withBackupInParts(path, (scanned) => restoreBackupInParts(folder, scanned, { tokenFloor: first }));
+    const restored = readDirectory(folder);
+    const imageOf = ({ log }: typeof restored): Buffer => Buffer.from(log.snapshot?.bytes ?? []);
+    assert.ok(imageOf(restored).equals(forcedState(logOfCopy(backup), undefined, first.getTime()).image));
+    await forceNewCluster(folder, undefined, { tokenFloor: second });
+    const { image } = forcedState(restored.log, restored.clusterId, second.getTime());
+    assert.ok(image.length > WHOLE_PARTS_MAX * PART_BYTES);
+    assert.ok(imageOf(readDirectory(folder)).equals(image));
   });
 
   it('has the same content whether a stopped node is copied in parts or as a whole', async () => {

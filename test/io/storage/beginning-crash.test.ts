@@ -5,14 +5,18 @@
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { utf8 } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { logOfNewCluster } from '../../../src/core/cluster/identity/cluster-creation.ts';
 import { copyOfLog } from '../../../src/core/cluster/replica/recovered-state.ts';
 import type { AgreedCopy } from '../../../src/model/backup.ts';
-import { type ClusterId, memberId, NO_INDEX, type NodeId, type DataId } from '../../../src/model/ids.ts';
+import { type ClusterId, type LogIndex, memberId, NO_INDEX, type NodeId, type DataId } from '../../../src/model/ids.ts';
 import { finishMovingAside, moveDataAside } from '../../../src/io/storage/quarantine.ts';
 import { readDirectory } from '../../../src/io/storage/data-directory.ts';
-import { initializeNewCluster } from '../../../src/io/offline/new-cluster.ts';
+import { initializeNewCluster, stateOfCopy } from '../../../src/io/offline/new-cluster.ts';
+import type { Entry } from '../../../src/model/log.ts';
+import { encodeKvCommand } from '../../../src/wire/command/command.ts';
+import { encodeKvItem } from '../../../src/wire/kv/batch.ts';
 import { budget } from '../../budget.ts';
 import { explore, KEEP_ALL, LOSE_ALL, PowerCut, SimulatedDisk } from './simulated-disk.ts';
 
@@ -24,10 +28,20 @@ const NEW = 'NNNNNNNNNNNNNNNNNNNNNA' as ClusterId;
 const OLD_DATA_ID = '0000000000000001' as DataId;
 const NEW_DATA_ID = '0000000000000002' as DataId;
 
-const created = copyOfLog(
-  logOfNewCluster(memberId(NODE, OLD_DATA_ID), { clusterName: 'demo', createdMs: 7, shardCount: 12 }),
-  OLD,
-) as AgreedCopy;
+const founded = logOfNewCluster(memberId(NODE, OLD_DATA_ID), { clusterName: 'demo', createdMs: 7, shardCount: 12 });
+const last = founded.entries.at(-1) as Entry;
+/** With a key, the snapshot is written in parts. */
+const put = encodeKvItem({
+  kind: 'store',
+  operation: { kind: 'put', key: utf8('a'), value: utf8('1'), prevKv: false },
+});
+const written: Entry = {
+  index: (last.index + 1) as LogIndex,
+  term: last.term,
+  kind: 'command',
+  data: encodeKvCommand(7, [put]),
+};
+const created = copyOfLog({ ...founded, entries: [...founded.entries, written] }, OLD) as AgreedCopy;
 
 function begin(disk: SimulatedDisk, clusterId: ClusterId, dataId: DataId, aside: string | undefined): void {
   const names = { clusterId, voters: new Map([[NODE, dataId]]) };
@@ -36,7 +50,7 @@ function begin(disk: SimulatedDisk, clusterId: ClusterId, dataId: DataId, aside:
     FOLDER,
     {
       nodeId: NODE,
-      copy: created,
+      old: stateOfCopy(created),
       names,
       replacesOld: true,
       now: 1,

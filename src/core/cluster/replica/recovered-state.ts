@@ -29,13 +29,13 @@ export interface RecoveredState {
   readonly shardMapVersion: LogIndex;
 }
 
-export interface ForcedState extends RecoveredState {
+export interface ForcedState<Image = Uint8Array> extends RecoveredState {
   /** The position at which the new cluster's log starts. */
   readonly base: LogId;
   /**
    * The image for a snapshot at `base`. It excludes all former members, so their nodes can return only as new members.
    */
-  readonly image: Uint8Array;
+  readonly image: Image;
   /** The revision of the store in the image. */
   readonly revision: Revision;
   /** The earliest time that yields counter floors above the old state's counters. */
@@ -49,8 +49,9 @@ export interface ForcedOptions {
   readonly clusterName?: string | undefined;
 }
 
-export function recoveredState(log: RecoveredLog): RecoveredState {
-  return summarizeReplay(log, replay(log));
+/** `snapshot` is the content of the log's snapshot, if the log has only its beginning. */
+export function recoveredState(log: RecoveredLog, snapshot?: ImageInParts): RecoveredState {
+  return summarizeReplay(log, replay(log, snapshot));
 }
 
 /**
@@ -63,9 +64,35 @@ export function forcedState(
   log: RecoveredLog,
   replaced?: ClusterId,
   floorMs?: number,
-  { keepsRevision = false, clusterName }: ForcedOptions = {},
+  options: ForcedOptions = {},
 ): ForcedState {
-  const { state, map } = replay(log);
+  const replayed = replay(log);
+  const forced = force(log, replayed, { ...options, replaced, floorMs });
+  return { ...forced, image: replayed.state.image(replayed.map.image()) };
+}
+
+interface ForceOptions extends ForcedOptions {
+  readonly replaced: ClusterId | undefined;
+  readonly floorMs: number | undefined;
+}
+
+/** Like {@link forcedState}, but holds only the store in memory, as {@link copyOfLogInParts} does. */
+export function forcedStateInParts(
+  log: RecoveredLog,
+  snapshot: ImageInParts | undefined,
+  options: ForceOptions,
+): ForcedState<Uint8Array | OpenParts> {
+  const replayed = replay(log, snapshot);
+  const forced = force(log, replayed, options);
+  return { ...forced, image: imageInParts(replayed.state, replayed.map.image()) };
+}
+
+/** Changes the replayed state into the new cluster's. */
+function force(
+  log: RecoveredLog,
+  { state, map }: Replayed,
+  { replaced, floorMs, keepsRevision = false, clusterName }: ForceOptions,
+): Omit<ForcedState, 'image'> {
   const found = summarizeReplay(log, { state, map });
   const { voters, votersOutgoing, learners } = found.configuration;
   const floors = floorsAt(floorMs ?? 0);
@@ -97,7 +124,7 @@ export function forcedState(
   }
   if (clusterName !== undefined) state.rename(clusterName);
   if (!keepsRevision) state.kv.jump(Math.max(floors.revision - state.kv.revision, 1), base.index);
-  return { ...found, base, image: state.image(map.image()), revision: state.kv.revision, floorNeededMs };
+  return { ...found, base, revision: state.kv.revision, floorNeededMs };
 }
 
 /** Turns a new cluster's first entries into a snapshot whose counters start at the floors for its creation time. */
@@ -127,11 +154,13 @@ export function copyOfLogInParts(
   clusterId: ClusterId | undefined,
   snapshot: ImageInParts | undefined,
 ): (Omit<AgreedCopy, 'image'> & { readonly image: Uint8Array | OpenParts }) | undefined {
-  return copyOfReplay(log, clusterId, replay(log, snapshot), (state, shardImage) =>
-    state.kv.isUntouched
-      ? state.image(shardImage)
-      : new ImageStream(inOneTurn(state.openImage(shardImage)), PART_BYTES),
-  );
+  return copyOfReplay(log, clusterId, replay(log, snapshot), imageInParts);
+}
+
+function imageInParts(state: ReplicatedState, shardImage: Uint8Array): Uint8Array | OpenParts {
+  return state.kv.isUntouched
+    ? state.image(shardImage)
+    : new ImageStream(inOneTurn(state.openImage(shardImage)), PART_BYTES);
 }
 
 /** Decodes an image, and returns the version of its shard map. Throws {@link DecodeError} if it is unreadable. */
