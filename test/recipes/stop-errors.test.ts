@@ -52,6 +52,12 @@ describe('after a stop', { concurrency: 2 }, () => {
     assert.deepEqual([code, out], [1, 'listeners left: 0\n'], err);
   });
 
+  it('by a failure, errors stay fatal, so that a supervisor restarts the process', async () => {
+    const { code, out, err } = await run(['calls-after-a-failure']);
+    assert.deepEqual([code, out], [1, 'codes: FUNK_COORDINATION_CLOSED\n'], err);
+    assert.match(err, /^CoordinationClosedError/m);
+  });
+
   for (const handler of ['unhandledRejection', 'uncaughtException'])
     it(`the application's ${handler} handler takes precedence`, async () => {
       const { code, out, err } = await run(['unhandled-call', handler]);
@@ -59,7 +65,7 @@ describe('after a stop', { concurrency: 2 }, () => {
       assert.doesNotMatch(err, REPORT);
     });
 
-  for (const name of ['late-calls', 'calls-after-close', 'calls-after-leave'])
+  for (const name of ['late-calls', 'late-coordination', 'calls-after-close', 'calls-after-leave'])
     it(`every call rejects with the documented code, and the process exits: ${name}`, async () => {
       const { code, out, err } = await run([name]);
       assert.deepEqual([code, out], [0, 'codes: FUNK_COORDINATION_CLOSED\ncleaned up\n'], err);

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Worker } from 'node:worker_threads';
 import { importEntry, openBuild } from '../../compat/build.ts';
 import { freePort } from '../../support/ports.ts';
 
@@ -9,6 +10,8 @@ const [root = '', name = '', handler] = process.argv.slice(2);
 const build = openBuild(root);
 const { FunkNode } = await importEntry<typeof import('../../../src/index.ts')>(build, '.');
 const { coordination } = await importEntry<typeof import('../../../src/recipes.ts')>(build, './recipes');
+const threads: Worker[] = [];
+process.on('worker', (thread) => threads.push(thread));
 const serfRpcAddr = { host: '127.0.0.1', port: await freePort() };
 const node = new FunkNode({ bootstrap: true, interface: '127.0.0.1', inMemory: true, shards: 8, serfRpcAddr });
 await node.start();
@@ -30,6 +33,15 @@ async function stopAndCall(): Promise<void> {
   void counter.add();
   await counter.get().catch(() => undefined);
   await sleep(100);
+}
+
+/** Resolves when a wait has joined a lock's queue. Until then, a stop could leave the outcome of its write unknown. */
+async function startStandby(): Promise<{ readonly standby: Promise<unknown> }> {
+  await shared.lock('held');
+  const standby = shared.lock('held');
+  void standby.catch(() => undefined);
+  await shared.lock('held', { timeoutMs: 1_000 }).catch(() => undefined);
+  return { standby };
 }
 
 /** Sends what `serf leave` sends, in MessagePack. */
@@ -89,18 +101,30 @@ const CASES: Readonly<Record<string, () => Promise<void>>> = {
     await node.stop();
     await printCodes([]);
   },
+  'late-coordination': async () => {
+    await node.stop();
+    await printCodes([coordination(node, { namespace: 'mail' }).counter('sent').add()]);
+  },
+  'calls-after-a-failure': async () => {
+    const { standby } = await startStandby();
+    await shared.queue('reports').put('report');
+    await shared.queue('reports').take();
+    await threads[0]?.terminate();
+    await printCodes([standby]);
+    void counter.add();
+    await sleep(500);
+  },
   'calls-after-close': async () => {
     await shared.close();
     await printCodes([]);
     await node.stop();
   },
   'calls-after-leave': async () => {
-    await shared.lock('held');
-    const standby = shared.lock('held');
-    void standby.catch(() => undefined);
+    const { standby } = await startStandby();
     await leave();
     void counter.add();
     await printCodes([standby]);
+    await node.stop();
   },
 };
 
