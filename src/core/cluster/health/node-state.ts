@@ -4,6 +4,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
+import type { MergeStatus } from '../../../model/merge-status.ts';
 import type { NodeKind, NodeRole, NodeState } from '../../../model/node-state.ts';
 import { applicationState, TAG_ATTACHMENT } from '../../../model/tags.ts';
 import type { BaseContext } from '../base-context.ts';
@@ -71,6 +72,7 @@ export interface NodeStateInput {
     readonly node: NodeId;
     readonly member: MemberId;
     readonly kind?: NodeKind;
+    readonly merge?: MergeStatus;
     readonly clusterId: ClusterId | undefined;
   }[];
   /** Returns true if the node is alive and gossip does not suspect it. */
@@ -121,6 +123,7 @@ interface NodeStateContext extends Pick<BaseContext, 'config'> {
   readonly locations: NodeStateInput['locations'];
   readonly nodeState: Pick<NodeStateTracker, 'hasSeenLeader' | 'leader' | 'leaderChangedAt' | 'stateSince'>;
   readonly ownMember: {
+    readonly supersededBy: ClusterId | undefined;
     readonly features: Pick<Features, 'requiredUpgrade'>;
     readonly pauses: Pick<Pauses, 'active'>;
     readonly replica: Pick<
@@ -173,7 +176,7 @@ export function buildNodeStateInput(
     isDraining: gracefulLeave.isDraining,
     clusterId: replica.clusterId,
     leader: nodeState.leader,
-    isLeader: replica.isLeader,
+    isLeader: replica.isLeader && ownMember.supersededBy === undefined,
     isInGroup: replica.isInGroup(self),
     configuration: replica.configuration,
     hasMap: sharding.activeMap() !== undefined,
