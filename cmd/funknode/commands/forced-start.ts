@@ -88,8 +88,7 @@ async function findLiveVoter(config: NodeConfig, voters: readonly string[]): Pro
   say(
     `waiting up to ${formatExactDuration(POLL_COUNT * POLL_INTERVAL_MS)} for the other voters to respond: ${voters.join(', ')}`,
   );
-  // The thread's end frees its copy of the store, before the recovery loads another.
-  const node = new FunkNode({ ...config, thread: 'own' });
+  const node = new FunkNode({ ...config, thread: 'caller' });
   await node.start();
   try {
     for (let poll = 0; poll < POLL_COUNT; poll++) {

@@ -24,6 +24,8 @@ const PROBE_PATH = '/grpc.health.v1.Health/Check';
 const BUSY: BusyError = new BusyError(
   `${BACKLOG_MAX} calls are waiting on this node, so this one was not started; retry later or use another node`,
 );
+// The captured stack would retain the node that has loaded this module, and its store, after that node has stopped.
+BUSY.stack = BUSY.message;
 
 type Call = ServerInterceptingCallInterface;
 type Method = Parameters<ServerInterceptor>[0];
