@@ -347,7 +347,9 @@ function splitPairs(text: string): string[] {
  * `mongodb://a,b/shop?replicaSet=rs0`, or of a JSON value. A colon or a slash is not enough, because keys have them too.
  */
 function continuesValue(pair: string, key: string): boolean {
-  return (pair.includes('://') && /[?&;]./.test(key)) || (/^[^=]+=[[{]/.test(pair) && key.includes('"'));
+  const value = pair.slice(pair.indexOf('=') + 1);
+  const isInQuery = /\?./.test(key) || (/\?.*=/.test(value) && /&./.test(key));
+  return isInQuery || (value.includes('://') && /;./.test(key)) || (/^[[{]/.test(value) && key.includes('"'));
 }
 
 /**

@@ -131,6 +131,8 @@ describe('settings', () => {
     const mongo = 'mongodb://a:27017,b:27017/shop?replicaSet=rs0';
     const lists: readonly Readonly<Record<string, string>>[] = [
       { db: mongo },
+      { db: 'a:27017,b:27017/shop?replicaSet=rs0' },
+      { url: 'http://a', 'r&d': 'yes' },
       { zone: 'a', db: `${mongo}&readPreferenceTags=dc:ny,rack:1&w=1`, 'app.kubernetes.io/name': 'x' },
       { db: 'jdbc:sqlserver://a,b;databaseName=shop', 'aws:autoscaling:groupName': 'web' },
       { url: 'http://a/?x=1', 'ready?': 'yes', 'example.com/team': 'a,b' },

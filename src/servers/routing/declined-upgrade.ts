@@ -8,12 +8,14 @@ import { Duplex, Readable } from 'node:stream';
 import { formatFields, toHeaderPairs } from './http-headers.ts';
 import { hasParsedBody, type UpgradeRequest } from './upgrade-routing.ts';
 
+/** Apache's HttpClient offers TLS (RFC 2817) in the same way. */
+const OPTIONAL_UPGRADE = /^(?:h2c|TLS\/[\d.]+)$/i;
 const OFFER_HEADERS: ReadonlySet<string> = new Set(['upgrade', 'connection', 'http2-settings']);
 
 /** Hands the connection back to the server, without the offer. Returns false if this is another kind of upgrade. */
-export function declineHttp2({ request, socket, head }: UpgradeRequest, server: unknown): boolean {
-  // The offer is made only without TLS, and an HTTPS server is not an instance of this class.
-  if (request.headers.upgrade !== 'h2c' || !(server instanceof Server)) return false;
+export function declineOffer({ request, socket, head }: UpgradeRequest, server: unknown): boolean {
+  // Both offers are made only without TLS, and an HTTPS server is not an instance of this class.
+  if (!OPTIONAL_UPGRADE.test(request.headers.upgrade ?? '') || !(server instanceof Server)) return false;
   const fields = toHeaderPairs(request.rawHeaders).filter(([name]) => !OFFER_HEADERS.has(name.toLowerCase()));
   // Otherwise, every further request on the connection would add another set of listeners to it.
   fields.push(['Connection', 'close']);

@@ -12,7 +12,7 @@ import { serveFetch } from './fetch-routing.ts';
 import { serveRequest } from './handler-routing.ts';
 import type { HeaderValues } from './http-headers.ts';
 import { statusOfRefusal } from './http-refusal.ts';
-import { declineHttp2 } from './declined-upgrade.ts';
+import { declineOffer } from './declined-upgrade.ts';
 import { HttpShutdown, type ShutDownOptions } from './http-shutdown.ts';
 import { OwnerAgents } from './owner-agents.ts';
 import { sendToOwner, type OwnerAnswer, type OwnerRequest } from './owner-exchange.ts';
@@ -176,7 +176,7 @@ export class HttpRouting implements Disposable {
 
   /**
    * Returns a listener for a server's `upgrade` event. Connections for shards that another node owns are tunneled to
-   * that node until either side closes. A request that only offers HTTP/2 (`h2c`) goes to the `request` listener.
+   * that node until either side closes. A request that only offers HTTP/2 or TLS goes to the `request` listener.
    */
   upgrade(
     shardOf: ShardOf<IncomingMessage>,
@@ -185,7 +185,7 @@ export class HttpRouting implements Disposable {
     const host = { ...this.#host, upgraded: this.#upgraded };
     const shutdown = this.#shutdown;
     return function onUpgrade(this: unknown, request, socket, head) {
-      if (declineHttp2({ request, socket, head }, this)) return;
+      if (declineOffer({ request, socket, head }, this)) return;
       shutdown.onUpgrade(socket);
       void serveUpgrade(host, { request, socket, head }, shardOf, handle);
     };

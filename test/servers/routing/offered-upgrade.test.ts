@@ -13,6 +13,7 @@ describe('a request that offers an upgrade to HTTP/2', () => {
     ['with a body', 'POST', ['Content-Length: 5'], 'order', 'order'],
     ['with a large body', 'POST', [`Content-Length: ${LARGE.length}`], LARGE, LARGE],
     ['with a chunked body', 'POST', ['Transfer-Encoding: chunked'], '2\r\nor\r\n3\r\nder\r\n0\r\n\r\n', 'order'],
+    ['with an empty chunked body', 'POST', ['Transfer-Encoding: chunked'], '0\r\n\r\n', ''],
   ] as const)
     it(`${what} reaches the request handler, directly or through another node`, async (t) => {
       const { forwarder, owner } = await httpPair(t, (routing, server) => {
@@ -31,8 +32,12 @@ describe('a request that offers an upgrade to HTTP/2', () => {
           response.end(seen.join(' '));
         });
       });
-      for (const node of [owner, forwarder]) {
-        const response = await node.raw(`${method} /cart?id=7 HTTP/1.1`, [...OFFER, ...headers], sent);
+      for (const [node, offer] of [
+        [owner, OFFER],
+        [forwarder, OFFER],
+        [forwarder, ['Connection: Upgrade', 'Upgrade: TLS/1.2']],
+      ] as const) {
+        const response = await node.raw(`${method} /cart?id=7 HTTP/1.1`, [...offer, ...headers], sent);
         assert.deepEqual([response.status, String(response.body)], [200, `${method} /cart?id=7 127.0.0.1 1 ${body}`]);
         assert.deepEqual(node.errors, []);
       }

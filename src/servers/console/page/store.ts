@@ -100,9 +100,10 @@ export class PageStore {
       message.members === undefined &&
       message.map === undefined &&
       message.gone === undefined;
-    const past = isHeartbeat
-      ? this.#known.past
-      : this.#withPast({ clusterState, events: timelineEventsBetween(before, clusterState) });
+    const events = isHeartbeat ? [] : timelineEventsBetween(before, clusterState);
+    // A hidden tab reads the whole state again and again, which must not push the real changes out of the history.
+    const isUnchanged = isHeartbeat || (message.isWhole === true && before !== undefined && events.length === 0);
+    const past = isUnchanged ? this.#known.past : this.#withPast({ clusterState, events });
     const shown = this.#known.lookingAt === undefined ? { clusterState } : {};
     this.#change({ ...shown, past, heardAt, broken: undefined });
     // Fetch the user's permissions again when the leader changes, because a node may not know them until it has a
