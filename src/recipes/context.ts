@@ -77,6 +77,7 @@ export class Context {
    */
   hasLostNode = false;
   readonly #retriedWaits: RetriedWaits = new RetriedWaits();
+  readonly #applicationErrors: WeakSet<object> = new WeakSet();
   readonly #work: RunningWork;
   readonly #warnedOf: Set<string> = new Set();
   readonly #deps: ContextDependencies;
@@ -326,7 +327,8 @@ export class Context {
     if (this.#retriedWaits.isRetry(what)) return wait.catch((error) => this.#rejectRetry(error, what, options));
     const remainsPending = !isLimited && !lateFrom.aborted;
     const holdBack = async (error: unknown): Promise<Result> => {
-      if (this.hasLostNode) return await this.outlastCleanup(wait);
+      // After a failure, the rejection would not be contained, and could end the process during its cleanup.
+      if (this.hasLostNode && this.stopErrors !== undefined) return await this.outlastCleanup(wait);
       if (this.#isReleasedByNode) await new Promise<void>((resolve) => void onAbort(this.#closeCalled.signal, resolve));
       throw this.#attribute(error);
     };
@@ -370,7 +372,19 @@ export class Context {
    * @internal
    */
   paceRetry(backoffMs: number, signal: AbortSignal | undefined): Promise<void> {
-    return sleepInBackground(Math.max(backoffMs, STOPPED_PACE_MS), signal, this.timers);
+    return sleepInBackground(
+      Math.max(backoffMs, STOPPED_PACE_MS),
+      { signal, until: this.#closeCalled.signal },
+      this.timers,
+    );
+  }
+
+  /**
+   * Records an error from the application's callback. Another client's error can have the class of one of this store's.
+   * @internal
+   */
+  onApplicationError(error: unknown): void {
+    if (error instanceof Error) this.#applicationErrors.add(error);
   }
 
   get #isReleasedByNode(): boolean {
@@ -382,7 +396,8 @@ export class Context {
    * it is being closed. An unknown outcome and a lost hold are still reported as such.
    */
   #attribute(error: unknown, signal?: AbortSignal): unknown {
-    if (!this.released.aborted || error === signal?.reason) return error;
+    if (!this.released.aborted || error === signal?.reason || this.#applicationErrors.has(error as object))
+      return error;
     if (error instanceof UnreachableError || error instanceof NoClientEndpointError) return this.#closedError(error);
     if (isOutage(error) || error instanceof TimedOutError) this.stopErrors?.add(error as Error);
     return error;
@@ -397,8 +412,9 @@ export class Context {
 
   async #rejectRetry(error: unknown, what: string, options: WaitOptions = {}): Promise<never> {
     const backoffMs = this.stopErrors?.isOver === true ? this.#retriedWaits.backoffMs(what, options) : 0;
-    // A call that ends because of its own signal is not the loop's retry, and the application may be waiting for it.
-    await (options.signal?.aborted === true ? this.paceAfterStop() : this.paceRetry(backoffMs, options.signal));
+    // The application may be waiting for a call that it has ended itself, or that makes only a single attempt.
+    const isAwaited = options.signal?.aborted === true || options.timeoutMs === 0 || this.#closeCalled.signal.aborted;
+    await (isAwaited ? this.paceAfterStop() : this.paceRetry(backoffMs, options.signal));
     this.#retriedWaits.onRejected(what);
     throw this.#attribute(error, options.signal);
   }

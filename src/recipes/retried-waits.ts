@@ -3,7 +3,7 @@
  * is rejected by a timer that does not keep the process alive. A first attempt does keep it alive, because a cleanup may
  * be waiting for its rejection.
  */
-import { abortable } from '../api/abortable.ts';
+import { abortable, onAbort } from '../api/abortable.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { WaitOptions } from './waiting.ts';
 
@@ -13,9 +13,10 @@ const NAMES_MAX = 1_000;
 const ENDLESS_REJECTIONS = 3;
 /**
  * Two loops that sleep between their attempts keep each other alive, unless both wait at the same time. Once the cleanup
- * is over, the retries of an endless loop therefore back off for longer than such a loop sleeps.
+ * is over, the retries of an endless loop therefore back off for longer than such a loop usually sleeps. A program that
+ * keeps running sees this as a slower error, so it must stay short.
  */
-const ENDLESS_BACKOFF_MS = 60_000;
+const ENDLESS_BACKOFF_MS = 2_000;
 
 export class RetriedWaits {
   readonly #rejections: Map<string, number> = new Map();
@@ -41,11 +42,24 @@ export class RetriedWaits {
   }
 }
 
-/** Like `sleep`, but does not keep the process alive. */
-export function sleepInBackground(ms: number, signal: AbortSignal | undefined, timers: Timers): Promise<void> {
+/** Like `sleep`, but does not keep the process alive. It resolves early when `until` is aborted. */
+export function sleepInBackground(
+  ms: number,
+  { signal, until }: { readonly signal: AbortSignal | undefined; readonly until: AbortSignal },
+  timers: Timers,
+): Promise<void> {
   return abortable(signal, (resolve) => {
-    const timer = timers.after(ms, resolve);
+    const cancel = (): void => {
+      timer.cancel();
+      forget();
+    };
+    const finish = (): void => {
+      cancel();
+      resolve();
+    };
+    const timer = timers.after(ms, finish);
     timer.keepAlive(false);
-    return () => timer.cancel();
+    const forget = onAbort(until, finish);
+    return cancel;
   });
 }

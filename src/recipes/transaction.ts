@@ -29,6 +29,9 @@ const TURNS: SharedByName<RetryTurns> = new SharedByName(
   (context, _key, onUnused) => new RetryTurns(context, onUnused),
 );
 
+/** The errors of `get`, which reach the transaction through the application's function. */
+const READ_ERRORS: WeakSet<object> = new WeakSet();
+
 export interface TransactionOptions {
   /**
    * Aborts the call, which then rejects with the signal's abort reason, and has changed nothing. A commit that is
@@ -88,7 +91,10 @@ class OpenTransaction implements Transaction {
       if (this.#readOwnWrites !== false) warnOfStaleRead(this.#context, key);
     }
     if (!this.#read.has(key)) {
-      const kv = await this.#fetch(key);
+      const kv = await this.#fetch(key).catch((error: unknown) => {
+        if (error instanceof Error) READ_ERRORS.add(error);
+        throw error;
+      });
       this.#read.set(key, kv && toKvEntry({ ...kv, key: encodeText(key) }));
     }
     return this.#read.get(key);
@@ -197,6 +203,7 @@ async function retry<T>(
         contested = await tx.commit(holding);
         if (contested === undefined) return result;
       } catch (error) {
+        if (!progress.isCommitting && !READ_ERRORS.has(error as object)) context.onApplicationError(error);
         if (!isMissingRevision(error)) throw error;
       }
       progress.isCommitting = false;

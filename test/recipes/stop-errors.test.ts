@@ -35,7 +35,12 @@ describe('after a stop', { concurrency: 2 }, () => {
       assert.deepEqual([code, out, err.match(REPORT)?.length], [0, 'cleaned up\n', 1], err);
     });
 
-  for (const name of ['own-rejection', 'own-rejection-in-the-same-turn', 'own-rejection-while-stopping'])
+  for (const name of [
+    'own-rejection',
+    'own-rejection-in-the-same-turn',
+    'own-rejection-while-stopping',
+    'error-of-another-client',
+  ])
     it(`the application's error is fatal: ${name}`, async () => {
       const { code, out, err } = await run([name]);
       assert.deepEqual([code, out], [1, '']);
@@ -54,7 +59,7 @@ describe('after a stop', { concurrency: 2 }, () => {
 
   it('by a failure, errors stay fatal, so that a supervisor restarts the process', async () => {
     const { code, out, err } = await run(['calls-after-a-failure']);
-    assert.deepEqual([code, out], [1, 'codes: FUNK_COORDINATION_CLOSED\n'], err);
+    assert.deepEqual([code, out], [1, 'codes: FUNK_COORDINATION_CLOSED\nstill waiting\n'], err);
     assert.match(err, /^CoordinationClosedError/m);
   });
 
@@ -65,7 +70,13 @@ describe('after a stop', { concurrency: 2 }, () => {
       assert.doesNotMatch(err, REPORT);
     });
 
-  for (const name of ['late-calls', 'late-coordination', 'calls-after-close', 'calls-after-leave'])
+  for (const name of [
+    'late-calls',
+    'late-coordination',
+    'calls-after-close',
+    'calls-after-leave',
+    'loop-that-is-awaited-after-close',
+  ])
     it(`every call rejects with the documented code, and the process exits: ${name}`, async () => {
       const { code, out, err } = await run([name]);
       assert.deepEqual([code, out], [0, 'codes: FUNK_COORDINATION_CLOSED\ncleaned up\n'], err);

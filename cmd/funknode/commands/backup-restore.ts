@@ -173,6 +173,9 @@ export async function runForceNewCluster(directory: string, flags: ForceOptions)
     );
   };
   const together = peers === undefined ? undefined : readPeers(peers);
+  // The recovery checks the store's digest while it loads the store, but a dry run does not load it.
+  if (yes !== true && from !== undefined && statSync(from, { throwIfNoEntry: false })?.isFile() === true)
+    verifyInParts(from, { keepsKeys: true });
   const outcome = await (together === undefined || from === undefined
     ? force(undefined)
     : withBackupInParts(from, (backup) => force({ peers: together, backup })));

@@ -76,7 +76,13 @@ async function run(
   doneKey: string,
   expireAfterMs: number | undefined,
 ): Promise<OnceResult> {
-  const returned: unknown = (await job(turn)) ?? '';
+  let returned: unknown;
+  try {
+    returned = (await job(turn)) ?? '';
+  } catch (error) {
+    context.onApplicationError(error);
+    throw error;
+  }
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
   const lease = expireAfterMs === undefined ? undefined : await sharedTimer(context, expireAfterMs);

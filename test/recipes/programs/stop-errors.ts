@@ -89,6 +89,19 @@ const CASES: Readonly<Record<string, () => Promise<void>>> = {
     void closed.lock('a');
     await sleep(100);
   },
+  'error-of-another-client': async () => {
+    const { UnreachableError } = await importEntry<typeof import('../../../src/client.ts')>(build, './client');
+    await node.stop();
+    void shared.transaction(() => Promise.reject(new UnreachableError('my own bug')));
+    await sleep(2_000);
+  },
+  'loop-that-is-awaited-after-close': async () => {
+    await node.stop();
+    await shared.lock('a').catch(codeOf);
+    const retry = shared.lock('a').catch(codeOf);
+    await shared.close();
+    console.log(`codes: ${[...new Set([await retry, await shared.lock('a').catch(codeOf)])].join()}`);
+  },
   'call-after-the-cleanup': async () => {
     const before = countListeners();
     await stopAndCall();
@@ -110,7 +123,9 @@ const CASES: Readonly<Record<string, () => Promise<void>>> = {
     await shared.queue('reports').put('report');
     await shared.queue('reports').take();
     await threads[0]?.terminate();
-    await printCodes([standby]);
+    await printCodes([]);
+    // Its rejection would crash a standby that does not handle it.
+    console.log(await Promise.race([standby.catch(codeOf), sleep(200, 'still waiting')]));
     void counter.add();
     await sleep(500);
   },
