@@ -173,6 +173,7 @@ export function describeValue(value: unknown): string {
     case 'object':
       if (value === null) return 'null';
       if (Array.isArray(value)) return 'an array';
+      if ('then' in value) return 'a promise';
       return value instanceof Uint8Array ? 'bytes' : 'an object';
     default:
       return `a ${typeof value}`;

@@ -222,7 +222,7 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
     host.warn(
       `tasks of ${this.name} are still running ${slowMs / 1_000} s after their signal: ${named.join(', ')}${more}. ` +
         `After releaseTimeout (${releaseTimeoutMs / 1_000} s), their keys start again without waiting for them. ` +
-        'Pass the signal to everything that a task waits for.',
+        'Pass the signal to their waits and reads, and check whether their last write is stuck.',
     );
     if (!(await this.#waitInBackground(allOver, releaseTimeoutMs - slowMs)))
       for (const run of runs) this.#end(run, false);

@@ -547,6 +547,7 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
     because: 'it needs a checkout; test/smoke.test.ts starts such nodes',
   },
   { page: TOUR, block: '$ npm start', because: 'it needs a checkout; test/smoke.test.ts starts such nodes' },
+  { page: 'docs/guides/console.md', block: 'proxy_pass', because: 'test/e2e/standard-clients.test.ts runs it' },
   { page: 'docs/internals/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
   { page: 'docs/internals/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
   {

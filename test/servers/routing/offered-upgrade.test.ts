@@ -21,15 +21,9 @@ describe('a request that offers an upgrade to HTTP/2', () => {
           'upgrade',
           routing.upgrade(OWNED, (_request, socket) => socket.end('HTTP/1.1 400 No WebSocket\r\n\r\n')),
         );
-        return routing.handler(OWNED, async (request, response, ownership) => {
-          const seen = [
-            request.method,
-            request.url,
-            request.socket.remoteAddress,
-            ownership?.shard,
-            await text(request),
-          ];
-          response.end(seen.join(' '));
+        return routing.handler(OWNED, (request, response, ownership) => {
+          const seen = [request.method, request.url, request.socket.remoteAddress, ownership?.shard];
+          void text(request).then((received) => response.end([...seen, received].join(' ')));
         });
       });
       for (const [node, offer] of [
