@@ -135,6 +135,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'cmd/funkctl-removal',
   'cmd/funkctl-status',
   'cmd/help',
+  'cmd/completion',
   'io/tls/node-certificates',
   'integration/busy-shutdown',
   'e2e/descriptor-shortage',

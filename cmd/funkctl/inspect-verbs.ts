@@ -1,8 +1,9 @@
 /** Declares the commands that `funkctl --help` lists under "Inspect", in that order. */
-import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import { Argument, type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { packageVersion } from '../../src/io/package-version.ts';
 import { printJson, printLine } from '../terminal.ts';
 import type { Limits } from './checks.ts';
+import { completionScript, type Shell, SHELLS } from './completion.ts';
 import { EXIT_UNKNOWN } from './exit-codes.ts';
 import { parseCount, parseTimeout } from './options.ts';
 import { collectValues, globals, verb } from './verbs.ts';
@@ -110,6 +111,10 @@ export function addInspectVerbs(funkctl: Command): void {
       const { getResource } = await import('./commands/members.ts');
       await getResource(kind, name, globals(command));
     });
+  verb(funkctl, 'completion', 'print a completion script; load it with: source <(funkctl completion bash)')
+    .summary('print a shell completion script')
+    .addArgument(new Argument('<shell>', 'the shell').choices(SHELLS))
+    .action((shell: Shell) => void process.stdout.write(completionScript(funkctl, shell)));
   verb(funkctl, 'version', 'print the version of funkctl').action((_options, command) => {
     if (globals(command).json) printJson({ version: packageVersion() });
     else printLine(packageVersion());

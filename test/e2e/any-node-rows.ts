@@ -86,6 +86,7 @@ export const SKIPPED: Readonly<Record<string, string>> = {
   'user password': 'it reads a secret from stdin, and calls ChangeUser',
   'certificate rotate-ca': 'it replaces every certificate, by calling ExchangeAuthority',
   logout: 'it calls no node',
+  completion: 'it calls no node',
   keygen: 'it calls no node',
   diag: 'it calls no node',
 };
