@@ -7,6 +7,8 @@ import {
   type NodeStatus,
 } from '../../src/client.ts';
 import { runAndClose, withNode } from './connection.ts';
+import { despiteElections, type Retries } from './elections.ts';
+import { resolveNode } from './host-names.ts';
 import { EXIT_REFUSED, ExitError } from './exit-codes.ts';
 import type { GlobalOptions } from './options.ts';
 import { printable, printNotice } from './output.ts';
@@ -20,10 +22,11 @@ type ChooseNodes = (client: ManagementClient, status: NodeStatus) => Promise<rea
 
 /**
  * Like `withNode`, but connects to a voter if the user has a certificate, because only voters are trusted to forward
- * one. It is for commands whose effect does not depend on the node that receives them.
+ * one. It is for commands whose effect does not depend on the node that receives them. During an election, `work`
+ * runs again, so all of its requests but the last must be safe to repeat.
  */
-export function withVoter<T>(options: GlobalOptions, work: Work<T>): Promise<T> {
-  return withNodeOfKind(['voter'], options, work);
+export function withVoter<T>(options: GlobalOptions & Pick<Retries, 'isIdempotent'>, work: Work<T>): Promise<T> {
+  return withNodeOfKind(['voter'], options, (client) => despiteElections(client, options, () => work(client)));
 }
 
 /** Like {@link withVoter}, for commands that any node with a copy of the store can serve. */
@@ -32,15 +35,22 @@ export function withReplica<T>(options: GlobalOptions, work: Work<T>): Promise<T
 }
 
 /**
- * Connects for a command that acts on the node `name`, or on the called node if it is undefined. A non-member is called
- * directly, because a service node before version 0.8.0 cannot check a forwarded certificate.
+ * Connects for a command that acts on a running node, or on the called node if `argument` is undefined. `work` gets
+ * that node's ID. A non-member is called directly, because a service node before version 0.8.0 cannot check a
+ * forwarded certificate.
  */
-export function withTarget<T>(name: string | undefined, options: GlobalOptions, work: Work<T>): Promise<T> {
-  if (name === undefined) return withNode(options, work);
-  return withChosenNode(options, work, async (client, { kind, nodeId }) => {
-    if (nodeId === name) return [];
+export async function withTarget<T>(
+  argument: string | undefined,
+  options: GlobalOptions,
+  work: (client: ManagementClient, node: string | undefined) => Promise<T>,
+): Promise<T> {
+  if (argument === undefined) return await withNode(options, (client) => work(client, undefined));
+  const onTarget: Work<T> = async (client) => await work(client, await resolveNode(client, argument, 'running'));
+  // A non-member does not publish its host name, so only its ID can select it.
+  return await withChosenNode(options, onTarget, async (client, { kind, nodeId }) => {
+    if (nodeId === argument) return [];
     const list = await client.members({ status: 'alive' });
-    const target = list.members.filter((member) => member.name === name && member.kind === 'non-member');
+    const target = list.members.filter((member) => member.name === argument && member.kind === 'non-member');
     return target.length > 0 || kind === 'voter' ? target : votersIn(list);
   });
 }

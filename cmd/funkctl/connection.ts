@@ -8,6 +8,7 @@ import {
   CallRefusedError,
   MANAGEMENT_PORT,
   type ManagementClient,
+  type NodeStatus,
   PORT_NAMES,
   portKindAt,
   UnreachableError,
@@ -18,7 +19,9 @@ import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import { candidates, chooseInterface, thisHost } from '../../src/config/host-interface.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
 import { TAG_EP_MANAGEMENT } from '../../src/model/tags.ts';
+import { shellOperand, shellWord } from '../../src/model/text/printed-text.ts';
 import { formatList } from '../../src/model/text/lists.ts';
+import { explainNoLeader } from './elections.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError, exitCodeOf } from './exit-codes.ts';
 import { rememberNodes } from './known-nodes.ts';
 import type { GlobalOptions } from './options.ts';
@@ -42,7 +45,12 @@ const REASONS_MAX = 3;
 /**
  * The node was removed from its cluster, so its state is stale. Such a node is skipped unless `--endpoint` selects it.
  */
-class RemovedNodeError extends Error {}
+class RemovedNodeError extends Error {
+  constructor(address: string, nodeId: string, clusterName: string) {
+    const add = `funkctl --cluster-name ${shellWord(clusterName)} node add ${shellOperand(nodeId)}`;
+    super(printable(`the node at ${address} was removed from its cluster: stop it, or add it back with "${add}"`));
+  }
+}
 
 /** The search ended without a usable node. */
 class NotFoundError extends ExitError {
@@ -80,21 +88,6 @@ export async function runAndClose<T>(client: ManagementClient, work: Work<T>): P
   }
 }
 
-/**
- * Returns an error that uses the node's status to explain why there is no leader. Calls that require a leader can fail
- * with several different errors.
- */
-async function explainNoLeader(client: ManagementClient, error: unknown): Promise<ExitError | undefined> {
-  const code = error instanceof Error && 'code' in error ? error.code : undefined;
-  if (code !== 'FUNK_TIMED_OUT' && code !== 'FUNK_NO_LEADER') return undefined;
-  const response = await client.status({ timeoutMs: 1_000 }).catch(() => undefined);
-  if (response === undefined || response.status.leaderId !== '') return undefined;
-  const { nodeId, waiting } = response.status;
-  const advice = waiting === null ? 'an election may be under way; try again' : printable(waiting.advice);
-  const what = `the cluster that ${printable(nodeId)} belongs to has no leader: ${advice}`;
-  return new ExitError(exitCodeOf(error), what, { cause: error });
-}
-
 /** Returns true if a node has refused a call because it has no leader, which it needs to check credentials. */
 export function isLeaderless(error: unknown): error is CallRefusedError {
   return error instanceof CallRefusedError && error.reason === 'FUNK_NO_LEADER';
@@ -124,9 +117,9 @@ function explainUnusable(failures: readonly unknown[], cause: unknown): ExitErro
   return new ExitError(EXIT_UNREACHABLE, reasons.slice(0, REASONS_MAX).join('; '), { cause });
 }
 
-/** Returns true if a server responded, but it could not be verified or it rejected this client. */
+/** Returns true if a server responded, but it could not be verified, rejected this client, or was removed. */
 function isUnusable(error: unknown): error is Error {
-  return [UnverifiedServerError, TurnedAwayError, CallRefusedError, NoCredentialError].some(
+  return [UnverifiedServerError, TurnedAwayError, CallRefusedError, NoCredentialError, RemovedNodeError].some(
     (kind) => error instanceof kind && !isUnknownCall(error),
   );
 }
@@ -193,6 +186,10 @@ async function searchOtherClusters(
   const names = [...new Set(nodes.map((node) => `"${printable(node.clusterName)}"`))];
   if (names.length === 0) throw noNodeError(tried);
   const found = formatList(names, CANDIDATES_MAX);
+  if (local.length === 0 && !failures.some((failure) => failure instanceof WrongClusterError))
+    throw new NotFoundError(
+      `no node is running on this machine, or it does not respond: start it. mDNS found ${found} on other machines; to use one of their nodes, choose a cluster with --cluster-name`,
+    );
   throw new NotFoundError(`${tried}, but it found ${found}: choose a cluster with --cluster-name`);
 }
 
@@ -225,7 +222,7 @@ async function connectLocal(options: GlobalOptions, failures: unknown[]): Promis
   if (closed !== undefined && options.clusterName === undefined) return closed;
   const leaderless = reasons.find(isLeaderless);
   if (leaderless !== undefined) return leaderless;
-  const others = reasons.filter(isNotInCluster).map(({ message }) => message);
+  const others = reasons.flatMap((reason) => (reason instanceof WrongClusterError ? [reason.message] : []));
   return others.length > 0 ? others.join(', ') : `no node responds at ${endpoints.map(formatEndpoint).join(' or ')}`;
 }
 
@@ -235,11 +232,6 @@ async function isAlsoOnLoopback(client: ManagementClient | undefined): Promise<b
   const response = await client.status({ timeoutMs: LOCAL_TIMEOUT_MS }).catch(() => undefined);
   const published = response?.status.endpoints[TAG_EP_MANAGEMENT] ?? client.address;
   return published !== client.address;
-}
-
-/** Returns true if a node responded but is not a member of the requested cluster. */
-function isNotInCluster(reason: unknown): reason is Error {
-  return reason instanceof WrongClusterError || reason instanceof RemovedNodeError;
 }
 
 /**
@@ -355,9 +347,9 @@ async function connectAndVerify(
     connectTimeoutMs: Math.min(limits.timeoutMs, 3_000),
   });
   try {
-    const { clusterName, isRemoved, isBesideOriginal } = await identifyCluster(client, limits);
+    const { clusterName, nodeId, isRemoved, isBesideOriginal } = await identifyCluster(client, limits);
     if (skipsCopy && isBesideOriginal) throw new WrongClusterError(`${client.address} is a node of a restored copy`);
-    if (isRemoved) throw new RemovedNodeError(`the node at ${client.address} was removed from its cluster`);
+    if (isRemoved) throw new RemovedNodeError(client.address, nodeId ?? '', clusterName);
     if (options.clusterName !== undefined && clusterName !== options.clusterName)
       throw new WrongClusterError(`${client.address} is a node of cluster "${printable(clusterName)}"`);
     return client;
@@ -374,7 +366,7 @@ async function connectAndVerify(
 async function identifyCluster(
   client: ManagementClient,
   limits?: CallLimits,
-): Promise<{ readonly clusterName: string; readonly isRemoved?: boolean; readonly isBesideOriginal?: boolean }> {
+): Promise<Pick<NodeStatus, 'clusterName'> & Partial<NodeStatus>> {
   try {
     return (await client.status(limits)).status;
   } catch (error) {
@@ -398,7 +390,7 @@ function closeOthers(tries: readonly Promise<ManagementClient>[], chosen: Manage
 
 function noNodeError(what: string, cause?: unknown): ExitError {
   const advice =
-    'set --endpoint host:port (or FUNKCTL_ENDPOINT) to the management address that the node printed at startup';
+    'start a node on this machine, or set --endpoint host:port (or FUNKCTL_ENDPOINT) to the management address that a node printed at startup';
   const isNew = readCredentials().credentials.length === 0;
   const login = isNew
     ? '. For a secured cluster, log in once with "funkctl --endpoint HOST login" and a token; later commands then find the cluster automatically'

@@ -26,7 +26,7 @@ export function addGossipVerbs(funkctl: Command): void {
       await joinAddresses(addresses, globals(command));
     });
   verb(funkctl, 'force-leave', 'mark a failed member as left')
-    .argument('<name>', 'member name')
+    .argument('<name>', 'member name or host name')
     .option('--prune', 'remove it from the member list completely', false)
     .action(async (name: string, { prune }: { prune: boolean }, command) => {
       const { forceLeave } = await import('./commands/gossip.ts');
@@ -64,8 +64,8 @@ export function addGossipVerbs(funkctl: Command): void {
   addKeyVerbs(funkctl);
   verb(funkctl, 'rtt', 'estimate the round-trip time between two members from their network coordinates')
     .summary('estimate the round-trip time between two members')
-    .argument('<from>', 'member name')
-    .argument('[to]', 'member name; default: the node that funkctl is connected to')
+    .argument('<from>', 'member name or host name')
+    .argument('[to]', 'member name or host name; default: the node that funkctl is connected to')
     .action(async (from: string, to: string | undefined, _options, command) => {
       const { showRoundTrip } = await import('./commands/gossip.ts');
       await showRoundTrip(from, to, globals(command));

@@ -38,7 +38,7 @@ export function addOperationsVerbs(funkctl: Command): void {
     });
   verb(funkctl, 'drain', 'move all shards off a node; it gets none until it is undrained or restarted')
     .summary('move all shards off a node')
-    .argument('[id]', 'node ID; default: the node that funkctl is connected to')
+    .argument('[id]', 'node ID or host name; default: the node that funkctl is connected to')
     .option('--cancel', 'the same as undrain')
     .action(async (id: string | undefined, { cancel }: { cancel?: boolean }, command) => {
       const { drainNode, undrainNode } = await import('./commands/maintenance.ts');
@@ -46,7 +46,7 @@ export function addOperationsVerbs(funkctl: Command): void {
       else await drainNode(id, globals(command, DRAIN_TIMEOUT_MS));
     });
   verb(funkctl, 'undrain', 'let a drained node own shards again')
-    .argument('[id]', 'node ID; default: the node that funkctl is connected to')
+    .argument('[id]', 'node ID or host name; default: the node that funkctl is connected to')
     .action(async (id: string | undefined, _options, command) => {
       const { undrainNode } = await import('./commands/maintenance.ts');
       await undrainNode(id, globals(command));
@@ -92,7 +92,7 @@ export function addOperationsVerbs(funkctl: Command): void {
   addPermitVerbs(funkctl);
   verb(funkctl, 'reload', "reload a node's settings, keys and certificates, and report what changed")
     .summary("reload a node's settings, keys and certificates")
-    .argument('[id]', 'node ID; default: the node that funkctl is connected to')
+    .argument('[id]', 'node ID or host name; default: the node that funkctl is connected to')
     .action(async (id: string | undefined, _options, command) => {
       const { reloadNode } = await import('./commands/operations.ts');
       await reloadNode(id, globals(command));
@@ -107,7 +107,7 @@ function addPermitVerbs(funkctl: Command): void {
   ).summary('restart nodes safely, one at a time');
   verb(permit, 'acquire', 'acquire the permit; it is held until the node is back, it is released, or --lease expires')
     .option('--holder <name>', 'name of the holder (default: the node ID)')
-    .option('--node <id>', 'node to restart (default: the node that funkctl is connected to)')
+    .option('--node <id>', 'ID or host name of the node to restart (default: the node that funkctl is connected to)')
     .addOption(
       new Option('--lease <duration>', 'maximum time to hold the permit (default: 5m)').argParser(parseTimeout),
     )

@@ -19,6 +19,8 @@ import {
 import { colors } from './colors.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
 import { memberState } from './commands/members.ts';
+import { withHostColumn } from './host-names.ts';
+import { NodeNames } from '../../src/model/text/node-names.ts';
 import { printable } from './output.ts';
 import { WatchNarrator } from './watch-narrator.ts';
 
@@ -183,7 +185,9 @@ export class TopState {
       const state = serfState === '' ? 'unknown' : memberState({ serfState, isDrained });
       return [name, role, state, tags[TAG_ZONE] ?? '-', String(shards)].map(printable);
     });
-    const rows = [['NODE', 'ROLE', 'STATE', 'ZONE', 'SHARDS'], ...cells];
+    const ids = members.map(({ name }) => name);
+    const table = [['NODE', 'ROLE', 'STATE', 'ZONE', 'SHARDS'], ...cells];
+    const rows = withHostColumn(table, 'HOST', ids, NodeNames.fromTags(members));
     const widths = rows[0]?.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0))) ?? [];
     const barMax = Math.max(0, Math.min(BAR_MAX, columns - widths.reduce((sum, width) => sum + width + 2, 1)));
     const lines = rows.map((row, at) => {

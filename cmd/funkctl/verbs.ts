@@ -28,7 +28,7 @@ export function withPermission(command: Command, description: string): Command {
 
 /** Adds the node ID as an argument, and also as an option for compatibility with clusterfunk. */
 export function withNodeId(command: Command): Command {
-  return command.argument('[id]', 'node ID').option('-N, --id <id>', 'node ID');
+  return command.argument('[id]', 'node ID or host name').option('-N, --id <id>', 'node ID or host name');
 }
 
 export function requireNodeId(command: Command, id: string | undefined): string {

@@ -2,11 +2,21 @@
  * Resolves the `--join` addresses. If an address is the URL of a Raft endpoint, the node at that URL is queried for its
  * gossip address.
  */
+import { isOnMachine } from '../config/host-interface.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { isOwnName } from '../io/platform/own-names.ts';
 import { gossipAddressAt } from '../io/transport/gossip-address.ts';
-import { formatEndpoint, isLoopback, isWildcard, parseEndpoint } from '../model/endpoint.ts';
+import {
+  type Endpoint,
+  formatEndpoint,
+  isLoopback,
+  isWildcard,
+  parseEndpoint,
+  sameEndpoint,
+} from '../model/endpoint.ts';
 import type { JoinName } from '../model/join-name.ts';
+import type { NodeView } from '../model/node-view.ts';
+import { otherInterfaceText } from '../model/text/waiting-text.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { errorMessage } from '../model/text/error-text.ts';
@@ -17,9 +27,33 @@ const URL_TEXT = /^https?:\/\/(.+)$/;
 
 /** Keeps reporting the addresses to the node until it has joined. Returns a function that stops this. */
 export function seekJoin(handle: NodeHandle, config: () => NodeConfig, logger: Logger): () => void {
-  const seeker = new JoinSeeker(handle, config().join, logger, () => resolveAddresses(config()));
+  const seeker = new JoinSeeker(handle, config().join, logger, async () =>
+    withOtherInterface(await resolveAddresses(config()), config(), handle.view()),
+  );
   seeker.start();
   return () => seeker.stop();
+}
+
+/**
+ * Reports a name that is this machine's address on another interface. The other nodes are given the same list, so they
+ * look for this node there. A node that is not waiting is left alone, because it evidently works where it is.
+ */
+function withOtherInterface(resolved: ResolvedJoin, { endpoints }: NodeConfig, view: NodeView): ResolvedJoin {
+  const { bind } = endpoints.serf;
+  const isMember = (at: Endpoint): boolean => view.members.some(({ address }) => sameEndpoint(address, at));
+  if (view.waiting === undefined || view.leader !== undefined || isWildcard(bind.host)) return resolved;
+  if (resolved.endpoints.some((at) => sameEndpoint(at, bind))) return resolved;
+  const isMisplaced = (at: Endpoint): boolean =>
+    at.port === bind.port && !isLoopback(at.host) && !isMember(at) && isOnMachine(at.host);
+  const listed = resolved.named.find(({ addresses }) => addresses.some(isMisplaced));
+  const host = listed?.addresses.find(isMisplaced)?.host;
+  if (listed === undefined || host === undefined) return resolved;
+  const problem = otherInterfaceText(host, bind.host);
+  return {
+    ...resolved,
+    failures: [...resolved.failures, `${listed.name}: ${problem}`],
+    named: resolved.named.map((one) => (one === listed ? { ...one, problem } : one)),
+  };
 }
 
 /** Resolves the addresses. It never rejects, and reports errors in `failures` instead. */

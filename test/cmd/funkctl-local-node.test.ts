@@ -60,7 +60,7 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
     assert.match(
       silent.err,
       new RegExp(
-        `no node responds at 127\\.0\\.0\\.1:7948 or ${INTERFACE_ENDPOINT}, and mDNS .*; set --endpoint .* management address`,
+        `no node responds at 127\\.0\\.0\\.1:7948 or ${INTERFACE_ENDPOINT}, and mDNS .*; start a node on this machine, or set --endpoint .* management address`,
       ),
     );
   });

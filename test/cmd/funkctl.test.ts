@@ -98,10 +98,10 @@ describe('funkctl: read-only commands', () => {
 
   it('nodes: fails with advice if the cluster is not Operational', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', state: 'Voting' })));
-    const { code, out, err } = await run(['-e', node.address, 'nodes']);
-    assert.deepEqual([code, out], [1, '']);
-    assert.match(err, /^funkctl: Cluster is not in operational state; .*funkctl members.*\n$/);
+    const { code, out, err } = await run(['-e', node.address, '--timeout', '2s', 'nodes']);
     await node.server.close();
+    assert.deepEqual([code, out], [1, '']);
+    assert.match(err, /^funkctl: .* has no leader: an election may be under way/);
   });
 
   it('members: prints name, role, age, state, address and heartbeat, plus gossip addresses and tags on request', async () => {

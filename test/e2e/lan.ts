@@ -15,6 +15,8 @@ const TIMEOUT_MS = 90_000;
 
 export class Lan implements AsyncDisposable {
   readonly namespaces: Namespaces;
+  /** For each machine that needs one, the command prefix for its programs, such as that of a `SmallDisk`. */
+  readonly wrappers: Map<number, readonly string[]> = new Map();
   readonly #directory: string = tempDir('lan');
   readonly #processes: SpawnedProcess[] = [];
   readonly #hasDebianHosts: boolean;
@@ -41,8 +43,9 @@ export class Lan implements AsyncDisposable {
     const hosts = this.#hasDebianHosts ? 'mount --bind "$HOME.hosts" /etc/hosts; ' : '';
     const script = `${hosts}hostname pc${at}; exec "$@"`;
     const named = ['unshare', '--uts', '--mount', 'sh', '-ec', script, 'sh', process.execPath, ...args];
-    const command = ['netns', 'exec', namespaceOf(this.namespaces.prefix, at), ...named];
-    const spawned = new SpawnedProcess('ip', command, {
+    const inNamespace = ['ip', 'netns', 'exec', namespaceOf(this.namespaces.prefix, at), ...named];
+    const [program = '', ...command] = [...(this.wrappers.get(at) ?? []), ...inNamespace];
+    const spawned = new SpawnedProcess(program, command, {
       name: `pc${at}`,
       cwd,
       env: { PATH: process.env['PATH'], HOME: cwd },

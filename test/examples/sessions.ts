@@ -88,6 +88,7 @@ const startOnLan = (option: '--zeroconf' | '--join', host: number): Step => ({
   block: `funknode ${option}`,
   replace: {
     ...(option === '--zeroconf' && { 'sudo npm install -g': ':' }),
+    ...(option === '--join' && { ' --interface OWN-ADDRESS': '' }),
     'funknode --': `exec funknode --interface 10.0.0.${host} --data-dir lan${host} --`,
   },
   background: `lan${host}`,

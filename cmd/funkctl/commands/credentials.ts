@@ -20,7 +20,7 @@ import type { Endpoint } from '../../../src/model/endpoint.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import { ownAddresses, withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError } from '../exit-codes.ts';
-import { describeNodes } from '../node-locations.ts';
+import { describeNodes, readMembers } from '../host-names.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs } from '../output.ts';
 import { promptSecret, readSecretInput } from '../secret-input.ts';
@@ -258,7 +258,7 @@ function notReady(phase: string, nodes: string): ExitError {
 }
 
 async function locate(nodes: readonly string[], options: GlobalOptions): Promise<string> {
-  const described = await withNode(options, (client) => describeNodes(client, nodes)).catch(() => nodes);
+  const described = describeNodes(nodes, await withNode(options, readMembers).catch(() => []));
   return described.map(printable).join(', ');
 }
 

@@ -8,6 +8,7 @@ import {
 } from '../../../src/client.ts';
 import { invalidEndpointMessage, parseEndpoint } from '../../../src/model/endpoint.ts';
 import { withNode } from '../connection.ts';
+import { nodeResolver, readMembers, resolveNode } from '../host-names.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import { type GlobalOptions, tagFilter } from '../options.ts';
 import { printable, printIndented, printJson, printLine, printNotice, printTable } from '../output.ts';
@@ -49,8 +50,12 @@ function isJoinFailure(error: Error): boolean {
 }
 
 /** `funkctl force-leave`: marks a failed member as left. */
-export async function forceLeave(name: string, prune: boolean, options: GlobalOptions): Promise<void> {
-  await withNode(options, (client) => client.forceLeave(name, { prune }));
+export async function forceLeave(argument: string, prune: boolean, options: GlobalOptions): Promise<void> {
+  const name = await withNode(options, async (client) => {
+    const member = await resolveNode(client, argument);
+    await client.forceLeave(member, { prune });
+    return member;
+  });
   if (options.json) return printJson({ member: name, left: true, pruned: prune });
   printLine(`Member ${name} has been ${prune ? 'removed' : 'marked as left'}`);
 }
@@ -86,14 +91,18 @@ export async function queryMembers(query: QueryArguments, options: GlobalOptions
   const request = {
     name,
     payload: Buffer.from(payload),
-    nodes: node,
     tags,
     wantsAck: ack,
     relayFactor: Number(relayFactor),
   };
   await withNode(options, async (client) => {
+    const nodes = node.length === 0 ? [] : node.map(nodeResolver(await readMembers(client), 'running'));
     if (!options.json) printLine(`Query '${name}' dispatched`);
-    for await (const message of client.query({ ...request, ...(wait === undefined ? {} : { timeoutMs: wait }) })) {
+    for await (const message of client.query({
+      ...request,
+      nodes,
+      ...(wait === undefined ? {} : { timeoutMs: wait }),
+    })) {
       if (message.kind === 'response') {
         const text = Buffer.from(message.payload).toString();
         if (options.json) printJson({ kind: message.kind, from: message.from, payload: text }, 'line');
@@ -193,7 +202,10 @@ function printKeys({ keys, primaryKeys, members }: KeysAnswer): void {
 
 /** `funkctl rtt`: estimates the round-trip time between two members from their network coordinates. */
 export async function showRoundTrip(from: string, to: string | undefined, options: GlobalOptions): Promise<void> {
-  const response = await withNode(options, (client) => client.roundTrip(from, to));
+  const response = await withNode(options, async (client) => {
+    const resolve = nodeResolver(await readMembers(client), 'running');
+    return await client.roundTrip(resolve(from), to && resolve(to));
+  });
   if (options.json) return printJson(response);
   const { seconds } = response;
   printLine(

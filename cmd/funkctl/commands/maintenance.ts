@@ -10,16 +10,20 @@ import { namedKey, poolKeyAdvice, sharedCertificateText } from '../../../src/mod
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import { withTarget, withVoter } from '../any-node.ts';
 import { withNode } from '../connection.ts';
+import { despiteElections, isOutcomeUnknown } from '../elections.ts';
+import { nodeResolver, resolveNode } from '../host-names.ts';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { EXIT_TIMED_OUT, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 /** `funkctl node add`: adds a node to the cluster as a voter. */
-export async function addNode(node: string, options: GlobalOptions): Promise<void> {
-  const { leaderId, members } = await withVoter(options, async (client) => ({
-    members: (await client.members()).members,
-    leaderId: await client.addNode(node),
-  }));
+export async function addNode(argument: string, options: GlobalOptions): Promise<void> {
+  const { node, leaderId, members } = await withVoter({ ...options, isIdempotent: true }, async (client) => {
+    const { members } = await client.members();
+    const node = nodeResolver(members, 'running')(argument);
+    return { node, members, leaderId: await client.addNode(node) };
+  });
   if (!members.some(({ name, serfState, isRemoved }) => name === node && (serfState === 'alive' || isRemoved)))
     printNotice(
       `Node ${node} is not running, so only its certificate was readmitted: start it with an empty data directory, or run this command again after you have started it with its data`,
@@ -28,28 +32,37 @@ export async function addNode(node: string, options: GlobalOptions): Promise<voi
   printLine(`Node ${printable(node)} added to cluster`);
 }
 
-const REMOVAL_TIMEOUT_MS = 5_000;
-const REMOVAL_RETRY_MS = 200;
-const TRANSIENT_REASONS: readonly string[] = ['FUNK_NO_LEADER', 'FUNK_NOT_LEADER', 'FUNK_LEADER_UNREACHABLE'];
-
 /**
  * `funkctl node rm`: removes a node from the cluster. This works even if the node is dead, is unknown to gossip, or is
  * the one handling the request.
  */
-export async function removeNode(node: string, options: GlobalOptions): Promise<void> {
-  const { leaderId, warning } = await withVoter(options, async (client) => ({
-    warning: await certificateWarning(client, node),
-    leaderId: await remove(client, node),
-  }));
+export async function removeNode(argument: string, options: GlobalOptions): Promise<void> {
+  let removal: Removal | undefined;
+  const { node, leaderId, warning } = await withVoter({ ...options, isIdempotent: true }, async (client) => {
+    removal ??= await planRemoval(client, argument);
+    return { ...removal, leaderId: await remove(client, removal) };
+  });
   if (warning !== undefined) printNotice(`Warning: ${warning}`);
   if (options.json) return printJson({ nodeId: node, leaderId, removed: true });
   printLine(`${namedKey(node) === undefined ? 'Node' : 'Key'} ${printable(node)} removed from cluster`);
 }
 
-async function certificateWarning(client: ManagementClient, node: string): Promise<string | undefined> {
+interface Removal {
+  readonly node: string;
+  readonly warning: string | undefined;
+  /** Whether an earlier attempt had an unknown outcome. */
+  mayBeDone: boolean;
+}
+
+async function planRemoval(client: ManagementClient, argument: string): Promise<Removal> {
+  const { members } = await client.members();
+  const node = nodeResolver(members)(argument);
+  return { node, warning: certificateWarning(members, node), mayBeDone: false };
+}
+
+function certificateWarning(members: readonly ClusterMember[], node: string): string | undefined {
   const certificateOf = ({ tags }: ClusterMember): AnnouncedCertificate =>
     announcedCertificate(new Map(Object.entries(tags)));
-  const { members } = await client.members();
   const own = members.filter(({ name }) => name === node).map(certificateOf)[0];
   if (own === undefined) return undefined;
   const others = members.filter(
@@ -66,7 +79,8 @@ async function certificateWarning(client: ManagementClient, node: string): Promi
   );
 }
 
-async function remove(client: ManagementClient, node: string): Promise<string> {
+async function remove(client: ManagementClient, removal: Removal): Promise<string> {
+  const { node } = removal;
   try {
     return await client.removeNode(node);
   } catch (error) {
@@ -75,23 +89,13 @@ async function remove(client: ManagementClient, node: string): Promise<string> {
     });
     // The node was removed, but its peers closed their connections before it received the response.
     if (status.nodeId === node && status.isRemoved) return status.leaderId;
+    if (removal.mayBeDone && errorMessage(error).includes('already been removed')) return status.leaderId;
+    removal.mayBeDone ||= isOutcomeUnknown(error);
     const isRefused = error instanceof CallRefusedError && error.reason === 'FUNK_REFUSED';
     if (!isRefused || status.leaderId !== node) throw error;
     // A leader cannot remove itself.
     await client.stepDown();
-    return await removeViaNextLeader(client, node);
-  }
-}
-
-/** Retries the removal until the nodes have learned who the new leader is. */
-async function removeViaNextLeader(client: ManagementClient, node: string): Promise<string> {
-  for (const until = Date.now() + REMOVAL_TIMEOUT_MS; ; await sleep(REMOVAL_RETRY_MS)) {
-    try {
-      return await client.removeNode(node);
-    } catch (error) {
-      const isTransient = error instanceof CallRefusedError && TRANSIENT_REASONS.includes(error.reason);
-      if (!isTransient || Date.now() > until) throw error;
-    }
+    return await client.removeNode(node);
   }
 }
 
@@ -111,8 +115,8 @@ const POLL_INTERVAL_MS = 250;
 /**
  * Drains a node (by default, the one that funkctl is connected to) and prints the number of remaining shards to stderr.
  */
-export async function drainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
-  const drained = await withTarget(node, options, async (client) => {
+export async function drainNode(argument: string | undefined, options: GlobalOptions): Promise<void> {
+  const drained = await withTarget(argument, options, async (client, node) => {
     const name = node ?? (await client.status()).status.nodeId;
     const finished = new AbortController();
     const progress = options.json ? Promise.resolve() : printProgress(client, name, finished.signal);
@@ -127,8 +131,8 @@ export async function drainNode(node: string | undefined, options: GlobalOptions
   printLine(`Node ${printable(drained)} is drained`);
 }
 
-export async function undrainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
-  const undrained = await withTarget(node, options, (client) =>
+export async function undrainNode(argument: string | undefined, options: GlobalOptions): Promise<void> {
+  const undrained = await withTarget(argument, options, (client, node) =>
     client.undrain({ ...(node !== undefined && { node }), timeoutMs: options.timeoutMs }),
   );
   if (options.json) return printJson({ nodeId: undrained, drained: false });
@@ -177,11 +181,14 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
   let printed = '';
   for (;;) {
     try {
-      const taken = await withNode(options, (client) => client.takeRestartPermit(permit));
+      const taken = await withNode(options, async (client) => {
+        const node = permit.node === undefined ? {} : { node: await resolveNode(client, permit.node, 'running') };
+        return await despiteElections(client, options, () => client.takeRestartPermit({ ...permit, ...node }));
+      });
       if (options.json) return printJson({ ...taken, taken: true });
       return printLine(`${printable(taken.holder)} may restart node ${printable(taken.nodeId)}`);
     } catch (error) {
-      // Keep retrying across a leader change.
+      // Keep retrying while there is no leader.
       if (waitMs === undefined || !isRetryable(error)) throw error;
       const { message } = error;
       if (performance.now() + PERMIT_RETRY_MS > until)
@@ -200,7 +207,9 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
 }
 
 export async function releasePermit(holder: string | undefined, options: GlobalOptions): Promise<void> {
-  const leaderId = await withNode(options, (client) => client.releaseRestartPermit(holder));
+  const leaderId = await withNode(options, (client) =>
+    despiteElections(client, options, () => client.releaseRestartPermit(holder)),
+  );
   if (options.json) return printJson({ leaderId, given: true });
   printLine('Permit released');
 }
@@ -214,6 +223,7 @@ const RETRYABLE: ReadonlySet<string> = new Set([
   'FUNK_OUTCOME_UNKNOWN',
 ]);
 
-function isRetryable(error: unknown): error is CallRefusedError {
-  return error instanceof CallRefusedError && RETRYABLE.has(error.reason);
+function isRetryable(error: unknown): error is Error {
+  const refusal = error instanceof ExitError ? error.cause : error;
+  return refusal instanceof CallRefusedError && RETRYABLE.has(refusal.reason);
 }

@@ -4,6 +4,9 @@ import { TAG_ROLE } from '../../../src/model/tags.ts';
 import { formatDuration, formatShortDuration } from '../../../src/model/text/durations.ts';
 import { warnIfStale, warningIfStale } from '../any-node.ts';
 import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
+import { despiteElections } from '../elections.ts';
+import { nodeResolver, readNames, withHostColumn } from '../host-names.ts';
+import { NodeNames } from '../../../src/model/text/node-names.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import { type GlobalOptions, tagFilter } from '../options.ts';
 import { type Cell, printable, printJson, printLine, printNotice, printTable } from '../output.ts';
@@ -29,11 +32,15 @@ export async function showMembers(options: MembersOptions): Promise<void> {
   warnIfStale(response);
   if (options.json) return printJson(response);
   const more = options.tags === true;
-  printTable([
+  const { members } = response;
+  const rows = [
     ['NAME', 'ROLE', 'AGE', 'STATE', 'API-ADDR', 'HEARTBEAT', ...(more ? ['ADDRESS', 'TAGS'] : [])],
-    ...response.members.map((member) => [...formatRow(member), ...(more ? addressAndTags(member) : [])]),
-  ]);
-  printSpares(response.members);
+    ...members.map((member) => [...formatRow(member), ...(more ? addressAndTags(member) : [])]),
+  ];
+  const ids = members.map((member) => member.name);
+  // The tags include the host name.
+  printTable(more ? rows : withHostColumn(rows, 'HOST', ids, NodeNames.fromTags(members)));
+  printSpares(members);
 }
 
 /**
@@ -47,10 +54,14 @@ function printSpares(members: readonly ClusterMember[]): void {
   );
   // If there are no voters yet, there is no cluster for the spares to wait for.
   if (spare.length === 0 || !members.some(({ role }) => role === 'Leader' || role === 'Follower')) return;
-  const names = spare.map(({ name }) => printable(name)).join(', ');
-  printNotice(
-    `Waiting to become voters: ${names}. The number of voters is kept odd, so another node must join or a voter must leave first.`,
-  );
+  const names = NodeNames.fromTags(members).besideIds(spare.map(({ name }) => printable(name)).join(', '));
+  printNotice(`Waiting to become voters: ${names}. ${whenSparesVote(members)}`);
+}
+
+function whenSparesVote(nodes: readonly Pick<ClusterMember, 'raftState' | 'serfState'>[]): string {
+  return nodes.some(({ raftState, serfState }) => raftState === 'Voter' && serfState !== 'alive')
+    ? 'A voter is down, and the leader replaces it unless it returns.'
+    : 'The number of voters is kept odd, so another node must join or a voter must leave first.';
 }
 
 function formatRow(member: ClusterMember): Cell[] {
@@ -83,9 +94,10 @@ function addressAndTags(member: ClusterMember): string[] {
 
 /** `funkctl nodes`: lists the nodes as the leader sees them, in clusterfunk's format. */
 export async function showNodes(options: GlobalOptions): Promise<void> {
-  const [response, { status }] = await withNode(options, (client) =>
-    Promise.all([client.nodes(), client.status()]),
-  ).catch((error: unknown) => {
+  const [response, { status }, names] = await withNode(options, async (client) => {
+    const listed = await despiteElections(client, { ...options, isIdempotent: true }, () => client.nodes());
+    return await Promise.all([listed, client.status(), readNames(client)]);
+  }).catch((error: unknown) => {
     if (!(error instanceof CallRefusedError) || error.reason !== 'NO_LEADER') throw error;
     const advice = 'run `funkctl status` to see why; `funkctl members` works without a leader';
     throw new ExitError(EXIT_REFUSED, `${error.message}; ${advice}`, { cause: error });
@@ -93,16 +105,22 @@ export async function showNodes(options: GlobalOptions): Promise<void> {
   const { nodeId, leaderId } = response;
   const nodes = response.nodes.map((node) => ({ ...node, isDrained: status.drainedNodes.includes(node.nodeId) }));
   if (options.json) return printJson({ nodeId, leaderId, nodes });
-  printTable([
+  const rows = [
     [' ', 'Node ID', 'Raft', 'Serf'],
     ...nodes.map((node) => [node.leader ? '*' : ' ', printable(node.nodeId), node.raftState, memberState(node)]),
-  ]);
+  ];
+  printTable(
+    withHostColumn(
+      rows,
+      'Host',
+      nodes.map((node) => node.nodeId),
+      names,
+    ),
+  );
   printLine('');
   // `Staging` is a clusterfunk term that users may not know, so explain it.
   if (nodes.some(({ raftState }) => raftState === 'Staging'))
-    printNotice(
-      'Staging: waiting to become a voter. The number of voters is kept odd, so another node must join or a voter must leave first.',
-    );
+    printNotice(`Staging: waiting to become a voter. ${whenSparesVote(nodes)}`);
   printLine(`Reporting node: ${printable(nodeId)}   Leader node: ${printable(leaderId)}`);
 }
 
@@ -118,7 +136,8 @@ export async function getResource(kind: string, name: string | undefined, option
   const response = await withNode(options, (client) => client.members());
   warnIfStale(response);
   // Skip members that only take part in gossip, such as seeds, services and Serf agents.
-  const nodes = response.members.filter((member) => isNode(member) && (name ?? member.name) === member.name);
+  const id = name === undefined ? undefined : nodeResolver(response.members)(name);
+  const nodes = response.members.filter((member) => isNode(member) && (id ?? member.name) === member.name);
   if (name !== undefined && nodes.length === 0)
     throw new ExitError(
       EXIT_REFUSED,
@@ -165,18 +184,20 @@ export interface EndpointsOptions extends GlobalOptions {
 /** `funkctl endpoints`: lists the endpoints that nodes publish, in one of four formats. */
 export async function showEndpoints(options: EndpointsOptions): Promise<void> {
   const { filter, service, showInactive } = options;
-  const response = await withNode(
+  const [response, names] = await withNode(
     options,
-    warningIfStale((client) => client.endpoints({ filter, includeInactive: showInactive })),
+    warningIfStale((client) =>
+      Promise.all([client.endpoints({ filter, includeInactive: showInactive }), readNames(client)]),
+    ),
   );
   const rows = response.endpoints
     .filter((endpoint) => service === undefined || endpoint.service === service)
     // Aliases are listed only when a filter is given.
     .filter((endpoint) => filter !== '' || endpoint.aliasOf === '');
   if (options.json || options.format === 'json') return printJson(Object.fromEntries(byNode(rows)));
-  if (options.format === 'plain') return printPlain(rows);
+  if (options.format === 'plain') return printPlain(rows, names);
   if (options.format === 'namevalue') return printNameValue(rows);
-  printTree(rows);
+  printTree(rows, names);
 }
 
 interface NodeEndpoints {
@@ -195,10 +216,13 @@ function byNode(rows: readonly ClusterEndpoint[]): ReadonlyMap<string, NodeEndpo
   return nodes;
 }
 
-function printTree(rows: readonly ClusterEndpoint[]): void {
+function printTree(rows: readonly ClusterEndpoint[], names: NodeNames): void {
   for (const node of byNode(rows).values()) {
     printLine('-'.repeat(48));
-    printLine(printable(`Node: ${node.nodeId}, Service: ${node.service}`));
+    const host = names.hostOf(node.nodeId);
+    printLine(
+      printable(`Node: ${node.nodeId}, Service: ${node.service}${host === undefined ? '' : `, Host: ${host}`}`),
+    );
     node.endpoints.forEach((endpoint, at) => {
       const branch = at === node.endpoints.length - 1 ? '\\-' : '|-';
       const note = endpoint.health === 'healthy' || endpoint.health === '' ? '' : ` (${endpoint.health})`;
@@ -207,13 +231,21 @@ function printTree(rows: readonly ClusterEndpoint[]): void {
   }
 }
 
-function printPlain(rows: readonly ClusterEndpoint[]): void {
-  printTable([
+function printPlain(rows: readonly ClusterEndpoint[], names: NodeNames): void {
+  const table = [
     ['Node', 'Service', 'Name', 'Endpoint', 'Health'],
     ...rows.map(({ nodeId, service, name, address, health }) =>
       [nodeId, service, name, address, health || '-'].map(printable),
     ),
-  ]);
+  ];
+  printTable(
+    withHostColumn(
+      table,
+      'Host',
+      rows.map(({ nodeId }) => nodeId),
+      names,
+    ),
+  );
 }
 
 function printNameValue(rows: readonly ClusterEndpoint[]): void {

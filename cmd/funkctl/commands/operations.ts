@@ -8,6 +8,7 @@ import { type Durations, electionWarning, TIMING_PROFILES, type TimingCause } fr
 import { readClusterStatus, withTarget, withVoter } from '../any-node.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
+import { readNames } from '../host-names.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printTable } from '../output.ts';
 
@@ -30,7 +31,7 @@ export async function pauseMoves(
       EXIT_USAGE,
       'a pause requires a reason and a duration, such as: --reason "new switch" --for 2h',
     );
-  await withVoter(options, (client) => client.operations.pause({ holder, reason, forMs }));
+  await withVoter({ ...options, isIdempotent: true }, (client) => client.operations.pause({ holder, reason, forMs }));
   if (options.json) return printJson({ holder, reason, endsInMs: forMs });
   printLine(`Voluntary moves are paused for ${formatDuration(forMs)} (held by ${printable(holder)})`);
 }
@@ -86,7 +87,7 @@ export async function showOrSetTiming(flags: TimingFlags, options: GlobalOptions
   const timing =
     change === undefined
       ? (await withNode(options, readClusterStatus)).timing
-      : await withVoter(options, (client) => client.operations.setTiming(change));
+      : await withVoter({ ...options, isIdempotent: true }, (client) => client.operations.setTiming(change));
   if (timing === null) throw new ExitError(EXIT_REFUSED, UNKNOWN);
   if (options.json) return printJson(timing);
   printLine(`Timing: ${timingText(timing)}`);
@@ -128,8 +129,8 @@ export function timingText(timing: ClusterTiming): string {
  * `funkctl reload`: makes a node reload its settings, keys and certificates. Exits with code 1 if any setting was
  * rejected.
  */
-export async function reloadNode(node: string | undefined, options: GlobalOptions): Promise<void> {
-  const report = await withTarget(node, options, (client) => client.operations.reload(node));
+export async function reloadNode(argument: string | undefined, options: GlobalOptions): Promise<void> {
+  const report = await withTarget(argument, options, (client, node) => client.operations.reload(node));
   if (options.json) printJson(report);
   else for (const line of reloadLines(report)) printLine(printable(`${report.nodeId}: ${line}`));
   if (report.refused.length > 0) throw new ExitError(EXIT_REFUSED, 'some settings were rejected');
@@ -142,15 +143,17 @@ export async function showEvents(eventFilter: EventFilter, options: GlobalOption
   const unknownKind = eventFilter.kinds?.find((kind) => !KINDS.includes(kind));
   if (unknownKind !== undefined)
     throw new ExitError(EXIT_USAGE, `--kind ${unknownKind}: expected one of ${KINDS.join(', ')}`);
-  const response = await withNode(options, (client) => client.operations.events(eventFilter));
+  const [response, names] = await withNode(options, (client) =>
+    Promise.all([client.operations.events(eventFilter), readNames(client)]),
+  );
   if (options.json) return printJson(response);
   if (response.events.length === 0) return printLine(`Node ${printable(response.nodeId)} has no matching events`);
   const rows = response.events.map(({ atMs, kind, text, by }) => [
     formatLocalTime(new Date(atMs)),
     printable(kind),
-    printable(by === '' ? text : `${text} (by ${by})`),
+    printable(names.besideIds(by === '' ? text : `${text} (by ${by})`)),
   ]);
-  printTable([['TIME', 'KIND', `EVENT (SEEN BY ${printable(response.nodeId)})`], ...rows]);
+  printTable([['TIME', 'KIND', `EVENT (SEEN BY ${printable(names.nameOf(response.nodeId))})`], ...rows]);
 }
 
 /** Formats a date in local time, as in a node's text log: `2026-03-01 14:05:09`. */

@@ -11,6 +11,9 @@ import { formatDuration, parseDuration, SECOND_MS } from '../../../src/model/tex
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { readClusterStatus, warnIfStale, warningIfStale, withVoter } from '../any-node.ts';
 import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
+import { despiteElections } from '../elections.ts';
+import { hostPairs, nodeResolver, readMembers, readNames, withHostColumn } from '../host-names.ts';
+import { NodeNames } from '../../../src/model/text/node-names.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
@@ -24,10 +27,11 @@ const NO_MAP = 'there is no shard map yet; run `funkctl status` to see why';
 const LOAD_TIMEOUT_MS = 3_000;
 
 export async function showShards(options: GlobalOptions): Promise<void> {
-  const { nodeId, map, pendingVersion, load } = await withNodeOrOnlyCluster(options, async (client) => {
+  const { nodeId, map, pendingVersion, load, names } = await withNodeOrOnlyCluster(options, async (client) => {
     const [response, { status }] = await Promise.all([client.shardMap({ ownersOnly: true }), client.status()]);
     warnIfStale(status);
-    return { ...response, load: response.settings?.balance === 'load' ? await readLoad(client) : undefined };
+    const names = await readNames(client);
+    return { ...response, names, load: response.settings?.balance === 'load' ? await readLoad(client) : undefined };
   });
   if (map === null) throw new ExitError(EXIT_REFUSED, NO_MAP);
   const { version, committedAt, shardCount, nextShardCount, owners } = map;
@@ -38,18 +42,27 @@ export async function showShards(options: GlobalOptions): Promise<void> {
   const mean = [...loads.values()].reduce((sum, one) => sum + one, 0) / loads.size;
   const loadCells = (value: number): string[] => (mean > 0 ? [formatLoad(value), (value / mean).toFixed(2)] : []);
   const loadHeads = mean > 0 ? ['Load/s', 'Load/mean'] : [];
-  printTable([
+  const table = [
     ['Node ID', 'Shards', 'Percent', ...loadHeads],
     ...owners.map((owner) => {
       const percent = total === 0 ? 0 : (owner.shardCount / total) * 100;
       const cells = [printable(owner.nodeId), String(owner.shardCount), `(${percent.toFixed(1)}%)`];
       return [...cells, ...loadCells(loads.get(owner.nodeId) ?? 0)];
     }),
-  ]);
+  ];
+  printTable(
+    withHostColumn(
+      table,
+      'Host',
+      owners.map((owner) => owner.nodeId),
+      names,
+    ),
+  );
   printLine('');
   if (load !== undefined && mean > 0) {
     const rows = load.hottest.map((one) => [String(one.shard), printable(one.nodeId), ...loadCells(one.load)]);
-    printTable([['Hottest shards', 'Owner', ...loadHeads], ...rows]);
+    const ids = load.hottest.map((one) => one.nodeId);
+    printTable(withHostColumn([['Hottest shards', 'Owner', ...loadHeads], ...rows], 'Host', ids, names));
     printLine('');
   }
   if (load !== undefined) printLine(`Placement by load: ${printable(load.state)}`);
@@ -66,12 +79,18 @@ async function readLoad(client: ManagementClient): Promise<LoadAnswer | undefine
   }
 }
 
+function readMapAndNames(
+  options: GlobalOptions,
+): Promise<[Awaited<ReturnType<ManagementClient['shardMap']>>, NodeNames]> {
+  return withNode(
+    options,
+    warningIfStale((client) => Promise.all([client.shardMap(), readNames(client)])),
+  );
+}
+
 /** Shows one shard. During a resize, `count` specifies whether `shard` refers to the old or the new set of shards. */
 export async function showShard(shard: number, count: number | undefined, options: GlobalOptions): Promise<void> {
-  const { nodeId, map } = await withNode(
-    options,
-    warningIfStale((client) => client.shardMap()),
-  );
+  const [{ nodeId, map }, names] = await readMapAndNames(options);
   if (map === null) throw new ExitError(EXIT_REFUSED, NO_MAP);
   const numbering = count ?? map.shardCount;
   const isKnown = numbering === map.shardCount || (numbering === map.nextShardCount && numbering > 0);
@@ -87,8 +106,9 @@ export async function showShard(shard: number, count: number | undefined, option
   printPairs([
     ['Shard', `${shard} of ${numbering}`],
     ['Owner', `${printable(owner?.nodeId ?? '')} (worker id ${owner?.workerId ?? 0})`],
+    ...hostPairs(owner?.nodeId ?? '', names),
     ['Epoch', String(epoch)],
-    ['Standbys', standbys.length === 0 ? 'none' : standbys.map(printable).join(', ')],
+    ['Standbys', standbys.length === 0 ? 'none' : names.besideIds(standbys.map(printable).join(', '))],
     ['Reporting node', printable(nodeId)],
   ]);
 }
@@ -98,10 +118,7 @@ export async function showOwner(key: string, keyType: 'text' | 'integer', option
   const integer = parseIntegerKey(key);
   const hashed = keyType === 'integer' ? integer : key;
   if (hashed === undefined) throw usage(`--integer: "${printable(key)}" is not a whole number from 0 to 2^64 - 1`);
-  const { nodeId, map } = await withNode(
-    options,
-    warningIfStale((client) => client.shardMap()),
-  );
+  const [{ nodeId, map }, names] = await readMapAndNames(options);
   if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` to see why');
   const { shardCount, version: mapVersion } = map;
   const shard = shardOfKey(map, hashed);
@@ -113,6 +130,7 @@ export async function showOwner(key: string, keyType: 'text' | 'integer', option
   printPairs([
     ['Key', printable(key)],
     ['Owner', printable(owner?.nodeId ?? 'none')],
+    ...hostPairs(owner?.nodeId ?? '', names),
     ['Shard', `${shard} of ${shardCount}`],
     ['Epoch', String(epoch)],
     ['Hash', `${shardHash}, ${keyType} key${hint}`],
@@ -130,11 +148,24 @@ export interface PlanRequest {
 
 /** `funkctl shards plan`: previews the effect of a change to the nodes or settings, without applying it. */
 export async function planShards(request: PlanRequest, options: GlobalOptions): Promise<void> {
-  const plan = await withNode(options, (client) => client.planShards(request));
+  const { plan, names } = await withNode(options, async (client) => {
+    const members = await readMembers(client);
+    const resolve = nodeResolver(members);
+    const { without, joined, change } = request;
+    const resolved = {
+      without: without.map(resolve),
+      joined: joined.map(resolve),
+      change: withNodeIds(change, resolve),
+    };
+    return {
+      plan: await despiteElections(client, options, () => client.planShards(resolved)),
+      names: NodeNames.fromTags(members),
+    };
+  });
   if (options.json) return printJson(plan);
   const hasZones = plan.nodes.some((node) => node.zone !== '');
   const hasStandbys = plan.nodes.some((node) => node.standbyBefore + node.standbyAfter > 0);
-  printTable([
+  const table = [
     [
       'Node ID',
       ...(hasZones ? ['Zone'] : []),
@@ -155,7 +186,15 @@ export async function planShards(request: PlanRequest, options: GlobalOptions): 
       node.movesIn === 0 ? '-' : `+${node.movesIn}`,
       node.movesOut === 0 ? '-' : `-${node.movesOut}`,
     ]),
-  ]);
+  ];
+  printTable(
+    withHostColumn(
+      table,
+      'Host',
+      plan.nodes.map((node) => node.nodeId),
+      names,
+    ),
+  );
   printLine('');
   for (const line of explainPlan(plan)) printLine(line);
   printLine('');
@@ -228,10 +267,14 @@ export async function configureShards(change: ShardSettingsChange, options: Glob
     settings,
     unknown,
     warnings = [],
-  } = await withVoter(options, async (client) => {
-    const applied = await client.configureShards(change);
-    const memberNames = new Set((await client.members()).members.map(({ name }) => name));
-    return { ...applied, unknown: nodesIn(change).filter((node) => !memberNames.has(node)) };
+  } = await withVoter({ ...options, isIdempotent: change.resize === undefined }, async (client) => {
+    const [{ members }, configured] = await Promise.all([client.members(), readConfiguredNodes(client)]);
+    const resolve = nodeResolver(members);
+    // A name in the settings is an ID, even if that node has not joined.
+    const resolved = withNodeIds(change, (node) => (configured.has(node) ? node : resolve(node)));
+    const applied = await client.configureShards(resolved);
+    const memberNames = new Set(members.map(({ name }) => name));
+    return { ...applied, unknown: nodesIn(resolved).filter((node) => !memberNames.has(node)) };
   });
   // Settings may name nodes that will join later, so a mistyped name is not an error.
   for (const node of unknown)
@@ -244,6 +287,26 @@ export async function configureShards(change: ShardSettingsChange, options: Glob
     printLine(
       'Applications now get the shards of both sets. To switch the keys over, run funkctl shards resize --done.',
     );
+}
+
+async function readConfiguredNodes(client: ManagementClient): Promise<ReadonlySet<string>> {
+  const settings = (await client.shardMap({ ownersOnly: true }).catch(() => undefined))?.settings;
+  const rules = settings ? [...settings.nodeWeights, ...settings.pins, ...settings.avoided] : [];
+  return new Set([...rules.map(({ nodeId }) => nodeId), ...(settings?.excluded ?? [])]);
+}
+
+function withNodeIds(change: ShardSettingsChange, resolve: (argument: string) => string): ShardSettingsChange {
+  const { nodeWeights, pin, avoid, unavoid, exclude, include } = change;
+  const inRule = <Rule extends { readonly node: string }>(rule: Rule): Rule => ({ ...rule, node: resolve(rule.node) });
+  return {
+    ...change,
+    ...(nodeWeights && { nodeWeights: nodeWeights.map(inRule) }),
+    ...(pin && { pin: pin.map(inRule) }),
+    ...(avoid && { avoid: avoid.map(inRule) }),
+    ...(unavoid && { unavoid: unavoid.map(inRule) }),
+    ...(exclude && { exclude: exclude.map(resolve) }),
+    ...(include && { include: include.map(resolve) }),
+  };
 }
 
 /** Returns the nodes that the change adds a setting for. Nodes whose settings are being removed are ignored. */

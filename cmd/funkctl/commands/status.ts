@@ -5,7 +5,7 @@ import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { lacksClusterState, requireContact, warnIfStale } from '../any-node.ts';
 import { withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
-import { describeNodes } from '../node-locations.ts';
+import { describeNodes, readMembers } from '../host-names.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs } from '../output.ts';
 import { pausesText, timingText } from './operations.ts';
@@ -22,10 +22,9 @@ export async function showStatus(options: GlobalOptions): Promise<void> {
 }
 
 async function withLocations(client: ManagementClient, status: NodeStatus): Promise<NodeStatus> {
-  const features = await Promise.all(
-    status.features.map(async (feature) => ({ ...feature, lagging: await describeNodes(client, feature.lagging) })),
-  );
-  return { ...status, features, authorityWaitingFor: await describeNodes(client, status.authorityWaitingFor) };
+  const members = await readMembers(client);
+  const features = status.features.map((feature) => ({ ...feature, lagging: describeNodes(feature.lagging, members) }));
+  return { ...status, features, authorityWaitingFor: describeNodes(status.authorityWaitingFor, members) };
 }
 
 const DISK_TEXTS: Readonly<Record<string, string>> = {

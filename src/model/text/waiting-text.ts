@@ -33,3 +33,15 @@ function describeReason(reason: string, nodes: readonly string[]): string {
       return `waiting for ${reason}`;
   }
 }
+
+const OTHER_INTERFACE = "--join lists this machine's address";
+
+export function otherInterfaceText(listed: string, own: string): string {
+  return `${OTHER_INTERFACE} ${listed}, but this node listens on ${own}: restart it with --interface ${listed}`;
+}
+
+/** Returns the {@link otherInterfaceText} among a node's reasons for failing to join, if it is there. */
+export function findOtherInterface(failures: readonly string[]): string | undefined {
+  const found = failures.find((text) => text.includes(OTHER_INTERFACE));
+  return found?.slice(found.indexOf(OTHER_INTERFACE));
+}

@@ -9,7 +9,7 @@ import { type Endpoint, formatEndpoint, grpcTarget, isLoopback, parseEndpoint } 
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../model/tags.ts';
-import { NotLeaderError, OutcomeUnknownError, StoppedError, UnknownNodeError } from '../../api/handle-errors.ts';
+import { NotLeaderError, StoppedError, UnknownNodeError } from '../../api/handle-errors.ts';
 import { forwardingMetadata } from '../../api/access/forwarded-caller.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { whenBudgetAllows } from '../../io/pacing/job-queues.ts';
@@ -26,7 +26,7 @@ import {
 } from '../../api/management/errors.ts';
 import { CHANNEL_OPTIONS } from '../../api/management/grpc-options.ts';
 import { methodTimeoutMs } from '../../api/management/methods.ts';
-import { type HandlerContext, HOPS_KEY, type UnaryCall } from './rpc.ts';
+import { type HandlerContext, HOPS_KEY, unanswered, type UnaryCall } from './rpc.ts';
 import { FUNK_CODE_KEY } from '../../api/management/status.ts';
 import { type CallableMethod, type UnaryCallOptions, callUnary } from '../../api/management/unary-call.ts';
 
@@ -37,6 +37,8 @@ const CONNECT_TIMEOUT_MS = 2_000;
  * receives the actual reason for the failure.
  */
 const FORWARD_TIMEOUT_MS = 8_000;
+/** The time that a former leader gets to respond. If it is running, it fails its requests as soon as it steps down. */
+const FORMER_LEADER_MS = 2_000;
 /** The management endpoint tag used by early versions of clusterfunk. */
 const TAG_EP_MANAGEMENT_OLD = 'ep.management';
 
@@ -92,7 +94,26 @@ export class LeaderForwarder implements Disposable {
     await whenBudgetAllows();
     if (this.#channel?.client !== client) return await this.forward(call, this.#handle.view().leader, method, request);
     if (call.signal.aborted) throw call.signal.reason as Error;
-    return await callUnary(client, method, request, this.#callOptions(call, deadline));
+    // A leader that has lost power never responds, and the caller could otherwise spend its whole timeout on it.
+    const abandon = new AbortController();
+    const onCallerGone = (): void => abandon.abort(call.signal.reason);
+    const onReplaced = (): void =>
+      abandon.abort(unanswered(`the leader ${known} was replaced, and did not respond`, method.path));
+    let timer: NodeJS.Timeout | undefined;
+    const unsubscribe = this.#handle.subscribe((event) => {
+      if (event.kind === 'leaderChanged' && event.leader !== known) timer ??= setTimeout(onReplaced, FORMER_LEADER_MS);
+    });
+    call.signal.addEventListener('abort', onCallerGone);
+    try {
+      return await callUnary(client, method, request, {
+        ...this.#callOptions(call, deadline, method.path),
+        signal: abandon.signal,
+      });
+    } finally {
+      clearTimeout(timer);
+      unsubscribe();
+      call.signal.removeEventListener('abort', onCallerGone);
+    }
   }
 
   /**
@@ -122,7 +143,7 @@ export class LeaderForwarder implements Disposable {
         throw new NodeUnreachableError(node, `its management endpoint ${address} is not responding`, { cause: error });
       });
       if (call.signal.aborted) throw call.signal.reason as Error;
-      return await callUnary(client, method, request, this.#callOptions(call, deadline));
+      return await callUnary(client, method, request, this.#callOptions(call, deadline, method.path));
     } finally {
       client.close();
     }
@@ -134,12 +155,12 @@ export class LeaderForwarder implements Disposable {
     this.#drop();
   }
 
-  #callOptions({ hops, signal, caller }: UnaryCall<unknown>, deadline: Date): UnaryCallOptions {
+  #callOptions({ hops, signal, caller }: UnaryCall<unknown>, deadline: Date, path: string): UnaryCallOptions {
     this.#forwarded += 1;
     const metadata = new Metadata();
     metadata.set(HOPS_KEY, String(hops + 1));
     for (const [name, value] of Object.entries(forwardingMetadata(caller))) metadata.set(name, value);
-    return { deadline, signal, metadata, errorOf: toForwardingError };
+    return { deadline, signal, metadata, errorOf: (error) => toForwardingError(error, path) };
   }
 
   #channelTo(leader: NodeId | undefined): LeaderChannel {
@@ -235,13 +256,11 @@ export async function atLeader<Request, Response>(
  * Converts the error of a forwarded call. The request has been sent, so it may have taken effect if the other node did
  * not respond.
  */
-export function toForwardingError(error: ServiceError): Error {
+export function toForwardingError(error: ServiceError, path = ''): Error {
   const funkCode = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
   if (funkCode === '') {
     if (error.code === status.DEADLINE_EXCEEDED || error.code === status.UNAVAILABLE || wasReset(error)) {
-      return new OutcomeUnknownError(
-        `the node it was forwarded to did not respond (${error.details}); the request may still take effect`,
-      );
+      return unanswered(`the node it was forwarded to did not respond (${error.details})`, path);
     }
     if (error.code === status.CANCELLED) return new CallerGoneError('the caller cancelled the request');
   }

@@ -95,6 +95,12 @@ export type UnaryResult<Response> =
   | { readonly failure?: undefined; readonly response: Response }
   | { readonly failure: StatusObject };
 
+/** Returns the error for a call without a response. `method` is a name or a path. A read cannot take effect later. */
+export function unanswered(what: string, method: string): OutcomeUnknownError {
+  const isRead = findPolicy(method.replace(/^\//, ''))?.mutates === false;
+  return new OutcomeUnknownError(isRead ? what : `${what}; the request may still take effect`);
+}
+
 /** Aborts a unary call. Most handlers never use the signal, which is expensive, so it is created on demand. */
 export class CallAborter {
   readonly #controller: AbortController = new AbortController();
@@ -110,9 +116,9 @@ export class CallAborter {
   }
 
   /** Runs a handler. It rejects when the call is aborted or times out, even if the handler ignores the signal. */
-  async run<Response>(handler: () => Response | Promise<Response>, timeoutMs: number): Promise<Response> {
+  async run<Response>(handler: () => Response | Promise<Response>, timeoutMs: number, method = ''): Promise<Response> {
     const timeout = setTimeout(() => {
-      this.abort(new OutcomeUnknownError('the call took too long; the request may still take effect'));
+      this.abort(unanswered('the call took too long', method));
     }, timeoutMs);
     try {
       return await new Promise((resolve, reject) => {
@@ -160,7 +166,7 @@ export async function runUnary<Request, Response>(
 ): Promise<UnaryResult<Response>> {
   let response: Response;
   try {
-    response = await aborter.run(() => handler(context, call), methodTimeoutMs(method));
+    response = await aborter.run(() => handler(context, call), methodTimeoutMs(method), method);
   } catch (error) {
     context.counts.add(method, status[grpcStatus(error)] ?? 'UNKNOWN');
     reportIfUnexpected(context, method, error);

@@ -9,6 +9,7 @@ import { conflictAdvice } from '../identity/conflict-advice.ts';
 import { type EtcdStatus, type NodeStateInput, deriveNodeState } from './node-state.ts';
 import { SLOW_SYNC_MS, slowDiskAdvice } from './slow-disk.ts';
 import { waitingForData } from './waiting-for-data.ts';
+import { findOtherInterface } from '../../../model/text/waiting-text.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** How long to wait before reporting a missing quorum. The first election may take this long. */
@@ -269,6 +270,8 @@ function waitingForMembers(input: NodeStateInput): Waiting | undefined {
 function membersAdvice(input: NodeStateInput): string {
   const { kind, awaited, expect, founders, mayCreate, unreached } = input;
   const failures = unreached();
+  const misplaced = findOtherInterface(failures);
+  if (misplaced !== undefined) return misplaced;
   const also = causes(failures);
   if (awaited !== undefined)
     return (

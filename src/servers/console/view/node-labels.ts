@@ -1,14 +1,12 @@
 /**
  * The names under which the page shows nodes. People know their machines by host name, so it replaces a generated ID.
- * Labels are only for display: links, requests, commands and advice use the ID.
+ * Labels are only for display: links and requests use the ID.
  */
 import { parseHostName } from '../../../model/node-location.ts';
 import { TAG_HOST } from '../../../model/tags.ts';
+import { GENERATED_ID, ID_IN_TEXT } from '../../../model/text/node-names.ts';
 import type { MemberPart } from './messages.ts';
 
-const GENERATED_ID = /^[\da-f]{16}$/;
-/** Matches a generated ID in a sentence, but not as part of a key or a longer name. */
-const ID_IN_TEXT = /(?<![\w./-])[\da-f]{16}(?![\w/-]|\.\w)/g;
 const ID_PREFIX_MIN = 4;
 
 export interface NodeLabels {
