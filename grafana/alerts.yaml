@@ -159,7 +159,7 @@ groups:
         labels: { severity: warning, problem: VoterNotReplicating, node: '{{ $labels.subject }}' }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The voter {{ $labels.subject }} is not replicating the log'
-          description: 'Unless it is still catching up, check the voter''s disk and its Raft connection to the leader.'
+          description: 'Unless it is still catching up, check the voter''s process, its disk and its Raft connection to the leader.'
 
       - alert: FunknodeWaiting
         expr: >-
@@ -336,7 +336,7 @@ groups:
         labels: { severity: warning, problem: DiskFull, node: '{{ $labels.subject }}' }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The disk on {{ $labels.subject }} is full'
-          description: 'Free up disk space.'
+          description: 'Free up disk space, and the node recovers. It cannot restart while the disk is full.'
 
       - alert: FunknodeDiskLow
         expr: >-

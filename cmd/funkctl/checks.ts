@@ -1,21 +1,26 @@
-/** Computes the findings of `funkctl check` as a pure function of the nodes' responses. */
+/**
+ * Computes the result of `funkctl check` as a pure function of the nodes' responses. Each line has a grade and a figure
+ * that it measures, and its text comes from the diagnosis that the other tools show too.
+ */
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
-import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
-import type { MemberStatus } from '../../src/model/member.ts';
-import { type Finding, list } from '../../src/model/health/finding.ts';
+import { failedMemberFindings } from '../../src/model/health/absent-members.ts';
+import { machineSentences, rootCause, withoutSilentPeers, worstFirst } from '../../src/model/health/causes.ts';
+import { type Finding, findingFor, list } from '../../src/model/health/finding.ts';
 import {
   buildMemberFacts,
   isMissing,
   isReplicating,
   isServing,
   lacksApplication,
-  type ListedMember,
   markDispensable,
   type MemberFacts,
 } from '../../src/model/health/member-facts.ts';
-import { PLAIN_CHECKS, PROBLEMS } from '../../src/model/health/problems.ts';
-import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
+import { PLAIN_CHECKS, type ProblemName, PROBLEMS } from '../../src/model/health/problems.ts';
 import * as rules from '../../src/model/health/verdict.ts';
+import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
+import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
+import { NodeNames } from '../../src/model/text/node-names.ts';
+import { certificateOf, listedMember } from './cluster-facts.ts';
 
 /** The result of a check. The values are listed in the order of the standard monitoring plugin exit codes. */
 export type Grade = 'ok' | 'warning' | 'critical' | 'unknown';
@@ -63,73 +68,154 @@ export interface CheckResult {
   readonly text: string;
   /** The measured value, or undefined if the finding is not numeric. Durations are in milliseconds. */
   readonly value?: number;
+  /** The name of the line's first problem in the catalog, as in the alerts. */
+  readonly problem?: ProblemName;
+  /** The node, queue or schedule that this problem concerns, or an empty string for the whole cluster. */
+  readonly subject?: string;
+}
+
+export interface CheckReport {
+  /** One result for each line, in a fixed order. */
+  readonly findings: readonly CheckResult[];
+  /** The lines that are not OK and that no other line explains, worst first. */
+  readonly causes: readonly CheckResult[];
+  /** The problems that no other one explains, worst first. */
+  readonly problems: readonly Finding[];
 }
 
 interface Line extends CheckResult {
   /** The nodes to act on, unless the grade is `ok`. */
   readonly about?: readonly string[];
+  /** The problems that only a survey of all nodes shows. */
+  readonly found?: readonly Finding[];
 }
 
-export function runChecks(reading: ClusterReading, thresholds: Thresholds): readonly CheckResult[] {
+export function runChecks(reading: ClusterReading, thresholds: Thresholds): CheckReport {
   const nodes = [...reading.nodes.values()];
+  const leader = leaderOf(nodes);
   const owned = reading.owners.map(({ nodeId, shardCount }) => [nodeId, shardCount] as const);
-  const members = markDispensable(memberFacts(reading), owned, leaderOf(nodes));
+  const members = withoutSilentPeers(markDispensable(memberFacts(reading), owned, leader));
+  const idle = idleOwners(reading, members);
+  const witness = chooseWitness(nodes);
+  // With a standalone etcd, no node has a list of voters.
+  const observer = witness ?? nodes.find(({ status }) => status.waiting)?.status;
+  const facts: rules.ClusterFacts = {
+    node: observer?.nodeId ?? '',
+    // The state of one node says nothing about the cluster.
+    state: witness === undefined ? 'Starting' : 'Operational',
+    stateForMs: witness?.stateForMs ?? 0,
+    leader,
+    members,
+    shardCount: owned.reduce((sum, [, count]) => sum + count, 0),
+    unserved: idle.reduce((sum, { count }) => sum + count, 0),
+    idleOwners: idle.map(({ nodeId }) => nodeId),
+    isMoving: false,
+    waiting: (leader === '' && observer?.waiting) || undefined,
+    certificate: undefined,
+    restarting: witness?.restartPermit?.nodeId,
+  };
   const lines: Line[] = [
-    checkVoters(nodes, members, thresholds.spareVoters),
-    checkShards(reading, members, thresholds.unserved),
+    checkVoters(witness, nodes, facts, thresholds.spareVoters),
+    checkShards(facts, thresholds.unserved),
     checkNodes(reading, members),
-    checkDisks(members),
+    countFindings('disk', rules.diskFindings, members, 'all disks have free space'),
     checkClocks(nodes, thresholds.clock),
-    checkLoopDelay(nodes, members, thresholds.loopDelay),
+    checkLoopDelay(nodes, thresholds.loopDelay),
     checkCertificates(nodes, thresholds.certificate),
     checkVersions(nodes),
-    checkApplications(members),
-    ...Object.entries(PLAIN_CHECKS).map(([name, healthy]) => toCheck(name, [], healthy)),
-    checkWaiting(nodes),
-  ];
-  const found = rules.nodeFindings(members);
-  return lines
-    .filter(({ name }) => name !== 'jobs' || thresholds.ignoreJobs !== true)
-    .map(({ about = [], ...line }) => {
-      const own = found.filter(({ problem }) => problem !== undefined && PROBLEMS[problem].check === line.name);
-      const named = [...(line.grade === 'ok' ? [] : about), ...rules.affectedNodes(own, members)];
-      const machines = joinSentences(rules.machineSentences(named, members));
-      const result = withFindings(line, own);
-      return machines === '' ? result : { ...result, text: `${result.text}. ${machines}` };
-    });
+    countFindings('applications', rules.applicationFindings, members, 'no application check is failing'),
+    ...Object.entries(PLAIN_CHECKS).map(([name, text]): Line => ({ name, grade: 'ok', text })),
+    checkWaiting(nodes, facts),
+  ].filter(({ name }) => name !== 'jobs' || thresholds.ignoreJobs !== true);
+  const all = worstFirst([...rules.findProblems(facts), ...lines.flatMap(({ found = [] }) => found)]);
+  return describeLines(
+    lines,
+    all.filter((finding) => lines.some(({ name }) => name === lineOf(finding))),
+    facts,
+  );
 }
 
-/** Adds the findings that belong on a line, unless it already states them. */
-function withFindings(line: CheckResult, findings: readonly Finding[]): CheckResult {
-  const missing = findings.filter(({ text }) => !line.text.includes(joinSentences([text])));
-  if (missing.length === 0) return line;
-  const added = toCheck(line.name, missing, '');
-  const text = line.grade === 'ok' ? added.text : `${line.text}. ${added.text}`;
-  return { ...line, grade: worstGrade([line, added]), text };
+/** The only notice with a line is the one about removed nodes, which has subjects but no problem. */
+function lineOf({ problem, subjects }: Finding): string | undefined {
+  return problem === undefined ? subjects && 'nodes' : PROBLEMS[problem].check;
 }
 
-/**
- * Builds the input for the health rules, which are shared with `top` and the console. A node's own status is preferred
- * to its tags because it is more recent.
- */
+/** Gives each line the text of its causes. A line that has only consequences refers to the line with their cause. */
+function describeLines(lines: readonly Line[], all: readonly Finding[], facts: rules.ClusterFacts): CheckReport {
+  const { members } = facts;
+  const names = new NodeNames(members);
+  const published = rules.nodeFindings(members);
+  const roots = all.filter((finding) => rootCause(finding, all) === finding);
+  const shown = rules.present(all, facts);
+  const gradeOf = ({ name, grade }: Line): Grade =>
+    // The thresholds alone grade the event loop.
+    name === 'loop'
+      ? grade
+      : worstGrade([{ grade }, { grade: gradeFor(published.filter((one) => lineOf(one) === name)) }]);
+  const ranked = lines.map((line) => {
+    const { about = [], found: _, ...measured } = line;
+    const grade = gradeOf(line);
+    const own = shown.filter((finding) => lineOf(finding) === line.name);
+    const first =
+      own.find(({ problem }) => problem !== undefined) ??
+      all.find((one) => one.problem !== undefined && lineOf(one) === line.name);
+    const result = {
+      ...measured,
+      grade,
+      ...(first?.problem && { problem: first.problem, subject: first.subjects?.[0] ?? '' }),
+    };
+    if (first !== undefined && !own.includes(first) && grade !== 'ok') {
+      const rank = roots.indexOf(rootCause(first, all));
+      const cause = shown[rank] as Finding;
+      // A threshold can make the line with the cause OK, and the summary would then not mention it.
+      const isStated = lines.some((other) => other.name === lineOf(cause) && gradeOf(other) !== 'ok');
+      const text = isStated ? `a consequence of the problem in "${lineOf(cause)}"` : joinSentences([cause]);
+      return { result: { ...result, text }, rank, isCause: !isStated };
+    }
+    const affected = grade === 'ok' ? [] : members.filter(({ name }) => about.includes(name));
+    const figure = [names.inPlaceOfIds(line.text), ...machineSentences(affected, members, names)]
+      .join('. ')
+      .replace(/\.$/, '');
+    const text =
+      own.length === 0
+        ? figure
+        : `${joinSentences(own)}${line.name === 'loop' ? ` (${names.inPlaceOfIds(line.text)})` : ''}`;
+    return {
+      result: { ...result, text },
+      rank: own[0] ? shown.indexOf(own[0]) : shown.length,
+      isCause: grade !== 'ok',
+    };
+  });
+  const causes = ranked
+    .filter(({ isCause }) => isCause)
+    .sort((a, b) => BY_SEVERITY.indexOf(b.result.grade) - BY_SEVERITY.indexOf(a.result.grade) || a.rank - b.rank);
+  return {
+    findings: ranked.map(({ result }) => result),
+    causes: causes.map(({ result }) => result),
+    problems: shown.filter(({ problem }) => problem !== undefined),
+  };
+}
+
+/** Builds the input for the health rules. A node's own status is preferred to its tags because it is more recent. */
 export function memberFacts({ members, nodes, nodeId = '' }: Omit<ClusterReading, 'owners'>): MemberFacts[] {
   const leader = leaderOf([...nodes.values()]);
   const clusterId = members.find(({ name }) => name === nodeId)?.tags[TAG_CLUSTER_ID];
-  const listed = members.map(({ name, serfState, raftState, tags }): ListedMember => {
-    const { status, tags: ownTags = tags } = nodes.get(name) ?? {};
-    const isVoter = raftState === 'Voter';
+  const listed = members.map((member) => {
+    const { status, tags = member.tags } = nodes.get(member.name) ?? {};
     // A leader before version 0.4.0 does not report a voter that has lost contact with it.
-    const isStalled = isVoter && leader !== '' && status?.leaderId === '';
+    const isStalled = member.raftState === 'Voter' && leader !== '' && status?.leaderId === '';
     const known = status && { diskSpace: status.room, unfitReason: status.ailment, ...(isStalled && { isStalled }) };
-    return {
-      name,
-      status: serfState as MemberStatus | '',
-      isVoter,
-      tag: (tag) => ownTags[tag],
-      ...(known && { known }),
-    };
+    return listedMember({ ...member, tags }, known);
   });
   return buildMemberFacts(listed, { node: nodeId, leader, clusterId });
+}
+
+/** Returns the status of the leader or, if there is none, of the node that reports the most voters as down. */
+function chooseWitness(nodes: readonly NodeReading[]): NodeStatus | undefined {
+  return nodes
+    .map(({ status }) => status)
+    .filter(({ voterCount }) => voterCount > 0)
+    .sort((a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown)[0];
 }
 
 /** Returns the leader, or an empty string. If funkctl cannot reach it, a lease that it granted proves that it works. */
@@ -140,30 +226,29 @@ function leaderOf(nodes: readonly NodeReading[]): string {
   return leader ?? all.find(({ holdsLease, leaderId }) => holdsLease && isUnsurveyed(leaderId))?.leaderId ?? '';
 }
 
-function toCheck(name: string, found: readonly Finding[], healthy: string): CheckResult {
-  return { name, grade: gradeFor(found), text: joinSentences(found) || healthy };
-}
-
 /** Reports nodes that cannot make progress on their own, and clusters that share a name. */
-function checkWaiting(nodes: readonly NodeReading[]): Line {
-  const hasLeader = leaderOf(nodes) !== '';
-  const waits = nodes.flatMap(({ status: { nodeId, waiting } }) => (waiting ? [{ nodeId, ...waiting }] : []));
+function checkWaiting(nodes: readonly NodeReading[], { leader, members, node, waiting }: rules.ClusterFacts): Line {
+  const name = 'progress';
+  const waits = nodes.flatMap(({ status }) => (status.waiting ? [{ node: status.nodeId, ...status.waiting }] : []));
   const conflict = waits.find(({ reason }) => reason === 'conflict');
-  if (conflict !== undefined)
-    return {
-      name: 'progress',
-      grade: 'critical',
-      text: `${rules.CONFLICT_TEXT} On ${conflict.nodeId}: ${conflict.advice}`,
-      about: [conflict.nodeId],
-    };
-  if (waits.length === 0) return { name: 'progress', grade: 'ok', text: 'no node is waiting' };
-  const text = `${list(waits.map(({ nodeId, reason }) => `${nodeId} is waiting for ${reason}`))}: see funkctl status there`;
-  return {
-    name: 'progress',
-    grade: hasLeader ? 'warning' : 'critical',
+  if (conflict !== undefined) {
+    const advice = `on ${conflict.node}: ${conflict.advice}`;
+    const found =
+      waiting?.reason === 'conflict' ? [] : rules.waitFindings({ node, members, waiting: { ...conflict, advice } });
+    return { name, grade: 'critical', text: advice, found };
+  }
+  const [first, second] = waits;
+  if (first === undefined) return { name, grade: 'ok', text: 'no node is waiting' };
+  const text = `${list(waits.map((wait) => `${wait.node} is waiting for ${wait.reason}`))}.`;
+  const finding = findingFor(
+    'Waiting',
     text,
-    about: waits.map(({ nodeId }) => nodeId),
-  };
+    waits.map((wait) => wait.node),
+  );
+  const found = [second === undefined ? { ...finding, advice: rules.sentence(first.advice) } : finding];
+  const isReported =
+    waiting !== undefined && waits.length === 1 && waiting.reason !== 'quorum' && waiting.reason !== 'leader';
+  return { name, grade: leader === '' ? 'critical' : 'warning', text, found: isReported ? [] : found };
 }
 
 /** Returns the grade for findings that do not have a configurable threshold. */
@@ -172,21 +257,19 @@ function gradeFor(found: readonly Finding[]): Grade {
   return found.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
 }
 
-/** Joins the sentences and drops the final period, because the summary line separates findings with semicolons. */
-function joinSentences(sentences: readonly (string | Finding)[]): string {
-  return sentences
-    .map((sentence) => (typeof sentence === 'string' ? sentence : sentence.text))
+/** Joins the findings and drops the final period, because the summary line separates its parts with semicolons. */
+function joinSentences(findings: readonly Finding[]): string {
+  return findings
+    .map(({ text, advice }) => `${text} ${advice}`.trim())
     .join(' ')
     .replace(/\.$/, '');
 }
 
-/** Returns the worst grade. `unknown` ranks below `warning` and `critical`, so that it cannot hide them. */
-export function worstGrade(findings: readonly CheckResult[]): Grade {
-  const order: readonly Grade[] = ['ok', 'unknown', 'warning', 'critical'];
-  return findings.reduce<Grade>(
-    (worst, { grade }) => (order.indexOf(grade) > order.indexOf(worst) ? grade : worst),
-    'ok',
-  );
+/** `unknown` ranks below `warning` and `critical`, so that it cannot hide them. */
+const BY_SEVERITY: readonly Grade[] = ['ok', 'unknown', 'warning', 'critical'];
+
+export function worstGrade(findings: readonly Pick<CheckResult, 'grade'>[]): Grade {
+  return BY_SEVERITY.findLast((grade) => findings.some((finding) => finding.grade === grade)) ?? 'ok';
 }
 
 function above(value: number, { warning, critical }: Limits): Grade {
@@ -197,99 +280,93 @@ function below(value: number, { warning, critical }: Limits): Grade {
   return value < critical ? 'critical' : value < warning ? 'warning' : 'ok';
 }
 
-/**
- * Checks the voters as the leader sees them. If there is no leader, it uses the view of the node that reports the most
- * voters as down.
- */
 function checkVoters(
+  witness: NodeStatus | undefined,
   nodes: readonly NodeReading[],
-  members: readonly MemberFacts[],
+  facts: rules.ClusterFacts,
   limits: Limits | undefined,
-): CheckResult {
-  const leader = leaderOf(nodes);
-  const hasLeader = leader !== '';
-  const all = nodes.map(({ status }) => status).filter(({ voterCount }) => voterCount > 0);
-  const [first] = all.toSorted(
-    (a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown,
-  );
-  if (first === undefined && nodes.some(({ status }) => status.role === 'Leader'))
+): Line {
+  const { leader, members } = facts;
+  if (witness === undefined && nodes.some(({ status }) => status.role === 'Leader'))
     return { name: 'voters', grade: 'ok', text: 'a standalone etcd holds the votes' };
-  if (first === undefined) return { name: 'voters', grade: 'unknown', text: 'no node reported the list of voters' };
-  const { voterCount } = first;
-  const votersDown = Math.max(first.votersDown, members.filter((one) => one.isVoter && !isReplicating(one)).length);
+  if (witness === undefined) return { name: 'voters', grade: 'unknown', text: 'no node reported the list of voters' };
+  const { voterCount } = witness;
+  const votersDown = Math.max(witness.votersDown, members.filter((one) => one.isVoter && !isReplicating(one)).length);
   const spare = rules.toleratedFailures(voterCount, votersDown);
-  const redundancy = rules.redundancyFindings({ members, leader });
-  const down = members.filter(({ isVoter, status }) => isVoter && status !== 'alive').map(({ name }) => name);
-  // A node that has lost quorum knows which voters are missing before gossip detects their failure.
-  const missing = !hasLeader && first.waiting?.reason === 'quorum' ? first.waiting.nodes : spare < 0 ? down : [];
-  const sentences: (string | Finding)[] = [];
-  if (missing.length > 0) sentences.push(rules.noQuorumText(missing, voterCount));
-  else {
-    if (!hasLeader) sentences.push(first.waiting ? 'No leader.' : rules.NO_LEADER_TEXT);
-    if (votersDown > 0)
-      sentences.push(...rules.downVoterFindings(down, spare, { leader: first.leaderId, members }), ...redundancy);
-    else if (spare === 0) sentences.push(rules.noToleranceText(voterCount));
-  }
-  const machines = rules.onMachines(down, members);
-  const removal = spare < 0 ? '' : rules.removalAdvice(down, leader);
-  if (!hasLeader && first.waiting) sentences.push(rules.sentence(first.waiting.advice));
-  else if (machines !== '')
-    sentences.push(`Restart ${down.length === 1 ? 'the voter' : 'the voters'}${machines}.${removal}`);
-  const text = joinSentences(sentences) || `${Math.max(0, spare)} of ${voterCount} voters can fail`;
+  const text =
+    spare === 0 && votersDown === 0
+      ? rules.noToleranceText(voterCount)
+      : `${Math.max(0, spare)} of ${voterCount} voters can fail`;
   // An older leader does not report that it is the last voter.
-  const hasShrunk = redundancy.length > 0 || (first.shrunkFrom > 2 && first.minVoters !== 1);
-  const wanted = { warning: voterCount === 1 && !hasShrunk ? 0 : 1, critical: 0 };
-  const grade = below(spare, limits ?? wanted);
-  const isDegraded = limits === undefined && grade === 'ok' && down.length > 0;
-  return { name: 'voters', grade: !hasLeader ? 'critical' : isDegraded ? 'warning' : grade, text, value: spare };
+  const hasShrunk = rules.redundancyFindings(facts).length > 0 || (witness.shrunkFrom > 2 && witness.minVoters !== 1);
+  const grade = below(spare, limits ?? { warning: voterCount === 1 && !hasShrunk ? 0 : 1, critical: 0 });
+  const isDegraded =
+    limits === undefined && grade === 'ok' && members.some((one) => one.isVoter && one.status !== 'alive');
+  if (leader === '') return { name: 'voters', grade: 'critical', text: 'there is no leader', value: spare };
+  return { name: 'voters', grade: isDegraded ? 'warning' : grade, text, value: spare };
 }
 
-function checkShards({ owners, nodes }: ClusterReading, members: readonly MemberFacts[], limits: Limits): CheckResult {
-  if (owners.length === 0)
-    return { ...toCheck('shards', rules.unassignedFindings(members), 'there is no shard map'), value: 0 };
+/** Returns the owners that do not serve all their shards, each with the number of those. */
+function idleOwners(
+  { owners, nodes }: ClusterReading,
+  members: readonly MemberFacts[],
+): { nodeId: string; count: number }[] {
   // The leader would have moved the shards of a node that had stopped renewing its lease.
   const hasLeader = leaderOf([...nodes.values()]) !== '';
   const presumed = new Set(members.filter((member) => hasLeader && isServing(member)).map(({ name }) => name));
   const loading = new Map(members.map(({ name, report }) => [name, report?.loading ?? 0]));
   const unhealthy = new Set(members.filter(lacksApplication).map(({ name }) => name));
-  const idle = owners.flatMap(({ nodeId, boot, shardCount }) => {
+  return owners.flatMap(({ nodeId, boot, shardCount }) => {
     const status = nodes.get(nodeId)?.status;
     const hasLease = status === undefined ? presumed.has(nodeId) : status.boot === boot && status.holdsLease;
     const count = hasLease && !unhealthy.has(nodeId) ? Math.min(shardCount, loading.get(nodeId) ?? 0) : shardCount;
     return count > 0 ? [{ nodeId, count }] : [];
   });
-  const unserved = idle.reduce((sum, { count }) => sum + count, 0);
-  const total = owners.reduce((sum, { shardCount }) => sum + shardCount, 0);
-  const text =
-    unserved === 0
-      ? 'all shards are served'
-      : `${rules.unservedText(unserved, total)} They are owned by ${list(idle.map((owner) => owner.nodeId))}`;
-  return { name: 'shards', grade: above(unserved, limits), text, value: unserved };
 }
 
-function checkNodes({ members, nodes }: ClusterReading, facts: readonly MemberFacts[]): CheckResult {
-  const failed = rules.failedMemberFindings(facts);
+function checkShards({ shardCount, unserved, leader, members }: rules.ClusterFacts, limits: Limits): Line {
+  const name = 'shards';
+  if (shardCount === 0) {
+    const found = rules.unassignedFindings(members);
+    return { name, grade: gradeFor(found), text: 'there is no shard map', value: 0, found: leader === '' ? found : [] };
+  }
+  const text = unserved === 0 ? 'all shards are served' : `${unserved} of ${shardCount} shards are not served`;
+  // Without a leader, the health rules do not look at the shards.
+  const found = unserved > 0 && leader === '' ? [findingFor('ShardsUnserved', `${text}.`)] : [];
+  return { name, grade: above(unserved, limits), text, value: unserved, found };
+}
+
+function checkNodes({ members, nodes }: ClusterReading, facts: readonly MemberFacts[]): Line {
   const silent = members
     .filter(
       ({ name, serfState, managementAddress }) => serfState === 'alive' && managementAddress !== '' && !nodes.has(name),
     )
     .map(({ name }) => name);
-  const pending = silent.length === 0 ? [] : [`${list(silent)} did not respond to funkctl.`];
+  const found = failedMemberFindings(facts.filter(({ isVoter }) => isVoter));
+  const advice = 'Check that the node is running, and that this machine can reach its management port.';
+  if (silent.length > 0)
+    found.push({ ...findingFor('MemberDown', `${list(silent)} did not respond to funkctl.`, silent), advice });
   const responding = nodes.size === 1 ? '1 node responds' : `${nodes.size} nodes respond`;
   const dispensable = facts.filter(({ isDispensable }) => isDispensable).length;
   const note = `, and ${dispensable} failed ${dispensable === 1 ? 'member is' : 'members are'} no longer needed`;
+  const value = facts.filter(isMissing).length + silent.length;
   return {
     name: 'nodes',
-    grade: silent.length > 0 ? 'warning' : gradeFor(failed),
-    text: joinSentences([...failed, ...pending]) || `${responding}${dispensable === 0 ? '' : note}`,
-    value: facts.filter(isMissing).length + silent.length,
+    grade: value > 0 ? 'warning' : 'ok',
+    text: `${responding}${dispensable === 0 ? '' : note}`,
+    value,
+    found,
   };
 }
 
-function checkDisks(members: readonly MemberFacts[]): CheckResult {
-  const found = rules.diskFindings(members);
-  const value = members.flatMap((member) => rules.diskFindings([member])).length;
-  return { name: 'disk', grade: gradeFor(found), text: joinSentences(found) || 'all disks have free space', value };
+/** Returns a line that counts the members' findings, which also grade it. */
+function countFindings(
+  name: string,
+  find: (members: readonly MemberFacts[]) => readonly Finding[],
+  members: readonly MemberFacts[],
+  healthy: string,
+): Line {
+  return { name, grade: 'ok', text: healthy, value: members.flatMap((member) => find([member])).length };
 }
 
 function checkClocks(nodes: readonly NodeReading[], limits: Limits): Line {
@@ -313,13 +390,11 @@ function checkClocks(nodes: readonly NodeReading[], limits: Limits): Line {
   };
 }
 
-function checkLoopDelay(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): Line {
+function checkLoopDelay(nodes: readonly NodeReading[], limits: Limits): Line {
   const worst = nodes.toSorted((a, b) => b.status.loopDelayMs - a.status.loopDelayMs)[0];
   const delay = Math.round(worst?.status.loopDelayMs ?? 0);
   const where = worst === undefined ? '' : `, on ${worst.status.nodeId}`;
-  const largest = `the largest event loop delay is ${formatExactDuration(delay)}${where}`;
-  const overload = joinSentences(rules.overloadFindings(members));
-  const text = overload === '' ? largest : `${overload} (${largest})`;
+  const text = `the largest event loop delay is ${formatExactDuration(delay)}${where}`;
   return { name: 'loop', grade: above(delay, limits), text, value: delay, about: worst ? [worst.status.nodeId] : [] };
 }
 
@@ -334,22 +409,23 @@ function checkCertificates(nodes: readonly NodeReading[], limits: Thresholds['ce
   return { ...worst, value: first.value };
 }
 
-function checkCertificate(status: NodeStatus, limits: Thresholds['certificate']): Required<Line> {
-  const { nodeId: node, certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, expiringCa } = status;
+function checkCertificate(status: NodeStatus, limits: Thresholds['certificate']): Line & { readonly value: number } {
+  const { nodeId: node, certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue } = status;
   const isScaled = limits.scalesWithLifetime === true && status.certificateLifetimeMs > 0;
   const lifetimeMs = isScaled ? status.certificateLifetimeMs : Number.POSITIVE_INFINITY;
   const grade = below(leftMs, {
     warning: Math.min(limits.warning, lifetimeMs / 4),
     critical: Math.min(limits.critical, lifetimeMs / 12),
   });
-  const found = rules.certificateFindings({ node, certificate: { leftMs, isOverdue, expiringCa } });
-  const text = joinSentences(found) || `the next certificate to expire is on ${node}, in ${formatDuration(leftMs)}`;
+  const found = rules.certificateFindings({ node, certificate: certificateOf(status) });
+  const text = `the next certificate to expire is on ${node}, in ${formatDuration(leftMs)}`;
   return {
     name: 'certificates',
     grade: grade === 'ok' && isOverdue ? 'warning' : grade,
     text,
     value: leftMs,
     about: [node],
+    found,
   };
 }
 
@@ -357,11 +433,4 @@ function checkVersions(nodes: readonly NodeReading[]): CheckResult {
   const versions = [...new Set(nodes.map(({ status }) => status.version || 'an older version'))].sort();
   const grade = versions.length > 1 ? 'warning' : 'ok';
   return { name: 'versions', grade, text: `nodes run ${versions.join(', ')}`, value: versions.length };
-}
-
-function checkApplications(members: readonly MemberFacts[]): CheckResult {
-  const found = rules.applicationFindings(members);
-  const text = joinSentences(found) || 'no application check is failing';
-  const value = members.flatMap((member) => rules.applicationFindings([member])).length;
-  return { name: 'applications', grade: gradeFor(found), text, value };
 }

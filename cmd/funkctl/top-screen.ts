@@ -1,21 +1,15 @@
 /** Renders the screen of `funkctl top`: the cluster's health, its nodes with their shards, and recent events. */
 import { stripVTControlCharacters } from 'node:util';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
-import type { MemberStatus } from '../../src/model/member.ts';
 import { TAG_ZONE } from '../../src/model/tags.ts';
 import type { Severity } from '../../src/model/health/finding.ts';
-import {
-  buildMemberFacts,
-  countUnserved,
-  type ListedMember,
-  markDispensable,
-} from '../../src/model/health/member-facts.ts';
 import {
   type ClusterFacts,
   FAILURE_CONFIRMATION_MS,
   diagnoseCluster,
   spareVoters,
 } from '../../src/model/health/verdict.ts';
+import { clusterFacts, listedMember } from './cluster-facts.ts';
 import { colors } from './colors.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
 import { memberState } from './commands/members.ts';
@@ -108,39 +102,12 @@ export class TopState {
   facts(at: number): ClusterFacts | undefined {
     const status = this.#status;
     if (status === undefined) return undefined;
-    const since = at - this.#lastChangeAt;
-    const listed = [...this.#members.values()].map(({ name, serfState, raftState, tags }): ListedMember => {
-      const lostShardsMs = at - (this.#lostShardsAt.get(name) ?? Number.NEGATIVE_INFINITY);
-      const known = serfState === 'alive' && lostShardsMs < FAILURE_CONFIRMATION_MS ? { isDoubtful: true } : {};
-      return {
-        name,
-        status: serfState as MemberStatus | '',
-        isVoter: raftState === 'Voter',
-        tag: (tag) => tags[tag],
-        known,
-      };
+    const listed = [...this.#members.values()].map((member) => {
+      const lostShardsMs = at - (this.#lostShardsAt.get(member.name) ?? Number.NEGATIVE_INFINITY);
+      const isDoubtful = member.serfState === 'alive' && lostShardsMs < FAILURE_CONFIRMATION_MS;
+      return listedMember(member, isDoubtful ? { isDoubtful } : {});
     });
-    const reported = buildMemberFacts(listed, {
-      node: status.nodeId,
-      leader: status.leaderId,
-      clusterId: status.clusterId,
-    });
-    const members = markDispensable(reported, this.#shards, status.leaderId);
-    const { certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, expiringCa, waiting } = status;
-    return {
-      node: status.nodeId,
-      state: status.state,
-      isNonMember: status.role === 'NonMember',
-      stateForMs: status.stateForMs + since,
-      leader: status.leaderId,
-      members,
-      shardCount: status.shardCount,
-      unserved: countUnserved(members, this.#shards),
-      isMoving: status.pendingVersion !== 0,
-      waiting: waiting === null ? undefined : { ...waiting, forMs: waiting.forMs + since },
-      certificate: leftMs === 0 ? undefined : { leftMs, isOverdue, expiringCa },
-      pauses: status.pauses.filter(({ endsInMs }) => endsInMs > since),
-    };
+    return clusterFacts(status, listed, this.#shards, at - this.#lastChangeAt);
   }
 
   /** Renders the screen. `problem` explains why updates have stopped, and is undefined while they are arriving. */
@@ -153,13 +120,17 @@ export class TopState {
     const status = this.#status;
     if (facts === undefined || status === undefined) return [printable(problem ?? 'Asking the cluster …')];
     const age = formatDuration(at - this.#lastChangeAt);
+    const names = new NodeNames(facts.members);
     const head = [
-      `${colors.bold(printable(status.clusterName))}, as ${printable(facts.node)} sees it, ${clockText(at)}`,
+      `${colors.bold(printable(status.clusterName))}, as ${printable(names.nameOf(facts.node))} sees it, ${clockText(at)}`,
       ...(problem === undefined ? [] : [colors.red(`This data is ${age} old: ${printable(problem)}`)]),
       '',
       ...findingLines(facts, columns),
       '',
-      ...joinToFit(factTexts(facts, status), columns),
+      ...joinToFit(
+        factTexts(facts, status).map((text) => names.inPlaceOfIds(text)),
+        columns,
+      ),
       '',
     ];
     const recentEvents = this.#eventLines.slice(-EVENT_ROWS).map((line) => line.slice(0, columns));

@@ -1,6 +1,6 @@
 /** Turns the changes in a watched cluster into lines of text by comparing them with the previous state. */
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from '../../src/client.ts';
-import { ID_IN_TEXT, NodeNames } from '../../src/model/text/node-names.ts';
+import { NodeNames } from '../../src/model/text/node-names.ts';
 import { waitingText } from '../../src/model/text/waiting-text.ts';
 import { memberState } from './commands/members.ts';
 import { printable } from './output.ts';
@@ -10,17 +10,6 @@ export class WatchNarrator {
   readonly #members = new Map<string, ClusterMember>();
 
   linesFor(change: WatchChange): string[] {
-    // A removed member is named in the line that reports it.
-    const removed = change.kind === 'memberRemoved' ? this.#members.get(change.name) : undefined;
-    const lines = this.#describe(change);
-    const named = lines
-      .flatMap((line) => line.match(ID_IN_TEXT) ?? [])
-      .flatMap((id) => this.#members.get(id) ?? removed ?? []);
-    const names = NodeNames.fromTags(named);
-    return lines.map((line) => names.besideIds(line));
-  }
-
-  #describe(change: WatchChange): string[] {
     switch (change.kind) {
       case 'status':
         return this.#statusLines(change.status);
@@ -84,7 +73,13 @@ export class WatchNarrator {
     ];
   }
 
+  /** The host comes last, because scripts match the start of a line. */
   #memberLines(member: ClusterMember): string[] {
+    const host = NodeNames.fromTags([member]).hostOf(member.name);
+    return this.#memberChanges(member).map((line) => (host === undefined ? line : `${line} (on ${host})`));
+  }
+
+  #memberChanges(member: ClusterMember): string[] {
     const last = this.#members.get(member.name);
     this.#members.set(member.name, member);
     const name = printable(member.name);

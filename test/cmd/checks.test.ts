@@ -56,14 +56,15 @@ function grades(
     nodes,
     owners: names.map((nodeId) => ({ nodeId, boot: 7, shardCount: 10 })),
   };
-  const findings = runChecks(reading, LIMITS);
+  const { findings } = runChecks(reading, LIMITS);
   const bad = findings.filter(({ grade }) => grade !== 'ok').map(({ name, grade }) => [name, grade]);
   return { all: worstGrade(findings), ...Object.fromEntries(bad) };
 }
 
 describe('the cluster check', () => {
   it('explains the voters value of the performance data in the first line', () => {
-    const [summary] = plainLines('ok', [{ name: 'voters', grade: 'ok', text: '3 voters: 1 can fail', value: 1 }]);
+    const findings = [{ name: 'voters', grade: 'ok', text: '3 voters: 1 can fail', value: 1 }] as const;
+    const [summary] = plainLines('ok', { findings, causes: [], problems: [] });
     assert.match(summary ?? '', /^FUNKNODE OK - .*3 voters: 1 can fail \| voters=1$/);
   });
 

@@ -71,7 +71,7 @@ describe('funkctl: read-only commands', () => {
       .members.map((one) => (one.name === 'n3' ? { ...one, status: 'failed' as const } : one));
     node.handle.change({ members: dead });
     const one = await runHosted(['-e', node.address, 'status']);
-    assert.match(one.out, /Voters: +3: 1 is down, and no further failure can be tolerated\n/);
+    assert.match(one.out, /Voters: +3: 1 is down \(n3\), and no further failure can be tolerated\n/);
     node.handle.change({ waiting: { reason: 'quorum', nodes, since: 57_000, advice: 'start n1 again' } });
     const { code, out } = await runHosted(['-e', node.address, 'status']);
     assert.equal(code, 0);

@@ -7,7 +7,7 @@ import { TopState } from '../../cmd/funkctl/top-screen.ts';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import type { Finding } from '../../src/model/health/finding.ts';
-import { diagnoseCluster } from '../../src/model/health/verdict.ts';
+import { diagnoseCluster, findProblems } from '../../src/model/health/verdict.ts';
 import { toClusterFacts } from '../../src/servers/console/view/cluster-state.ts';
 import { memberMessages, shardMapMessage, statusMessage } from '../../src/servers/management/node-messages.ts';
 import { ScrapeList } from '../../src/servers/metrics/scrape-list.ts';
@@ -55,10 +55,13 @@ function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[], more: re
       return [name, { status, aheadMs: 0, roundTripMs: 0 }] as const;
     });
   const reading = { members, nodes: new Map(readings), owners: map.owners } as Parameters<typeof runChecks>[0];
+  const report = runChecks(reading, DEFAULTS);
   return {
     view,
-    check: runChecks(reading, DEFAULTS),
-    checkWithoutJobs: runChecks(reading, { ...DEFAULTS, ignoreJobs: true }),
+    check: report.findings,
+    checkProblems: report.problems,
+    checkWithoutJobs: runChecks(reading, { ...DEFAULTS, ignoreJobs: true }).findings,
+    all: findProblems(top.facts(0) ?? assert.fail()),
     top: diagnoseCluster(top.facts(0) ?? assert.fail()),
     page: diagnoseCluster(toClusterFacts(pictureOf(view))),
   };
@@ -103,14 +106,18 @@ describe('check, top and the console', () => {
   ];
   for (const [name, severity, n3, owners = ['n1', 'n2']] of cases)
     it(`agree on ${name}`, async () => {
-      const { view, check, top, page } = judge(n3, owners);
+      const { view, all, check, checkProblems, top, page } = judge(n3, owners);
       const { body } = await sampleMetrics(new FakeNodeHandle(view)).render('text');
       const exported = [...body.matchAll(/\{problem="(\w+)",severity="(\w+)"/g)].map(
         ([, id, grade]) => `${id} ${grade}`,
       );
-      const shown = top.map((one) => `${one.problem} ${GRADES[one.severity]}`).filter((one) => !one.endsWith(' ok'));
-      assert.deepEqual(new Set(exported), new Set(shown));
+      const found = all.map((one) => `${one.problem} ${GRADES[one.severity]}`).filter((one) => !one.endsWith(' ok'));
+      assert.deepEqual(new Set(exported), new Set(found));
       assert.deepEqual(top, page);
+      assert.deepEqual(
+        checkProblems,
+        top.filter(({ problem }) => problem !== undefined),
+      );
       assert.equal(top[0].severity, severity);
       assert.equal(worstGrade(check), GRADES[severity]);
       for (const finding of top.filter((one) => GRADES[one.severity] !== 'ok')) {
@@ -135,15 +142,23 @@ describe('check, top, the console and the targets for alerts', () => {
       const { view, check, top, page } = judge({}, owners, [n4]);
       assert.deepEqual(top, page);
       assert.equal(
-        top.some(({ text }) => text === 'A member is not responding: n4.'),
+        top.some(({ text }) => /^n4 .*is not responding/.test(text)),
         isNeeded,
       );
       assert.equal(top[0].severity === 'well', !isNeeded);
       assert.equal(worstGrade(check) === 'ok', !isNeeded);
+      const down = top.find(({ problem }) => problem === 'MemberDown');
       assert.deepEqual(
         check.find((finding) => finding.name === 'nodes'),
         isNeeded
-          ? { name: 'nodes', grade: 'warning', text: 'A member is not responding: n4', value: 1 }
+          ? {
+              name: 'nodes',
+              grade: 'warning',
+              text: `${down?.text} ${down?.advice}`,
+              value: 1,
+              problem: 'MemberDown',
+              subject: 'n4',
+            }
           : { name: 'nodes', grade: 'ok', text: '3 nodes respond, and 1 failed member is no longer needed', value: 0 },
       );
       const targets = (await ScrapeList.open(new FakeNodeHandle(view), undefined)).targets();

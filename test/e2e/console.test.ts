@@ -202,8 +202,8 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     for (const width of [1920, 375]) {
       const opened = await (await browser.newContext({ viewport: { width, height: 700 } })).newPage();
       await opened.goto(served.url);
-      await opened.getByText('A voter is down: pi3.').waitFor();
-      await opened.locator(`code:text-is("funkctl node rm ${down}")`).waitFor();
+      await opened.getByText(/^pi3 .*is down or unreachable/).waitFor();
+      await opened.locator('code:text-is("funkctl node rm pi3")').waitFor();
       assert.equal(await opened.locator('.facts a').first().textContent(), `${long} (b70e)`);
       const fits = (): boolean => {
         const { document } = globalThis as unknown as { document: { querySelector(selector: string): Box } };
@@ -228,11 +228,11 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     nodes.get(leader)?.signal('SIGKILL');
     // Only the last three events are shown, so the loss of the old leader may already be gone.
     await page.locator(`.recent:text-matches("(${own}|${last}) was elected leader")`).waitFor();
-    await page.getByText(new RegExp(`${leader}, is down|is down: ${leader}`)).waitFor();
+    await page.getByText(new RegExp(`^${leader} .*is down or unreachable`)).waitFor();
     nodes.get(own)?.signal('SIGKILL');
     const address = await (nodes.get(last) as NodeProcess).endpoint('ep.http');
     await page.waitForURL(`http://${address}/**`);
-    await page.getByText(/^No quorum: 2 of 3 voters are missing/).waitFor();
+    await page.getByText(/^No quorum: \w+ cannot reach/).waitFor();
   });
 
   it('shows the lost quorum in every view', async () => {

@@ -81,7 +81,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
       for (const command of ['status', 'check']) await lan.expect(1, command, START_PC3);
       const checked = await lan.run(1, 'funkctl', 'check');
       assert.doesNotMatch(checked, /election is in progress|node rm/);
-      assert.match(checked, /see funkctl status there\. .*runs on pc1 \(10\.91\.0\.1\)/);
+      assert.match(checked, /progress: a consequence of the problem in "voters"/);
       if (!isSecured) {
         const [shown] = await logs(lan.spawn(1, [CONSOLE]), /^\[.*\]$/m);
         assert.match(shown, START_PC3);

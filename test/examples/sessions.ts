@@ -454,7 +454,7 @@ export const SESSIONS: readonly Session[] = [
         page: TOUR,
         block: /^\$ npx --no -- funkctl nodes/u,
         before: awaitOutput('funkctl status', 'Voters: *3'),
-        prints: /(?: Voter +alive\n.*){3}/u,
+        prints: /(?: Voter +alive +\S+\n.*){3}/u,
       },
       { page: TOUR, block: 'shared.lock(', saveAs: 'lock.mjs' },
       {

@@ -3,7 +3,13 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { factsFromTags, type MemberFacts } from '../../src/model/health/member-facts.ts';
 import { TAG_EP_RAFT } from '../../src/model/tags.ts';
-import { type ClusterFacts, diagnoseCluster, diskFindings, observedProblems } from '../../src/model/health/verdict.ts';
+import {
+  type ClusterFacts,
+  diagnoseCluster,
+  diskFindings,
+  findProblems,
+  observedProblems,
+} from '../../src/model/health/verdict.ts';
 
 function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
   return { name, status: 'alive', isVoter: true, diskSpace: '', unfitReason: '', ...given };
@@ -45,21 +51,25 @@ describe('the cluster health verdict', () => {
 
   it('lists outages first, followed by risks', () => {
     const members = [member('n1'), member('n2', { status: 'failed' }), member('n3', { diskSpace: 'low' })];
-    const waiting = { reason: 'quorum', nodes: ['n2', 'n4'], forMs: 3_000, advice: 'start one of them' };
+    const waiting = {
+      reason: 'quorum',
+      nodes: ['n2', 'n4'],
+      forMs: 3_000,
+      advice: 'start one of them; only if both are lost, recover',
+    };
     const found = diagnoseCluster(facts({ members, waiting, leader: '' }));
     assert.deepEqual(
       found.map(({ severity }) => severity),
-      ['fault', 'warning', 'warning'],
+      ['fault', 'warning'],
     );
-    assert.match(found[0].text, /^No quorum: 2 of 3 voters are missing: n2, n4\./);
-    assert.match(found[0].text, /or n1 is cut off and its view is stale/);
-    assert.match(found[0].advice, /^Run funkctl status on n2, .* Otherwise, start one of them\.$/);
+    assert.match(found[0].text, /^No quorum: n1 cannot reach n2, n4,/);
+    assert.match(found[0].advice, /^If they are running, n1 is cut off .* Otherwise, start one of them\.$/);
     assert.equal(found[0].forMs, 3_000);
   });
 
   it('suggests --min-voters 1 only if a single voter is left', () => {
     const advice = (...members: MemberFacts[]): string | undefined =>
-      diagnoseCluster(facts({ members })).find(({ problem }) => problem === 'NextLossStopsCluster')?.advice;
+      findProblems(facts({ members })).find(({ problem }) => problem === 'NextLossStopsCluster')?.advice;
     assert.equal(
       advice(member('n1'), member('n2'), member('n3', { status: 'failed' })),
       'Repair any voter that is not working. If the cluster has fewer than three voters, add nodes.',
@@ -74,7 +84,7 @@ describe('the cluster health verdict', () => {
   it('names the host on which to restart a voter', () => {
     const published = factsFromTags((tag) => (tag === TAG_EP_RAFT ? '10.0.0.3:7947' : undefined));
     const members = [member('n1'), member('n2'), member('9f2c', { status: 'failed', ...published })];
-    assert.match(diagnoseCluster(facts({ members }))[0].advice, /^Restart it on 10\.0\.0\.3\. /);
+    assert.match(diagnoseCluster(facts({ members }))[0].text, /^9f2c \(10\.0\.0\.3\) is down/);
   });
 
   it('names the machine of a live node with a problem, unless there is only one machine', () => {
@@ -92,9 +102,9 @@ describe('the cluster health verdict', () => {
   });
 
   it('does not advise removing a voter while there is no leader', () => {
-    const down = member('n3', { status: 'left', host: '10.0.0.3', hostName: 'kitchen' });
-    const found = diagnoseCluster(facts({ members: [member('n1'), member('n2'), down], leader: '' }));
-    assert.equal(found.find(({ problem }) => problem === 'NodeDown')?.advice, 'Restart it on kitchen (10.0.0.3).');
+    const down = member('n3', { status: 'failed' });
+    const found = findProblems(facts({ members: [member('n1'), member('n2'), down], leader: '' }));
+    assert.equal(found.find(({ problem }) => problem === 'NodeDown')?.advice, 'Start it, or repair the network.');
   });
 
   it('quotes a member’s name in the suggested command', () => {
@@ -109,7 +119,7 @@ describe('the cluster health verdict', () => {
   it('names a dead voter, and the command that removes it', () => {
     const members = [member('n1'), member('n2', { status: 'failed' }), member('n3')];
     const [first] = diagnoseCluster(facts({ members }));
-    assert.equal(first.text, 'A voter is down: n2. The cluster cannot tolerate another voter failure.');
+    assert.equal(first.text, 'n2 is down or unreachable. The cluster cannot tolerate another voter failure.');
     assert.match(first.advice, /: funkctl node rm n2$/);
   });
 
@@ -143,6 +153,68 @@ describe('the cluster health verdict', () => {
     const members = Array.from({ length: 3_000 }, (_, at) =>
       member(`n${at}`, { status: at < 900 ? 'failed' : 'alive', isVoter: at >= 2_995 }),
     );
-    assert.match(worst({ members }), /^warning: 900 members are not responding: n0, n1, n2, n3 and 896 more\.$/);
+    assert.match(worst({ members }), /^warning: n0, n1, n2, n3 and 896 more are not responding\.$/);
+  });
+});
+
+describe('the diagnosis for people', () => {
+  const WEB3 = '3'.repeat(16);
+  const reporting = (name: string, report: string): MemberFacts =>
+    member(
+      name,
+      factsFromTags((tag) => (tag === 'fn.health' ? report : undefined)),
+    );
+  const web3 = (given: Partial<MemberFacts>, name = WEB3): MemberFacts =>
+    member(name, { host: '10.0.0.3', hostName: 'web3', raftAddress: '10.0.0.3:7947', mayVote: true, ...given });
+  const say = (others: readonly MemberFacts[], given: Partial<ClusterFacts> = {}): string[] =>
+    diagnoseCluster(facts({ members: [member('n2'), ...others], ...given })).map(
+      ({ text, advice }) => `${text} ${advice}`,
+    );
+  const n1 = member('n1');
+
+  it('blames a firewall only for a member that responds, but still exports the ports', () => {
+    const observer = reporting('n1', `stalled=${WEB3} raft=${WEB3}:7947`);
+    assert.match(
+      say([observer, web3({ isStalled: true })]).join('|'),
+      /^n1 cannot reach web3 on TCP port 7947 [^|]*cannot tolerate[^|]*firewalls[^|]*$/,
+    );
+    const members = [observer, web3({ status: 'failed' })];
+    assert.match(say(members).join('|'), /^web3 \(10\.0\.0\.3\) is down[^|]*: funkctl node rm web3$/);
+    assert.deepEqual(observedProblems(members), []);
+    assert.deepEqual(
+      findProblems(facts({ members: [member('n2'), ...members] })).map(({ problem }) => problem),
+      ['NodeDown', 'PortUnreachable', 'NextLossStopsCluster'],
+    );
+  });
+
+  it('advises a removal only for a voter that has failed or has been replaced', () => {
+    assert.match(say([n1, web3({ status: 'left' })]).join('|'), /graceful stop\. [^:|]* Start it again\.$/);
+    assert.match(say([n1, web3({ status: 'failed' })], { restarting: WEB3 }).join('|'), /planned restart[^:|]*$/);
+    const successor = web3({ isVoter: false }, 'a'.repeat(16));
+    const replaced = say([n1, web3({ status: 'failed' }), successor]).join('|');
+    assert.match(
+      replaced,
+      new RegExp(`^a{16} on web3 .* in place of the voter ${WEB3}[^|]*: funkctl node rm ${WEB3}$`),
+    );
+  });
+
+  it('keeps independent problems apart', () => {
+    const found = say([n1, web3({ status: 'failed' }), member('n4', { diskSpace: 'full' }), member('n5')]);
+    assert.deepEqual(
+      found.map((text) => text.split(' ', 4).join(' ')),
+      ['web3 (10.0.0.3) is down', 'The disk on n4'],
+    );
+  });
+
+  it('mentions a removed node that is running, although the cluster is healthy', () => {
+    const found = say([n1, member('n4'), web3({ status: 'left', isVoter: false, isRemoved: true })]);
+    assert.match(found.join('|'), /^web3 .* was removed [^|]*: funkctl node add web3$/);
+  });
+
+  it('leaves the name of a queue alone if it equals an ID', () => {
+    assert.match(
+      say([reporting('n1', `deadLetters=shop/${WEB3}`), web3({})]).join(),
+      new RegExp(`--all shop ${WEB3}$`),
+    );
   });
 });

@@ -4,7 +4,7 @@ import type { ManagementClient, WatchChange } from '../../../src/client.ts';
 import { diagnoseCluster } from '../../../src/model/health/verdict.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
-import { type CheckResult, runChecks, type Grade, GRADES, type Thresholds, worstGrade } from '../checks.ts';
+import { type CheckReport, runChecks, type Grade, GRADES, type Thresholds, worstGrade } from '../checks.ts';
 import { ClusterSurvey, REQUEST_TIMEOUT_MS } from '../cluster-survey.ts';
 import { isLeaderless, withNode } from '../connection.ts';
 import { EXIT_TIMED_OUT, EXIT_UNREACHABLE, ExitError, exitCodeOf } from '../exit-codes.ts';
@@ -22,24 +22,30 @@ const SETTLING_MS = 2_000;
 
 /** Runs the checks. The exit code is 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). */
 export async function checkCluster(thresholds: Thresholds, format: CheckFormat, options: GlobalOptions): Promise<void> {
-  const findings = await collectFindings(thresholds, options).catch((error: unknown): readonly CheckResult[] => [
-    { name: 'cluster', grade: isLeaderless(error) ? 'critical' : 'unknown', text: abbreviated(errorMessage(error)) },
-  ]);
+  const report = await collectFindings(thresholds, options).catch((error: unknown) =>
+    failure(isLeaderless(error) ? 'critical' : 'unknown', errorMessage(error)),
+  );
+  const { findings, problems } = report;
   const grade = worstGrade(findings);
-  if (format === 'json') printJson({ grade, findings });
-  else for (const line of (format === 'prometheus' ? prometheusLines : plainLines)(grade, findings)) printLine(line);
+  if (format === 'json') printJson({ grade, findings, problems });
+  else for (const line of (format === 'prometheus' ? prometheusLines : plainLines)(grade, report)) printLine(line);
   if (grade !== 'ok') throw new ExitError(GRADES.indexOf(grade), '');
+}
+
+function failure(grade: Grade, text: string): CheckReport {
+  const findings = [{ name: 'cluster', grade, text: abbreviated(text) }];
+  return { findings, causes: findings, problems: [] };
 }
 
 /**
  * Reads the cluster through the first of the listed endpoints that responds. One unreachable node says nothing about
  * the others, so the cluster is reported as down only if several were listed.
  */
-async function collectFindings(thresholds: Thresholds, options: GlobalOptions): Promise<readonly CheckResult[]> {
-  const check = async (client: ManagementClient): Promise<readonly CheckResult[]> => {
+async function collectFindings(thresholds: Thresholds, options: GlobalOptions): Promise<CheckReport> {
+  const check = async (client: ManagementClient): Promise<CheckReport> => {
     const survey = new ClusterSurvey(client);
     const first = runChecks(await survey.read({ probe: true }), thresholds);
-    if (worstGrade(first) === 'ok') return first;
+    if (worstGrade(first.findings) === 'ok') return first;
     await sleep(SETTLING_MS);
     return runChecks(await survey.read({ probe: false }), thresholds);
   };
@@ -55,21 +61,19 @@ async function collectFindings(thresholds: Thresholds, options: GlobalOptions): 
       if (!isSilent && !isLeaderless(error)) throw error;
       reasons.push(errorMessage(error));
     }
-  const text = abbreviated(`none of the ${endpoints.length} nodes responds: ${reasons.join('; ')}`);
-  return [{ name: 'cluster', grade: 'critical', text }];
+  return failure('critical', `none of the ${endpoints.length} nodes responds: ${reasons.join('; ')}`);
 }
 
 /**
  * Formats a summary line for a monitoring system, with performance data after the `|`, followed by one line per
  * finding.
  */
-export function plainLines(grade: Grade, findings: readonly CheckResult[]): readonly string[] {
-  const bad = findings.filter((finding) => finding.grade !== 'ok');
+export function plainLines(grade: Grade, { findings, causes }: CheckReport): readonly string[] {
   // The `voters` value in the performance data is the number of voter failures that the cluster can tolerate. This is
   // not obvious, so the summary always explains it.
   const voters = findings.find(({ name }) => name === 'voters');
   const healthy = voters === undefined ? 'healthy' : `healthy; ${voters.text}`;
-  const summary = bad.length === 0 ? healthy : bad.map(({ name, text }) => `${name}: ${text}`).join('; ');
+  const summary = causes.length === 0 ? healthy : causes.map(({ name, text }) => `${name}: ${text}`).join('; ');
   const numbers = findings.flatMap(({ name, value }) => (value === undefined ? [] : [`${name}=${value}`]));
   const lines = findings.map((finding) => `${finding.grade.toUpperCase().padEnd(8)} ${finding.name}: ${finding.text}`);
   const data = numbers.length === 0 ? '' : ` | ${numbers.join(' ')}`;
@@ -78,7 +82,7 @@ export function plainLines(grade: Grade, findings: readonly CheckResult[]): read
   return [`FUNKNODE ${grade.toUpperCase()} - ${escapeBars(summary)}${data}`, ...lines.map(escapeBars)];
 }
 
-function prometheusLines(grade: Grade, findings: readonly CheckResult[]): readonly string[] {
+function prometheusLines(grade: Grade, { findings }: CheckReport): readonly string[] {
   const all = [{ name: 'all', grade }, ...findings];
   const values = findings.flatMap(({ name, value }) => (value === undefined ? [] : [{ name, value }]));
   return [

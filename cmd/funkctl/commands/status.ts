@@ -1,30 +1,64 @@
 /** The commands that show the state of one node. */
-import type { ManagementClient, NodeStatus } from '../../../src/client.ts';
+import type { ClusterMember, ManagementClient, NodeStatus } from '../../../src/client.ts';
+import { isReplicating, isRunning } from '../../../src/model/health/member-facts.ts';
+import { type ClusterFacts, diagnoseCluster, sentence } from '../../../src/model/health/verdict.ts';
+import { NodeNames } from '../../../src/model/text/node-names.ts';
+import { clusterFacts, listedMember } from '../cluster-facts.ts';
 import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
 import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { lacksClusterState, requireContact, warnIfStale } from '../any-node.ts';
 import { withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
-import { describeNodes, readMembers } from '../host-names.ts';
+import { describeNodes, hostPairs, readMembers } from '../host-names.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs } from '../output.ts';
 import { pausesText, timingText } from './operations.ts';
 
 /** `funkctl status`: shows the state of a node and its cluster. */
 export async function showStatus(options: GlobalOptions): Promise<void> {
-  const { status, yourAddress } = await withNodeOrOnlyCluster(options, async (client) => {
+  const { status, yourAddress, members, owned } = await withNodeOrOnlyCluster(options, async (client) => {
     const response = await client.status();
-    return options.json ? response : { ...response, status: await withLocations(client, response.status) };
+    if (options.json) return { ...response, members: [], owned: new Map<string, number>() };
+    const [members, owned] = await Promise.all([readMembers(client), readShardCounts(client, response.status)]);
+    return { ...response, members, owned };
   });
   warnIfStale(status);
   if (options.json) return printJson({ ...status, yourAddress });
-  printPairs([...statusPairs(status), ['Your IP', yourAddress]]);
+  const facts = clusterFacts(
+    status,
+    members.map((member) => listedMember(member)),
+    owned,
+  );
+  printPairs([...statusPairs(withLocations(status, members), facts), ['Your IP', yourAddress]]);
 }
 
-async function withLocations(client: ManagementClient, status: NodeStatus): Promise<NodeStatus> {
-  const members = await readMembers(client);
+async function readShardCounts(
+  client: ManagementClient,
+  { shardCount }: NodeStatus,
+): Promise<ReadonlyMap<string, number>> {
+  const response = shardCount === 0 ? undefined : await client.shardMap({ ownersOnly: true }).catch(() => undefined);
+  return new Map(response?.map?.owners.map((owner) => [owner.nodeId, owner.shardCount]));
+}
+
+function withLocations(status: NodeStatus, members: readonly ClusterMember[]): NodeStatus {
   const features = status.features.map((feature) => ({ ...feature, lagging: describeNodes(feature.lagging, members) }));
   return { ...status, features, authorityWaitingFor: describeNodes(status.authorityWaitingFor, members) };
+}
+
+/** Returns the diagnosis, without the notices that have a line of their own. */
+function problemPairs(status: NodeStatus, facts: ClusterFacts, names: NodeNames): [string, string][] {
+  // Such a node has nothing to diagnose, except that it reaches no voter.
+  if (facts.members.length === 0 || (status.kind === 'non-member' && lacksClusterState(status)))
+    return status.problems.map((problem) => ['Problem', problem]);
+  // The view of a removed node is stale, and the `Removed` line says what to do.
+  if (status.isRemoved) return [];
+  const shownBelow = status.waiting && names.inPlaceOfIds(sentence(status.waiting.advice));
+  return diagnoseCluster(facts)
+    .filter(({ problem, subjects }) => problem !== undefined || subjects !== undefined)
+    .map(({ problem, text, advice }) => [
+      problem === undefined ? 'Notice' : 'Problem',
+      shownBelow && advice.startsWith(shownBelow) ? text : `${text} ${advice}`,
+    ]);
 }
 
 const DISK_TEXTS: Readonly<Record<string, string>> = {
@@ -37,7 +71,8 @@ const HEALTH_TEXTS: Readonly<Record<string, string>> = {
   loop: 'the event loop is delayed because the machine is overloaded; another voter, if there is one, takes over as leader',
 };
 
-function statusPairs(status: NodeStatus): [string, string][] {
+function statusPairs(status: NodeStatus, facts: ClusterFacts): [string, string][] {
+  const names = new NodeNames(facts.members);
   const raftCount = status.voterCount + status.learnerCount;
   const { waiting } = status;
   const isUnknown = status.kind === 'non-member' && lacksClusterState(status);
@@ -47,16 +82,17 @@ function statusPairs(status: NodeStatus): [string, string][] {
     ['Cluster ID', status.clusterId === '' ? 'none yet' : printable(status.clusterId)],
     ['Created at', createdText(status.createdMs)],
     ['Node ID', printable(status.nodeId)],
+    ...hostPairs(status.nodeId, names),
     ['State', `${status.state} for ${formatDuration(status.stateForMs)}`],
     ['Role', status.role],
     ['Leader ID', status.leaderId === '' ? ifKnown('none') : printable(status.leaderId)],
     ['Term', ifKnown(String(status.term))],
     ['Nodes', `${ifKnown(String(raftCount))} Raft, ${status.memberCount} Serf`],
-    ...(status.voterCount === 0 ? [] : ([['Voters', votersText(status, raftCount)]] satisfies [string, string][])),
+    ...(status.voterCount === 0 ? [] : ([['Voters', votersText(status, facts, names)]] satisfies [string, string][])),
     ...sizePairs(status),
     ['Shards', ifKnown(shardsText(status))],
     ...(status.timing === null ? [] : ([['Timing', timingText(status.timing)]] satisfies [string, string][])),
-    ...drainedPairs(status),
+    ...drainedPairs(status, names),
     // Omit features that are disabled only because they have not been needed yet.
     ...status.features
       .filter(({ isOn, lagging }) => isOn || lagging.length > 0)
@@ -75,9 +111,9 @@ function statusPairs(status: NodeStatus): [string, string][] {
     ...(status.pauses.length === 0 ? [] : ([['Moves paused', pausesText(status.pauses)]] satisfies [string, string][])),
     ...(status.restartPermit === null
       ? []
-      : ([['Restart permit', permitText(status.restartPermit)]] satisfies [string, string][])),
+      : ([['Restart permit', names.besideIds(permitText(status.restartPermit))]] satisfies [string, string][])),
+    ...problemPairs(status, facts, names),
     ...(waiting === null ? [] : [waitingPair(status, waiting)]),
-    ...status.problems.map((problem): [string, string] => ['Problem', printable(problem)]),
   ];
 }
 
@@ -111,14 +147,20 @@ function createdText(createdMs: number): string {
 }
 
 /** Describes how many more voters can fail before the quorum is lost, or how many are missing if it is already lost. */
-function votersText({ voterCount: count, votersDown: down, waiting }: NodeStatus, raftCount: number): string {
+function votersText(status: NodeStatus, { members }: ClusterFacts, names: NodeNames): string {
+  const { voterCount: count, votersDown: down, learnerCount, waiting } = status;
   if (waiting?.reason === 'quorum') return `${count}: ${waiting.nodes.length} missing, no majority`;
   const spare = Math.max(0, Math.floor((count - 1) / 2) - down);
-  const more = down === 0 ? '' : `${down} ${down === 1 ? 'is' : 'are'} down, and `;
+  const broken = members.filter((member) => member.isVoter && !isReplicating(member));
+  const which = broken.length === down ? ` (${broken.map(({ name }) => names.hostOf(name) ?? name).join(', ')})` : '';
+  const state = broken.some(isRunning) ? 'cannot store writes' : `${down === 1 ? 'is' : 'are'} down`;
+  const more = down === 0 ? '' : `${down} ${state}${which}, and `;
   const further = down === 0 ? '' : spare === 0 ? 'further ' : ' more';
   // A two-node cluster has only one voter, because with two voters the failure of either would stop the cluster.
   const advice =
-    count === 1 && down === 0 && raftCount === 2 ? '; add a third node to get 3 voters and tolerate one failure' : '';
+    count === 1 && down === 0 && learnerCount === 1
+      ? '; add a third node to get 3 voters and tolerate one failure'
+      : '';
   return `${count}: ${more}${spare === 0 ? `no ${further}failure can be tolerated` : `${spare}${further} can fail`}${advice}`;
 }
 
@@ -128,9 +170,9 @@ function sizePairs({ minVoters, shrunkFrom, voterCount }: NodeStatus): [string, 
   return shrunkFrom === 0 ? pairs : [...pairs, ['Shrunk', shrunk]];
 }
 
-function drainedPairs({ drainedNodes, nodeId }: NodeStatus): [string, string][] {
-  const names = drainedNodes.map((node) => (node === nodeId ? `${node} (this node)` : node));
-  return names.length === 0 ? [] : [['Drained', names.join(', ')]];
+function drainedPairs({ drainedNodes, nodeId }: NodeStatus, names: NodeNames): [string, string][] {
+  const nodes = drainedNodes.map((node) => (node === nodeId ? `${node} (this node)` : names.besideIds(node)));
+  return nodes.length === 0 ? [] : [['Drained', nodes.join(', ')]];
 }
 
 function shardsText(status: NodeStatus): string {

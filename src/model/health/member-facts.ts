@@ -38,7 +38,10 @@ export interface MemberFacts {
   /** The host at which the member was last seen. */
   readonly host?: string;
   readonly hostName?: string;
+  readonly raftAddress?: string;
   readonly zone?: string;
+  /** Whether an operator has removed the member, and it is still running. */
+  readonly isRemoved?: boolean;
   /** The value of the `fn.storage` tag: `low`, `full` or empty. */
   readonly diskSpace: string;
   /** The value of the `fn.ailment` tag: `disk`, `loop` or empty. */
@@ -101,14 +104,15 @@ export function factsFromTags(
 ): Omit<MemberFacts, 'name' | 'status' | 'isVoter'> {
   const isOurs = !clusterId || (tag(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
   const report = isOurs ? tag(TAG_HEALTH) : undefined;
-  const host = parseEndpoint(tag(TAG_EP_RAFT) ?? '')?.host;
+  const raftAddress = tag(TAG_EP_RAFT) ?? '';
+  const host = parseEndpoint(raftAddress)?.host;
   const hostName = parseHostName(tag(TAG_HOST));
   const zone = tag(TAG_ZONE);
   const votersMin = Number(tag(TAG_MIN_VOTERS));
   return {
     ...(isOurs && tag(TAG_ROLE) === 'voter' && { mayVote: true }),
     ...(votersMin > 0 && { votersMin }),
-    ...(host !== undefined && { host }),
+    ...(host !== undefined && { host, raftAddress }),
     ...(hostName !== undefined && { hostName }),
     ...(zone !== undefined && { zone }),
     diskSpace: tag(TAG_STORAGE) ?? '',
@@ -194,6 +198,13 @@ export function memberFactsOf({ id, leader, clusterId, members, configuration }:
 /** Returns `kitchen (10.0.0.3)` or `10.0.0.3`, or undefined if the member's machine is unknown. */
 export function machineOf({ host, hostName }: Pick<MemberFacts, 'host' | 'hostName'>): string | undefined {
   return host && printable(hostName === undefined ? host : `${hostName} (${host})`);
+}
+
+/** Returns `n3 on kitchen (10.0.0.3)`, `n3 (10.0.0.3)` or `n3`, depending on what is known. */
+export function locate(member: MemberFacts): string {
+  const machine = machineOf(member);
+  if (machine === undefined) return member.name;
+  return member.hostName === undefined ? `${member.name} (${machine})` : `${member.name} on ${machine}`;
 }
 
 /** Returns true if the member has failed, and someone has to restart or remove it. */

@@ -76,14 +76,16 @@ export interface Problem {
   readonly alert?: string;
   /** Gives each subject its own alert, with this label. Otherwise, one alert lists them all. */
   readonly alertPer?: 'node' | 'peer' | 'queue' | 'schedule';
-  /** The problems that cause this one. It does not alert while the cluster has one of them. */
+  /** The problems that cause this one. It neither alerts nor is shown while the cluster has one of them. */
   readonly causes?: readonly ProblemName[];
   /** Like `causes`, for problems with the same subject. */
   readonly localCauses?: readonly ProblemName[];
 }
 
+export const FIREWALL_ADVICE =
+  'Check the firewalls and routes between these nodes, and the addresses that they advertise.';
 const PORT_ADVICE = 'If another program has a default port, a node picks a random one: set a fixed port, and open it.';
-const NETWORK_ADVICE = `Check the firewalls and routes between these nodes, and the addresses that they advertise. ${PORT_ADVICE}`;
+const NETWORK_ADVICE = `${FIREWALL_ADVICE} ${PORT_ADVICE}`;
 const KEYS_ADVICE =
   "Delete keys, or raise --quota-backend-bytes and the voters' memory limits. With --auto-compaction-retention, " +
   'deleted keys take space until the history is compacted.';
@@ -149,7 +151,8 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'warning',
     check: 'replication',
     summary: `The voter ${SUBJECT} is not replicating the log`,
-    advice: "Unless it is still catching up, check the voter's disk and its Raft connection to the leader.",
+    advice:
+      "Unless it is still catching up, check the voter's process, its disk and its Raft connection to the leader.",
     alertPer: 'node',
     causes: STOPPED,
     localCauses: ['PortUnreachable', 'DiskFull', 'DiskStalled', 'DiskSlow'],
@@ -302,7 +305,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'warning',
     check: 'disk',
     summary: `The disk on ${SUBJECT} is full`,
-    advice: 'Free up disk space.',
+    advice: 'Free up disk space, and the node recovers. It cannot restart while the disk is full.',
     alertPer: 'node',
   },
   DiskLow: {

@@ -15,7 +15,7 @@ import { isRunning, type MemberFacts, machineOf } from './member-facts.ts';
 import { selectorText } from '../node-selector.ts';
 import { printable, shellOperand, shellWord } from '../text/printed-text.ts';
 import { type JobName, recipePrefix } from '../recipe-keys.ts';
-import { type ProblemName, PROBLEMS, withSubject } from './problems.ts';
+import { FIREWALL_ADVICE, type ProblemName, PROBLEMS, withSubject } from './problems.ts';
 
 export interface NodeProblem {
   /** The field of the `fn.health` tag that lists the affected nodes. */
@@ -104,6 +104,9 @@ const RULE_TEXTS: Readonly<Record<RuleProblem, Readonly<Record<'noun' | 'predica
 /** The maximum number of sentences about unreachable ports, because a partition affects many pairs of nodes. */
 const SENTENCES_MAX = 6;
 
+/** A node has not picked any of these at random, so the advice about random ports does not apply. */
+const DEFAULT_PORTS: readonly number[] = [2379, 7946, 7947, 7948, 7949, 7950, 7951];
+
 const JOB_PROBLEMS: Readonly<Record<JobList, readonly [ProblemName, subjectOf: (job: JobName) => string]>> = {
   stalledQueues: ['QueueStalled', queueSubject],
   deadLetters: ['DeadLetters', queueSubject],
@@ -135,9 +138,7 @@ function clusterFindings(reports: readonly HealthReport[]): Finding[] {
   if (first === undefined) return [];
   const others = [...pairs.values()].map(({ theirs, address }) => `${theirs} (at ${address})`);
   const text = summarize('ClustersShareName', [`${first.ours} (this one)`, ...others]);
-  const finding = findingAbout('ClustersShareName', text, [first.ours, ...pairs.keys()]);
-  // `funkctl check` prints only the text, and this is the operator's one sign of the other cluster.
-  return [{ ...finding, text: `${text} ${finding.advice}`, advice: '' }];
+  return [findingAbout('ClustersShareName', text, [first.ours, ...pairs.keys()])];
 }
 
 function storeFindings(reports: readonly HealthReport[]): Finding[] {
@@ -235,7 +236,9 @@ function portFindings(
   const suspects = links.map(([from, to]) =>
     running.has(to) && (counts.get(from) ?? 0) > (counts.get(to) ?? 0) ? from : to,
   );
-  return [findingFor(problem, opening + unreachableText(members, matches), [...new Set(suspects)].sort())];
+  const finding = findingFor(problem, opening + unreachableText(members, matches), [...new Set(suspects)].sort());
+  const ports = members.flatMap(({ report }) => report?.unreachable.filter(matches) ?? []);
+  return [ports.every(({ port }) => DEFAULT_PORTS.includes(port)) ? { ...finding, advice: FIREWALL_ADVICE } : finding];
 }
 
 /** Returns sentences such as `n1, n2 cannot reach n3 on TCP port 7947 (Raft).` */

@@ -1,13 +1,16 @@
 /**
- * Summarizes a cluster's health in one sentence, with advice if it is unhealthy. The console and `funkctl top` display
- * the result, and `/metrics` exports it for the alerts.
+ * Diagnoses a cluster. `funkctl status`, `check`, `top` and the console show the causes, and `/metrics` exports all
+ * problems for the alerts.
  */
-import { type Finding, findingFor, list, type Severity } from './finding.ts';
-import { isMissing, isReplicating, isRunning, lacksApplication, machineOf, type MemberFacts } from './member-facts.ts';
+import { downVoterFindings, failedMemberFindings, removedFindings } from './absent-members.ts';
+import { presentCauses, withoutSilentPeers, worstFirst } from './causes.ts';
+import { type Finding, findingFor, list } from './finding.ts';
+import { isReplicating, isRunning, isServing, lacksApplication, type MemberFacts } from './member-facts.ts';
 import { reportedFindings } from './reported-problems.ts';
 import { formatDuration } from '../text/durations.ts';
 import { shellOperand } from '../text/printed-text.ts';
-import { type ProblemName, PROBLEMS } from './problems.ts';
+import { firstRemedy } from '../text/waiting-text.ts';
+import type { ProblemName } from './problems.ts';
 
 /** One node's view of its cluster. */
 export interface ClusterFacts {
@@ -16,8 +19,6 @@ export interface ClusterFacts {
   readonly stateForMs: number;
   /** The leader, or an empty string while none is known. */
   readonly leader: string;
-  /** The previous leader, if one was observed. */
-  readonly formerLeader?: string;
   /**
    * Whether the node is a non-member. A non-member does not track the leader, so an empty `leader` does not mean that
    * the cluster has none.
@@ -27,6 +28,8 @@ export interface ClusterFacts {
   readonly shardCount: number;
   /** The number of shards whose owner is down, or has no lease or no healthy application. */
   readonly unserved: number;
+  /** The owners of those shards, if the caller knows them better than the members' reports. */
+  readonly idleOwners?: readonly string[];
   /** Whether a new shard map has been proposed. */
   readonly isMoving: boolean;
   readonly waiting:
@@ -43,6 +46,8 @@ export interface ClusterFacts {
     | undefined;
   /** The active pauses on voluntary moves. The list is absent or empty if there are none. */
   readonly pauses?: readonly { readonly holder: string; readonly reason: string }[];
+  /** The node that holds the restart permit, if there is one. */
+  readonly restarting?: string | undefined;
 }
 
 /**
@@ -50,28 +55,36 @@ export interface ClusterFacts {
  */
 export const FAILURE_CONFIRMATION_MS = 15_000;
 
-const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'well'];
-
-/** Returns at least one finding, with the most severe first. Pauses come last. */
-export function diagnoseCluster(facts: ClusterFacts): readonly [Finding, ...Finding[]] {
-  const found = [
+/** Returns every problem and notice, including those that another one explains, with the most severe first. */
+export function findProblems(facts: ClusterFacts): Finding[] {
+  const redundancy = redundancyFindings(facts);
+  const removed = removedFindings(facts.members).filter(({ text }) => !redundancy[0]?.text.includes(text));
+  return worstFirst([
     ...(isCutOff(facts) ? [] : [...waitFindings(facts), ...leaderFindings(facts)]),
     ...shardFindings(facts),
     ...voterFindings(facts),
     ...memberFindings(facts),
     ...nodeFindings(facts.members),
-    ...redundancyFindings(facts),
+    ...redundancy,
     ...certificateFindings(facts),
+    ...removed,
     ...drainFindings(facts),
     ...ownFindings(facts),
-  ]
-    .map((finding) => withMachines(finding, facts.members))
-    .sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
-  const [worst, ...others] = found;
+  ]);
+}
+
+/** Returns the findings for people: at least one, with the most severe first. Pauses come last. */
+export function diagnoseCluster(facts: ClusterFacts): readonly [Finding, ...Finding[]] {
+  const [worst, ...others] = present(findProblems({ ...facts, members: withoutSilentPeers(facts.members) }), facts);
   // A pause must not hide the finding that the cluster is healthy, because the operator who requested the pause needs
   // to see it.
   const pauses = pauseFindings(facts);
   return worst === undefined ? [healthyFinding(facts), ...pauses] : [worst, ...others, ...pauses];
+}
+
+/** Returns the findings that no other one explains, in the same order and with host names. */
+export function present(findings: readonly Finding[], facts: Pick<ClusterFacts, 'members'>): Finding[] {
+  return presentCauses(findings, facts.members, toleranceText(spareVoters(facts)));
 }
 
 /**
@@ -110,6 +123,8 @@ export function redundancyFindings({ members, leader }: Pick<ClusterFacts, 'memb
   if (voters.length === 1 && !voters.some(({ name, report }) => report?.lastVoter.includes(name))) return [];
   const working = `Only ${voters.length - broken.length} of ${voters.length} voters can store writes.`;
   const found = findingFor('NextLossStopsCluster', broken.length > 0 ? working : noToleranceText(voters.length), names);
+  const [removed] = broken.length > 0 ? [] : removedFindings(members);
+  if (removed !== undefined) return [{ ...found, text: `${removed.text} ${found.text}`, advice: removed.advice }];
   if (voters.length > 1) return [found];
   return [{ ...found, advice: `${found.advice} To keep a single voter, give it --min-voters 1.` }];
 }
@@ -121,7 +136,9 @@ function observedFindings(members: readonly MemberFacts[]): Finding[] {
 
 /** Formats the observed problems with their advice and machines, for the log and the status. */
 export function observedProblems(members: readonly MemberFacts[]): string[] {
-  return observedFindings(members).map((finding) => `${finding.text} ${withMachines(finding, members).advice}`);
+  return present(observedFindings(withoutSilentPeers(members)), { members }).map(
+    ({ text, advice }) => `${text} ${advice}`,
+  );
 }
 
 /** Returns true if this node has no leader although the cluster has one, whose report names this node. */
@@ -133,17 +150,21 @@ function replicationFindings(members: readonly MemberFacts[]): Finding[] {
   const nodes = liveNames(members, ({ isStalled }) => isStalled === true);
   if (nodes.length === 0) return [];
   const who = nodes.length === 1 ? 'A voter is' : `${nodes.length} voters are`;
-  const text = `${who} not replicating the log: ${list(nodes)}. ${toleranceText(spareVoters({ members }))}.`;
+  const text = `${who} not replicating the log: ${list(nodes)}. ${toleranceText(spareVoters({ members }))}`;
   return [findingFor('VoterNotReplicating', text, nodes)];
 }
 
 function toleranceText(spare: number): string {
   return spare <= 0
-    ? 'The cluster cannot tolerate another voter failure'
-    : `The cluster can tolerate ${spare} more voter ${spare === 1 ? 'failure' : 'failures'}`;
+    ? 'The cluster cannot tolerate another voter failure.'
+    : `The cluster can tolerate ${spare} more voter ${spare === 1 ? 'failure' : 'failures'}.`;
 }
 
-function waitFindings({ node, waiting, members }: ClusterFacts): Finding[] {
+export function waitFindings({
+  node,
+  waiting,
+  members,
+}: Pick<ClusterFacts, 'node' | 'waiting' | 'members'>): Finding[] {
   if (waiting === undefined) return [];
   const { reason, nodes, forMs, advice } = waiting;
   const toFindings = (problem: ProblemName, text: string): Finding[] => [
@@ -154,16 +175,17 @@ function waitFindings({ node, waiting, members }: ClusterFacts): Finding[] {
       if (nodes.length === 0) return toFindings('NoLeader', 'etcd is not responding, so no shards are served.');
       const voters = members.filter(({ isVoter }) => isVoter).length;
       const mayBeRunning = nodes.filter((name) => members.find((one) => one.name === name)?.status !== 'left');
-      if (2 * mayBeRunning.length <= voters) return toFindings('NoLeader', noQuorumText(nodes, voters));
-      const effect = `Either no shards are served, or ${node} is cut off and its view is stale.`;
-      const check = `Run funkctl status on ${mayBeRunning[0]}, and repair the network if it has a leader.`;
-      return [
-        {
-          ...findingFor('NoLeader', noQuorumText(nodes, voters, effect)),
-          advice: `${check} Otherwise, ${advice}.`,
-          forMs,
-        },
-      ];
+      if (2 * mayBeRunning.length <= voters) {
+        const share = `${nodes.length} of ${Math.max(voters, nodes.length)} voters ${are(nodes)} missing`;
+        return toFindings(
+          'NoLeader',
+          `No quorum: ${share}: ${list(nodes)}. No shards are served, and nothing can be written.`,
+        );
+      }
+      // The missing voters are a majority. From here, a network that has cut this node off looks just the same.
+      const text = `No quorum: ${node} cannot reach ${list(nodes)}, and serves nothing.`;
+      const cutOff = `If they are running, ${node} is cut off and the cluster may still work: repair the network.`;
+      return [{ ...findingFor('NoLeader', text), advice: `${cutOff} Otherwise, ${firstRemedy(advice)}.`, forMs }];
     }
     case 'conflict':
       return toFindings('SeveralClusters', CONFLICT_TEXT);
@@ -173,24 +195,15 @@ function waitFindings({ node, waiting, members }: ClusterFacts): Finding[] {
         `No leader${nodes.length === 0 ? '' : `; waiting for ${list(nodes)}`}. ${node} serves no shards, and its view may be stale.`,
       );
     case 'members':
-      return toFindings('Waiting', 'This node is waiting for other members.');
+      return toFindings('Waiting', `${node} is waiting for other members.`);
     default:
       // A newer node may report other reasons.
-      return toFindings('Waiting', `This node is waiting for ${reason}.`);
+      return toFindings('Waiting', `${node} is waiting for ${reason}.`);
   }
 }
 
-export function noQuorumText(
-  missing: readonly string[],
-  voters: number,
-  effect = 'No shards are served, and nothing can be written.',
-): string {
-  const share = `${missing.length} of ${Math.max(voters, missing.length)} voters ${are(missing)} missing`;
-  return `No quorum: ${share}: ${list(missing)}. ${effect}`;
-}
-
-export const CONFLICT_TEXT = 'Another cluster has the same name. This requires manual intervention.';
-export const NO_LEADER_TEXT = 'No leader: an election is in progress, and shards are not served until it completes.';
+const CONFLICT_TEXT = 'Another cluster has the same name. This requires manual intervention.';
+const NO_LEADER_TEXT = 'No leader: an election is in progress, and shards are not served until it completes.';
 
 function leaderFindings({ node, leader, waiting, state, stateForMs, isNonMember }: ClusterFacts): Finding[] {
   const isStartingOrStopping = state === 'Starting' || state === 'Joining' || state === 'Stopping';
@@ -204,10 +217,14 @@ function leaderFindings({ node, leader, waiting, state, stateForMs, isNonMember 
   return [{ ...findingFor('NoLeader', NO_LEADER_TEXT), advice, forMs: stateForMs }];
 }
 
-function shardFindings({ unserved, shardCount, leader, isMoving, members }: ClusterFacts): Finding[] {
+function shardFindings({ unserved, idleOwners, shardCount, leader, isMoving, members }: ClusterFacts): Finding[] {
   if (shardCount === 0) return leader === '' ? [] : unassignedFindings(members);
   if (unserved > 0 && leader !== '') {
-    const text = unservedText(unserved, shardCount);
+    const isIdle = (member: MemberFacts): boolean => !isServing(member) || (member.report?.loading ?? 0) > 0;
+    const idle =
+      idleOwners ?? members.filter((member) => member.isOwner === true && isIdle(member)).map(({ name }) => name);
+    const owned = idle.length === 0 ? '' : ` They are owned by ${list(idle)}.`;
+    const text = `${count(unserved)} of ${count(shardCount)} shards are not served.${owned}`;
     const leaseless = liveNames(members, ({ name, report }) => report?.noLease.includes(name) === true);
     const owners = members.filter(({ isOwner }) => isOwner !== false);
     const unready = liveNames(owners, (member) => lacksApplication(member) || (member.report?.loading ?? 0) > 0);
@@ -223,69 +240,10 @@ export function unassignedFindings(members: readonly MemberFacts[]): Finding[] {
   return [findingFor('ApplicationsDown', 'No shards are served, because no node has a healthy application.')];
 }
 
-export function unservedText(unserved: number, shardCount: number): string {
-  return `${count(unserved)} of ${count(shardCount)} shards are not served.`;
-}
-
 function voterFindings(facts: ClusterFacts): Finding[] {
-  const down = facts.members.filter((member) => member.isVoter && !isRunning(member)).map(({ name }) => name);
-  // While there is a leader, no other finding reports these voters.
-  const spare = facts.leader === '' ? spareVoters(facts) : Math.max(0, spareVoters(facts));
-  return downVoterFindings(down, spare, facts);
-}
-
-export function downVoterFindings(
-  down: readonly string[],
-  spare: number,
-  facts: Pick<ClusterFacts, 'leader' | 'formerLeader' | 'members'>,
-): Finding[] {
-  // Loss of quorum is reported separately.
-  if (down.length === 0 || spare < 0) return [];
-  const left = toleranceText(spare);
-  const successor = facts.leader === '' ? '' : `: ${facts.leader} is now the leader`;
-  const who =
-    down.length === 1 && down[0] === facts.formerLeader
-      ? `The previous leader, ${down[0]}, is down${successor}`
-      : `${down.length === 1 ? 'A voter is' : `${down.length} voters are`} down: ${list(down)}`;
-  return [
-    {
-      ...findingFor('NodeDown', `${who}. ${left}.`, down),
-      advice: `Restart ${down.length === 1 ? 'it' : 'them'}${onMachines(down, facts.members)}.${removalAdvice(down, facts.leader)}`,
-    },
-  ];
-}
-
-/** A removal needs a leader, and without one, a voter that is down may have the only current data. */
-export function removalAdvice(down: readonly string[], leader: string): string {
-  if (leader === '') return '';
-  return ` If ${down.length === 1 ? 'it' : 'one'} will not return, revoke its membership and any certificate: funkctl node rm ${shellOperand(down[0] ?? '')}`;
-}
-
-/** Returns a phrase such as ` on kitchen (10.0.0.3)`, or an empty string if the nodes' machines are unknown. */
-export function onMachines(nodes: readonly string[], members: readonly MemberFacts[]): string {
-  const wanted = new Set(nodes);
-  const machines = new Set(members.flatMap((member) => (wanted.has(member.name) && machineOf(member)) || []));
-  return machines.size === 0 ? '' : ` on ${list([...machines])}`;
-}
-
-function withMachines(finding: Finding, members: readonly MemberFacts[]): Finding {
-  const sentences = machineSentences(affectedNodes([finding], members), members);
-  return { ...finding, advice: [finding.advice, ...sentences].join(' ') };
-}
-
-/** Returns the live nodes that the findings are about. The advice about a stopped node names its machine already. */
-export function affectedNodes(findings: readonly Finding[], members: readonly MemberFacts[]): string[] {
-  const aboutNodes = findings.filter(({ problem }) => problem !== undefined && PROBLEMS[problem].check !== 'jobs');
-  const subjects = new Set(aboutNodes.flatMap((finding) => finding.subjects ?? []));
-  return subjects.size === 0 ? [] : liveNames(members, ({ name }) => subjects.has(shellOperand(name)));
-}
-
-/** Says where the nodes run, unless the whole cluster is on one machine. */
-export function machineSentences(nodes: readonly string[], members: readonly MemberFacts[]): string[] {
-  if (nodes.length === 0 || new Set(members.flatMap(({ host }) => host ?? [])).size < 2) return [];
-  const wanted = new Set(nodes);
-  const located = members.filter(({ name, host }) => wanted.has(name) && host !== undefined);
-  return located.length === 0 ? [] : [`${list(located.map((one) => `${one.name} runs on ${machineOf(one)}`))}.`];
+  const spare = spareVoters(facts);
+  // Loss of quorum is reported separately. While there is a leader, no other finding reports these voters.
+  return spare < 0 && facts.leader === '' ? [] : downVoterFindings(facts, toleranceText(spare));
 }
 
 function memberFindings({ members }: ClusterFacts): Finding[] {
@@ -296,16 +254,6 @@ function memberFindings({ members }: ClusterFacts): Finding[] {
     found.push({ severity: 'notice', text, advice: 'The event history shows the cause: funkctl events --kind map' });
   }
   return found;
-}
-
-export function failedMemberFindings(members: readonly MemberFacts[]): Finding[] {
-  const failed = members.filter(isMissing).map(({ name }) => name);
-  if (failed.length === 0) return [];
-  const text = `${failed.length === 1 ? 'A member is' : `${failed.length} members are`} not responding: ${list(failed)}.`;
-  const advice =
-    `Restart or replace ${failed.length === 1 ? 'it' : 'them'}${onMachines(failed, members)}. To remove a member that will not ` +
-    `return: funkctl force-leave ${shellOperand(failed[0] ?? '')}`;
-  return [{ ...findingFor('MemberDown', text, failed), advice }];
 }
 
 /** Returns a finding about the live members that match, if there are any. */
@@ -345,7 +293,7 @@ export function diskFindings(members: readonly MemberFacts[]): Finding[] {
   return found.map((finding) => (finding.problem === 'DiskLow' ? finding : { ...finding, severity: 'fault' }));
 }
 
-export function overloadFindings(members: readonly MemberFacts[]): Finding[] {
+function overloadFindings(members: readonly MemberFacts[]): Finding[] {
   return about(
     members,
     'Late',

@@ -23,7 +23,9 @@ export class NodeNames {
       this.#hosts.set(name, hostName);
       // A node whose ID is its host name does not publish that name again.
       const key = (hostName ?? name).toLowerCase();
-      this.#nodes.set(key, [...(this.#nodes.get(key) ?? []), name]);
+      const onHost = this.#nodes.get(key) ?? [];
+      onHost.push(name);
+      this.#nodes.set(key, onHost);
     }
   }
 

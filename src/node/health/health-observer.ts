@@ -269,7 +269,10 @@ export class HealthObserver {
     const liveness = contact.missesLivenessPings ? parseEndpoint(tags.get(TAG_EP_LIVENESS) ?? '') : undefined;
     if (liveness !== undefined && this.#persists(`liveness ${node}`, now))
       ports.push({ node, service: 'liveness', port: liveness.port });
-    return ports;
+    // Gossip takes several seconds to confirm that a machine has died. Until then, its ports look blocked.
+    const isHeard = contact.respondsToRaft || contact.renewsLease || now - (peer.lastHeard ?? now) < PERSISTS_MS;
+    const mayBeDead = !isFailed && ports.some(({ service }) => service === 'raft' || service === 'liveness');
+    return mayBeDead && !this.#persists(`blocked ${node}`, now, 2 * SUSPECT_MS) && !isHeard ? [] : ports;
   }
 }
 

@@ -58,7 +58,15 @@ function formatNames(members: readonly MemberId[]): string[] {
   return [...new Set(members.map(nodeIdOf))].sort();
 }
 
-export function memberPart({ name, status, address, knownSince, tags, tagsComplete }: MemberView): MemberPart {
+export function memberPart({
+  name,
+  status,
+  address,
+  knownSince,
+  tags,
+  tagsComplete,
+  isRemoved,
+}: MemberView): MemberPart {
   return {
     name,
     status,
@@ -66,6 +74,7 @@ export function memberPart({ name, status, address, knownSince, tags, tagsComple
     since: Math.round(knownSince),
     tags: Object.fromEntries(tags),
     ...(!tagsComplete && { tagsIncomplete: true }),
+    ...(isRemoved === true && { isRemoved }),
   };
 }
 
@@ -74,6 +83,7 @@ export function isSameMember(a: MemberView, b: MemberView): boolean {
   return (
     a === b ||
     (a.status === b.status &&
+      a.isRemoved === b.isRemoved &&
       a.tagsComplete === b.tagsComplete &&
       a.knownSince === b.knownSince &&
       a.address.host === b.address.host &&

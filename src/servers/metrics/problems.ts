@@ -1,7 +1,7 @@
 /** Turns the findings of the health rules into the samples that the alerts select. */
 import { countUnserved, markDispensable, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
 import { GRADE_OF, type ProblemName, PROBLEMS } from '../../model/health/problems.ts';
-import { type ClusterFacts, diagnoseCluster } from '../../model/health/verdict.ts';
+import { type ClusterFacts, findProblems } from '../../model/health/verdict.ts';
 import { TAG_YIELDS } from '../../model/tags.ts';
 import type { Reading } from './families.ts';
 import { otherClusters } from './node.ts';
@@ -34,7 +34,7 @@ export function clusterFactsOf({ view, nowMs, certificate }: Reading): ClusterFa
 }
 
 export function problemSamples(reading: Reading, facts: ClusterFacts): ProblemSample[] {
-  const samples = diagnoseCluster(facts).flatMap(({ problem, subjects = [] }) => {
+  const samples = findProblems(facts).flatMap(({ problem, subjects = [] }) => {
     if (problem === undefined) return [];
     const scope = OWN_PROBLEMS.includes(problem) ? 'node' : 'cluster';
     return (subjects.length === 0 ? [''] : subjects.slice(0, SUBJECTS_MAX)).map((one) => toSample(problem, scope, one));

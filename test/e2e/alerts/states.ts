@@ -143,7 +143,7 @@ export const STATES: readonly State[] = [
     name: 'one node dead',
     grade: 'warning',
     alerts: ['NodeDown', 'NextLossStopsCluster'],
-    says: /A voter is down: n1/,
+    says: /n1 .*is down or unreachable/,
     panels: { 'Nodes up': 2, 'Spare voters': 0, 'Unserved shards': 0 },
     cause: (cluster) => kill(cluster, [1]),
   },

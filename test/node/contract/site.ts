@@ -114,7 +114,7 @@ export class Site {
       nodes: new Map(hosts.map(({ id, handle }) => [id, { status: statusMessage(handle.view(), now) }])),
       owners: shardMapMessage(this.map, { parts: 'owners' }).owners,
     } as unknown as ClusterReading;
-    const checks = runChecks(reading, {
+    const { findings: checks } = runChecks(reading, {
       spareVoters: ANY,
       unserved: ANY,
       clock: ANY,

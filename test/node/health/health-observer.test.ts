@@ -78,7 +78,8 @@ describe('the health report', () => {
     const leader = new Leader();
     Object.assign(leader, { contact: SILENT, raftPort: 'silent' });
     assert.equal(await leader.after(2), '');
-    assert.equal(await leader.after(6), 'stalled=n3 raft=n3:3');
+    assert.equal(await leader.after(6), 'stalled=n3', 'gossip may still find that the machine is dead');
+    assert.equal(await leader.after(10), 'stalled=n3 raft=n3:3');
     Object.assign(leader, { contact: WORKING, raftPort: 'open' });
     assert.equal(await leader.after(6), '');
   });

@@ -9,7 +9,7 @@ import { conflictAdvice } from '../identity/conflict-advice.ts';
 import { type EtcdStatus, type NodeStateInput, deriveNodeState } from './node-state.ts';
 import { SLOW_SYNC_MS, slowDiskAdvice } from './slow-disk.ts';
 import { waitingForData } from './waiting-for-data.ts';
-import { findOtherInterface } from '../../../model/text/waiting-text.ts';
+import { findOtherInterface, IF_CUT_OFF, IF_LOST } from '../../../model/text/waiting-text.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** How long to wait before reporting a missing quorum. The first election may take this long. */
@@ -86,7 +86,7 @@ function waitingForElection(input: NodeStateInput, isDown: (member: MemberId) =>
   const down = [...new Set([...voters, ...votersOutgoing, ...learners].filter(isDown).map(nodeIdOf))];
   if (down.length > 0) {
     const advice =
-      `${alive} are alive, but no leader has been elected; start ${formatNodesToStart(describeAll(input, down))} data, ` +
+      `${alive} are alive, but this node has no leader; start ${formatNodesToStart(describeAll(input, down))} data, ` +
       'because the nodes that stopped last may have become the only voters; if that does not help, ' +
       'open the Raft port (TCP, 7947 by default) between the voters';
     return { reason: 'leader', nodes, since, advice };
@@ -98,7 +98,7 @@ function waitingForElection(input: NodeStateInput, isDown: (member: MemberId) =>
     return { reason: 'leader', nodes, since, advice };
   }
   const advice =
-    `${alive} are alive, but no leader has been elected; if this lasts over 10 ` +
+    `${alive} are alive, but this node has no leader; if this lasts over 10 ` +
     's, open the Raft port (TCP, 7947 by default) between them, check their logs for a slow disk, ' +
     'and start any node that stopped after them';
   return { reason: 'leader', nodes, since, advice };
@@ -229,8 +229,9 @@ function quorumAdvice(input: NodeStateInput, missing: readonly NodeId[], needed:
   const why = needsLast ? `${more}, and the one that stopped last may have become the only voter` : more;
   const isAlone = !input.mayCreate && input.aliveOthers().length === 0;
   const moved = isAlone ? '; if they are running at new addresses, specify one with --join or use --zeroconf' : '';
+  const cutOff = 2 * missing.length > input.configuration.voters.length ? IF_CUT_OFF : '';
   return (
-    `start ${start} data: ${why}${moved}; only if ${formatFatalLosses(missing, needed)} permanently lost, ` +
+    `start ${start} data: ${why}${moved}${cutOff}${IF_LOST}${formatFatalLosses(missing, needed)} permanently lost, ` +
     'see funknode recover --help (a recovery can lose the latest writes)'
   );
 }

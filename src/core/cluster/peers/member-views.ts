@@ -73,6 +73,7 @@ export class MemberViews {
     return {
       ...member,
       ...(gossip.removed.has(member) && { status: 'left', isRemoved: true }),
+      ...(gossip.removed.isGone(member) && { status: 'left' }),
       raft: memberId === undefined ? '' : raftStateOf(memberId, ownMember.replica.configuration),
       memberId,
       knownSince: serf.knownSince(member.name) ?? lastHeard ?? now,

@@ -3,7 +3,7 @@
  * can be added again, but they are reported to observers as having left.
  */
 import type { NodeId } from '../../../model/ids.ts';
-import type { Member } from '../../../model/member.ts';
+import { isPresent, type Member } from '../../../model/member.ts';
 import type { NodeEvent } from '../../../model/node-event.ts';
 import { TAG_REMOVED } from '../../../model/tags.ts';
 import type { BaseContext } from '../base-context.ts';
@@ -29,9 +29,18 @@ export class RemovedMembers {
   }
 
   /** Returns true if the member has been removed but is still running. */
-  has({ name, status, tags }: Member): boolean {
+  has(member: Member): boolean {
+    return isPresent(member) && this.#wasRemoved(member);
+  }
+
+  /** Returns true if the member has been removed and has failed, in either order. Nobody expects it to return. */
+  isGone(member: Member): boolean {
+    return member.status === 'failed' && this.#wasRemoved(member);
+  }
+
+  #wasRemoved({ name, tags }: Member): boolean {
     const { config, peers, ownMember } = this.#context;
-    if ((status !== 'alive' && status !== 'leaving') || name === config.nodeId) return false;
+    if (name === config.nodeId) return false;
     // A non-member has no copy of the log, so it relies on the member's own tag.
     if (config.kind === 'non-member') return tags.has(TAG_REMOVED);
     const { state } = ownMember.replica;

@@ -22,8 +22,6 @@ export interface ClusterState {
   readonly map: ShardMapState | undefined;
   /** Maps each node that has lost all its shards to the time when that happened, on the serving node's clock. */
   readonly bare: ReadonlyMap<string, number>;
-  /** The previous leader, or an empty string if the leader has not changed since the page was opened. */
-  readonly formerLeader: string;
 }
 
 export interface ShardMapState extends Omit<MapPart, 'ownerOf' | 'epochOf' | 'standbys'> {
@@ -50,13 +48,10 @@ export function withMessage(before: ClusterState | undefined, message: ClusterSt
   const map = message.map === undefined ? old?.map : message.map === null ? undefined : decodeShardMap(message.map);
   const bare =
     old?.map === undefined || map === undefined || map === old.map ? old?.bare : trackEmptiedOwners(old, map, now);
-  const led = old?.node.leader ?? '';
-  const formerLeader = led === '' || led === node.leader ? (old?.formerLeader ?? '') : led;
   return {
     now,
     wall,
     node,
-    formerLeader,
     members: withMembers(old?.members ?? [], message),
     map,
     bare: bare ?? new Map(),
@@ -134,15 +129,21 @@ export function relativeLoads(map: ShardMapState, costs: SettingsPart['costs']):
 }
 
 export function toClusterFacts(clusterState: ClusterState): ClusterFacts {
-  const { node, map, bare, formerLeader, now, wall } = clusterState;
+  const { node, map, bare, now, wall } = clusterState;
   const members = clusterState.members.map((member) =>
     node.silent.includes(member.name) ? { ...member, status: 'failed' as const } : member,
   );
   const voters = new Set(node.voters);
-  const listed = members.map(({ name, status, tags }): ListedMember => {
+  const listed = members.map(({ name, status, tags, isRemoved }): ListedMember => {
     const lostShardsMs = now - (bare.get(name) ?? Number.NEGATIVE_INFINITY);
     const known = status === 'alive' && lostShardsMs < FAILURE_CONFIRMATION_MS ? { isDoubtful: true } : {};
-    return { name, status, isVoter: voters.has(name), tag: (tag) => tags[tag], known };
+    return {
+      name,
+      status,
+      isVoter: voters.has(name),
+      tag: (tag) => tags[tag],
+      known: { ...(isRemoved && { isRemoved }), ...known },
+    };
   });
   const reported = buildMemberFacts(listed, { node: node.id, leader: node.leader, clusterId: node.clusterId, voters });
   const owned = map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0] as const) ?? [];
@@ -153,7 +154,6 @@ export function toClusterFacts(clusterState: ClusterState): ClusterFacts {
     state: node.state,
     stateForMs: now - node.stateSince,
     leader: node.leader,
-    formerLeader,
     isNonMember: node.role === 'NonMember',
     members: facts,
     shardCount: map?.shardCount ?? 0,
@@ -163,6 +163,7 @@ export function toClusterFacts(clusterState: ClusterState): ClusterFacts {
     certificate: certificate === null ? undefined : { ...certificate, leftMs: certificate.endsAt - wall },
     // Omit pauses that had already expired at the displayed time.
     pauses: node.pauses.filter(({ endsAt }) => endsAt > now),
+    restarting: node.permit?.node,
   };
 }
 

@@ -73,6 +73,8 @@ export interface MemberPart {
   readonly tags: Readonly<Record<string, string>>;
   /** Set if the member has more tags than are listed. */
   readonly tagsIncomplete?: true;
+  /** Set if the member was removed from the cluster, but is still running. */
+  readonly isRemoved?: true;
 }
 
 export interface MapPart {

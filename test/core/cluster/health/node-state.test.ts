@@ -128,7 +128,7 @@ describe('the waiting status', () => {
       /^start 2 of b, c, d, e with their data: 2 more .* if 3 are permanently lost/,
     );
     assert.match(adviceOf('abcd', 'd') ?? '', /^start b or c with its data/);
-    assert.match(adviceOf('abc', 'b') ?? '', /^2 of 3 voters are alive, but no leader has been elected/);
+    assert.match(adviceOf('abc', 'b') ?? '', /^2 of 3 voters are alive, but this node has no leader/);
   });
 
   it('names a voter that gossip suspects, long before it is declared failed', () => {
@@ -194,7 +194,7 @@ describe('the waiting status', () => {
     assert.equal(waiting?.reason, 'leader');
     assert.match(
       waiting?.advice ?? '',
-      /^all voters are alive, but no leader has been elected; .* open the Raft port \(TCP, 7947/,
+      /^all voters are alive, but this node has no leader; .* open the Raft port \(TCP, 7947/,
     );
     const configuration = { ...EMPTY_CONFIGURATION, voters: [OTHER] };
     assert.match(

@@ -43,9 +43,8 @@ describe("the console's cluster state", () => {
     const between = withMessage(before, { now: 1, wall: 1, node: { ...before.node, leader: '' } });
     const after = withMessage(between, { now: 2, wall: 2, node: { ...before.node, leader: 'n3', silent: ['n2'] } });
     assert.deepEqual(after && diagnoseCluster(toClusterFacts(after)).map(({ text }) => text), [
-      '33 of 99 shards are not served.',
-      'The previous leader, n2, is down: n3 is now the leader. The cluster cannot tolerate another voter failure.',
-      'Only 2 of 3 voters can store writes.',
+      '33 of 99 shards are not served. They are owned by n2.',
+      'n2 (10.0.0.2) is down or unreachable. The cluster cannot tolerate another voter failure.',
     ]);
   });
 
