@@ -1,10 +1,7 @@
-/**
- * Computes the result of `funkctl check` as a pure function of the nodes' responses. Each line has a grade and a figure
- * that it measures, and its text comes from the diagnosis that the other tools show too.
- */
+/** Measures and grades the lines of `funkctl check`, as a pure function of the nodes' responses. */
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
 import { failedMemberFindings } from '../../src/model/health/absent-members.ts';
-import { machineSentences, rootCause, withoutSilentPeers, worstFirst } from '../../src/model/health/causes.ts';
+import { withoutSilentPeers } from '../../src/model/health/causes.ts';
 import { type Finding, findingFor, list } from '../../src/model/health/finding.ts';
 import {
   buildMemberFacts,
@@ -15,16 +12,20 @@ import {
   markDispensable,
   type MemberFacts,
 } from '../../src/model/health/member-facts.ts';
-import { PLAIN_CHECKS, type ProblemName, PROBLEMS } from '../../src/model/health/problems.ts';
+import { PLAIN_CHECKS } from '../../src/model/health/problems.ts';
 import * as rules from '../../src/model/health/verdict.ts';
 import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
 import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
-import { NodeNames } from '../../src/model/text/node-names.ts';
+import {
+  buildReport,
+  type CheckReport,
+  type CheckResult,
+  type Grade,
+  gradeFor,
+  GRADES,
+  type Line,
+} from './check-report.ts';
 import { certificateOf, listedMember } from './cluster-facts.ts';
-
-/** The result of a check. The values are listed in the order of the standard monitoring plugin exit codes. */
-export type Grade = 'ok' | 'warning' | 'critical' | 'unknown';
-export const GRADES: readonly Grade[] = ['ok', 'warning', 'critical', 'unknown'];
 
 export interface Limits {
   readonly warning: number;
@@ -60,34 +61,6 @@ export interface ClusterReading {
   readonly nodes: ReadonlyMap<string, NodeReading>;
   /** The owners in the active shard map. Empty until the first map exists. */
   readonly owners: readonly { readonly nodeId: string; readonly boot: number; readonly shardCount: number }[];
-}
-
-export interface CheckResult {
-  readonly name: string;
-  readonly grade: Grade;
-  readonly text: string;
-  /** The measured value, or undefined if the finding is not numeric. Durations are in milliseconds. */
-  readonly value?: number;
-  /** The name of the line's first problem in the catalog, as in the alerts. */
-  readonly problem?: ProblemName;
-  /** The node, queue or schedule that this problem concerns, or an empty string for the whole cluster. */
-  readonly subject?: string;
-}
-
-export interface CheckReport {
-  /** One result for each line, in a fixed order. */
-  readonly findings: readonly CheckResult[];
-  /** The lines that are not OK and that no other line explains, worst first. */
-  readonly causes: readonly CheckResult[];
-  /** The problems that no other one explains, worst first. */
-  readonly problems: readonly Finding[];
-}
-
-interface Line extends CheckResult {
-  /** The nodes to act on, unless the grade is `ok`. */
-  readonly about?: readonly string[];
-  /** The problems that only a survey of all nodes shows. */
-  readonly found?: readonly Finding[];
 }
 
 export function runChecks(reading: ClusterReading, thresholds: Thresholds): CheckReport {
@@ -127,73 +100,7 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): Chec
     ...Object.entries(PLAIN_CHECKS).map(([name, text]): Line => ({ name, grade: 'ok', text })),
     checkWaiting(nodes, facts),
   ].filter(({ name }) => name !== 'jobs' || thresholds.ignoreJobs !== true);
-  const all = worstFirst([...rules.findProblems(facts), ...lines.flatMap(({ found = [] }) => found)]);
-  return describeLines(
-    lines,
-    all.filter((finding) => lines.some(({ name }) => name === lineOf(finding))),
-    facts,
-  );
-}
-
-/** The only notice with a line is the one about removed nodes, which has subjects but no problem. */
-function lineOf({ problem, subjects }: Finding): string | undefined {
-  return problem === undefined ? subjects && 'nodes' : PROBLEMS[problem].check;
-}
-
-/** Gives each line the text of its causes. A line that has only consequences refers to the line with their cause. */
-function describeLines(lines: readonly Line[], all: readonly Finding[], facts: rules.ClusterFacts): CheckReport {
-  const { members } = facts;
-  const names = new NodeNames(members);
-  const published = rules.nodeFindings(members);
-  const roots = all.filter((finding) => rootCause(finding, all) === finding);
-  const shown = rules.present(all, facts);
-  const gradeOf = ({ name, grade }: Line): Grade =>
-    // The thresholds alone grade the event loop.
-    name === 'loop'
-      ? grade
-      : worstGrade([{ grade }, { grade: gradeFor(published.filter((one) => lineOf(one) === name)) }]);
-  const ranked = lines.map((line) => {
-    const { about = [], found: _, ...measured } = line;
-    const grade = gradeOf(line);
-    const own = shown.filter((finding) => lineOf(finding) === line.name);
-    const first =
-      own.find(({ problem }) => problem !== undefined) ??
-      all.find((one) => one.problem !== undefined && lineOf(one) === line.name);
-    const result = {
-      ...measured,
-      grade,
-      ...(first?.problem && { problem: first.problem, subject: first.subjects?.[0] ?? '' }),
-    };
-    if (first !== undefined && !own.includes(first) && grade !== 'ok') {
-      const rank = roots.indexOf(rootCause(first, all));
-      const cause = shown[rank] as Finding;
-      // A threshold can make the line with the cause OK, and the summary would then not mention it.
-      const isStated = lines.some((other) => other.name === lineOf(cause) && gradeOf(other) !== 'ok');
-      const text = isStated ? `a consequence of the problem in "${lineOf(cause)}"` : joinSentences([cause]);
-      return { result: { ...result, text }, rank, isCause: !isStated };
-    }
-    const affected = grade === 'ok' ? [] : members.filter(({ name }) => about.includes(name));
-    const figure = [names.inPlaceOfIds(line.text), ...machineSentences(affected, members, names)]
-      .join('. ')
-      .replace(/\.$/, '');
-    const text =
-      own.length === 0
-        ? figure
-        : `${joinSentences(own)}${line.name === 'loop' ? ` (${names.inPlaceOfIds(line.text)})` : ''}`;
-    return {
-      result: { ...result, text },
-      rank: own[0] ? shown.indexOf(own[0]) : shown.length,
-      isCause: grade !== 'ok',
-    };
-  });
-  const causes = ranked
-    .filter(({ isCause }) => isCause)
-    .sort((a, b) => BY_SEVERITY.indexOf(b.result.grade) - BY_SEVERITY.indexOf(a.result.grade) || a.rank - b.rank);
-  return {
-    findings: ranked.map(({ result }) => result),
-    causes: causes.map(({ result }) => result),
-    problems: shown.filter(({ problem }) => problem !== undefined),
-  };
+  return buildReport(lines, facts);
 }
 
 /** Builds the input for the health rules. A node's own status is preferred to its tags because it is more recent. */
@@ -249,27 +156,6 @@ function checkWaiting(nodes: readonly NodeReading[], { leader, members, node, wa
   const isReported =
     waiting !== undefined && waits.length === 1 && waiting.reason !== 'quorum' && waiting.reason !== 'leader';
   return { name, grade: leader === '' ? 'critical' : 'warning', text, found: isReported ? [] : found };
-}
-
-/** Returns the grade for findings that do not have a configurable threshold. */
-function gradeFor(found: readonly Finding[]): Grade {
-  if (found.some(({ severity }) => severity === 'fault')) return 'critical';
-  return found.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
-}
-
-/** Joins the findings and drops the final period, because the summary line separates its parts with semicolons. */
-function joinSentences(findings: readonly Finding[]): string {
-  return findings
-    .map(({ text, advice }) => `${text} ${advice}`.trim())
-    .join(' ')
-    .replace(/\.$/, '');
-}
-
-/** `unknown` ranks below `warning` and `critical`, so that it cannot hide them. */
-const BY_SEVERITY: readonly Grade[] = ['ok', 'unknown', 'warning', 'critical'];
-
-export function worstGrade(findings: readonly Pick<CheckResult, 'grade'>[]): Grade {
-  return BY_SEVERITY.findLast((grade) => findings.some((finding) => finding.grade === grade)) ?? 'ok';
 }
 
 function above(value: number, { warning, critical }: Limits): Grade {
@@ -332,7 +218,7 @@ function checkShards({ shardCount, unserved, leader, members }: rules.ClusterFac
   }
   const text = unserved === 0 ? 'all shards are served' : `${unserved} of ${shardCount} shards are not served`;
   // Without a leader, the health rules do not look at the shards.
-  const found = unserved > 0 && leader === '' ? [findingFor('ShardsUnserved', `${text}.`)] : [];
+  const found = unserved > 0 && leader === '' ? [{ ...findingFor('ShardsUnserved', `${text}.`), advice: '' }] : [];
   return { name, grade: above(unserved, limits), text, value: unserved, found };
 }
 

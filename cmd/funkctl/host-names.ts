@@ -32,7 +32,9 @@ export function nodeResolver(members: readonly ClusterMember[], among: Among = '
     const running = among === 'running' ? all.filter(({ serfState }) => serfState === 'alive') : [];
     const candidates = running.length > 0 ? running : all;
     if (candidates.length <= 1) return candidates[0]?.name ?? argument;
-    const described = candidates.map(({ name, serfState, address }) => `${name} (${serfState}, at ${address})`);
+    const described = candidates.map(({ name, serfState, address }) =>
+      serfState === '' ? `${name} (unknown)` : `${name} (${serfState}, at ${address})`,
+    );
     throw new ExitError(
       EXIT_REFUSED,
       `${candidates.length} nodes have the host name ${argument}, so specify an ID: ${formatList(described, CANDIDATES_MAX)}`,

@@ -59,7 +59,7 @@ import type { NodeStorage } from '../io/storage/node-storage.ts';
 import { latestConfiguration } from '../io/storage/data-directory.ts';
 import { CurrentStorage } from '../io/storage/current-storage.ts';
 import { recordLockHolder } from '../io/storage/lock-holder.ts';
-import { readPeers, EffectRunner } from './effect-runner.ts';
+import { readLocations, readPeers, EffectRunner } from './effect-runner.ts';
 import { ShardHookCalls } from './ownership/shard-hook-calls.ts';
 import { settledWithin } from '../io/with-timeout.ts';
 import { SystemClock } from '../io/system-clock.ts';
@@ -319,6 +319,7 @@ export class LocalNode implements NodeRunner {
         peers: () => allowedPeers(this.#discovery?.peers() ?? [], this.#config),
         confirm: (peers) => this.#discovery?.confirm(peers),
       },
+      readLocations: () => readLocations(this.dataDir),
       logger: this.#logger('health'),
       reportFailure: this.#failures.reporter('other'),
     });

@@ -1,13 +1,8 @@
 /** Tests how `funkctl check` evaluates the nodes' responses. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import {
-  type ClusterReading,
-  runChecks,
-  type NodeReading,
-  type Thresholds,
-  worstGrade,
-} from '../../cmd/funkctl/checks.ts';
+import { type ClusterReading, runChecks, type NodeReading, type Thresholds } from '../../cmd/funkctl/checks.ts';
+import { type CheckReport, worstGrade } from '../../cmd/funkctl/check-report.ts';
 import { plainLines } from '../../cmd/funkctl/commands/monitoring.ts';
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
 
@@ -19,11 +14,12 @@ const LIMITS: Thresholds = {
   certificate: { warning: 20_000, critical: 7_000 },
 };
 
-/** Grades a cluster of three healthy nodes with ten shards each, after applying the given changes. */
-function grades(
+/** Checks a cluster of three healthy nodes with ten shards each, after applying the given changes. */
+function check(
   changes: Readonly<Record<string, Partial<NodeStatus> & Partial<NodeReading>>>,
   others: { readonly silent?: string; readonly members?: Readonly<Record<string, Partial<ClusterMember>>> } = {},
-): Readonly<Record<string, string>> {
+  limits: Thresholds = LIMITS,
+): CheckReport {
   const names = ['n1', 'n2', 'n3'];
   const nodes = new Map<string, NodeReading>();
   for (const nodeId of names) {
@@ -56,7 +52,11 @@ function grades(
     nodes,
     owners: names.map((nodeId) => ({ nodeId, boot: 7, shardCount: 10 })),
   };
-  const { findings } = runChecks(reading, LIMITS);
+  return runChecks(reading, limits);
+}
+
+function grades(...changes: Parameters<typeof check>): Readonly<Record<string, string>> {
+  const { findings } = check(...changes);
   const bad = findings.filter(({ grade }) => grade !== 'ok').map(({ name, grade }) => [name, grade]);
   return { all: worstGrade(findings), ...Object.fromEntries(bad) };
 }
@@ -66,6 +66,28 @@ describe('the cluster check', () => {
     const findings = [{ name: 'voters', grade: 'ok', text: '3 voters: 1 can fail', value: 1 }] as const;
     const [summary] = plainLines('ok', { findings, causes: [], problems: [] });
     assert.match(summary ?? '', /^FUNKNODE OK - .*3 voters: 1 can fail \| voters=1$/);
+  });
+
+  it('states a cause once, before lesser problems, and names its problem and subject', () => {
+    const full = check({ n2: { room: 'full' }, n3: { version: '1.2.4' } });
+    assert.deepEqual(
+      full.causes.map(({ name, problem, subject }) => [name, problem, subject]),
+      [
+        ['disk', 'DiskFull', 'n2'],
+        ['versions', undefined, undefined],
+      ],
+    );
+    assert.equal(full.findings[0]?.text, 'a consequence of the problem in "disk"');
+  });
+
+  it('keeps the cause in the summary if a threshold accepts it on its own line', () => {
+    const dead = { silent: 'n3', members: { n3: { serfState: 'failed' } } };
+    const { causes } = check({}, dead, {
+      ...LIMITS,
+      spareVoters: { warning: 0, critical: 0 },
+      unserved: { warning: 99, critical: 99 },
+    });
+    assert.match(causes.map(({ name, text }) => `${name}: ${text}`).join('|'), /^nodes: n3 is down[^|]*$/);
   });
 
   it('reports no problems for a healthy cluster', () => {

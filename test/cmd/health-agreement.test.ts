@@ -2,7 +2,8 @@
 import { markDispensable, type MemberFacts } from '../../src/model/health/member-facts.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { runChecks, type Thresholds, worstGrade } from '../../cmd/funkctl/checks.ts';
+import { runChecks, type Thresholds } from '../../cmd/funkctl/checks.ts';
+import { worstGrade } from '../../cmd/funkctl/check-report.ts';
 import { TopState } from '../../cmd/funkctl/top-screen.ts';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { NodeView } from '../../src/model/node-view.ts';

@@ -80,6 +80,21 @@ const INCIDENTS: readonly Incident[] = [
     follow: (lan) => lan.powerOn(3),
   },
   {
+    name: 'a power cut of all machines, after which one stays off',
+    cause: async (lan) => {
+      await Promise.all([1, 2, 3].map((at) => lan.powerOff(at)));
+      for (const at of [1, 2]) lan.powerOn(at);
+      await until('the cluster serves', async () => (await lan.funkctl(1, 'kv', 'get', 'kept')).code === 0);
+    },
+    exported: VOTER_DOWN,
+    diagnoses: [PC3_DOWN],
+    meanwhile: async (lan) => {
+      assert.match(await lan.run(1, 'members'), /^[\da-f]{16} .* unknown .* pc3$/m);
+      assert.match(await lan.run(1, 'get member pc3'), /^[\da-f]{16} primary/m);
+    },
+    follow: (lan) => lan.powerOn(3),
+  },
+  {
     name: 'a reboot under a restart permit',
     cause: async (lan) => {
       await lan.run(3, 'restart-permit acquire --node pc3 --wait');
@@ -217,7 +232,7 @@ const INCIDENTS: readonly Incident[] = [
       warning(
         [1, 2],
         'NextLossStopsCluster',
-        'pc3 \\S+ is running, but was removed from the cluster. The loss [^.]*. Stop it, or add it back: funkctl node add pc3',
+        'pc3 \\S+ is running, but was removed from the cluster. The loss [^.]*. Stop it if [^,]*, or add it back: funkctl node add pc3',
       ),
     ],
     meanwhile: (lan) =>

@@ -63,7 +63,7 @@ export function removedFindings(members: readonly MemberFacts[]): Finding[] {
   const subjects = removed.map(({ name }) => shellOperand(name));
   if (removed.length === 0) return [];
   const text = `${subjectOf(removed)} running, but ${removed.length === 1 ? 'was' : 'were'} removed from the cluster.`;
-  const advice = `Stop ${pronounOf(removed)}, or add ${pronounOf(removed)} back: funkctl node add ${subjects[0]}`;
+  const advice = `Stop ${pronounOf(removed)} if the removal was meant to last, or add ${pronounOf(removed)} back: funkctl node add ${subjects[0]}`;
   return [{ severity: 'notice', text, advice, subjects }];
 }
 

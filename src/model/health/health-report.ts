@@ -4,6 +4,7 @@
  */
 import { utf8 } from '../../base/bytes.ts';
 import { isClusterId, isNodeId, type NodeId } from '../ids.ts';
+import { formatLocation, type NodeLocation, parseLocation } from '../node-location.ts';
 import { isRuleTarget } from '../node-selector.ts';
 import type { ShardRule } from '../shard-settings.ts';
 import type { JobName } from '../recipe-keys.ts';
@@ -116,6 +117,8 @@ export interface HealthReport extends Readonly<Record<NodeList, readonly string[
   /** The nodes that respond to mDNS queries, but that this node cannot join. */
   readonly discovered: readonly DiscoveredNode[];
   readonly otherClusters: readonly ClusterPair[];
+  /** Where the voters last ran that gossip does not know, because this node has restarted since they stopped. */
+  readonly lastSeen: readonly NodeLocation[];
   /** The number of shards that this node's application has failed to load, or has been loading for a while. */
   readonly loading: number;
   /** From the leader, whose quota is the one in force. */
@@ -170,6 +173,10 @@ function formatFields(report: HealthReport, itemsMax: number): string | undefine
       report.otherClusters.map(({ ours, theirs, address }) => `${ours}@${theirs}@${address}`),
     ),
     ...field(
+      'lastSeen',
+      report.lastSeen.map((location) => formatLocation(location).replaceAll(' ', '@')),
+    ),
+    ...field(
       'discovered',
       report.discovered.filter(isWellFormed).map(({ node, address }) => `${node}@${address}`),
     ),
@@ -199,6 +206,7 @@ export function parseHealthReport(text: string): HealthReport {
       .map((item) => item.split('@'))
       .map(([node = '', address = '']) => ({ node, address }))
       .filter(isWellFormed),
+    lastSeen: items('lastSeen').flatMap((item) => parseLocation(item.replaceAll('@', ' ')) ?? []),
     otherClusters: items('clusters')
       .map((item) => item.split('@'))
       .map(([ours = '', theirs = '', address = '']) => ({ ours, theirs, address }))

@@ -136,11 +136,16 @@ function applyReports(members: readonly MemberFacts[], node: string, leader: str
   // it cannot gossip with anyone, gossip is no evidence about any member.
   const own = running.find(({ name }) => name === node)?.report;
   const isGossipWrong = own?.unreachable.some((port) => port.node === leader && port.service === 'ping') === true;
+  const lastSeen = new Map(
+    running.flatMap(({ report }) => report?.lastSeen ?? []).map((one) => [one.node as string, one]),
+  );
   return members.map((member) => {
     const { name, status, report } = member;
+    const location = status === '' ? lastSeen.get(name) : undefined;
     const isWorking = responsive.has(name) || (isGossipWrong && (name === leader || running.length === 1));
     return {
       ...member,
+      ...(location && { host: location.gossip.host, ...(location.hostName && { hostName: location.hostName }) }),
       ...(status === 'failed' && isWorking && { status: 'alive' as const }),
       ...(report !== undefined && !isRunning(member) && { report: undefined }),
       ...(member.isVoter && name !== leader && stalled.has(name) && { isStalled: true }),

@@ -1,6 +1,7 @@
 /** Relates node IDs to host names, because people know their machines by name, and a generated ID tells them nothing. */
+import { parseHealthReport } from '../health/health-report.ts';
 import { parseHostName } from '../node-location.ts';
-import { TAG_HOST } from '../tags.ts';
+import { TAG_HEALTH, TAG_HOST } from '../tags.ts';
 
 export const GENERATED_ID: RegExp = /^[\da-f]{16}$/;
 /** Matches a generated ID in a sentence, but not as part of a key or a longer name. */
@@ -32,7 +33,13 @@ export class NodeNames {
   static fromTags(
     members: readonly { readonly name: string; readonly tags: Readonly<Record<string, string>> }[],
   ): NodeNames {
-    return new NodeNames(members.map(({ name, tags }) => ({ name, hostName: parseHostName(tags[TAG_HOST]) })));
+    const reports = members.flatMap(({ tags }) => tags[TAG_HEALTH] ?? []).map(parseHealthReport);
+    const lastSeen = new Map<string, string | undefined>(
+      reports.flatMap((one) => one.lastSeen).map(({ node, hostName }) => [node, hostName]),
+    );
+    return new NodeNames(
+      members.map(({ name, tags }) => ({ name, hostName: parseHostName(tags[TAG_HOST]) ?? lastSeen.get(name) })),
+    );
   }
 
   /** Returns the host name to show beside an ID. An ID that someone has chosen needs none. */

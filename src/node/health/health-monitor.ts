@@ -5,6 +5,8 @@ import { probeTcp } from '../../io/transport/tcp-probe.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 import { formatHealthReport } from '../../model/health/health-report.ts';
 import { memberFactsOf } from '../../model/health/member-facts.ts';
+import { nodeIdOf } from '../../model/ids.ts';
+import type { NodeLocation } from '../../model/node-location.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_HEALTH } from '../../model/tags.ts';
@@ -25,6 +27,8 @@ export interface HealthMonitorOptions {
   readonly jobs: Pick<JobMonitor, 'poll' | 'problems'>;
   readonly contactWith: HealthSample['contactWith'];
   readonly discovery: PeerDiscovery;
+  /** Reads where the other nodes last ran. It never rejects. */
+  readonly readLocations: () => Promise<readonly NodeLocation[]>;
   readonly logger: Logger;
   readonly reportFailure: ReportFailure;
 }
@@ -40,6 +44,7 @@ export class HealthMonitor implements Disposable {
   #publishing: Promise<unknown> = Promise.resolve();
   #logAt = Number.POSITIVE_INFINITY;
   #logged: readonly string[] = [];
+  #locations: readonly NodeLocation[] = [];
 
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
@@ -85,6 +90,7 @@ export class HealthMonitor implements Disposable {
       contactWith,
       isRequested,
       jobs: jobs.problems,
+      lastSeen: this.#locateUnseenVoters(view),
     });
     const text = formatHealthReport(report);
     this.#sampleEvery(text === undefined && !this.#observer.hasConditions ? HEALTHY_SAMPLE_MS : SAMPLE_MS);
@@ -98,6 +104,18 @@ export class HealthMonitor implements Disposable {
       if (this.#stop.signal.aborted) return;
       logger.log('warn', 'health', { text: `failed to publish the health report "${text}": ${String(error)}` });
     });
+  }
+
+  /** Only the leader reports them, because a node without one names them in what it is waiting for. */
+  #locateUnseenVoters({ role, configuration, members }: NodeView): NodeLocation[] {
+    const voters = role === 'Leader' ? configuration.voters.map(nodeIdOf) : [];
+    const unseen = voters.filter((voter) => !members.some(({ name }) => name === voter));
+    const known = this.#locations.filter(({ node }) => unseen.includes(node));
+    if (known.length < unseen.length)
+      void this.#options.readLocations().then((locations) => {
+        this.#locations = locations;
+      });
+    return known;
   }
 
   #log(view: NodeView): void {

@@ -15,6 +15,7 @@ import {
   type UnmetRule,
 } from '../../model/health/health-report.ts';
 import { type NodeId, nodeIdOf } from '../../model/ids.ts';
+import type { NodeLocation } from '../../model/node-location.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import { isTooSmallToVote, storeProblem } from '../../model/health/store-problem.ts';
@@ -65,6 +66,7 @@ export interface HealthSample {
   /** Whether a caller has asked for all ports to be tested now. */
   readonly isRequested: boolean;
   readonly jobs?: JobProblems;
+  readonly lastSeen?: readonly NodeLocation[];
 }
 
 export class HealthObserver {
@@ -120,6 +122,7 @@ export class HealthObserver {
       isMostlyHistory: chargedBytes > 2 * bytes,
       unreachable,
       discovered: discovered.filter(({ node }) => !unreachable.some((port) => port.node === node)),
+      lastSeen: sample.lastSeen ?? [],
       otherClusters: this.#otherClusters(sample),
       stalled: isLeader ? this.#stalledVoters(sample) : [],
       responsive: responsive.map(({ name }) => name),
