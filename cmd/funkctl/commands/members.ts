@@ -96,7 +96,7 @@ function addressAndTags(member: ClusterMember): string[] {
 export async function showNodes(options: GlobalOptions): Promise<void> {
   const [response, { status }, names] = await withNode(options, async (client) => {
     const listed = await despiteElections(client, { ...options, isIdempotent: true }, () => client.nodes());
-    return await Promise.all([listed, client.status(), readNames(client)]);
+    return [listed, ...(await Promise.all([client.status(), readNames(client)]))] as const;
   }).catch((error: unknown) => {
     if (!(error instanceof CallRefusedError) || error.reason !== 'NO_LEADER') throw error;
     const advice = 'run `funkctl status` to see why; `funkctl members` works without a leader';
