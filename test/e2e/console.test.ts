@@ -187,7 +187,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await opened.close();
   });
 
-  it('shows host names in place of generated IDs, and keeps the IDs in commands', async () => {
+  it('shows host names in place of generated IDs, also in commands', async () => {
     const [own, leader, down] = ['3fa9c0de11223344', 'b70e5d2a99aabbcc', 'c41d00ff55667788'] as const;
     const long = 'ip-192-168-100-211.eu-central-1.compute.internal';
     const members = [
@@ -202,7 +202,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     for (const width of [1920, 375]) {
       const opened = await (await browser.newContext({ viewport: { width, height: 700 } })).newPage();
       await opened.goto(served.url);
-      await opened.getByText(/^pi3 .*is down or unreachable/).waitFor();
+      await opened.getByText(/pi3 .*is down or unreachable/).waitFor();
       await opened.locator('code:text-is("funkctl node rm pi3")').waitFor();
       assert.equal(await opened.locator('.facts a').first().textContent(), `${long} (b70e)`);
       const fits = (): boolean => {

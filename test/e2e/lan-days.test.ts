@@ -118,7 +118,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
         await lan.serve(3, [...declared, ...directory, '--join', address]);
         await lan.expect(1, 'kv get color', /blue/);
         if (directory.length > 0) {
-          const [, removal = ''] = await lan.expect(1, 'check', /If it will not return, .*?: funkctl (node rm \w+)/);
+          const [, removal = ''] = await lan.expect(1, 'check', /in place of the voter .*?: funkctl (node rm \w+)/);
           await lan.run(1, 'funkctl', ...removal.split(' '));
         }
         await lan.expect(1, 'check', THREE_VOTERS);

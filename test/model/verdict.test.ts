@@ -206,6 +206,11 @@ describe('the diagnosis for people', () => {
     );
   });
 
+  it('says why an application serves no shards', () => {
+    const found = say([n1, web3({ isApplicationAbsent: true })], { unserved: 9 }).join('|');
+    assert.match(found, /^9 of 10,000 shards are not served.*\|No application is attached to web3/);
+  });
+
   it('mentions a removed node that is running, although the cluster is healthy', () => {
     const found = say([n1, member('n4'), web3({ status: 'left', isVoter: false, isRemoved: true })]);
     assert.match(found.join('|'), /^web3 .* was removed [^|]*: funkctl node add web3$/);

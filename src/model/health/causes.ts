@@ -16,6 +16,13 @@ const RESTATED: Readonly<Partial<Record<ProblemName, readonly ProblemName[]>>> =
   MemberDown: ['NodeDown', 'VoterNotReplicating', 'PortUnreachable'],
 };
 
+/** The problems that hide an alert, but that say less than the finding itself about where to look. */
+const MORE_SPECIFIC: Readonly<Partial<Record<ProblemName, readonly ProblemName[]>>> = {
+  // Only the ports of members that respond are left.
+  PortUnreachable: ['NodeDown', 'MemberDown', 'NodeFlapping'],
+  ApplicationUnhealthy: ['ApplicationsDown'],
+};
+
 export function worstFirst(findings: readonly Finding[]): Finding[] {
   return findings.toSorted((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
 }
@@ -47,11 +54,15 @@ export function rootCause(finding: Finding, all: readonly Finding[]): Finding {
 }
 
 function directCause({ problem, subjects = [] }: Finding, all: readonly Finding[]): Finding | undefined {
-  // Only the ports of a member that responds are left, so such a report is never a consequence.
-  if (problem === undefined || problem === 'PortUnreachable') return undefined;
+  if (problem === undefined) return undefined;
   const { causes = [], localCauses = [] } = PROBLEMS[problem];
   const having = (problems: readonly ProblemName[]): Finding[] =>
-    all.filter((other) => other.problem !== undefined && problems.includes(other.problem));
+    all.filter(
+      (other) =>
+        other.problem !== undefined &&
+        problems.includes(other.problem) &&
+        !MORE_SPECIFIC[problem]?.includes(other.problem),
+    );
   const local = having([...localCauses, ...(RESTATED[problem] ?? [])]);
   const bySubject = new Map(
     local.toReversed().flatMap((one) => one.subjects?.map((subject) => [subject, one] as const) ?? []),
