@@ -31,6 +31,17 @@ export interface UpgradeRequest {
 const LINGER_MS = 60_000;
 /** The idle time before TCP keepalive probes are sent to the owner's end of a tunnel. */
 const KEEPALIVE_MS = 30_000;
+const PARSES_UPGRADE_BODIES: boolean = Number.parseInt(process.versions.node, 10) >= 26;
+
+/**
+ * Returns true if the request stream has the body of an upgrade request, as it does since Node.js 26. Older releases end
+ * the request after its headers, and leave any body in the socket.
+ */
+export function hasParsedBody(request: IncomingMessage): boolean {
+  // A chunked body that was empty has left no trace in the stream.
+  const isChunked = PARSES_UPGRADE_BODIES && request.headers['transfer-encoding'] !== undefined;
+  return isChunked || !request.complete || request.readableLength > 0;
+}
 
 /** Serves or tunnels an upgrade request. Never rejects. */
 export async function serveUpgrade(
@@ -50,11 +61,9 @@ export async function serveUpgrade(
   const bytesBefore = (socket as Socket).bytesWritten;
   let isHandled = false;
   try {
-    // Older Node.js releases end the request after its headers and leave any body in the socket, where the tunnel picks
-    // it up.
     const requestHead = incomingHead(request, shardOf, {
       signal: gone.signal,
-      withBody: !request.complete,
+      withBody: hasParsedBody(request),
       behindProxy: host.behindProxy(request),
     });
     const routed = await host.bring({ ...requestHead, upgrade: request.headers.upgrade });
