@@ -1,5 +1,6 @@
 /** Turns the changes in a watched cluster into lines of text by comparing them with the previous state. */
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from '../../src/client.ts';
+import { NodeNames } from '../../src/model/text/node-names.ts';
 import { waitingText } from '../../src/model/text/waiting-text.ts';
 import { memberState } from './commands/members.ts';
 import { printable } from './output.ts';
@@ -72,7 +73,13 @@ export class WatchNarrator {
     ];
   }
 
+  /** The host comes last, because scripts match the start of a line. */
   #memberLines(member: ClusterMember): string[] {
+    const host = NodeNames.fromTags([member]).hostOf(member.name);
+    return this.#memberChanges(member).map((line) => (host === undefined ? line : `${line} (on ${host})`));
+  }
+
+  #memberChanges(member: ClusterMember): string[] {
     const last = this.#members.get(member.name);
     this.#members.set(member.name, member);
     const name = printable(member.name);

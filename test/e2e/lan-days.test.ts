@@ -81,7 +81,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
       for (const command of ['status', 'check']) await lan.expect(1, command, START_PC3);
       const checked = await lan.run(1, 'funkctl', 'check');
       assert.doesNotMatch(checked, /election is in progress|node rm/);
-      assert.match(checked, /see funkctl status there\. .*runs on pc1 \(10\.91\.0\.1\)/);
+      assert.match(checked, /progress: a consequence of the problem in "voters"/);
       if (!isSecured) {
         const [shown] = await logs(lan.spawn(1, [CONSOLE]), /^\[.*\]$/m);
         assert.match(shown, START_PC3);
@@ -118,7 +118,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
         await lan.serve(3, [...declared, ...directory, '--join', address]);
         await lan.expect(1, 'kv get color', /blue/);
         if (directory.length > 0) {
-          const [, removal = ''] = await lan.expect(1, 'check', /If it will not return, .*?: funkctl (node rm \w+)/);
+          const [, removal = ''] = await lan.expect(1, 'check', /in place of the voter .*?: funkctl (node rm \w+)/);
           await lan.run(1, 'funkctl', ...removal.split(' '));
         }
         await lan.expect(1, 'check', THREE_VOTERS);

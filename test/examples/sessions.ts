@@ -89,6 +89,7 @@ const startOnLan = (option: '--zeroconf' | '--join', host: number): Step => ({
   block: `funknode ${option}`,
   replace: {
     ...(option === '--zeroconf' && { 'sudo npm install -g': ':' }),
+    ...(option === '--join' && { ' --interface OWN-ADDRESS': '' }),
     'funknode --': `exec funknode --interface 10.0.0.${host} --data-dir lan${host} --`,
   },
   background: `lan${host}`,
@@ -480,7 +481,7 @@ export const SESSIONS: readonly Session[] = [
         page: TOUR,
         block: /^\$ npx --no -- funkctl nodes/u,
         before: awaitOutput('funkctl status', 'Voters: *3'),
-        prints: /(?: Voter +alive\n.*){3}/u,
+        prints: /(?: Voter +alive +\S+\n.*){3}/u,
       },
       { page: TOUR, block: 'shared.lock(', saveAs: 'lock.mjs' },
       {

@@ -33,3 +33,23 @@ function describeReason(reason: string, nodes: readonly string[]): string {
       return `waiting for ${reason}`;
   }
 }
+
+const OTHER_INTERFACE = "--join lists this machine's address";
+
+export function otherInterfaceText(listed: string, own: string): string {
+  return `${OTHER_INTERFACE} ${listed}, but this node listens on ${own}: restart it with --interface ${listed}`;
+}
+
+/** Returns the {@link otherInterfaceText} among a node's reasons for failing to join, if it is there. */
+export function findOtherInterface(failures: readonly string[]): string | undefined {
+  const found = failures.find((text) => text.includes(OTHER_INTERFACE));
+  return found?.slice(found.indexOf(OTHER_INTERFACE));
+}
+
+export const IF_CUT_OFF = '; if they are running, this node is cut off from them: repair the network';
+export const IF_LOST = '; only if ';
+
+/** Shortens the advice for a lost quorum to what an operator should try first. A recovery is a last resort. */
+export function firstRemedy(advice: string): string {
+  return advice.split(IF_CUT_OFF)[0]?.split(IF_LOST)[0] ?? '';
+}
