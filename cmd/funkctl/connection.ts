@@ -52,6 +52,16 @@ class RemovedNodeError extends Error {
   }
 }
 
+/** The node's cluster has stopped for another one. Such a node is used only if no other responds. */
+class StoppedClusterError extends Error {
+  readonly address: string;
+
+  constructor(address: string) {
+    super(`the cluster of the node at ${address} has stopped`);
+    this.address = address;
+  }
+}
+
 /** The search ended without a usable node. */
 class NotFoundError extends ExitError {
   constructor(what: string, options?: ErrorOptions) {
@@ -105,6 +115,8 @@ async function connect(
   if (options.endpoint !== undefined) return await connectToEndpoint(options.endpoint, options);
   const failures: unknown[] = [];
   return await search(options, mayGuess, failures).catch((error: unknown) => {
+    const stopped = failures.find((failure) => failure instanceof StoppedClusterError);
+    if (stopped !== undefined) return connectAndVerify(stopped.address, options, { timeoutMs: options.timeoutMs });
     throw error instanceof NotFoundError ? (explainUnusable(failures, error) ?? error) : error;
   });
 }
@@ -309,7 +321,7 @@ async function connectToFirst(
   const aborter = new AbortController();
   const { timeoutMs } = options;
   const tries = candidates.map((candidate) =>
-    connectAndVerify(candidate, options, { timeoutMs, signal: aborter.signal }, { skipsCopy: true }),
+    connectAndVerify(candidate, options, { timeoutMs, signal: aborter.signal }, { isOneOfMany: true }),
   );
   try {
     const first = await Promise.any(tries);
@@ -333,13 +345,13 @@ interface CallLimits {
 
 /**
  * Connects and checks the node's status, because the address may belong to another program or to a node in another
- * cluster. With `skipsCopy`, a restored copy that runs beside its original is rejected too.
+ * cluster. With `isOneOfMany`, a restored copy that runs beside its original and a stopped cluster are rejected too.
  */
 async function connectAndVerify(
   address: string | Endpoint,
   options: GlobalOptions,
   limits: CallLimits,
-  { skipsCopy = false } = {},
+  { isOneOfMany = false } = {},
 ): Promise<ManagementClient> {
   const client = await connectAt(address, options, {
     ...limits,
@@ -347,11 +359,12 @@ async function connectAndVerify(
     connectTimeoutMs: Math.min(limits.timeoutMs, 3_000),
   });
   try {
-    const { clusterName, nodeId, isRemoved, isBesideOriginal } = await identifyCluster(client, limits);
-    if (skipsCopy && isBesideOriginal) throw new WrongClusterError(`${client.address} is a node of a restored copy`);
+    const { clusterName, nodeId, isRemoved, isBesideOriginal, hasStopped } = await identifyCluster(client, limits);
+    if (isOneOfMany && isBesideOriginal) throw new WrongClusterError(`${client.address} is a node of a restored copy`);
     if (isRemoved) throw new RemovedNodeError(client.address, nodeId ?? '', clusterName);
     if (options.clusterName !== undefined && clusterName !== options.clusterName)
       throw new WrongClusterError(`${client.address} is a node of cluster "${printable(clusterName)}"`);
+    if (isOneOfMany && hasStopped) throw new StoppedClusterError(client.address);
     return client;
   } catch (error) {
     client.close();

@@ -177,7 +177,9 @@ describe('a cluster that was replaced', { skip: skipWithoutNamespaces() || skipW
     const late = site.clients(BUILD);
     await seeColor(late, 'new', 0);
     assert.doesNotMatch(late.output, /: old$/m);
-    await site.expect(APPLICATION, 'kv get app/color', /new/);
+    for (let round = 0; round < 5; round++)
+      assert.match(await site.run(APPLICATION, 'funkctl', 'kv', 'get', 'app/color', '--stale'), /new/);
+    assert.match(await site.run(2, 'funkctl', 'step-down'), STOPPED);
     await site.expectEtcdctl(LISTED, 'lock printer echo locked', /^locked$/m);
     // A client that has no other endpoint learns the cause.
     const stranded = site.clients(BUILD, LOST);
@@ -185,5 +187,7 @@ describe('a cluster that was replaced', { skip: skipWithoutNamespaces() || skipW
     await logs(stranded, /^lock: failed with/m);
     await logs(stranded, /^stale read: old$/m);
     assert.doesNotMatch(stranded.output, /^\w+: old$/m);
+    await site.node(SURVIVOR)[Symbol.asyncDispose]();
+    assert.match(await site.run(APPLICATION, 'funkctl', 'status'), STOPPED);
   });
 });
