@@ -7,7 +7,7 @@ import { printable } from './output.ts';
 const STATUS_TIMEOUT_MS = 1_000;
 const RETRY_MIN_MS = 100;
 const RETRY_MAX_MS = 1_000;
-/** A retry needs this much time, or the command would end with a timeout instead of the reason. */
+/** A retry needs this much more time than a refusal took, or the command would end with a timeout instead of the reason. */
 const RESPONSE_MS = 500;
 /** The reasons for a request that has not reached a leader, and so has changed nothing. */
 const NOT_DELIVERED: readonly string[] = ['FUNK_NO_LEADER', 'FUNK_NOT_LEADER', 'FUNK_LEADER_UNREACHABLE', 'NO_LEADER'];
@@ -27,6 +27,7 @@ export async function despiteElections<T>(
   const endAt = performance.now() + timeoutMs;
   let unknown: unknown;
   for (let delayMs = RETRY_MIN_MS; ; delayMs = Math.min(2 * delayMs, RETRY_MAX_MS)) {
+    const startedAt = performance.now();
     try {
       return await (delayMs === RETRY_MIN_MS ? request() : byDeadline(request(), endAt));
     } catch (error) {
@@ -34,8 +35,8 @@ export async function despiteElections<T>(
       if (!isUnknown && !wasNotDelivered(error)) throw error;
       // A later refusal must not suggest that nothing has changed.
       if (isUnknown) unknown = error;
-      if (performance.now() + delayMs + RESPONSE_MS >= endAt || !mayRecover(await readStatus(client)))
-        throw unknown ?? error;
+      const neededMs = delayMs + RESPONSE_MS + (isUnknown ? 0 : performance.now() - startedAt);
+      if (performance.now() + neededMs >= endAt || !mayRecover(await readStatus(client))) throw unknown ?? error;
     }
     await sleep(delayMs);
   }
@@ -45,7 +46,7 @@ export async function despiteElections<T>(
 async function byDeadline<T>(response: Promise<T>, endAt: number): Promise<T> {
   const done = new AbortController();
   const timeout = sleep(Math.max(0, endAt - performance.now()), undefined, { signal: done.signal }).then(() => {
-    throw new ExitError(EXIT_TIMED_OUT, 'the leader changed, and the new one did not respond in time');
+    throw new ExitError(EXIT_TIMED_OUT, 'the request was sent again, and the leader did not respond in time');
   });
   return await Promise.race([response, timeout]).finally(() => done.abort());
 }

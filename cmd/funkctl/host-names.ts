@@ -29,7 +29,8 @@ export function nodeResolver(members: readonly ClusterMember[], among: Among = '
   return (argument) => {
     const ids = names.candidates(argument);
     const all = members.filter(({ name }) => ids.includes(name));
-    const running = among === 'running' ? all.filter(({ serfState }) => serfState === 'alive') : [];
+    const running =
+      among === 'running' ? all.filter(({ serfState, isRemoved }) => serfState === 'alive' || isRemoved) : [];
     const candidates = running.length > 0 ? running : all;
     if (candidates.length <= 1) return candidates[0]?.name ?? argument;
     const described = candidates.map(({ name, serfState, address }) =>

@@ -4,6 +4,7 @@ import { describe, it } from 'node:test';
 import { factsFromTags, type MemberFacts } from '../../src/model/health/member-facts.ts';
 import { TAG_EP_RAFT } from '../../src/model/tags.ts';
 import {
+  allFindings,
   type ClusterFacts,
   diagnoseCluster,
   diskFindings,
@@ -47,6 +48,14 @@ describe('the cluster health verdict', () => {
     const [first, second] = diagnoseCluster(facts({ pauses: [{ holder: 'ann', reason: 'new switch' }] }));
     assert.equal(first.severity, 'well');
     assert.equal(second?.text, 'ann has paused voluntary shard moves and voter changes: new switch.');
+  });
+
+  it('hides a consequence only from people, and never another machine', () => {
+    const failed = { status: 'failed', isVoter: false } as const;
+    const members = [member('n1'), member('n2'), member('n3', { status: 'failed' }), member('n4', failed)];
+    const problems = (found: readonly { problem?: string }[]): unknown[] => found.map(({ problem }) => problem);
+    assert.deepEqual(problems(diagnoseCluster(facts({ members }))), ['NodeDown', 'MemberDown']);
+    assert.deepEqual(problems(allFindings(facts({ members }))), ['NodeDown', 'MemberDown', 'NextLossStopsCluster']);
   });
 
   it('lists outages first, followed by risks', () => {

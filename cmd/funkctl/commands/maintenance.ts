@@ -19,7 +19,7 @@ import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 /** `funkctl node add`: adds a node to the cluster as a voter. */
 export async function addNode(argument: string, options: GlobalOptions): Promise<void> {
-  const { node, leaderId, members } = await withVoter({ ...options, isIdempotent: true }, async (client) => {
+  const { node, leaderId, members } = await withVoter(options, async (client) => {
     const { members } = await client.members();
     const node = nodeResolver(members, 'running')(argument);
     return { node, members, leaderId: await client.addNode(node) };
@@ -117,7 +117,10 @@ const POLL_INTERVAL_MS = 250;
  */
 export async function drainNode(argument: string | undefined, options: GlobalOptions): Promise<void> {
   const drained = await withTarget(argument, options, async (client, node) => {
-    const name = node ?? (await client.status()).status.nodeId;
+    const { status } = await client.status();
+    const name = node ?? status.nodeId;
+    if (status.leaderId === '' && status.waiting !== null)
+      printNotice(`waiting, because shards cannot move without a leader: ${printable(status.waiting.advice)}`);
     const finished = new AbortController();
     const progress = options.json ? Promise.resolve() : printProgress(client, name, finished.signal);
     try {
@@ -183,7 +186,9 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
     try {
       const taken = await withNode(options, async (client) => {
         const node = permit.node === undefined ? {} : { node: await resolveNode(client, permit.node, 'running') };
-        return await despiteElections(client, options, () => client.takeRestartPermit({ ...permit, ...node }));
+        const take = (): ReturnType<typeof client.takeRestartPermit> =>
+          client.takeRestartPermit({ ...permit, ...node });
+        return await (waitMs === undefined ? despiteElections(client, options, take) : take());
       });
       if (options.json) return printJson({ ...taken, taken: true });
       return printLine(`${printable(taken.holder)} may restart node ${printable(taken.nodeId)}`);

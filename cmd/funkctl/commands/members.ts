@@ -60,7 +60,7 @@ function printSpares(members: readonly ClusterMember[]): void {
 
 function whenSparesVote(nodes: readonly Pick<ClusterMember, 'raftState' | 'serfState'>[]): string {
   return nodes.some(({ raftState, serfState }) => raftState === 'Voter' && serfState !== 'alive')
-    ? 'A voter is down, and the leader replaces it unless it returns.'
+    ? 'A voter is down, and the leader normally replaces it unless it returns.'
     : 'The number of voters is kept odd, so another node must join or a voter must leave first.';
 }
 

@@ -1,7 +1,7 @@
 /** The commands that monitor a whole cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagementClient, WatchChange } from '../../../src/client.ts';
-import { diagnoseCluster } from '../../../src/model/health/verdict.ts';
+import { allFindings } from '../../../src/model/health/verdict.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 import { type CheckReport, type Grade, GRADES, worstGrade } from '../check-report.ts';
@@ -122,7 +122,7 @@ export async function showTop(options: GlobalOptions): Promise<void> {
     }
   });
   const facts = state.facts(Date.now());
-  if (options.json) return printJson(facts === undefined ? {} : { findings: diagnoseCluster(facts), facts });
+  if (options.json) return printJson(facts === undefined ? {} : { findings: allFindings(facts), facts });
   // The lines are already escaped and may contain color codes.
   process.stdout.write(`${state.lines(Date.now(), { rows: Number.POSITIVE_INFINITY, columns: 100 }).join('\n')}\n`);
 }

@@ -22,7 +22,7 @@ export function downVoterFindings({ leader, members, restarting }: AbsenceFacts,
     const successor = members.find((member) => replaces(member, voter));
     if (successor !== undefined) {
       const text = `${locate(successor)} is a new node in place of the voter ${voter.name}, as after a reinstall.`;
-      add([voter], text, `The leader will move the vote to it.${removal(voter, leader, 'To do that now')}`);
+      add([voter], text, `The leader normally moves the vote to it.${removal(voter, leader, 'To do that now')}`);
     } else if (voter.name === restarting) {
       add([voter], `${locate(voter)} is down for a planned restart.`, 'If it does not return soon, start it.');
     } else (voter.status === 'left' ? stopped : failed).push(voter);
@@ -38,10 +38,11 @@ function isAbout({ subjects = [] }: Finding, nodes: readonly MemberFacts[]): boo
   return nodes.some(({ name }) => subjects.includes(shellOperand(name)));
 }
 
-/** Two nodes cannot listen at one address, so the old one will not return there. */
+/** Two nodes cannot listen at one address. Another host name suggests that the address was reassigned instead. */
 function replaces(member: MemberFacts, voter: MemberFacts): boolean {
   const isCandidate = member.status === 'alive' && member.mayVote === true && !member.isVoter;
-  return isCandidate && member.raftAddress !== undefined && member.raftAddress === voter.raftAddress;
+  const isSameHost = (member.hostName ?? voter.hostName) === (voter.hostName ?? member.hostName);
+  return isCandidate && isSameHost && member.raftAddress !== undefined && member.raftAddress === voter.raftAddress;
 }
 
 /** A removal needs a leader, and without one, a voter that is down may have the only current data. */

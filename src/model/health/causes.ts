@@ -21,6 +21,8 @@ const MORE_SPECIFIC: Readonly<Partial<Record<ProblemName, readonly ProblemName[]
   // Only the ports of members that respond are left.
   PortUnreachable: ['NodeDown', 'MemberDown', 'NodeFlapping'],
   ApplicationUnhealthy: ['ApplicationsDown'],
+  // It may be another machine than the voter, which `RESTATED` covers.
+  MemberDown: ['NextLossStopsCluster'],
 };
 
 export function worstFirst(findings: readonly Finding[]): Finding[] {

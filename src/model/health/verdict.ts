@@ -75,7 +75,15 @@ export function findProblems(facts: ClusterFacts): Finding[] {
 
 /** Returns the findings for people: at least one, with the most severe first. Pauses come last. */
 export function diagnoseCluster(facts: ClusterFacts): readonly [Finding, ...Finding[]] {
-  const [worst, ...others] = present(findProblems({ ...facts, members: withoutSilentPeers(facts.members) }), facts);
+  return withState(present(findProblems({ ...facts, members: withoutSilentPeers(facts.members) }), facts), facts);
+}
+
+/** Like {@link diagnoseCluster}, but for scripts, which look for consequences too, and need IDs. */
+export function allFindings(facts: ClusterFacts): readonly Finding[] {
+  return withState(findProblems(facts), facts);
+}
+
+function withState([worst, ...others]: readonly Finding[], facts: ClusterFacts): readonly [Finding, ...Finding[]] {
   // A pause must not hide the finding that the cluster is healthy, because the operator who requested the pause needs
   // to see it.
   const pauses = pauseFindings(facts);

@@ -50,7 +50,9 @@ export class NodeNames {
   /** Returns the nodes that a command's argument can mean. An ID takes precedence over a host name. */
   candidates(argument: string): readonly string[] {
     if (this.#hosts.has(argument)) return [argument];
-    return (this.#nodes.get(argument.toLowerCase()) ?? []).filter((id) => this.#hosts.get(id) !== undefined);
+    const onHost = this.#nodes.get(argument.toLowerCase()) ?? [];
+    // IDs are case-sensitive, but one that differs only in case makes a host name ambiguous.
+    return onHost.some((id) => this.#hosts.get(id) !== undefined) ? onHost : [];
   }
 
   /** Returns the host name if it identifies this node and the ID is generated. Commands accept the result. */

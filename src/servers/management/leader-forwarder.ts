@@ -101,7 +101,9 @@ export class LeaderForwarder implements Disposable {
       abandon.abort(unanswered(`the leader ${known} was replaced, and did not respond`, method.path));
     let timer: NodeJS.Timeout | undefined;
     const unsubscribe = this.#handle.subscribe((event) => {
-      if (event.kind === 'leaderChanged' && event.leader !== known) timer ??= setTimeout(onReplaced, FORMER_LEADER_MS);
+      if (event.kind !== 'leaderChanged' || event.leader === undefined) return;
+      clearTimeout(timer);
+      if (event.leader !== known) timer = setTimeout(onReplaced, FORMER_LEADER_MS);
     });
     call.signal.addEventListener('abort', onCallerGone);
     try {
