@@ -7,6 +7,8 @@ import { reading } from './store/store.ts';
 const PREFIXES_MAX = 16;
 
 const CHECKED: WeakMap<Context, Set<string>> = new WeakMap();
+/** A user who may not read outside the namespace is not checked again, because every refusal is audited. */
+const REFUSED: WeakSet<Context> = new WeakSet();
 
 export class KeysOutside implements Disposable {
   readonly #context: Context;
@@ -24,6 +26,7 @@ export class KeysOutside implements Disposable {
   async check(): Promise<void> {
     const context = this.#context;
     const prefix = this.#prefix;
+    if (REFUSED.has(context)) return;
     const checked = CHECKED.get(context) ?? new Set<string>();
     CHECKED.set(context, checked);
     // Outside the namespace, a prefix of the namespace's own name would match its other keys.
@@ -31,8 +34,7 @@ export class KeysOutside implements Disposable {
       return;
     checked.add(prefix);
     const query = reading({ prefix }, { limit: 1, keysOnly: true });
-    // The user may not be allowed to read outside the namespace.
-    const found = await context.store.read(query).catch(() => undefined);
+    const found = await context.store.read(query).catch(() => void REFUSED.add(context));
     if (found === undefined || this.#isOver || context.closed.aborted) return;
     if (found.kvs.length > 0) return this.#warn();
     // People often start the program first, and then add its first key.

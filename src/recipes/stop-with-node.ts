@@ -1,6 +1,7 @@
 /** Stops a `Coordination` together with the embedded node that it was created on. */
 import { onAbort } from '../api/abortable.ts';
 import { type NodePart, partsOf } from '../api/node-parts.ts';
+import { taskHostOf } from '../api/task-host.ts';
 import type { NodeView } from '../model/node-view.ts';
 import type { Context } from './context.ts';
 import { StopErrors } from './stop-errors.ts';
@@ -62,7 +63,8 @@ class CoordinationPart implements NodePart {
     if (work.stopping.aborted) return;
     this.#startedAt = timers.now();
     work.stopTaking();
-    if (!work.isIdle) this.#quorum.announceWork();
+    // Tasks need the quorum for their last checkpoints.
+    if (!work.isIdle || (taskHostOf(this.#node)?.sets.size ?? 0) > 0) this.#quorum.announceWork();
   }
 
   async finishWork(): Promise<void> {

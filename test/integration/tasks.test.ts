@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode, type FunkNodeHooks, formatEndpoint, type Logger, type NodeOptions } from '../../src/index.ts';
+import { coordination } from '../../src/recipes.ts';
 import { HttpRouting, ShardRouter } from '../../src/routing.ts';
 import { runTasks, type TaskContext } from '../../src/tasks.ts';
 import { openBuild } from '../compat/build.ts';
@@ -98,6 +99,30 @@ describe('tasks on real nodes', { timeout: 170_000 }, () => {
     blockUntil(() => n2.shards.ownerOf(key) === 'n1');
     assert.deepEqual([held(), signal.aborted], [false, false]);
     await untilAborted(signal);
+  });
+
+  it('keep the quorum for a slow last checkpoint when all nodes stop together', async (t) => {
+    const saved: boolean[] = [];
+    let running = 0;
+    const setup = (node: FunkNode, id: string): void => {
+      const shared = coordination(node, { namespace: 'relay' });
+      runTasks(node, 'relay', SHARDS, async ({ key, signal, held }) => {
+        if (id === 'n3') running += 1;
+        await untilAborted(signal);
+        if (id !== 'n3') return;
+        await sleep(4_000);
+        await shared.transaction(async (tx) => tx.put(`positions/${key}`, '1'));
+        saved.push(held());
+      });
+    };
+    const options = { clusterName: 'together', minVoters: 3, raftProfile: 'fast' } as const;
+    const [n1, n2] = await startPair(t, options, setup);
+    const n3 = create(t, { ...options, nodeId: 'n3', join: addressOf(n1, 'serf') });
+    setup(n3, 'n3');
+    await n3.start();
+    await until(() => running > 0 && n3.view().configuration.voters.length === 3);
+    await Promise.all([n1, n2, n3].map((node) => node.stop()));
+    assert.deepEqual(saved, Array(running).fill(true));
   });
 
   it('are counted by set, and an owner without them is reported', async (t) => {

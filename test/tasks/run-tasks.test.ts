@@ -370,6 +370,16 @@ describe('a hold', () => {
     assert.match(warnings[0] ?? '', new RegExp(`is delaying the release of shard ${ownership.shard}, `));
   });
 
+  it('that ends with its signal does not delay the stop of a lone node', async (t) => {
+    const { leader } = await start(t, { size: 1 });
+    const ownership = leader.owns(0) ?? assert.fail();
+    ownership.signal.onabort = ownership.hold();
+    const timers = leader.handle.timers ?? assert.fail();
+    const from = timers.now();
+    await leader.stop();
+    assert.ok(timers.now() - from < 2_000);
+  });
+
   for (const size of [1, 3])
     it(`delays the stop if all of ${size} nodes stop`, async (t) => {
       const cluster = await start(t, { size });

@@ -619,7 +619,7 @@ export class FunkNode implements AsyncDisposable {
     // If the shards do not move, no release waits for their holders, and no other node serves their entities.
     const hasEntities = entityServicesOf(this).size > 0;
     const hasHolds = this.#ownerships?.hasHolds === true;
-    const waitsFirst = (hasEntities || (hasHolds && !hasParts)) && (this.#config.restartGraceMs > 0 || this.#isAlone);
+    const waitsFirst = hasEntities && (this.#config.restartGraceMs > 0 || this.#isAlone);
     if (waitsFirst) await this.#ownerships?.whenHoldsEnd(LATE_HOLDS_MS);
     if (hasParts || (hasHolds && !waitsFirst)) {
       const limitMs = STOP_SERVING_MS + (this.#config.releaseTimeoutMs ?? 0);
