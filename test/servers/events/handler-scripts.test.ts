@@ -235,13 +235,11 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
 
   /** Resolves with the handler's response to the query. */
   async function asked(spec: string, payload = ''): Promise<string | undefined> {
-    let answered: ((text: string) => void) | undefined;
-    const answer = new Promise<string>((resolve) => {
-      answered = resolve;
-    });
+    let response: string | undefined;
+    const isFailure = (warning: string): boolean => warning.includes('exited with code');
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }), {
       gossip: async ({ request }) => {
-        if (request.kind === 'respond') answered?.(Buffer.from(request.payload).toString());
+        if (request.kind === 'respond') response = Buffer.from(request.payload).toString();
         return { kind: 'done' };
       },
     });
@@ -257,13 +255,9 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
       source: 'x',
       deadline,
     });
-    const warned = (async () => {
-      await until(() => warnings.length !== before);
-      return undefined;
-    })();
-    const result = await Promise.race([answer, warned]);
+    await until('a response or a warning', () => response !== undefined || warnings.slice(before).some(isFailure));
     await scripts.close();
-    return result;
+    return response;
   }
 
   it('receive the name, time and payload of a query, and respond with their output', async () => {
