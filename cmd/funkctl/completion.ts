@@ -20,12 +20,13 @@ const ADAPTERS: Readonly<Record<Shell, { readonly head: string; readonly tail: s
 complete -o default -F _funkctl funkctl`,
   },
   zsh: {
-    head: '#compdef funkctl\n# Load this after compinit with: source <(funkctl completion zsh)',
+    head: '#compdef funkctl\n# Load this with: source <(funkctl completion zsh)',
     tail: `_funkctl() {
   local candidates
   _funkctl_candidates "\${(@)words[2,CURRENT]}"
   if [[ -n $candidates ]]; then compadd -- \${=candidates}; else _files; fi
 }
+(( $+functions[compdef] )) || { autoload -Uz compinit && compinit; }
 if [[ $funcstack[1] == _funkctl ]]; then _funkctl "$@"; else compdef _funkctl funkctl; fi`,
   },
 };

@@ -46,9 +46,9 @@ const REASONS_MAX = 3;
  * The node was removed from its cluster, so its state is stale. Such a node is skipped unless `--endpoint` selects it.
  */
 class RemovedNodeError extends Error {
-  constructor(address: string, nodeId: string, clusterName: string) {
+  constructor(nodeId: string, clusterName: string) {
     const add = `funkctl --cluster-name ${shellWord(clusterName)} node add ${shellOperand(nodeId)}`;
-    super(printable(`the node at ${address} was removed from its cluster: stop it, or add it back with "${add}"`));
+    super(printable(`node ${nodeId} was removed from its cluster: stop it, or add it back with "${add}"`));
   }
 }
 
@@ -361,7 +361,7 @@ async function connectAndVerify(
   try {
     const { clusterName, nodeId, isRemoved, isBesideOriginal, hasStopped } = await identifyCluster(client, limits);
     if (isOneOfMany && isBesideOriginal) throw new WrongClusterError(`${client.address} is a node of a restored copy`);
-    if (isRemoved) throw new RemovedNodeError(client.address, nodeId ?? '', clusterName);
+    if (isRemoved) throw new RemovedNodeError(nodeId ?? '', clusterName);
     if (options.clusterName !== undefined && clusterName !== options.clusterName)
       throw new WrongClusterError(`${client.address} is a node of cluster "${printable(clusterName)}"`);
     if (isOneOfMany && hasStopped) throw new StoppedClusterError(client.address);

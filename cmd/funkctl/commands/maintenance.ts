@@ -13,7 +13,7 @@ import { withNode } from '../connection.ts';
 import { despiteElections, isOutcomeUnknown } from '../elections.ts';
 import { nodeResolver, resolveNode } from '../host-names.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
-import { EXIT_TIMED_OUT, ExitError } from '../exit-codes.ts';
+import { EXIT_TIMED_OUT, ExitError, exitCodeOf } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
 
@@ -214,7 +214,11 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
 export async function releasePermit(holder: string | undefined, options: GlobalOptions): Promise<void> {
   const leaderId = await withNode(options, (client) =>
     despiteElections(client, options, () => client.releaseRestartPermit(holder)),
-  );
+  ).catch((error: unknown) => {
+    if (!(error instanceof CallRefusedError) || !error.message.includes('holds the permit')) throw error;
+    const what = `${printable(error.message)}: to release it, pass that holder as --holder`;
+    throw new ExitError(exitCodeOf(error), what, { cause: error });
+  });
   if (options.json) return printJson({ leaderId, given: true });
   printLine('Permit released');
 }
