@@ -116,18 +116,19 @@ export class CallAborter {
   }
 
   /** Runs a handler. It rejects when the call is aborted or times out, even if the handler ignores the signal. */
-  async run<Response>(handler: () => Response | Promise<Response>, timeoutMs: number, method = ''): Promise<Response> {
-    const timeout = setTimeout(() => {
-      this.abort(unanswered('the call took too long', method));
-    }, timeoutMs);
-    try {
-      return await new Promise((resolve, reject) => {
-        this.#reject = reject;
-        Promise.resolve(handler()).then(resolve, reject);
-      });
-    } finally {
-      clearTimeout(timeout);
-    }
+  run<Response>(
+    handler: () => Response | Promise<Response>,
+    timeoutMs: number,
+    method = '',
+  ): Response | Promise<Response> {
+    const result = handler();
+    // Most queries respond at once, and need no timer.
+    if (!(result instanceof Promise)) return result;
+    const timeout = setTimeout(() => this.abort(unanswered('the call took too long', method)), timeoutMs);
+    return new Promise<Response>((resolve, reject) => {
+      this.#reject = reject;
+      result.then(resolve, reject);
+    }).finally(() => clearTimeout(timeout));
   }
 }
 

@@ -40,11 +40,15 @@ const MEMBERS: SharedResponses<ListMembersResponse> = new SharedResponses(
 const ENDPOINTS: SharedResponses<ListEndpointsResponse> = new SharedResponses(({ members }) => [members]);
 
 /** Implements funk.v1 GetStatus, which returns this node's status in any state. */
-export async function getStatus(
+export function getStatus(
   context: HandlerContext,
   call: UnaryCall<GetStatusRequest__Output>,
-): Promise<GetStatusResponse> {
-  if (call.request.probe) await context.probePeers?.();
+): GetStatusResponse | Promise<GetStatusResponse> {
+  const probing = call.request.probe ? context.probePeers?.() : undefined;
+  return probing === undefined ? currentStatus(context, call) : probing.then(() => currentStatus(context, call));
+}
+
+function currentStatus(context: HandlerContext, call: UnaryCall<GetStatusRequest__Output>): GetStatusResponse {
   const common = STATUSES.get(context.handle, context.identity?.version, (view) => ({
     status: ownStatus(context, view),
   }));
