@@ -5,6 +5,7 @@ import { Readable } from 'node:stream';
 import { it, type TestContext } from 'node:test';
 import { Client, credentials, type ServiceDefinition } from '@grpc/grpc-js';
 import { type AccessControl, OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
+import { methodTimeoutMs } from '../../../src/api/management/methods.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import type { History } from '../../../src/model/ports/history.ts';
 import { PageCalls } from '../../../src/servers/console/page-calls.ts';
@@ -113,7 +114,9 @@ async function observeCall(t: TestContext, method: Definition): Promise<readonly
   timers.mock.restore();
   client.close();
   await server.close();
-  return [seen.permission, seen.audit, seen.history, method.responseStream ? 'stream' : String(timer?.arguments[1])];
+  // A handler that responds at once gets no timer.
+  const timeoutMs = timer?.arguments[1] ?? methodTimeoutMs(method.path.slice(1));
+  return [seen.permission, seen.audit, seen.history, method.responseStream ? 'stream' : String(timeoutMs)];
 }
 
 /** Calls from another machine, which may only read while the cluster has no users. */

@@ -271,7 +271,7 @@ it('a call that takes too long has an unknown outcome, and a bug in a response i
   const { report, reported } = recordFailures();
   const { handle, call } = await localLeader(t, { reportFailure: report });
   t.mock.timers.enable({ apis: ['setTimeout'] });
-  handle.answers.stepDown = () => new Promise(() => t.mock.timers.tick(9_000));
+  handle.answers.stepDown = () => new Promise(() => queueMicrotask(() => t.mock.timers.tick(9_000)));
   await assert.rejects(call('Node/StepDown'), /DEADLINE_EXCEEDED: the call took too long; the request may still/);
   t.mock.timers.reset();
   handle.answers.stepDown = () => undefined;
