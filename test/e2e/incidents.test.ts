@@ -255,11 +255,12 @@ async function readProblems(lan: IncidentLan, at: number): Promise<Readonly<Reco
   const texts = (findings: readonly Finding[]): string[] =>
     findings.flatMap(({ problem, text, advice }) => (problem === undefined ? [] : `${text} ${advice}`));
   const status = await lan.run(at, 'status');
+  const top = (await lan.run(at, 'top')).replaceAll('\n  ', ' ');
   const summary = /^FUNKNODE \w+ - (.*) \| voters=/.exec((await lan.check(at)).output)?.[1] ?? '';
   const tools = {
     status: [...status.matchAll(/^Problem: +(.*)$/gm)].map(([, text = '']) => text),
     check: summary.split(/(?:^|; )[a-z]+: /).slice(1),
-    top: texts(JSON.parse(await lan.run(at, 'top --json')).findings),
+    top: [...top.matchAll(/^(?:Critical|Warning): (.*)$/gm)].map(([, text = '']) => text.replace(/ For \d\S*\./, '')),
     console: texts(JSON.parse(await lan.node(at, CONSOLE))),
   };
   const isRelevant = (text: string): boolean => !text.startsWith('An overloaded machine');
