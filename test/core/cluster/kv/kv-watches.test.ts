@@ -89,7 +89,7 @@ describe('watches', () => {
     mustBecome(simulation, 'becoming one', () => missing(simulation), 45_000);
     const clusterId = a.process?.cluster.clusterId;
     const ends = seen.map(({ end }) => end);
-    const reason = 'this node has left that cluster';
+    const reason = `this cluster has stopped and serves only stale reads: it was superseded by cluster ${clusterId}, which has the same name`;
     assert.deepEqual(
       ends,
       before.map((was) => (was === clusterId ? undefined : { kind: 'ended', reason })),
