@@ -200,6 +200,8 @@ const INCIDENTS: readonly Incident[] = [
     cause: async (lan) => {
       await lan.powerOff(3);
       lan.wipe(3);
+      // The new node then does not learn of the old one from gossip.
+      await until('pc3 has failed', async () => / failed /.test(await lan.run(1, 'members')));
       lan.powerOn(3);
     },
     exported: VOTER_DOWN,

@@ -42,7 +42,9 @@ function isAbout({ subjects = [] }: Finding, nodes: readonly MemberFacts[]): boo
 function replaces(member: MemberFacts, voter: MemberFacts): boolean {
   const isCandidate = member.status === 'alive' && member.mayVote === true && !member.isVoter;
   const isSameHost = (member.hostName ?? voter.hostName) === (voter.hostName ?? member.hostName);
-  return isCandidate && isSameHost && member.raftAddress !== undefined && member.raftAddress === voter.raftAddress;
+  const isSame = (key: 'raftAddress' | 'gossipAddress'): boolean =>
+    member[key] !== undefined && member[key] === voter[key];
+  return isCandidate && isSameHost && (isSame('raftAddress') || isSame('gossipAddress'));
 }
 
 /** A removal needs a leader, and without one, a voter that is down may have the only current data. */

@@ -117,7 +117,7 @@ export interface HealthReport extends Readonly<Record<NodeList, readonly string[
   /** The nodes that respond to mDNS queries, but that this node cannot join. */
   readonly discovered: readonly DiscoveredNode[];
   readonly otherClusters: readonly ClusterPair[];
-  /** Where the voters last ran that gossip does not know, because this node has restarted since they stopped. */
+  /** Where the voters that are down last ran. Gossip does not tell that to a node that has started since. */
   readonly lastSeen: readonly NodeLocation[];
   /** The number of shards that this node's application has failed to load, or has been loading for a while. */
   readonly loading: number;

@@ -1,5 +1,5 @@
 /** What the health rules know about each member: its gossip state, corrected by what the nodes have observed. */
-import { parseEndpoint } from '../endpoint.ts';
+import { formatEndpoint, parseEndpoint } from '../endpoint.ts';
 import { type HealthReport, parseHealthReport } from './health-report.ts';
 import { nodeIdOf } from '../ids.ts';
 import type { MemberStatus } from '../member.ts';
@@ -12,6 +12,7 @@ import {
   TAG_DRAINED,
   TAG_ENTITIES,
   TAG_EP_RAFT,
+  TAG_EP_SERF,
   TAG_HEALTH,
   TAG_HEALTH_PROBLEM,
   TAG_HOST,
@@ -37,6 +38,7 @@ export interface MemberFacts {
   readonly isOwner?: boolean;
   /** The host at which the member was last seen. */
   readonly host?: string;
+  readonly gossipAddress?: string;
   readonly hostName?: string;
   readonly raftAddress?: string;
   readonly zone?: string;
@@ -106,6 +108,7 @@ export function factsFromTags(
   const report = isOurs ? tag(TAG_HEALTH) : undefined;
   const raftAddress = tag(TAG_EP_RAFT) ?? '';
   const host = parseEndpoint(raftAddress)?.host;
+  const gossipAddress = tag(TAG_EP_SERF);
   const hostName = parseHostName(tag(TAG_HOST));
   const zone = tag(TAG_ZONE);
   const votersMin = Number(tag(TAG_MIN_VOTERS));
@@ -113,6 +116,7 @@ export function factsFromTags(
     ...(isOurs && tag(TAG_ROLE) === 'voter' && { mayVote: true }),
     ...(votersMin > 0 && { votersMin }),
     ...(host !== undefined && { host, raftAddress }),
+    ...(gossipAddress !== undefined && { gossipAddress }),
     ...(hostName !== undefined && { hostName }),
     ...(zone !== undefined && { zone }),
     diskSpace: tag(TAG_STORAGE) ?? '',
@@ -145,7 +149,8 @@ function applyReports(members: readonly MemberFacts[], node: string, leader: str
     const isWorking = responsive.has(name) || (isGossipWrong && (name === leader || running.length === 1));
     return {
       ...member,
-      ...(location && { host: location.gossip.host, ...(location.hostName && { hostName: location.hostName }) }),
+      ...(location && { host: location.gossip.host, gossipAddress: formatEndpoint(location.gossip) }),
+      ...(location?.hostName && { hostName: location.hostName }),
       ...(status === 'failed' && isWorking && { status: 'alive' as const }),
       ...(report !== undefined && !isRunning(member) && { report: undefined }),
       ...(member.isVoter && name !== leader && stalled.has(name) && { isStalled: true }),

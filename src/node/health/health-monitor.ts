@@ -6,10 +6,10 @@ import { contained, type ReportFailure } from '../../model/contained-failures.ts
 import { formatHealthReport } from '../../model/health/health-report.ts';
 import { memberFactsOf } from '../../model/health/member-facts.ts';
 import { nodeIdOf } from '../../model/ids.ts';
-import type { NodeLocation } from '../../model/node-location.ts';
+import { type NodeLocation, parseHostName } from '../../model/node-location.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { TAG_HEALTH } from '../../model/tags.ts';
+import { TAG_HEALTH, TAG_HOST } from '../../model/tags.ts';
 import { observedProblems } from '../../model/health/verdict.ts';
 import type { PeerDiscovery } from './discovered-peers.ts';
 import { HealthObserver, type HealthSample } from './health-observer.ts';
@@ -90,7 +90,7 @@ export class HealthMonitor implements Disposable {
       contactWith,
       isRequested,
       jobs: jobs.problems,
-      lastSeen: this.#locateUnseenVoters(view),
+      lastSeen: this.#locateAbsentVoters(view),
     });
     const text = formatHealthReport(report);
     this.#sampleEvery(text === undefined && !this.#observer.hasConditions ? HEALTHY_SAMPLE_MS : SAMPLE_MS);
@@ -106,8 +106,11 @@ export class HealthMonitor implements Disposable {
     });
   }
 
-  /** Only the leader reports them, because a node without one names them in what it is waiting for. */
-  #locateUnseenVoters({ role, configuration, members }: NodeView): NodeLocation[] {
+  /**
+   * A node that starts while a voter is down does not learn of it from gossip. Only the leader reports these voters,
+   * because a node without one names them in what it is waiting for.
+   */
+  #locateAbsentVoters({ role, configuration, members }: NodeView): NodeLocation[] {
     const voters = role === 'Leader' ? configuration.voters.map(nodeIdOf) : [];
     const unseen = voters.filter((voter) => !members.some(({ name }) => name === voter));
     const known = this.#locations.filter(({ node }) => unseen.includes(node));
@@ -115,7 +118,12 @@ export class HealthMonitor implements Disposable {
       void this.#options.readLocations().then((locations) => {
         this.#locations = locations;
       });
-    return known;
+    const down = voters.flatMap((node) => {
+      const member = members.find(({ name }) => name === node);
+      if (member?.status !== 'failed' && member?.status !== 'left') return [];
+      return { node, gossip: member.address, hostName: parseHostName(member.tags.get(TAG_HOST)) };
+    });
+    return [...known, ...down];
   }
 
   #log(view: NodeView): void {
