@@ -143,7 +143,7 @@ describe('tasks on real nodes', { timeout: 170_000 }, () => {
 });
 
 describe("an application's endpoint named http", { timeout: 170_000 }, () => {
-  it('gets the requests that waited for it, and is listed apart from its node', async (t) => {
+  it('gets the requests that waited for it, and is listed beside its node', async (t) => {
     const [n1, n2] = await startPair(t, { clusterName: 'named-http' });
     await until(() => ownedBy(n2).length > 0 && n1.shards.ownerOf(ownedBy(n2)[0] ?? 0) === 'n2');
     const shard = ownedBy(n2)[0];
@@ -164,18 +164,19 @@ describe("an application's endpoint named http", { timeout: 170_000 }, () => {
     assert.equal(n1.endpoints('http').get('n2')?.port, port);
 
     const discover = (query: string): Promise<Response> => fetch(`http://${addressOf(n1, 'http')}/sd${query}`);
-    const target = (node: string, address: string): object => ({
+    const target = (node: string, address: string, kind = 'voter'): object => ({
       targets: [address],
-      labels: { cluster: 'named-http', node, node_kind: 'voter' },
+      labels: { cluster: 'named-http', node, node_kind: kind },
     });
     const nodes = [n1, n2].map((node) => target(node.id, addressOf(node, 'http')));
-    assert.deepEqual(await (await discover('')).json(), nodes);
+    const application = target('n2', `127.0.0.1:${port}`, 'application');
+    assert.deepEqual(await (await discover('')).json(), [...nodes, application]);
     for (const query of ['?endpoint=app', '?endpoint=ep.app'])
       assert.deepEqual(await (await discover(query)).json(), [target('n2', `127.0.0.1:${port}`)]);
     assert.deepEqual(await (await discover('?endpoint=none')).json(), []);
     assert.equal((await discover('?endpoint=')).status, 400);
 
     await n1.setEndpoint('metrics', { port: 9 });
-    assert.deepEqual(await (await discover('')).json(), [target('n1', '127.0.0.1:9'), nodes[1]]);
+    assert.deepEqual(await (await discover('')).json(), [target('n1', '127.0.0.1:9'), nodes[1], application]);
   });
 });

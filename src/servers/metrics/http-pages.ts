@@ -11,7 +11,7 @@ import type { LoopWatch } from './loop-watch.ts';
 import type { MetricsFormat, MetricsSource } from './metrics-source.ts';
 import type { HttpPath } from './http-counts.ts';
 import type { ScrapeList } from './scrape-list.ts';
-import { labelDispensable, scrapeTargets } from './service-discovery.ts';
+import { httpApplications, labelDispensable, scrapeTargets } from './service-discovery.ts';
 import { statusHtml, statusReading } from './status-page.ts';
 
 export interface Page {
@@ -186,9 +186,10 @@ function statusJson(handle: NodeHandle): Page {
 }
 
 /** While the cluster is being secured, a scraper that already uses TLS must not send its token without it. */
-function discoveryPage({ scrapeList, identity }: PageSources, usesTls: boolean): Page {
+function discoveryPage({ handle, scrapeList, identity }: PageSources, usesTls: boolean): Page {
   const scheme = identity === undefined || (identity.plain === 'sent' && !usesTls) ? {} : { __scheme__: 'https' };
-  const targets = scrapeList.targets().map((target) => ({ ...target, labels: { ...target.labels, ...scheme } }));
+  const all = [...scrapeList.targets(), ...httpApplications(handle.view())];
+  const targets = all.map((target) => ({ ...target, labels: { ...target.labels, ...scheme } }));
   return { status: 200, contentType: JSON_TYPE, body: JSON.stringify(targets) };
 }
 

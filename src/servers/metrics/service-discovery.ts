@@ -7,7 +7,7 @@ import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { markDispensable, type MemberFacts, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
 import type { MemberStatus } from '../../model/member.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { ownHttpAddress, TAG_ROLE } from '../../model/tags.ts';
+import { ownHttpAddress, TAG_OWN_HTTP, TAG_ROLE } from '../../model/tags.ts';
 
 export interface ScrapeTarget {
   readonly targets: readonly string[];
@@ -45,6 +45,18 @@ export function scrapeTargets(view: NodeView, endpoint?: string): ScrapeTarget[]
       },
     ];
   });
+}
+
+/**
+ * Returns the applications that have published their own server as `http`, which older releases listed in place of the
+ * node. Their `node_kind` keeps the alerts from taking them for nodes, because they may have no metrics.
+ */
+export function httpApplications(view: NodeView): ScrapeTarget[] {
+  const members = view.members.filter(({ tags }) => tags.has(TAG_OWN_HTTP) && !tags.has(TAG_EP_METRICS));
+  return scrapeTargets({ ...view, members }, 'http').map(({ targets, labels }) => ({
+    targets,
+    labels: { ...labels, node_kind: 'application' },
+  }));
 }
 
 /**

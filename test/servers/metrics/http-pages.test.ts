@@ -149,7 +149,7 @@ describe('/sd', () => {
       ['sent', true],
       ['refused', false],
     ] as const) {
-      const sources = { scrapeList, identity: plain && { plain } } as unknown as PageSources;
+      const sources = { handle: handleWith(), scrapeList, identity: plain && { plain } } as unknown as PageSources;
       const { body } = await renderPage('/sd', '', sources, usesTls ? { usesTls } : undefined);
       schemes.push(/"__scheme__":"(\w+)"/.exec(body)?.[1]);
     }
