@@ -115,16 +115,16 @@ export {
   CLUSTER_CHANNEL_OPTIONS,
   type ClusterSchemeOptions,
   serveClusterScheme,
-} from './client/routing/cluster-resolver.ts';
-export { ResolverInterfaceError, SchemeTakenError } from './client/routing/errors.ts';
-export type { GrpcModule } from './client/routing/grpc-module.ts';
-export type { ShardOf } from './client/routing/owner-cache.ts';
-export type { RequestShard, ShardCallCounts, ShardCalls, ShardCallsOptions } from './client/routing/shard-calls.ts';
+} from './routing/client/cluster-resolver.ts';
+export { ResolverInterfaceError, SchemeTakenError } from './routing/client/errors.ts';
+export type { GrpcModule } from './routing/client/grpc-module.ts';
+export type { ShardOf } from './routing/client/owner-cache.ts';
+export type { RequestShard, ShardCallCounts, ShardCalls, ShardCallsOptions } from './routing/client/shard-calls.ts';
 export {
   NoOwnerError,
   type ShardFetch,
   type ShardFetchOptions,
   type ShardRequest,
-} from './client/routing/shard-fetch.ts';
-export { shardCalls, shardFetch } from './client/shard-clients.ts';
+} from './routing/client/shard-fetch.ts';
+export { shardCalls, shardFetch } from './routing/client/shard-clients.ts';
 export { type OwnedShards, type OwnShardsHooks, ownShards } from './node/library/own-shards.ts';

@@ -23,12 +23,12 @@ export {
   type MethodRoute,
   servedOwnership,
   type ServiceRoutes,
-} from './servers/routing/grpc-routing.ts';
-export { HttpRouting, type HttpRoutingOptions, type ShardOf } from './servers/routing/http-routing.ts';
-export type { ShutDownOptions } from './servers/routing/http-shutdown.ts';
-export type { OwnerTls, OwnerTlsSettings } from './servers/routing/owner-connections.ts';
-export type { TlsServer } from './servers/routing/server-certificates.ts';
-export { type KnownOwner, RouteAbandonedError, RouteError } from './api/routing/route-error.ts';
+} from './routing/server/grpc-routing.ts';
+export { HttpRouting, type HttpRoutingOptions, type ShardOf } from './routing/server/http-routing.ts';
+export type { ShutDownOptions } from './routing/server/http-shutdown.ts';
+export type { OwnerTls, OwnerTlsSettings } from './routing/server/owner-connections.ts';
+export type { TlsServer } from './routing/server/server-certificates.ts';
+export { type KnownOwner, RouteAbandonedError, RouteError } from './routing/shared/route-error.ts';
 export {
   HEADER_ENDPOINT,
   HEADER_EPOCH,
@@ -40,5 +40,5 @@ export {
   HEADER_SHARD,
   HOPS_MAX,
   type RouteReason,
-} from './api/routing/route-headers.ts';
-export { type RoutedNode, ShardRouter, type ShardRouterOptions } from './servers/routing/shard-router.ts';
+} from './routing/shared/route-headers.ts';
+export { type RoutedNode, ShardRouter, type ShardRouterOptions } from './routing/server/shard-router.ts';

@@ -8,7 +8,7 @@ import { ClusterReader, NoOwnerError, shardCalls, shardFetch } from '../src/clie
 import { connectManagement } from '../src/client/client.ts';
 import { loadProtos } from '../src/api/management/protos.ts';
 import * as offline from '../src/offline.ts';
-import { FakeSource } from './client/routing/fake-source.ts';
+import { FakeSource } from './routing/client/fake-source.ts';
 import { FakeNodeHandle, fakeView } from './fake-node-handle.ts';
 import { serve } from './servers/management/cluster-of-two.ts';
 import { ROOT } from './tools/source-tree.ts';

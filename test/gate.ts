@@ -73,7 +73,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'testing/slow-release',
   'testing/overdue-requests',
   'wire/memberlist-stream',
-  'servers/routing/tls',
+  'routing/server/tls',
 ];
 
 /** Fixed simulator seeds and storage crash tests. */
@@ -155,7 +155,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'recipes/real-stores',
   'recipes/real-observer',
   'client/process-lifetime',
-  'client/routing/shard-fetch',
+  'routing/client/shard-fetch',
   'integration/arguments',
   'servers/console/view/actions',
   'servers/management/contracts',

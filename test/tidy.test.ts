@@ -26,20 +26,22 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   'core/cluster': 'base model wire core/swim core/raft core/sharding core/liveness core/kv core/serf core/etcd-backend',
   io: 'base model wire gen core/cluster core/etcd-backend',
   api: 'base model gen io',
+  'routing/shared': 'base model io',
+  'routing/client': 'base model io api routing/shared',
+  'routing/server': 'base model io api routing/shared',
   'servers/access': 'base model io api',
   'servers/console': 'base model io api',
   'servers/discovery': 'base model io api',
   'servers/etcd-api': 'base model wire gen io api',
   'servers/events': 'base model io api',
   'servers/management': 'base model wire gen io api',
-  'servers/metrics': 'base model io api',
-  'servers/routing': 'base model io api',
+  'servers/metrics': 'base model io api routing/shared',
   'servers/serf-rpc': 'base model wire io api',
   client: 'base model wire gen io api',
   recipes: 'base model wire gen io api client',
   config: 'base model wire io core/cluster core/liveness core/raft core/serf core/sharding core/swim',
   node: '*',
-  entities: 'base model io api node',
+  entities: 'base model io api routing/shared node',
   tasks: 'base model io api node',
   testing: '*',
 };
@@ -79,10 +81,20 @@ const PUBLIC = [
 
 /** The only directories that may import each package. Tests may import any package. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
-  '@grpc/grpc-js': ['src/io', 'src/api', 'src/servers', 'src/client', 'src/recipes', 'src/gen', 'examples', 'bench'],
+  '@grpc/grpc-js': [
+    'src/io',
+    'src/api',
+    'src/servers',
+    'src/client',
+    'src/routing',
+    'src/recipes',
+    'src/gen',
+    'examples',
+    'bench',
+  ],
   '@grpc/proto-loader': ['src/servers/management', 'src/gen', 'examples'],
   '@grpc/reflection': ['src/servers/management'],
-  '@opentelemetry/api': ['src/api/routing'],
+  '@opentelemetry/api': ['src/routing/shared'],
   croner: ['src/recipes'],
   protobufjs: ['src/api/management', 'src/servers/management'],
   'multicast-dns': ['src/servers/discovery'],
@@ -130,7 +142,7 @@ const codeOf: ReadonlyMap<string, string> = new Map(sources.map((file) => [file.
 function folderOf(path: string): string | undefined {
   const [, top, below, rest] = path.split('/');
   if (below === undefined) return undefined;
-  return (top === 'core' || top === 'servers') && rest !== undefined ? `${top}/${below}` : top;
+  return (top === 'core' || top === 'servers' || top === 'routing') && rest !== undefined ? `${top}/${below}` : top;
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Starts calls: it gives each an ID and a deadline, and links it to the method that makes it, if there is one. */
 import { randomBytes } from 'node:crypto';
 import { onAbort } from '../api/abortable.ts';
-import { RequestTrace } from '../api/routing/request-trace.ts';
+import { RequestTrace } from '../routing/shared/request-trace.ts';
 import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { isReleaseHeld } from '../model/held-ownership.ts';

@@ -8,7 +8,7 @@ import type { NodeId } from '../../src/model/ids.ts';
 import { InvalidEndpointError } from '../../src/client/client-errors.ts';
 import { createNodeReader } from '../../src/node/library/node-reader.ts';
 import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../fake-node-handle.ts';
-import { FakeSource } from './routing/fake-source.ts';
+import { FakeSource } from '../routing/client/fake-source.ts';
 
 function readerOf(source: FakeSource): ClusterReader {
   return new ClusterReader({ source, close: async () => undefined, watched: () => undefined });

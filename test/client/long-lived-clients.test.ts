@@ -26,15 +26,15 @@ import { credentialExpiry } from '../../src/client/login.ts';
 import { OUTDATED_CHECK_INTERVAL_MS } from '../../src/client/outdated-certificate.ts';
 import { renewAtAnyNode } from '../../src/client/renewal-calls.ts';
 import { FILE_CHECK_INTERVAL_MS, RENEWAL_CHECK_INTERVAL_MS } from '../../src/client/renewed-credential.ts';
-import { CALLS_PER_CONNECTION_MAX, clusterCalls } from '../../src/client/routing/rotating-policy.ts';
+import { CALLS_PER_CONNECTION_MAX, clusterCalls } from '../../src/routing/client/rotating-policy.ts';
 import { Entity, entities } from '../../src/entities.ts';
 import { FunkNode, formatEndpoint, resolveNodeConfig } from '../../src/index.ts';
 import { SystemClock } from '../../src/io/system-clock.ts';
 import { type StoredCredential, writeCredential } from '../../src/io/tls/credential-file.ts';
 import { coordination } from '../../src/recipes.ts';
 import { HttpRouting, type RoutedNode, ShardRouter } from '../../src/routing.ts';
-import { FakeCluster } from '../servers/routing/fake-cluster.ts';
-import { WORDS, WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
+import { FakeCluster } from '../routing/server/fake-cluster.ts';
+import { WORDS, WordClient, WordServer } from '../routing/server/grpc-rig.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 

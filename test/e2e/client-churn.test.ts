@@ -21,7 +21,7 @@ import {
   shardOfInteger,
 } from '../../src/client.ts';
 import { budget } from '../budget.ts';
-import { type EchoClient, echoClient, say } from '../client/routing/echo-server.ts';
+import { type EchoClient, echoClient, say } from '../routing/client/echo-server.ts';
 import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 

@@ -9,7 +9,7 @@ import { describe, it } from 'node:test';
 import { filter, firstValueFrom, timeout } from 'rxjs';
 import { FunkNode, formatEndpoint, type NodeOptions } from '../../src/index.ts';
 import { budget } from '../budget.ts';
-import { WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
+import { WordClient, WordServer } from '../routing/server/grpc-rig.ts';
 import { until } from '../support/until.ts';
 
 const WAIT_TIMEOUT_MS = 60_000;

@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import { status } from '@grpc/grpc-js';
 import { HttpRouting } from '../../src/routing.ts';
 import { startCluster } from '../../src/testing.ts';
-import { WORDS, WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
+import { WORDS, WordClient, WordServer } from '../routing/server/grpc-rig.ts';
 import { until } from '../support/until.ts';
 
 const STREAMS = ['events', 'gRPC stream', 'upgrade'];

@@ -22,7 +22,7 @@ const OWN_PROCESS_LINE = /^\/\/ Runs in its own process, because /m;
 /** In `npm test`, files share the process of the first pattern that they match. They use mostly the same modules. */
 const SHARED_PROCESSES: readonly RegExp[] = [
   /^test\/(?:base|core|model|sim|wire)\//,
-  /^test\/(?:api|client|io\/grpc|io\/transport|servers)\//,
+  /^test\/(?:api|client|io\/grpc|io\/transport|routing|servers)\//,
   /^test\//,
 ];
 

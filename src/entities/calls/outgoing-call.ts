@@ -8,7 +8,7 @@
  * The ID stays in use until the owners have reported that nothing runs under it. If such a report has been lost, it
  * stays in use for as long as any nested call can last.
  */
-import type { RequestTrace } from '../../api/routing/request-trace.ts';
+import type { RequestTrace } from '../../routing/shared/request-trace.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
 import { EntityError } from '../errors.ts';

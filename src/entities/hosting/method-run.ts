@@ -1,5 +1,5 @@
 /** One execution of an entity's method: what the method has requested so far, and the calls that it is waiting for. */
-import { RequestTrace } from '../../api/routing/request-trace.ts';
+import { RequestTrace } from '../../routing/shared/request-trace.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { digest } from '../digest.ts';

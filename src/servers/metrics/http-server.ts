@@ -15,7 +15,7 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import { type AccessControl, OPEN_ACCESS } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { HEADER_MAP, HEADER_REASON } from '../../api/routing/route-headers.ts';
+import { HEADER_MAP, HEADER_REASON } from '../../routing/shared/route-headers.ts';
 import { AUTHENTICATE, maySeeAll, tokenExpiry, checkPageAccess } from '../../api/access/page-access.ts';
 import { type BadConnectionReason, HttpCounts, type HttpPath } from './http-counts.ts';
 import { knownPath, renderPage, type Page, type PageSources, minimalReadyPage } from './http-pages.ts';

@@ -3,7 +3,7 @@
  * old.
  */
 import type { Families } from './families.ts';
-import { IS_FAILURE } from '../../api/routing/route-failures.ts';
+import { IS_FAILURE } from '../../routing/shared/route-failures.ts';
 import type { RoutingStats } from '../../model/node-stats.ts';
 
 export function registerRouting(families: Families): void {

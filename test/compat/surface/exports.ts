@@ -158,9 +158,9 @@ class ExportReader {
   }
 }
 
-/** Versions up to 0.2.0 had their declarations in `dist/src`. */
+/** Returns the path that the records use for a file: the one that it had in the first release that declared it. */
 function releasedPath(path: string): string {
-  return path.replace(/^dist\/lib\/(.*)\.cts$/u, 'dist/$1.ts');
+  return path.replace(/^dist\/lib\/(.*)\.cts$/u, 'dist/$1.ts').replace('/routing/server/', '/servers/routing/');
 }
 
 function sourceOf(path: string, from: string): string | undefined {

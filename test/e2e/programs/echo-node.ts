@@ -3,7 +3,7 @@
  * and the address to join (or `create`).
  */
 import { FunkNode, formatEndpoint } from '../../../src/index.ts';
-import { EchoServer } from '../../client/routing/echo-server.ts';
+import { EchoServer } from '../../routing/client/echo-server.ts';
 
 const [id = '', dataDir = '', clusterName = '', join = ''] = process.argv.slice(2);
 const server = await new EchoServer(id).start();

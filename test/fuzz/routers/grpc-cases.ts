@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type ClientHttp2Session, constants, type OutgoingHttpHeaders } from 'node:http2';
 import { gzipSync } from 'node:zlib';
-import { WORDS } from '../../servers/routing/grpc-rig.ts';
+import { WORDS } from '../../routing/server/grpc-rig.ts';
 import { type AwkwardValues, type Header, PROPERTY_NAMES } from '../awkward-values.ts';
 import type { GrpcPlan } from './grpc-plans.ts';
 import { effectOf, ROUTING_HEADERS } from './http-cases.ts';

@@ -2,7 +2,7 @@
  * A gRPC application that responds according to the plan in each message's text, and reports what it saw of the call.
  */
 import { Metadata, type ServerUnaryCall, type status as Status } from '@grpc/grpc-js';
-import type { Echo, Word, WordServer } from '../../servers/routing/grpc-rig.ts';
+import type { Echo, Word, WordServer } from '../../routing/server/grpc-rig.ts';
 import type { Header } from '../awkward-values.ts';
 import { PlannedError } from './http-plans.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { headerOf, rawExchange, type RawResponse } from '../../servers/routing/raw-http.ts';
+import { headerOf, rawExchange, type RawResponse } from '../../routing/server/raw-http.ts';
 import { type AwkwardValues, FRAMING_HEADER_SETS, type Header } from '../awkward-values.ts';
 import { digest, endToEndLines, type HttpPlan } from './http-plans.ts';
 

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { fieldLines } from '../../servers/routing/raw-http.ts';
+import { fieldLines } from '../../routing/server/raw-http.ts';
 import type { Header } from '../awkward-values.ts';
 
 export interface HttpPlan {

@@ -16,8 +16,8 @@ import { HEALTH_CHECK } from '../../../src/io/channels/dial.ts';
 import { HomeCluster } from '../../../src/io/channels/home-cluster.ts';
 import { classifyError } from '../../../src/io/etcd-client/etcd-failures.ts';
 import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
-import { type EchoClient, echoClient } from '../../client/routing/echo-server.ts';
-import { FakeSource } from '../../client/routing/fake-source.ts';
+import { type EchoClient, echoClient } from '../../routing/client/echo-server.ts';
+import { FakeSource } from '../../routing/client/fake-source.ts';
 import { freePort } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { EtcdCertificates } from '../../../src/io/etcd-client/etcd-certificates.ts';
-import { NODE_CERTIFICATE, NODE_KEY } from '../../servers/routing/certificates.ts';
+import { NODE_CERTIFICATE, NODE_KEY } from '../../routing/server/certificates.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };

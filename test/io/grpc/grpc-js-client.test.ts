@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { type CallOptions, Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { until } from '../../support/until.ts';
 import { skipUnderWine } from '../../tools/platform-needs.ts';
-import { AUTHORITY } from '../../servers/routing/certificates.ts';
+import { AUTHORITY } from '../../routing/server/certificates.ts';
 import { CHAT, ECHO, HOLD, POUR, SUM, TestServer } from './test-server.ts';
 
 const WAIT_TIMEOUT_MS = 20_000;

@@ -5,7 +5,7 @@ import { createServer as createTlsServer } from 'node:tls';
 import type { GrpcCall, GrpcMethod } from '../../../src/io/grpc/grpc-call.ts';
 import { GrpcServer } from '../../../src/io/grpc/grpc-server.ts';
 import type { GrpcLimits } from '../../../src/io/grpc/limits.ts';
-import { NODE_CERTIFICATE, NODE_KEY } from '../../servers/routing/certificates.ts';
+import { NODE_CERTIFICATE, NODE_KEY } from '../../routing/server/certificates.ts';
 import { failTest } from '../../fake-failures.ts';
 import type { ReportFailure } from '../../../src/model/contained-failures.ts';
 

@@ -9,7 +9,7 @@ import { describe, it, mock } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { EtcdMember } from '../../../src/io/etcd-client/etcd-members.ts';
-import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY } from '../../servers/routing/certificates.ts';
+import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY } from '../../routing/server/certificates.ts';
 import { skipWithoutLoopback } from '../../tools/platform-needs.ts';
 
 /**
