@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connectManagement } from '../src/client.ts';
 import { type Endpoint, parseEndpoint } from '../src/model/endpoint.ts';
 import { type ClusterId, type DataId, memberId, type NodeId } from '../src/model/ids.ts';
-import { TAG_DATA_ID } from '../src/model/tags.ts';
+import { TAG_DATA_ID } from '../src/model/gossip/tags.ts';
 import { forEachBuild } from './lib/builds.ts';
 import { formatLastStates, whenSettled } from './lib/cluster.ts';
 import { Funknode } from './lib/funknode.ts';

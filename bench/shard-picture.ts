@@ -6,7 +6,7 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { Boot, NodeId } from '../src/model/ids.ts';
-import type { Owner } from '../src/model/shard-map.ts';
+import type { Owner } from '../src/model/shards/shard-map.ts';
 import { type Plan, planShards, scatteredOrder } from '../src/core/sharding/sharding.ts';
 
 const SHARDS = 120;

@@ -33,12 +33,12 @@ export type {
   OperationsClient,
   SavedEntity,
 } from './client/operations-client.ts';
-export type { TimingChange } from './model/timing.ts';
+export type { TimingChange } from './model/cluster/timing.ts';
 export { logIn, type LoginOptions } from './client/login.ts';
 export { type Credential, CredentialFileError, readCredential } from './io/tls/credential-file.ts';
 export { NodeNotReachedError, WrongAuthorityError } from './io/tls/presented-authority.ts';
 export { connectKv, type ConnectKvOptions } from './client/kv-stream.ts';
-export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv.ts';
+export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv/kv.ts';
 export type {
   KvBytes,
   KvCompareInput,
@@ -91,12 +91,12 @@ export type {
   ShardStretch,
 } from './client/client-shards.ts';
 export { withDelta } from './api/management/map-delta.ts';
-export type { ClusterState, ClusterPicture, ClusterSource, SeenMember } from './model/cluster-source.ts';
+export type { ClusterState, ClusterPicture, ClusterSource, SeenMember } from './model/node/cluster-source.ts';
 export type { Endpoint } from './model/endpoint.ts';
-export type { ListedEndpoint } from './model/cluster-source.ts';
-export type { EndpointHealth } from './model/endpoint-health.ts';
-export type { EndpointChange } from './model/endpoint-table.ts';
-export type { KeyOperation } from './model/gossip-request.ts';
+export type { ListedEndpoint } from './model/node/cluster-source.ts';
+export type { EndpointHealth } from './model/gossip/endpoint-health.ts';
+export type { EndpointChange } from './model/gossip/endpoint-table.ts';
+export type { KeyOperation } from './model/gossip/gossip-request.ts';
 export { PORT_NAMES, type PortKind, portKindAt } from './io/transport/port-kind.ts';
 export {
   fastShardOfBytes,
@@ -106,11 +106,11 @@ export {
   shardOfBytes,
   shardOfInteger,
   shardOfString,
-} from './model/shard-functions.ts';
-export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shard-hash.ts';
-export type { ShardHash } from './model/shard-map.ts';
-export type { Owner, ShardMap } from './model/shard-map.ts';
-export type { ShardRange } from './model/shard-settings.ts';
+} from './model/shards/shard-functions.ts';
+export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
+export type { ShardHash } from './model/shards/shard-map.ts';
+export type { Owner, ShardMap } from './model/shards/shard-map.ts';
+export type { ShardRange } from './model/shards/shard-settings.ts';
 export {
   CLUSTER_CHANNEL_OPTIONS,
   type ClusterSchemeOptions,

@@ -16,4 +16,4 @@ export { Entity, type EntityClass, type EntityRef } from './entities/entity.ts';
 export { EntityError, type EntityErrorCode } from './entities/errors.ts';
 export type { EntitiesOptions } from './entities/options.ts';
 export type { PostgresPool } from './entities/store/postgres-queries.ts';
-export type { EntityCounts } from './model/entity-counts.ts';
+export type { EntityCounts } from './model/workloads/entity-counts.ts';

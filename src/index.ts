@@ -5,18 +5,18 @@ export type { ClusterReader } from './client/cluster-reader.ts';
 export type { NodeStreams } from './servers/events/node-streams.ts';
 export { LivenessSettingsError } from './core/liveness/errors.ts';
 export { type Endpoint, formatEndpoint, parseEndpoint, type ServiceEndpoint } from './model/endpoint.ts';
-export type { ListedEndpoint } from './model/cluster-source.ts';
-export type { EndpointHealth } from './model/endpoint-health.ts';
-export type { EndpointChange } from './model/endpoint-table.ts';
+export type { ListedEndpoint } from './model/node/cluster-source.ts';
+export type { EndpointHealth } from './model/gossip/endpoint-health.ts';
+export type { EndpointChange } from './model/gossip/endpoint-table.ts';
 export type { Boot, ClusterId, LogIndex, NodeId, ShardId, Term } from './model/ids.ts';
-export type { Member, MemberStatus } from './model/member.ts';
-export type { NodeEvent } from './model/node-event.ts';
-export type { NodeKind, NodeRole, NodeState } from './model/node-state.ts';
-export type { NodeStats } from './model/node-stats.ts';
-export type { FeatureState } from './model/features.ts';
-export type { RestartPermit } from './model/restart-permit.ts';
-export type { MemberView, NodeView, Waiting } from './model/node-view.ts';
-export type { FormerOwner, Owner, OwnerPair, Ownership, ReleaseEnd, ShardMap } from './model/shard-map.ts';
+export type { Member, MemberStatus } from './model/gossip/member.ts';
+export type { NodeEvent } from './model/node/node-event.ts';
+export type { NodeKind, NodeRole, NodeState } from './model/node/node-state.ts';
+export type { NodeStats } from './model/node/node-stats.ts';
+export type { FeatureState } from './model/cluster/features.ts';
+export type { RestartPermit } from './model/cluster/restart-permit.ts';
+export type { MemberView, NodeView, Waiting } from './model/node/node-view.ts';
+export type { FormerOwner, Owner, OwnerPair, Ownership, ReleaseEnd, ShardMap } from './model/shards/shard-map.ts';
 export type { ClusterTls } from './io/tls/secure-options.ts';
 export { FunkNode, type FunkNodeHooks } from './node/library/funk-node.ts';
 export { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from './config/node-config.ts';
@@ -80,11 +80,11 @@ export {
   shardOfBytes,
   shardOfInteger,
   shardOfString,
-} from './model/shard-functions.ts';
-export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shard-hash.ts';
-export type { ShardHash } from './model/shard-map.ts';
+} from './model/shards/shard-functions.ts';
+export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
+export type { ShardHash } from './model/shards/shard-map.ts';
 export type { ShardReadings } from './node/library/shard-api.ts';
-export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv.ts';
+export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv/kv.ts';
 export {
   type AcquiredShard,
   HandOverRefusedError,

@@ -6,7 +6,7 @@ export { InvalidArgumentError } from './base/arguments.ts';
 export { adminCredential } from './io/offline/admin-credential.ts';
 export { newRootPassword } from './io/offline/root-password.ts';
 export type { Credential } from './io/tls/credential-file.ts';
-export type { Backup } from './model/backup.ts';
+export type { Backup } from './model/cluster/backup.ts';
 export { BackupExistsError, BadBackupError, storeBackup, verifyBackup } from './io/storage/backup-store.ts';
 export { StorageError } from './io/storage/disk-errors.ts';
 export { describeEntry, meaningOf } from './io/storage/describe-entry.ts';
@@ -24,7 +24,7 @@ export {
 } from './io/offline/etcd-recovery.ts';
 export { type EtcdExport, type EtcdSnapshot, isEtcdSnapshot, storeEtcdSnapshot } from './io/offline/etcd-snapshot.ts';
 export { type EtcdSnapshotOptions, readEtcdSnapshot } from './node/etcd-import.ts';
-export type { StoreSummary } from './model/store-contents.ts';
+export type { StoreSummary } from './model/kv/store-contents.ts';
 export { TokenFloorError } from './io/offline/floor-time.ts';
 export {
   copyDirectory,

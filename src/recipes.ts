@@ -31,7 +31,7 @@ export type { FailedItem, Queue, QueueAddResult, QueueOptions, QueuePutOptions }
 export type { ItemAttempt } from './recipes/queue/queue-delivery.ts';
 export type { FailOptions, QueueItem } from './recipes/queue/queue-item.ts';
 export type { QueueJob, QueueWorker, WorkOptions } from './recipes/queue/queue-worker.ts';
-export type { QueueCounts } from './model/recipe-keys.ts';
+export type { QueueCounts } from './model/workloads/recipe-keys.ts';
 export type { RetryOptions } from './recipes/retry-policy.ts';
 export type { Run, Schedule, ScheduledJob, ScheduleOptions } from './recipes/schedule/schedule.ts';
 export type { FailedRun } from './recipes/schedule/schedule-keys.ts';

@@ -14,9 +14,9 @@ export {
   shardOfBytes,
   shardOfInteger,
   shardOfString,
-} from './model/shard-functions.ts';
-export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shard-hash.ts';
-export type { Ownership } from './model/shard-map.ts';
+} from './model/shards/shard-functions.ts';
+export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
+export type { Ownership } from './model/shards/shard-map.ts';
 export {
   GrpcRouting,
   type GrpcRoutingOptions,

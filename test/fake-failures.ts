@@ -1,5 +1,5 @@
 /** Failure reporters for server tests. */
-import type { ReportFailure } from '../src/model/contained-failures.ts';
+import type { ReportFailure } from '../src/model/node/contained-failures.ts';
 
 /**
  * A reporter for tests that expect no internal error. It turns a report into an uncaught exception, which fails the

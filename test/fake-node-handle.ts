@@ -15,16 +15,16 @@ import {
   type DataId,
   type Term,
 } from '../src/model/ids.ts';
-import type { KvReply } from '../src/model/kv.ts';
-import type { Configuration } from '../src/model/log.ts';
-import type { NodeEvent } from '../src/model/node-event.ts';
-import type { NodeState } from '../src/model/node-state.ts';
-import type { NodeStats } from '../src/model/node-stats.ts';
-import type { MemberView, NodeView } from '../src/model/node-view.ts';
-import type { RoutingReport } from '../src/model/routing-report.ts';
-import type { ShardLoad } from '../src/model/shard-load.ts';
-import type { Ownership, ShardMap } from '../src/model/shard-map.ts';
-import { TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_EP_SERF, TAG_ROLE, TAG_SERVICE_NAME } from '../src/model/tags.ts';
+import type { KvReply } from '../src/model/kv/kv.ts';
+import type { Configuration } from '../src/model/cluster/log.ts';
+import type { NodeEvent } from '../src/model/node/node-event.ts';
+import type { NodeState } from '../src/model/node/node-state.ts';
+import type { NodeStats } from '../src/model/node/node-stats.ts';
+import type { MemberView, NodeView } from '../src/model/node/node-view.ts';
+import type { RoutingReport } from '../src/model/workloads/routing-report.ts';
+import type { ShardLoad } from '../src/model/shards/shard-load.ts';
+import type { Ownership, ShardMap } from '../src/model/shards/shard-map.ts';
+import { TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_EP_SERF, TAG_ROLE, TAG_SERVICE_NAME } from '../src/model/gossip/tags.ts';
 import {
   AlreadyMemberError,
   JoinFailedError,

@@ -1,5 +1,5 @@
 /** The statistics of a node that has done nothing. */
-import type { NodeStats } from '../src/model/node-stats.ts';
+import type { NodeStats } from '../src/model/node/node-stats.ts';
 
 /** Returns statistics in which every value of every component is zero. */
 export function zeroStats(): NodeStats {

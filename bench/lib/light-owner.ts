@@ -16,8 +16,8 @@ import { SystemClock } from '../../src/io/system-clock.ts';
 import { PeerLinks } from '../../src/io/transport/peer-links.ts';
 import { UdpSocket } from '../../src/io/transport/udp-socket.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
-import { LAST_FEATURE } from '../../src/model/features.ts';
-import { FAST_PACE, followPace } from '../../src/model/follow-pace.ts';
+import { LAST_FEATURE } from '../../src/model/cluster/features.ts';
+import { FAST_PACE, followPace } from '../../src/model/cluster/follow-pace.ts';
 import {
   type Boot,
   type ClusterId,
@@ -28,7 +28,7 @@ import {
   NO_INDEX,
   type NodeId,
 } from '../../src/model/ids.ts';
-import type { Entry } from '../../src/model/log.ts';
+import type { Entry } from '../../src/model/cluster/log.ts';
 import {
   TAG_CLUSTER_ID,
   TAG_DATA_ID,
@@ -38,8 +38,8 @@ import {
   TAG_FEATURES,
   TAG_ROLE,
   TAG_SERVICE_NAME,
-} from '../../src/model/tags.ts';
-import type { Timing } from '../../src/model/timing.ts';
+} from '../../src/model/gossip/tags.ts';
+import type { Timing } from '../../src/model/cluster/timing.ts';
 import { FrameCodec } from '../../src/wire/peer/frame-codec.ts';
 import type { PeerMessage } from '../../src/wire/peer/peer-message.ts';
 import { decodeLeaseMessage, encodeLeaseMessage } from '../../src/wire/sharding/lease.ts';

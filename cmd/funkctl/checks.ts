@@ -14,7 +14,7 @@ import {
 } from '../../src/model/health/member-facts.ts';
 import { PLAIN_CHECKS } from '../../src/model/health/problems.ts';
 import * as rules from '../../src/model/health/verdict.ts';
-import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
+import { TAG_CLUSTER_ID } from '../../src/model/gossip/tags.ts';
 import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
 import {
   buildReport,

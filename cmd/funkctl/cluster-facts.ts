@@ -8,7 +8,7 @@ import {
   type MemberFacts,
 } from '../../src/model/health/member-facts.ts';
 import type { ClusterFacts } from '../../src/model/health/verdict.ts';
-import type { MemberStatus } from '../../src/model/member.ts';
+import type { MemberStatus } from '../../src/model/gossip/member.ts';
 
 export function listedMember(
   { name, serfState, raftState, tags, isRemoved }: ClusterMember,

@@ -1,6 +1,6 @@
 /** Queries all nodes of a cluster for `funkctl check`. */
 import { CallRefusedError, type ClusterMember, connectManagement, type ManagementClient } from '../../src/client.ts';
-import { TAG_CLUSTER_ID, TAG_EP_RAFT } from '../../src/model/tags.ts';
+import { TAG_CLUSTER_ID, TAG_EP_RAFT } from '../../src/model/gossip/tags.ts';
 import { type ClusterReading, memberFacts, type NodeReading } from './checks.ts';
 
 /** The number of nodes that are queried concurrently. */

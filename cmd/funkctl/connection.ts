@@ -18,7 +18,7 @@ import { TurnedAwayError, UnverifiedServerError } from '../../src/client/client-
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import { candidates, chooseInterface, thisHost } from '../../src/config/host-interface.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
-import { TAG_EP_MANAGEMENT } from '../../src/model/tags.ts';
+import { TAG_EP_MANAGEMENT } from '../../src/model/gossip/tags.ts';
 import { shellOperand, shellWord } from '../../src/model/text/printed-text.ts';
 import { formatList } from '../../src/model/text/lists.ts';
 import { explainNoLeader } from './elections.ts';

@@ -1,7 +1,7 @@
 /** Lets commands take a host name in place of a node ID, and adds host names to their output. */
 import type { ClusterMember, ManagementClient } from '../../src/client.ts';
-import { describeNode, parseHostName } from '../../src/model/node-location.ts';
-import { TAG_EP_SERF, TAG_HOST } from '../../src/model/tags.ts';
+import { describeNode, parseHostName } from '../../src/model/node/node-location.ts';
+import { TAG_EP_SERF, TAG_HOST } from '../../src/model/gossip/tags.ts';
 import { formatList } from '../../src/model/text/lists.ts';
 import { NodeNames } from '../../src/model/text/node-names.ts';
 import { EXIT_REFUSED, ExitError } from './exit-codes.ts';

@@ -1,7 +1,7 @@
 /** The options that all commands share, and parsers for option values. */
 import { InvalidArgumentError } from 'commander';
 import { TIMER_MS_MAX } from '../../src/base/timer-limit.ts';
-import type { ManagementRight } from '../../src/model/access.ts';
+import type { ManagementRight } from '../../src/model/security/access.ts';
 import { parseDuration, SECOND_MS } from '../../src/model/text/durations.ts';
 import { EXIT_USAGE, ExitError } from './exit-codes.ts';
 

@@ -1,6 +1,6 @@
 /** Declares the commands that `funkctl --help` lists under "Security", in that order. */
 import { Argument, type Command, Option } from 'commander';
-import type { ManagementRight } from '../../src/model/access.ts';
+import type { ManagementRight } from '../../src/model/security/access.ts';
 import type { UserFlags } from './commands/users.ts';
 import { parseCount, parseTimeout } from './options.ts';
 import { collectValues, globals, verb, withPermission } from './verbs.ts';

@@ -1,7 +1,7 @@
 /** Renders the screen of `funkctl top`: the cluster's health, its nodes with their shards, and recent events. */
 import { stripVTControlCharacters } from 'node:util';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
-import { TAG_ZONE } from '../../src/model/tags.ts';
+import { TAG_ZONE } from '../../src/model/gossip/tags.ts';
 import type { Severity } from '../../src/model/health/finding.ts';
 import {
   type ClusterFacts,

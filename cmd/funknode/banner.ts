@@ -1,7 +1,7 @@
 /** The banner that a node prints at startup: its name, its addresses, and a command to try next. */
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
-import { localEndpoint } from '../../src/model/local-endpoint.ts';
-import { TAG_EP_MANAGEMENT } from '../../src/model/tags.ts';
+import { localEndpoint } from '../../src/model/node/local-endpoint.ts';
+import { TAG_EP_MANAGEMENT } from '../../src/model/gossip/tags.ts';
 import { programCommand } from '../../src/config/program-command.ts';
 import type { StartFacts } from '../../src/node/log/start-facts.ts';
 

@@ -1,5 +1,5 @@
 /** The exit codes of `funknode`, which are listed in docs/reference/process.md. */
-import { EXIT_BROKEN, EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../../src/model/exit-codes.ts';
+import { EXIT_BROKEN, EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../../src/model/node/exit-codes.ts';
 
 export const EXIT_DONE = 0;
 export const EXIT_USAGE = 2;

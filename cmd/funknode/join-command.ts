@@ -3,7 +3,7 @@ import { joinOptions } from '../../src/config/join-options.ts';
 import type { NodeConfig } from '../../src/config/node-config.ts';
 import { programCommand } from '../../src/config/program-command.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
-import { localEndpoint } from '../../src/model/local-endpoint.ts';
+import { localEndpoint } from '../../src/model/node/local-endpoint.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import type { Log } from './logging.ts';
 

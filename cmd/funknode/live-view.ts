@@ -1,8 +1,8 @@
 /** Displays the member list. It is redrawn in place on a terminal, and otherwise printed again after each change. */
 import { formatEndpoint } from '../../src/model/endpoint.ts';
-import type { NodeEvent } from '../../src/model/node-event.ts';
-import type { MemberView, NodeView } from '../../src/model/node-view.ts';
-import { TAG_ROLE, TAG_SERVICE_NAME } from '../../src/model/tags.ts';
+import type { NodeEvent } from '../../src/model/node/node-event.ts';
+import type { MemberView, NodeView } from '../../src/model/node/node-view.ts';
+import { TAG_ROLE, TAG_SERVICE_NAME } from '../../src/model/gossip/tags.ts';
 import { printable } from '../../src/model/text/printed-text.ts';
 import { formatShortDuration } from '../../src/model/text/durations.ts';
 

@@ -1,5 +1,5 @@
 /** Reports errors from application code that the library runs, when no caller can receive them. */
-import { ContainedFailures, type ReportFailure } from '../model/contained-failures.ts';
+import { ContainedFailures, type ReportFailure } from '../model/node/contained-failures.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { printable } from '../model/text/printed-text.ts';
 

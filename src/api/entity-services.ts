@@ -1,6 +1,6 @@
 /** Connects a node with the entities that the application runs on it. */
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
-import type { EntityOutcome, EntityRequest } from '../model/entity-requests.ts';
+import type { EntityOutcome, EntityRequest } from '../model/workloads/entity-requests.ts';
 
 /** Executes an operator's request for the entities with this `name`. It never rejects. */
 export type ManageEntities = (name: string, request: EntityRequest, signal: AbortSignal) => Promise<EntityOutcome>;

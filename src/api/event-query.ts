@@ -1,7 +1,7 @@
 /** Reads a node's event history and filters it for a caller. */
 import { whenBudgetAllows } from '../io/pacing/job-queues.ts';
-import type { Caller } from '../model/access.ts';
-import type { HistoryRecord } from '../model/history.ts';
+import type { Caller } from '../model/security/access.ts';
+import type { HistoryRecord } from '../model/node/history.ts';
 import type { History } from '../model/ports/history.ts';
 import { type AccessControl, firstRefusal } from './access/access-control.ts';
 

@@ -1,6 +1,6 @@
 /** Helpers for calling application code, which may throw. */
 import { AsyncResource } from 'node:async_hooks';
-import type { NodeEvent } from '../model/node-event.ts';
+import type { NodeEvent } from '../model/node/node-event.ts';
 
 /**
  * Wraps an application's listener, so that it runs in the async context in which it was added, and never throws. If it

@@ -1,6 +1,6 @@
 /** The argument checks for the methods of a node handle. Requests are checked separately, in `node-requests.ts`. */
 import { bytes, callback, type Check, fields, listOf, optional, text, booleanValue } from '../base/arguments.ts';
-import { noEntityCounts } from '../model/entity-counts.ts';
+import { noEntityCounts } from '../model/workloads/entity-counts.ts';
 import type { MethodChecks } from './checked-methods.ts';
 import type { NodeHandle } from './node-handle.ts';
 import { count, endpoint, number, shardLoad } from './shared-checks.ts';

@@ -2,22 +2,22 @@
  * The interface that servers, tools and the application use to access a running node. It passes only values and
  * promises, so the node can run in another thread.
  */
-import type { Backup, BackupInParts } from '../model/backup.ts';
+import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
-import type { JoinName } from '../model/join-name.ts';
-import type { GossipOutcome, GossipRequest } from '../model/gossip-request.ts';
+import type { JoinName } from '../model/gossip/join-name.ts';
+import type { GossipOutcome, GossipRequest } from '../model/gossip/gossip-request.ts';
 import type { NodeId, ShardId } from '../model/ids.ts';
-import type { KvRequest } from '../model/kv.ts';
-import type { NodeEvent } from '../model/node-event.ts';
-import type { NodeView } from '../model/node-view.ts';
+import type { KvRequest } from '../model/kv/kv.ts';
+import type { NodeEvent } from '../model/node/node-event.ts';
+import type { NodeView } from '../model/node/node-view.ts';
 import type { Timers } from '../model/ports/timers.ts';
-import type { RoutingReport } from '../model/routing-report.ts';
-import type { KeyLayout } from '../model/shard-hash.ts';
-import type { ShardLoad } from '../model/shard-load.ts';
-import type { Ownership, ShardState } from '../model/shard-map.ts';
-import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shard-plan.ts';
-import type { ShardSettings } from '../model/shard-settings.ts';
-import type { NodeStats } from '../model/node-stats.ts';
+import type { RoutingReport } from '../model/workloads/routing-report.ts';
+import type { KeyLayout } from '../model/shards/shard-hash.ts';
+import type { ShardLoad } from '../model/shards/shard-load.ts';
+import type { Ownership, ShardState } from '../model/shards/shard-map.ts';
+import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shards/shard-plan.ts';
+import type { ShardSettings } from '../model/shards/shard-settings.ts';
+import type { NodeStats } from '../model/node/node-stats.ts';
 import type { KvDone } from './kv/kv-errors.ts';
 import type { PermitRequest, RequestAnswer, RequestInput, RequestName } from './node-requests.ts';
 

@@ -16,16 +16,16 @@ import {
   booleanValue,
   signal,
 } from '../base/arguments.ts';
-import type { Backup } from '../model/backup.ts';
+import type { Backup } from '../model/cluster/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
-import type { GossipOutcome, GossipRequest } from '../model/gossip-request.ts';
+import type { GossipOutcome, GossipRequest } from '../model/gossip/gossip-request.ts';
 import { isNodeId, type NodeId } from '../model/ids.ts';
-import type { ListDelivery } from '../model/item-list.ts';
-import type { KvRequest } from '../model/kv.ts';
-import { isRuleTarget } from '../model/node-selector.ts';
-import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shard-plan.ts';
-import type { ShardSettings } from '../model/shard-settings.ts';
-import type { TimingChange } from '../model/timing.ts';
+import type { ListDelivery } from '../model/kv/item-list.ts';
+import type { KvRequest } from '../model/kv/kv.ts';
+import { isRuleTarget } from '../model/shards/node-selector.ts';
+import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shards/shard-plan.ts';
+import type { ShardSettings } from '../model/shards/shard-settings.ts';
+import type { TimingChange } from '../model/cluster/timing.ts';
 import { kvRequest } from './kv/kv-arguments.ts';
 import type { KvDone } from './kv/kv-errors.ts';
 import { count, endpoint, number, timingChange } from './shared-checks.ts';

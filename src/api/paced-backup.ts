@@ -1,6 +1,6 @@
 /** Streams a backup from a running node without holding up the node's thread. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Backup, BackupInParts } from '../model/backup.ts';
+import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
 import { StreamLimitError } from './management/errors.ts';
 
 /** The number of bytes to send before yielding to the event loop. Their checksums take a few milliseconds. */

@@ -1,7 +1,7 @@
 /** Exposes a Serf query as an async iterator. */
 import { randomInt } from 'node:crypto';
-import type { NodeEvent } from '../model/node-event.ts';
-import type { GossipOutcome, QueryParameters } from '../model/gossip-request.ts';
+import type { NodeEvent } from '../model/node/node-event.ts';
+import type { GossipOutcome, QueryParameters } from '../model/gossip/gossip-request.ts';
 import { RefusedError } from './handle-errors.ts';
 import type { CallOptions, NodeHandle } from './node-handle.ts';
 

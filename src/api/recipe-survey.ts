@@ -1,7 +1,7 @@
 /** Finds the locks, queues and schedules in the store and summarizes them, for a node's health, its metrics and its console. */
 import { compareBytes, concatBytes, utf8 } from '../base/bytes.ts';
-import { type KeyValue, NO_LEASE, type StoreQuery } from '../model/kv.ts';
-import { prefixRange } from '../model/prefix-range.ts';
+import { type KeyValue, NO_LEASE, type StoreQuery } from '../model/kv/kv.ts';
+import { prefixRange } from '../model/kv/prefix-range.ts';
 import {
   type JobName,
   type JobSummaries,
@@ -10,7 +10,7 @@ import {
   queueCountQueries,
   recipePrefix,
   toQueueCounts,
-} from '../model/recipe-keys.ts';
+} from '../model/workloads/recipe-keys.ts';
 
 const PAGE_KEYS = 250;
 /** After this many keys, the search skips directories that are full of other keys. */

@@ -13,14 +13,14 @@ import {
   wholeNumber,
 } from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
-import { LOAD_MAX } from '../model/shard-load.ts';
+import { LOAD_MAX } from '../model/shards/shard-load.ts';
 import {
   type KeyLayout,
   NoShardMapError,
   type ShardKey,
   type ShardNumbering,
   shardOfKey,
-} from '../model/shard-hash.ts';
+} from '../model/shards/shard-hash.ts';
 import type { ShardId } from '../model/ids.ts';
 
 export const count: Check = wholeNumber();

@@ -5,12 +5,12 @@
  * The bytes of a request must not be modified until the response arrives. The bytes of responses and events must never
  * be modified, because they are shared with the store.
  */
-import type { AuthView } from '../model/auth.ts';
+import type { AuthView } from '../model/security/auth.ts';
 import type { ClusterId } from '../model/ids.ts';
-import type { Reader } from '../model/item-list.ts';
-import type { Revision } from '../model/kv.ts';
-import type { StoreResponse, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
-import type { ReportFailure } from '../model/contained-failures.ts';
+import type { Reader } from '../model/kv/item-list.ts';
+import type { Revision } from '../model/kv/kv.ts';
+import type { StoreResponse, StoreRequest, WatchOutcome, WatchRequest } from '../model/kv/store-request.ts';
+import type { ReportFailure } from '../model/node/contained-failures.ts';
 
 export type StoreWatchOutcome =
   | WatchOutcome

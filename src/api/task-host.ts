@@ -1,6 +1,6 @@
 /** Connects a node with the task sets that the application runs on it. */
-import type { Ownership } from '../model/shard-map.ts';
-import type { TaskSetInfo } from '../model/task-sets.ts';
+import type { Ownership } from '../model/shards/shard-map.ts';
+import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
 import type { NodeHandle } from './node-handle.ts';
 
 export interface HostedTaskSet extends TaskSetInfo {

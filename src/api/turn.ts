@@ -13,7 +13,7 @@
  *    └── it becomes first ◄──── rejected ◄────┘
  * ```
  */
-import { EARLIER_WRITES_MAX } from '../model/kv.ts';
+import { EARLIER_WRITES_MAX } from '../model/kv/kv.ts';
 import type { PipelineWindow, WindowSlot } from './pipeline-window.ts';
 
 /** The search for the writes to follow gives up after this many calls, so that mass timeouts stay cheap. */

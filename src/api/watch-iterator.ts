@@ -3,9 +3,9 @@
  * requests the next value, so a slow reader skips intermediate states, nothing is queued, and the source never waits.
  */
 import { onAbort } from './abortable.ts';
-import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
-import { endpointTag, publishedEndpoints } from '../model/cluster-source.ts';
-import { type EndpointChange, EndpointTable, currentEndpoints } from '../model/endpoint-table.ts';
+import type { ClusterState, ClusterSource } from '../model/node/cluster-source.ts';
+import { endpointTag, publishedEndpoints } from '../model/node/cluster-source.ts';
+import { type EndpointChange, EndpointTable, currentEndpoints } from '../model/gossip/endpoint-table.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { timersOf } from './timers-of.ts';
 

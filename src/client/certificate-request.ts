@@ -17,7 +17,7 @@ import type { PlainConnections, TlsMaterial } from '../io/tls/tls-identity.ts';
 import { parseToken } from '../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
 import type { ClusterId } from '../model/ids.ts';
-import type { NodeKind } from '../model/node-state.ts';
+import type { NodeKind } from '../model/node/node-state.ts';
 import { CHANNEL_OPTIONS } from '../api/management/grpc-options.ts';
 import { loadProtos } from '../api/management/protos.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';

@@ -18,7 +18,7 @@ import type { Tag__Output } from '../gen/funk/v1/Tag.ts';
 import type { WatchResponse__Output } from '../gen/funk/v1/WatchResponse.ts';
 import type { NodeInfo__Output } from '../gen/managepb/NodeInfo.ts';
 import { DecodeError } from '../base/errors.ts';
-import { NO_STANDBY } from '../model/shard-map.ts';
+import { NO_STANDBY } from '../model/shards/shard-map.ts';
 import { decodeMap } from '../wire/sharding/map-image.ts';
 import type { ShardSettingsAnswer } from './client-shards.ts';
 

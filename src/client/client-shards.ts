@@ -4,7 +4,7 @@ import type { PlanShardsRequest } from '../gen/funk/v1/PlanShardsRequest.ts';
 import type { PlanShardsResponse__Output } from '../gen/funk/v1/PlanShardsResponse.ts';
 import type { ShardSettings__Output } from '../gen/funk/v1/ShardSettings.ts';
 import type { ShardSettingsChange as ChangeMessage } from '../gen/funk/v1/ShardSettingsChange.ts';
-import type { ShardRange } from '../model/shard-settings.ts';
+import type { ShardRange } from '../model/shards/shard-settings.ts';
 
 /**
  * A placement plan with explanations. `fewest` is the theoretical minimum number of moves, or a lower bound on it if

@@ -11,7 +11,7 @@ import type { ExchangeAuthorityResponse__Output } from '../gen/funk/v1/ExchangeA
 import type { WhoAmIResponse__Output } from '../gen/funk/v1/WhoAmIResponse.ts';
 import type { ListNodesResponse__Output } from '../gen/managepb/ListNodesResponse.ts';
 import { deadlineIn } from '../io/deadlines.ts';
-import type { KeyOperation } from '../model/gossip-request.ts';
+import type { KeyOperation } from '../model/gossip/gossip-request.ts';
 import { checkCall } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { address as addressCheck } from '../api/shared-checks.ts';

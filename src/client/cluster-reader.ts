@@ -29,13 +29,13 @@ import {
   ownerOf,
   preferHealthy,
   type SeenMember,
-} from '../model/cluster-source.ts';
+} from '../model/node/cluster-source.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
-import type { EndpointChange } from '../model/endpoint-table.ts';
+import type { EndpointChange } from '../model/gossip/endpoint-table.ts';
 import type { NodeId, ShardId } from '../model/ids.ts';
-import type { ShardKey, ShardNumbering } from '../model/shard-hash.ts';
-import type { ShardMap } from '../model/shard-map.ts';
+import type { ShardKey, ShardNumbering } from '../model/shards/shard-hash.ts';
+import type { ShardMap } from '../model/shards/shard-map.ts';
 import { guardListener } from '../api/guarded-calls.ts';
 import { SystemRandom } from '../io/system-random.ts';
 

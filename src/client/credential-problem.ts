@@ -7,7 +7,7 @@ import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { CallRefusedError } from './client-errors.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { clientCertificateProblem } from './tls-failure.ts';
-import { NO_CREDENTIAL } from '../model/access.ts';
+import { NO_CREDENTIAL } from '../model/security/access.ts';
 import { shellWord } from '../model/text/printed-text.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;

@@ -13,7 +13,7 @@ import type { KvTold__Output } from '../gen/funk/v1/KvTold.ts';
 import { openStream } from '../io/grpc-stream.ts';
 import { optionFields } from '../io/option-fields.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
-import { type KvRequest, mapSessions } from '../model/kv.ts';
+import { type KvRequest, mapSessions } from '../model/kv/kv.ts';
 import { abortable } from '../api/abortable.ts';
 import { KvClient, type KvTryOptions } from '../api/kv/kv-client.ts';
 import { BusyError, kvErrorFromCode, type KvDone, SessionExpiredError } from '../api/kv/kv-errors.ts';

@@ -4,7 +4,7 @@ import type { ReadEventsResponse__Output } from '../gen/funk/v1/ReadEventsRespon
 import type { ReloadResponse__Output } from '../gen/funk/v1/ReloadResponse.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { SavedEntity__Output } from '../gen/funk/v1/SavedEntity.ts';
-import type { TimingChange } from '../model/timing.ts';
+import type { TimingChange } from '../model/cluster/timing.ts';
 import { listOf, optional, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { count, timingChange } from '../api/shared-checks.ts';

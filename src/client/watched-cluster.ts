@@ -1,10 +1,10 @@
 /** A cluster's state, built from the messages in a watch stream. */
-import { NO_STANDBY, type ShardHash, type ShardMap as ShardMapModel } from '../model/shard-map.ts';
-import { type ClusterState, reuseUnchanged, type SeenMember } from '../model/cluster-source.ts';
+import { NO_STANDBY, type ShardHash, type ShardMap as ShardMapModel } from '../model/shards/shard-map.ts';
+import { type ClusterState, reuseUnchanged, type SeenMember } from '../model/node/cluster-source.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
 import { type Boot, isClusterId, isNodeId, type LogIndex, type NodeId } from '../model/ids.ts';
-import type { MemberStatus } from '../model/member.ts';
-import { DEFAULT_SHARD_HASH } from '../model/shard-hash.ts';
+import type { MemberStatus } from '../model/gossip/member.ts';
+import { DEFAULT_SHARD_HASH } from '../model/shards/shard-hash.ts';
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from './client-messages.ts';
 
 const STATUSES: readonly MemberStatus[] = ['none', 'alive', 'leaving', 'left', 'failed'];

@@ -2,7 +2,7 @@
 import { getHeapStatistics } from 'node:v8';
 import type { ClusterConfig } from '../core/cluster/config.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../core/liveness/config.ts';
-import type { AbandonedCluster } from '../model/abandoned-cluster.ts';
+import type { AbandonedCluster } from '../model/cluster/abandoned-cluster.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { KV_REQUEST_BYTES_MAX } from '../wire/kv/limits.ts';
 import { effectiveRequestBytesMax } from './options/client.ts';
@@ -10,7 +10,7 @@ import type { NodeConfig } from './node-config.ts';
 import { ConfigError } from './config-error.ts';
 import { toRaftConfig } from './options/shards.ts';
 import type { ClusterId, NodeId, DataId } from '../model/ids.ts';
-import type { Yielded } from '../model/yielded-cluster.ts';
+import type { Yielded } from '../model/cluster/yielded-cluster.ts';
 import { serfConfig } from '../core/serf/config.ts';
 import { shardingConfig } from '../core/sharding/config.ts';
 import { declaredSize, declaredVotersMin, foundersOf } from './options/founding.ts';

@@ -1,10 +1,10 @@
 /** Validates a node's options and resolves them into its full configuration (`NodeConfig`). */
 import { checkCall, fields } from '../base/arguments.ts';
-import { DEFAULT_TIMING } from '../model/timing-steps.ts';
+import { DEFAULT_TIMING } from '../model/cluster/timing-steps.ts';
 import { validateShardingConfig, warnShardingConfig } from '../core/sharding/config.ts';
-import type { AgentTiming } from '../model/agent-event.ts';
-import type { HandlerSpec } from '../model/handler-spec.ts';
-import type { NodeKind } from '../model/node-state.ts';
+import type { AgentTiming } from '../model/gossip/agent-event.ts';
+import type { HandlerSpec } from '../model/gossip/handler-spec.ts';
+import type { NodeKind } from '../model/node/node-state.ts';
 import type { IpNetwork } from '../wire/memberlist/network.ts';
 import { firstInterface } from './address-wait.ts';
 import { advertisedHost, advertisedInterface } from './advertised-address.ts';

@@ -1,5 +1,5 @@
 /** The schemas for each type of option value. Flags, the environment, YAML and the library all use the same schemas. */
-import { type HandlerSpec, parseHandlerSpec } from '../model/handler-spec.ts';
+import { type HandlerSpec, parseHandlerSpec } from '../model/gossip/handler-spec.ts';
 import { decodeBase64 } from '../base/base64.ts';
 import { type Endpoint, endpointFault, parseEndpoint } from '../model/endpoint.ts';
 import { parseDuration } from '../model/text/durations.ts';

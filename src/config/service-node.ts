@@ -4,7 +4,7 @@
  */
 import type { EndpointName, NodeConfig, NodeOptions } from './node-config.ts';
 import type { OptionKey, OptionValues } from './option-table.ts';
-import type { NodeKind } from '../model/node-state.ts';
+import type { NodeKind } from '../model/node/node-state.ts';
 
 /** The service name for seeds. clusterfunk uses the same name. */
 export const SEED_SERVICE = 'seed';

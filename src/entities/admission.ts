@@ -3,7 +3,7 @@
  * disagrees with that record takes no shards. Afterwards, the node checks its database once a second.
  */
 import type { Timer } from '../model/ports/timers.ts';
-import type { ENTITY_STATES } from '../model/tags.ts';
+import type { ENTITY_STATES } from '../model/gossip/tags.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import { areRelated, type Manifest } from './classes.ts';
 import { EntityError } from './errors.ts';

@@ -4,7 +4,7 @@ import { onAbort } from '../api/abortable.ts';
 import { RequestTrace } from '../routing/shared/request-trace.ts';
 import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
-import { isReleaseHeld } from '../model/held-ownership.ts';
+import { isReleaseHeld } from '../model/shards/held-ownership.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { EntityError } from './errors.ts';
 import { Lane } from './calls/lane.ts';

@@ -1,6 +1,6 @@
 /** The public interface of entities. */
 import { entityServicesOf } from '../api/entity-services.ts';
-import type { EntityCounts } from '../model/entity-counts.ts';
+import type { EntityCounts } from '../model/workloads/entity-counts.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import type { CallOptions } from './caller.ts';
 import type { Entity, EntityClass, EntityRef } from './entity.ts';

@@ -1,5 +1,5 @@
 /** The clocks and connections that entities use. A node in a test cluster supplies simulated ones. */
-import type { ClusterState } from '../model/cluster-source.ts';
+import type { ClusterState } from '../model/node/cluster-source.ts';
 import type { Endpoint, ServiceEndpoint } from '../model/endpoint.ts';
 import type { Timers } from '../model/ports/timers.ts';
 

@@ -1,6 +1,6 @@
 /** Executes operators' requests. Reads go straight to the store, so they run no application code. */
 import { InvalidArgumentError } from '../base/arguments.ts';
-import { ENTITY_LIST_MAX, type EntityRecord, type EntityRequest } from '../model/entity-requests.ts';
+import { ENTITY_LIST_MAX, type EntityRecord, type EntityRequest } from '../model/workloads/entity-requests.ts';
 import { EntityError } from './errors.ts';
 import { classOf, keyOf } from './calls/messages.ts';
 import type { MethodRun } from './hosting/method-run.ts';

@@ -1,10 +1,10 @@
 /** Tracks where entities live, from the node's shard map and the endpoints that other nodes publish. */
-import { type ClusterState, publishedEndpoints } from '../model/cluster-source.ts';
+import { type ClusterState, publishedEndpoints } from '../model/node/cluster-source.ts';
 import type { Endpoint } from '../model/endpoint.ts';
-import { heldOwnership } from '../model/held-ownership.ts';
-import type { NodeView } from '../model/node-view.ts';
-import { shardOfKey } from '../model/shard-hash.ts';
-import type { ShardMap } from '../model/shard-map.ts';
+import { heldOwnership } from '../model/shards/held-ownership.ts';
+import type { NodeView } from '../model/node/node-view.ts';
+import { shardOfKey } from '../model/shards/shard-hash.ts';
+import type { ShardMap } from '../model/shards/shard-map.ts';
 import { yieldedText } from '../model/text/no-map-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { keyOf, MOVED, type Reply, type Request } from './calls/messages.ts';

@@ -1,8 +1,8 @@
 /** The object that `entities()` returns. It checks arguments, and creates references. */
 import { checkCall, finiteMilliseconds, optional, signal, text } from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { EntityCounts } from '../model/entity-counts.ts';
-import { ENTITY_LIST_MAX, type EntityRecord } from '../model/entity-requests.ts';
+import type { EntityCounts } from '../model/workloads/entity-counts.ts';
+import { ENTITY_LIST_MAX, type EntityRecord } from '../model/workloads/entity-requests.ts';
 import { whenAvailable } from './calls/availability.ts';
 import type { CallOptions } from './caller.ts';
 import { watchIfNested } from './hosting/containment.ts';

@@ -1,8 +1,8 @@
 /** Passes the counters to the node once a second, for its metrics, and the admission's problem for `/readyz`. */
 import type { CumulativeBuckets } from '../base/histogram.ts';
-import type { EntityClassStats } from '../model/entity-counts.ts';
+import type { EntityClassStats } from '../model/workloads/entity-counts.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import { NO_ROUTING } from '../model/routing-report.ts';
+import { NO_ROUTING } from '../model/workloads/routing-report.ts';
 import { classOf } from './calls/messages.ts';
 import type { EntityRuntime } from './runtime.ts';
 

@@ -5,7 +5,7 @@
  * is sampled only when its own timer fires. A busy one is also sampled by a short timer, so that many short tasks in a
  * row are not mistaken for one stall.
  */
-import type { LoopStats } from '../model/node-stats.ts';
+import type { LoopStats } from '../model/node/node-stats.ts';
 
 /** The sampling interval of a busy thread, which is also the most by which a stall is overstated. */
 const BUSY_INTERVAL_MS = 10;

@@ -6,9 +6,9 @@
 import { request } from 'node:https';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
-import { describeMember } from '../model/node-location.ts';
+import { describeMember } from '../model/node/node-location.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import { ownHttpAddress } from '../model/tags.ts';
+import { ownHttpAddress } from '../model/gossip/tags.ts';
 import { formatDuration } from '../model/text/durations.ts';
 
 /** The delay before the first check, by which time the other nodes are known. Later checks run hourly. */

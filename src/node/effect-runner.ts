@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { assert, unreachable } from '../base/assert.ts';
 import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
-import type { AbandonedCluster } from '../model/abandoned-cluster.ts';
+import type { AbandonedCluster } from '../model/cluster/abandoned-cluster.ts';
 import { type ClusterId, isClusterId, isNodeId, type LogIndex, type DataId } from '../model/ids.ts';
-import { formatLocation, type NodeLocation, parseLocation } from '../model/node-location.ts';
+import { formatLocation, type NodeLocation, parseLocation } from '../model/node/node-location.ts';
 import { errorMessage } from '../model/text/error-text.ts';
-import type { Yielded } from '../model/yielded-cluster.ts';
+import type { Yielded } from '../model/cluster/yielded-cluster.ts';
 import type { LogStore } from '../model/ports/log-store.ts';
 import type { GossipSockets } from '../io/transport/bind.ts';
 import { DiskFailedError, StorageFullError, StoreBrokenError, StoreClosedError } from '../io/storage/disk-errors.ts';
@@ -21,7 +21,7 @@ import type { IoEffect, Performer } from './node-loop.ts';
 import type { PeerLinks } from '../io/transport/peer-links.ts';
 import { isPortRefused } from '../io/transport/port-refusal.ts';
 import type { UdpSocket } from '../io/transport/udp-socket.ts';
-import { EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../model/exit-codes.ts';
+import { EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../model/node/exit-codes.ts';
 
 /**
  * The file that stores the other nodes' gossip addresses, so that this node can find them again after a restart. It has

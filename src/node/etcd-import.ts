@@ -8,7 +8,7 @@ import { convertEtcdSnapshot, type EtcdSnapshot } from '../io/offline/etcd-snaps
 import { optionFields } from '../io/option-fields.ts';
 import { randomHex } from '../io/storage/node-storage.ts';
 import type { DataId, NodeId } from '../model/ids.ts';
-import type { ShardHash } from '../model/shard-map.ts';
+import type { ShardHash } from '../model/shards/shard-map.ts';
 
 const LOOPBACK = '127.0.0.1';
 const NO_START = { startedAt: 0, startedWallMs: 0, hasReleaseHook: false, hasAcquireHook: false, startsLoading: false };

@@ -9,7 +9,7 @@ import { ConfigError } from '../config/config-error.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { makeDirectoryDurablySync, syncDirectory } from '../io/storage/durable-files.ts';
 import type { Endpoint } from '../model/endpoint.ts';
-import type { NodeEvent } from '../model/node-event.ts';
+import type { NodeEvent } from '../model/node/node-event.ts';
 import {
   type LamportTimes,
   readSnapshot,

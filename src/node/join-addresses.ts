@@ -14,8 +14,8 @@ import {
   parseEndpoint,
   sameEndpoint,
 } from '../model/endpoint.ts';
-import type { JoinName } from '../model/join-name.ts';
-import type { NodeView } from '../model/node-view.ts';
+import type { JoinName } from '../model/gossip/join-name.ts';
+import type { NodeView } from '../model/node/node-view.ts';
 import { otherInterfaceText } from '../model/text/waiting-text.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';

@@ -7,15 +7,15 @@ import { checkArguments } from '../api/checked-methods.ts';
 import { unreachable } from '../base/assert.ts';
 import type { ClusterOutcome, ClusterRequest } from '../core/cluster/messages.ts';
 import type { LogIndex, NodeId, ShardId } from '../model/ids.ts';
-import type { Backup, BackupInParts } from '../model/backup.ts';
-import type { KvResponse } from '../model/kv.ts';
-import type { NodeEvent } from '../model/node-event.ts';
-import type { NodeStats, PeerStats, StorageStats } from '../model/node-stats.ts';
-import type { NodeView } from '../model/node-view.ts';
-import type { RoutingReport } from '../model/routing-report.ts';
-import type { KeyLayout } from '../model/shard-hash.ts';
-import type { ShardLoad } from '../model/shard-load.ts';
-import type { Ownership, ShardState } from '../model/shard-map.ts';
+import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
+import type { KvResponse } from '../model/kv/kv.ts';
+import type { NodeEvent } from '../model/node/node-event.ts';
+import type { NodeStats, PeerStats, StorageStats } from '../model/node/node-stats.ts';
+import type { NodeView } from '../model/node/node-view.ts';
+import type { RoutingReport } from '../model/workloads/routing-report.ts';
+import type { KeyLayout } from '../model/shards/shard-hash.ts';
+import type { ShardLoad } from '../model/shards/shard-load.ts';
+import type { Ownership, ShardState } from '../model/shards/shard-map.ts';
 import { HANDLE_ARGUMENTS, type ReadingMethods } from '../api/handle-arguments.ts';
 import {
   AlreadyMemberError,
@@ -35,7 +35,7 @@ import type { NodeLoop } from './node-loop.ts';
 import { Ownerships } from './ownership/ownerships.ts';
 import { RoutingTally } from './routing-tally.ts';
 import type { SystemClock } from '../io/system-clock.ts';
-import { contained, type ReportFailure } from '../model/contained-failures.ts';
+import { contained, type ReportFailure } from '../model/node/contained-failures.ts';
 
 /**
  * A request name together with its input. The core accepts all requests in this form, except those for the key-value

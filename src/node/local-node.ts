@@ -11,14 +11,14 @@ import type { EtcdServer } from '../servers/etcd-api/etcd-server.ts';
 import type { ManagementServer } from '../servers/management/server.ts';
 import type { HttpServer } from '../servers/metrics/http-server.ts';
 import type { NodeMetrics } from '../servers/metrics/node-metrics.ts';
-import { ContainedFailures } from '../model/contained-failures.ts';
+import { ContainedFailures } from '../model/node/contained-failures.ts';
 import { type Endpoint, isLoopback } from '../model/endpoint.ts';
-import { EXIT_NOT_REPLACED } from '../model/exit-codes.ts';
+import { EXIT_NOT_REPLACED } from '../model/node/exit-codes.ts';
 import { type Boot, isAttachedBoot, type NodeId } from '../model/ids.ts';
 import type { History } from '../model/ports/history.ts';
 import type { ReleaseCall } from '../model/ports/shard-hooks.ts';
-import type { NodeEvent } from '../model/node-event.ts';
-import { type ReloadReport, withProblems } from '../model/reload-report.ts';
+import type { NodeEvent } from '../model/node/node-event.ts';
+import { type ReloadReport, withProblems } from '../model/node/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { AddressWatch } from '../config/address-watch.ts';
 import {
@@ -77,7 +77,7 @@ import { applyPendingRootPassword } from './security/root-password.ts';
 import { SecuredNode } from './security/secured-node.ts';
 import { runStandIns, type StandInHooks } from './stand-ins.ts';
 import { SerfAgent } from './serf-agent.ts';
-import { ConnectionBudget } from '../model/connection-budget.ts';
+import { ConnectionBudget } from '../model/node/connection-budget.ts';
 import { readDescriptorLimit } from '../io/descriptor-limit.ts';
 
 /** The logger that is used if the application does not provide one. */

@@ -1,5 +1,5 @@
 /** Connects mDNS discovery to a running node. */
-import type { ReportFailure } from '../model/contained-failures.ts';
+import type { ReportFailure } from '../model/node/contained-failures.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { thisHost } from '../config/host-interface.ts';
 import { alternativeAddresses, followsPeers } from '../config/peer-network.ts';

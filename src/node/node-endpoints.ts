@@ -13,7 +13,7 @@ import {
   TAG_EP_MANAGEMENT,
   TAG_EP_RAFT,
   TAG_EP_SERF,
-} from '../model/tags.ts';
+} from '../model/gossip/tags.ts';
 import type { AnnouncedEndpoints } from '../servers/discovery/announcement.ts';
 import type { EndpointName, NodeConfig } from '../config/node-config.ts';
 import { ownNames } from '../io/platform/own-names.ts';

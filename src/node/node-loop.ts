@@ -13,21 +13,21 @@ import type {
   KvCall,
   StoreCall,
 } from '../core/cluster/messages.ts';
-import type { AuthView } from '../model/auth.ts';
+import type { AuthView } from '../model/security/auth.ts';
 import type { RequestId } from '../model/ids.ts';
-import type { Reader } from '../model/item-list.ts';
-import type { KvResponse, KvRequest } from '../model/kv.ts';
-import type { NodeEvent } from '../model/node-event.ts';
-import type { LoopStats } from '../model/node-stats.ts';
-import type { StoreResponse, StoreRequest } from '../model/store-request.ts';
+import type { Reader } from '../model/kv/item-list.ts';
+import type { KvResponse, KvRequest } from '../model/kv/kv.ts';
+import type { NodeEvent } from '../model/node/node-event.ts';
+import type { LoopStats } from '../model/node/node-stats.ts';
+import type { StoreResponse, StoreRequest } from '../model/kv/store-request.ts';
 import { hasBacklog } from '../io/pacing/time-budget.ts';
 import { ClockWatch, type SystemClock } from '../io/system-clock.ts';
 import { callListener, callListenerSoon } from '../api/guarded-calls.ts';
 import { errorStack } from '../model/text/error-text.ts';
 import { StoreWatches } from './store-watches.ts';
 import { InvariantError } from '../base/assert.ts';
-import type { ContainedFailures, EntryPoint } from '../model/contained-failures.ts';
-import { EXIT_BROKEN, EXIT_FAILED } from '../model/exit-codes.ts';
+import type { ContainedFailures, EntryPoint } from '../model/node/contained-failures.ts';
+import { EXIT_BROKEN, EXIT_FAILED } from '../model/node/exit-codes.ts';
 
 /**
  * The maximum number of queued inputs. Beyond this, datagrams and peer frames are dropped, because their senders

@@ -3,12 +3,12 @@
  * (`thread-node.ts`).
  */
 import { FunkError } from '../base/errors.ts';
-import type { ReloadReport } from '../model/reload-report.ts';
+import type { ReloadReport } from '../model/node/reload-report.ts';
 import type { HostInterface } from '../config/host-interface.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { TlsIdentity, TlsMaterial } from '../io/tls/tls-identity.ts';
-import type { NodeEvent } from '../model/node-event.ts';
-import type { ShardState } from '../model/shard-map.ts';
+import type { NodeEvent } from '../model/node/node-event.ts';
+import type { ShardState } from '../model/shards/shard-map.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ManageEntities } from '../api/entity-services.ts';
 import type { NodeHandle } from '../api/node-handle.ts';

@@ -16,8 +16,8 @@ import { PeerLinks } from '../io/transport/peer-links.ts';
 import { UdpSocket } from '../io/transport/udp-socket.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import type { ContainedFailures } from '../model/contained-failures.ts';
-import type { ConnectionBudget } from '../model/connection-budget.ts';
+import type { ContainedFailures } from '../model/node/contained-failures.ts';
+import type { ConnectionBudget } from '../model/node/connection-budget.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 
 export interface NodeSockets {

@@ -17,9 +17,9 @@ import { GuardedStore } from '../servers/etcd-api/guarded-store.ts';
 import { createHttpServer, type HttpServer } from '../servers/metrics/http-server.ts';
 import { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import type { ServerStats } from '../servers/metrics/server-stats.ts';
-import type { ContainedFailures } from '../model/contained-failures.ts';
-import type { ConnectionBudget } from '../model/connection-budget.ts';
-import type { JobSummaries } from '../model/recipe-keys.ts';
+import type { ContainedFailures } from '../model/node/contained-failures.ts';
+import type { ConnectionBudget } from '../model/node/connection-budget.ts';
+import type { JobSummaries } from '../model/workloads/recipe-keys.ts';
 
 export interface HttpDependencies {
   readonly handle: NodeHandle;

@@ -13,10 +13,10 @@ import {
   TAG_ROLE,
   TAG_SERVICE_NAME,
   TAG_WEIGHT,
-} from '../model/tags.ts';
+} from '../model/gossip/tags.ts';
 import { expiryOf, keyDigest, nameDigest, parseCertificate } from '../io/tls/node-certificates.ts';
 import { identityIn } from '../io/tls/secure-names.ts';
-import { certificateIdTag } from '../model/node-certificate.ts';
+import { certificateIdTag } from '../model/security/node-certificate.ts';
 
 export interface RunnerConfig extends NodeConfig {
   /** Whether the node starts with entities, which must be admitted before it takes shards. */

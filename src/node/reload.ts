@@ -2,10 +2,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { readGossipKeys } from '../config/gossip-keys.ts';
 import { changedOptions, optionText, withLiveOptions } from '../config/live-options.ts';
-import type { ReloadReport } from '../model/reload-report.ts';
+import type { ReloadReport } from '../model/node/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
-import { TAG_PRIORITY, TAG_WEIGHT } from '../model/tags.ts';
+import { TAG_PRIORITY, TAG_WEIGHT } from '../model/gossip/tags.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { NodeLoop } from './node-loop.ts';
 import { ownTags } from './own-tags.ts';

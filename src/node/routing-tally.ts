@@ -1,10 +1,10 @@
 /** Aggregates the reports from the application's routers into a bounded number of rows. */
-import { DestinationTroubles } from '../model/destination-troubles.ts';
-import type { EntityClassStats, EntityCounts } from '../model/entity-counts.ts';
-import type { RoutingStats } from '../model/node-stats.ts';
-import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/routing-report.ts';
-import type { Member } from '../model/member.ts';
-import type { TaskCounts } from '../model/task-sets.ts';
+import { DestinationTroubles } from '../model/workloads/destination-troubles.ts';
+import type { EntityClassStats, EntityCounts } from '../model/workloads/entity-counts.ts';
+import type { RoutingStats } from '../model/node/node-stats.ts';
+import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/workloads/routing-report.ts';
+import type { Member } from '../model/gossip/member.ts';
+import type { TaskCounts } from '../model/workloads/task-sets.ts';
 
 /**
  * The maximum number of destination and method combinations across all services. Beyond this, requests are counted

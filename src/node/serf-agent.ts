@@ -8,7 +8,7 @@ import { resolveJoin } from '../servers/discovery/resolve-join.ts';
 import { SerfDiscover } from '../servers/discovery/serf-discover.ts';
 import { AgentEvents } from '../servers/events/agent-events.ts';
 import { HandlerScripts } from '../servers/events/handler-scripts.ts';
-import type { AgentEventSource } from '../model/agent-event.ts';
+import type { AgentEventSource } from '../model/gossip/agent-event.ts';
 import { type Endpoint, sameEndpoint } from '../model/endpoint.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { Logger } from '../model/ports/logger.ts';
@@ -16,8 +16,8 @@ import type { NodeHandle } from '../api/node-handle.ts';
 import { LogLines } from '../servers/serf-rpc/log-lines.ts';
 import type { RpcStats } from '../servers/serf-rpc/rpc-host.ts';
 import { createSerfRpcServer, type SerfRpcServer } from '../servers/serf-rpc/server.ts';
-import type { ContainedFailures } from '../model/contained-failures.ts';
-import type { AdmitConnection } from '../model/connection-budget.ts';
+import type { ContainedFailures } from '../model/node/contained-failures.ts';
+import type { AdmitConnection } from '../model/node/connection-budget.ts';
 
 export class SerfAgent {
   readonly #config: NodeConfig;

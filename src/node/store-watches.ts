@@ -5,9 +5,9 @@
 import type { ClusterInput, WatchChange } from '../core/cluster/messages.ts';
 import type { WatchId, WatchOutput } from '../core/kv/messages.ts';
 import type { StoreWatch } from '../api/store-access.ts';
-import type { Revision } from '../model/kv.ts';
-import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
-import type { ReportFailure } from '../model/contained-failures.ts';
+import type { Revision } from '../model/kv/kv.ts';
+import type { WatchOutcome, WatchRequest } from '../model/kv/store-request.ts';
+import type { ReportFailure } from '../model/node/contained-failures.ts';
 
 /** A write that more watches than this are waiting for reaches them over several iterations of the event loop. */
 const SLICE_DELIVERIES = 1_500;

@@ -5,7 +5,7 @@
  */
 import { InvalidArgumentError } from '../base/arguments.ts';
 import { utf8 } from '../base/bytes.ts';
-import type { KeyValue, Revision, StoreOperation } from '../model/kv.ts';
+import type { KeyValue, Revision, StoreOperation } from '../model/kv/kv.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
 import { pause } from './store/outage-retry.ts';

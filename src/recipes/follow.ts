@@ -7,7 +7,7 @@ import { type Check, optional, signal } from '../base/arguments.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
 import { toKvEntry, type KvText } from '../api/kv/kv-entries.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { KeyValue, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
+import type { KeyValue, KvEvent, Revision, StoreQuery } from '../model/kv/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import { KeysOutside } from './keys-outside.ts';

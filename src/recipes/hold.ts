@@ -1,5 +1,5 @@
 /** Represents a lock, a permit or leadership that a process holds. */
-import type { Revision } from '../model/kv.ts';
+import type { Revision } from '../model/kv/kv.ts';
 import { LostError } from './errors.ts';
 import type { Session } from './session.ts';
 import { StopSignal } from './stop-signal.ts';

@@ -6,7 +6,7 @@ import { Listeners } from '../base/listeners.ts';
 import { abortable } from '../api/abortable.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
 import { pullValues } from '../api/watch-iterator.ts';
-import type { KvEvent } from '../model/kv.ts';
+import type { KvEvent } from '../model/kv/kv.ts';
 import type { Context } from './context.ts';
 import { type Area, type KeyEntry, followBatches, FOLLOW_OPTIONS, type FollowOptions, nameOf } from './follow.ts';
 

@@ -2,7 +2,7 @@
 import { toKvEntry } from '../api/kv/kv-entries.ts';
 import { type Check, either, isText, kind, optional, signal, wholeNumber } from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { KvEvent, Revision } from '../model/kv.ts';
+import type { KvEvent, Revision } from '../model/kv/kv.ts';
 import type { Context } from './context.ts';
 import { type Area, followBatches, type FollowOptions, type KeyChange, type Start } from './follow.ts';
 import { decodeText } from './store/store.ts';

@@ -3,7 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { sleep } from '../api/abortable.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { withoutContext } from '../io/no-context.ts';
-import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv.ts';
+import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv/kv.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { LostError, StoreRefusedError } from './errors.ts';

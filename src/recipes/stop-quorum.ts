@@ -6,8 +6,8 @@
  * of any two voters, at least one sees the other. It leaves at once if the voters that are not idle form a majority.
  */
 import { nodeIdOf } from '../model/ids.ts';
-import type { LeaseId } from '../model/kv.ts';
-import type { NodeView } from '../model/node-view.ts';
+import type { LeaseId } from '../model/kv/kv.ts';
+import type { NodeView } from '../model/node/node-view.ts';
 import type { Context } from './context.ts';
 import { pause, retryDuringOutage } from './store/outage-retry.ts';
 import { decodeText, encodeText, putting, reading } from './store/store.ts';

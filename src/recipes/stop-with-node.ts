@@ -2,7 +2,7 @@
 import { onAbort } from '../api/abortable.ts';
 import { type NodePart, partsOf } from '../api/node-parts.ts';
 import { taskHostOf } from '../api/task-host.ts';
-import type { NodeView } from '../model/node-view.ts';
+import type { NodeView } from '../model/node/node-view.ts';
 import type { Context } from './context.ts';
 import { StopErrors } from './stop-errors.ts';
 import { StopQuorum } from './stop-quorum.ts';

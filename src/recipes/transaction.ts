@@ -4,7 +4,7 @@ import { checkArguments } from '../api/checked-methods.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
-import type { KeyValue, Revision, StoreOperation } from '../model/kv.ts';
+import type { KeyValue, Revision, StoreOperation } from '../model/kv/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError } from './hold.ts';

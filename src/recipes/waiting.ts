@@ -5,7 +5,7 @@ import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { TimedOutError, UnreachableError } from '../client/client-errors.ts';
 import { optionFields } from '../io/option-fields.ts';
 import { settledWithin } from '../io/with-timeout.ts';
-import type { KeyRange, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
+import type { KeyRange, KvEvent, Revision, StoreQuery } from '../model/kv/kv.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';

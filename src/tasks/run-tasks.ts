@@ -8,9 +8,9 @@ import { callback, checkCall, InvalidArgumentError, kind, optional, text, wholeN
 import type { FunkError } from '../base/errors.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import { NO_ROUTING } from '../model/routing-report.ts';
-import { TAG_TASKS } from '../model/tags.ts';
-import { formatTaskSets, TASK_SET_NAME, TASK_SETS_MAX } from '../model/task-sets.ts';
+import { NO_ROUTING } from '../model/workloads/routing-report.ts';
+import { TAG_TASKS } from '../model/gossip/tags.ts';
+import { formatTaskSets, TASK_SET_NAME, TASK_SETS_MAX } from '../model/workloads/task-sets.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import type { NamedTaskSet, Task, TaskOptions, TaskSet } from './task.ts';

@@ -2,8 +2,8 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setMaxListeners } from 'node:events';
 import type { TaskHost } from '../api/task-host.ts';
-import { holdForTask } from '../model/held-ownership.ts';
-import type { Ownership } from '../model/shard-map.ts';
+import { holdForTask } from '../model/shards/held-ownership.ts';
+import type { Ownership } from '../model/shards/shard-map.ts';
 import type { Task, TaskStoppedError } from './task.ts';
 
 export class TaskRun<Key extends number | string> {

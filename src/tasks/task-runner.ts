@@ -7,12 +7,12 @@ import type { HostedTaskSet, TaskHost } from '../api/task-host.ts';
 import { timersOf } from '../api/timers-of.ts';
 import { backoffMs } from '../base/backoff.ts';
 import { settledWithin } from '../io/with-timeout.ts';
-import { SLOW_HOLD_MS } from '../model/held-ownership.ts';
+import { SLOW_HOLD_MS } from '../model/shards/held-ownership.ts';
 import type { ShardId } from '../model/ids.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
-import { type KeyLayout, shardOfKey } from '../model/shard-hash.ts';
-import type { Ownership } from '../model/shard-map.ts';
-import type { TaskCounts } from '../model/task-sets.ts';
+import { type KeyLayout, shardOfKey } from '../model/shards/shard-hash.ts';
+import type { Ownership } from '../model/shards/shard-map.ts';
+import type { TaskCounts } from '../model/workloads/task-sets.ts';
 import { type Task, TaskStoppedError, type TaskStopReason } from './task.ts';
 import { TaskRun } from './task-run.ts';
 

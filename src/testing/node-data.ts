@@ -1,9 +1,9 @@
 /** The contents of a test node's data directory. They are kept in memory and survive node restarts. */
 import { type Random, randomBelow } from '../base/random.ts';
 import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
-import type { AbandonedCluster } from '../model/abandoned-cluster.ts';
+import type { AbandonedCluster } from '../model/cluster/abandoned-cluster.ts';
 import type { ClusterId, DataId, LogIndex } from '../model/ids.ts';
-import { EMPTY_RECOVERED_LOG, type Entry, type PersistBatch, type RecoveredLog } from '../model/log.ts';
+import { EMPTY_RECOVERED_LOG, type Entry, type PersistBatch, type RecoveredLog } from '../model/cluster/log.ts';
 
 export type StorageEffect = Extract<
   ClusterEffect,

@@ -5,9 +5,15 @@
 import { assert } from '../base/assert.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
-import type { LeaseId, Revision, StoreQuery, StoreTransaction } from '../model/kv.ts';
+import type { LeaseId, Revision, StoreQuery, StoreTransaction } from '../model/kv/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
-import type { StoreResponse, StoreRefusal, StoreRequest, StoreResult, WatchRequest } from '../model/store-request.ts';
+import type {
+  StoreResponse,
+  StoreRefusal,
+  StoreRequest,
+  StoreResult,
+  WatchRequest,
+} from '../model/kv/store-request.ts';
 import type { NodeLoop } from '../node/node-loop.ts';
 import { StoreRefusedError } from '../recipes/errors.ts';
 import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../recipes/store/store.ts';

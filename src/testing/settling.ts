@@ -2,7 +2,7 @@
  * Waits until a test cluster has finished reacting to a change, so that a test can make its assertions without polling.
  */
 import { nodeIdOf } from '../model/ids.ts';
-import type { MemberView, NodeView } from '../model/node-view.ts';
+import type { MemberView, NodeView } from '../model/node/node-view.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { NotReadyError } from '../node/library/node-ready.ts';
 import type { ClusterClock } from './cluster-clock.ts';

@@ -7,7 +7,7 @@ import type { NodeId, ShardId } from '../model/ids.ts';
 import { FunkNode } from '../node/library/funk-node.ts';
 import { NotReadyError } from '../node/library/node-ready.ts';
 import { NotRunningError } from '../node/node-runner.ts';
-import type { ShardKey } from '../model/shard-hash.ts';
+import type { ShardKey } from '../model/shards/shard-hash.ts';
 import { ClusterClock } from './cluster-clock.ts';
 import {
   CLUSTER_OPTIONS,

@@ -1,6 +1,6 @@
 /** The context that `coordination(node)` uses when the node belongs to a test cluster. */
 import { MessageChannel } from 'node:worker_threads';
-import type { LeaseId } from '../model/kv.ts';
+import type { LeaseId } from '../model/kv/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { Context, type ContextDependencies } from '../recipes/context.ts';

@@ -4,7 +4,7 @@
  */
 import { entityServicesOf } from '../api/entity-services.ts';
 import type { EntityRuntime } from '../entities/runtime.ts';
-import type { LeaseId } from '../model/kv.ts';
+import type { LeaseId } from '../model/kv/kv.ts';
 import { decodeText, reading } from '../recipes/store/store.ts';
 import type { NodeStore } from './node-store.ts';
 import type { Schedules } from './schedules.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { ClusterReader, openClusterReader, ReaderClosedError } from '../../src/client/cluster-reader.ts';
-import type { EndpointChange } from '../../src/model/endpoint-table.ts';
+import type { EndpointChange } from '../../src/model/gossip/endpoint-table.ts';
 import type { NodeId } from '../../src/model/ids.ts';
 import { InvalidEndpointError } from '../../src/client/client-errors.ts';
 import { createNodeReader } from '../../src/node/library/node-reader.ts';

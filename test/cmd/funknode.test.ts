@@ -7,10 +7,10 @@ import type { Log } from '../../cmd/funknode/logging.ts';
 import { toLogLine, type NarratedNode, Narrator, formatShares } from '../../src/node/log/narrator.ts';
 import { listenForStop } from '../../cmd/funknode/signals.ts';
 import type { LogIndex, NodeId, ShardId, Term } from '../../src/model/ids.ts';
-import type { Member } from '../../src/model/member.ts';
-import type { NodeEvent } from '../../src/model/node-event.ts';
-import type { NodeView, Waiting } from '../../src/model/node-view.ts';
-import type { ShardMap } from '../../src/model/shard-map.ts';
+import type { Member } from '../../src/model/gossip/member.ts';
+import type { NodeEvent } from '../../src/model/node/node-event.ts';
+import type { NodeView, Waiting } from '../../src/model/node/node-view.ts';
+import type { ShardMap } from '../../src/model/shards/shard-map.ts';
 import { ConfigError, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { InvariantError } from '../../src/base/assert.ts';
 

@@ -6,7 +6,7 @@ import { runChecks, type Thresholds } from '../../cmd/funkctl/checks.ts';
 import { worstGrade } from '../../cmd/funkctl/check-report.ts';
 import { TopState } from '../../cmd/funkctl/top-screen.ts';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
-import type { NodeView } from '../../src/model/node-view.ts';
+import type { NodeView } from '../../src/model/node/node-view.ts';
 import type { Finding } from '../../src/model/health/finding.ts';
 import { diagnoseCluster, findProblems } from '../../src/model/health/verdict.ts';
 import { toClusterFacts } from '../../src/servers/console/view/cluster-state.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, it } from 'node:test';
-import { localEndpoint } from '../../src/model/local-endpoint.ts';
+import { localEndpoint } from '../../src/model/node/local-endpoint.ts';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { withInterface } from '../../src/config/options/endpoints.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';

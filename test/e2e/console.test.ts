@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { OPEN_ACCESS } from '../../src/api/access/access-control.ts';
-import { shardOfString } from '../../src/model/shard-functions.ts';
+import { shardOfString } from '../../src/model/shards/shard-functions.ts';
 import { PageFiles } from '../../src/servers/console/page-files.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { skipWithout } from '../peers/peer.ts';

@@ -9,7 +9,7 @@ import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
 import { FunkError } from '../../src/base/errors.ts';
 import type { KeyValue } from '../../src/client.ts';
 import { codecFor, type EtcdPath, type RequestFor, type ResponseFor, RPC } from '../../src/io/etcd-client/etcd-rpc.ts';
-import type { KvEvent, StoreCompare, StoreOperation } from '../../src/model/kv.ts';
+import type { KvEvent, StoreCompare, StoreOperation } from '../../src/model/kv/kv.ts';
 import { toKeyValue, rangeRequest, toKvResult, txnRequest } from '../../src/io/etcd-client/etcd-messages.ts';
 import { EtcdStore } from '../../src/recipes/store/etcd-store.ts';
 import { putting, reading } from '../../src/recipes/store/store.ts';

@@ -10,7 +10,7 @@ import { FunkNode } from '../../src/index.ts';
 import { type ClusterTls, clusterTls } from '../../src/io/tls/secure-options.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeId } from '../../src/model/ids.ts';
-import type { StoreContents } from '../../src/model/store-contents.ts';
+import type { StoreContents } from '../../src/model/kv/store-contents.ts';
 import { readEtcdSnapshot, restoreBackup } from '../../src/offline.ts';
 import { encodeBolt } from '../../src/wire/etcd/bolt-writer.ts';
 import { encodeBuckets } from '../../src/wire/etcd/snapshot-buckets.ts';

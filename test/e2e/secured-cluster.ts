@@ -13,7 +13,7 @@ import { Entity, entities } from '../../src/entities.ts';
 import { type Endpoint, FunkNode, formatEndpoint, type Logger, type NodeOptions } from '../../src/index.ts';
 import { type Authority, issueCertificate, newKeyPair } from '../../src/io/tls/authority.ts';
 import { parseAuthority, parseCertificateIdentity } from '../../src/io/tls/identity-directory.ts';
-import type { Identity } from '../../src/model/identity.ts';
+import type { Identity } from '../../src/model/security/identity.ts';
 import type { NodeId } from '../../src/model/ids.ts';
 import { CA, type Issued, issue, leafFor } from '../io/tls/openssl-authority.ts';
 import { freePort } from '../support/ports.ts';

@@ -5,7 +5,7 @@ import { crc32c } from '../../src/base/crc32c.ts';
 import { DecodeError } from '../../src/base/errors.ts';
 import { inOneTurn } from '../../src/base/steps.ts';
 import { readImage, ReplicatedState } from '../../src/core/cluster/replica/replicated-state.ts';
-import type { Backup } from '../../src/model/backup.ts';
+import type { Backup } from '../../src/model/cluster/backup.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from '../../src/model/ids.ts';
 import { parseKeyring } from '../../src/config/gossip-keys.ts';
 import { decodeCommand } from '../../src/wire/command/command.ts';

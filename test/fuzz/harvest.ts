@@ -3,7 +3,7 @@
  * nodes send and write.
  */
 import type { ClusterEffect } from '../../src/core/cluster/messages.ts';
-import type { PersistBatch, SnapshotMeta } from '../../src/model/log.ts';
+import type { PersistBatch, SnapshotMeta } from '../../src/model/cluster/log.ts';
 import { decodePeerFrame } from '../../src/wire/peer/peer-message.ts';
 import { quietOptions } from '../sim/options.ts';
 import type { SimulatedProcess } from '../sim/process.ts';

@@ -1,9 +1,9 @@
 /** Fuzzing seeds for the shard maps and key-value data in the log and the management service. */
 import { ByteWriter, utf8 } from '../../src/base/bytes.ts';
 import { DecodeError } from '../../src/base/errors.ts';
-import type { KvMutation, StoreOperation } from '../../src/model/kv.ts';
+import type { KvMutation, StoreOperation } from '../../src/model/kv/kv.ts';
 import type { Term } from '../../src/model/ids.ts';
-import type { ShardMap } from '../../src/model/shard-map.ts';
+import type { ShardMap } from '../../src/model/shards/shard-map.ts';
 import { encodeKvItem, type KvItem, writeKvBatch } from '../../src/wire/kv/batch.ts';
 import { encodeShardCommand } from '../../src/wire/sharding/map-entry.ts';
 import { decodeMapImage } from '../../src/wire/sharding/map-image.ts';

@@ -9,7 +9,7 @@ import { type NodeOptions, resolveNodeConfig } from '../../src/config/node-confi
 import { mayRunStandIns } from '../../src/config/stand-in-config.ts';
 import { sendThroughHandle, KvClient } from '../../src/api/kv/kv-client.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
-import type { NodeView } from '../../src/model/node-view.ts';
+import type { NodeView } from '../../src/model/node/node-view.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import { LocalNode } from '../../src/node/local-node.ts';
 import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/node-process.ts';

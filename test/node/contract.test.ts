@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId } from '../../src/model/ids.ts';
-import { selectorId } from '../../src/model/node-selector.ts';
-import { ShardMoves } from '../../src/model/shard-moves.ts';
+import { selectorId } from '../../src/model/shards/node-selector.ts';
+import { ShardMoves } from '../../src/model/shards/shard-moves.ts';
 import { budget, TEST_SEED } from '../budget.ts';
 import type { Host, HostOptions } from './contract/host.ts';
 import { Scenario } from './contract/scenario.ts';

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { Member } from '../../src/model/member.ts';
+import type { Member } from '../../src/model/gossip/member.ts';
 import { GossipSnapshot } from '../../src/node/gossip-snapshot.ts';
 import { readSnapshot, snapshotLine, formatSnapshot } from '../../src/wire/serf/snapshot-file.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';

@@ -4,15 +4,15 @@ import { describe, it } from 'node:test';
 import { Cluster } from '../../src/core/cluster/cluster.ts';
 import type { ClusterInput, ClusterOutcome } from '../../src/core/cluster/messages.ts';
 import type { ClusterId, NodeId } from '../../src/model/ids.ts';
-import { EMPTY_RECOVERED_LOG } from '../../src/model/log.ts';
-import type { NodeEvent } from '../../src/model/node-event.ts';
+import { EMPTY_RECOVERED_LOG } from '../../src/model/cluster/log.ts';
+import type { NodeEvent } from '../../src/model/node/node-event.ts';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
 import { toClusterConfig } from '../../src/config/cluster-config.ts';
 import { openMemoryStorage } from '../../src/io/storage/memory-log.ts';
 import { NodeLoop, type Performer } from '../../src/node/node-loop.ts';
 import { SystemClock } from '../../src/io/system-clock.ts';
 import { SystemRandom } from '../../src/io/system-random.ts';
-import { ContainedFailures } from '../../src/model/contained-failures.ts';
+import { ContainedFailures } from '../../src/model/node/contained-failures.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import { until } from '../support/until.ts';
 

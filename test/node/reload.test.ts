@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { Keyring } from '../../src/core/swim/swim.ts';
 import { TagsTooLargeError } from '../../src/api/handle-errors.ts';
-import { withProblems } from '../../src/model/reload-report.ts';
+import { withProblems } from '../../src/model/node/reload-report.ts';
 import { type ReloadDependencies, reloadNode } from '../../src/node/reload.ts';
 import { tempDir } from '../support/temp-dir.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { RoutingReport } from '../../src/model/routing-report.ts';
+import type { RoutingReport } from '../../src/model/workloads/routing-report.ts';
 import { RoutingTally } from '../../src/node/routing-tally.ts';
 
 const NOTHING: RoutingReport = {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterInput, WatchChange } from '../../src/core/cluster/messages.ts';
-import type { WatchOutcome, WatchRequest } from '../../src/model/store-request.ts';
+import type { WatchOutcome, WatchRequest } from '../../src/model/kv/store-request.ts';
 import { StoreWatches, type WatchHost } from '../../src/node/store-watches.ts';
 import { until } from '../support/until.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
-import type { StoreOperation } from '../../src/model/kv.ts';
+import type { StoreOperation } from '../../src/model/kv/kv.ts';
 import { EtcdStore } from '../../src/recipes/store/etcd-store.ts';
 import { deleting, putting, reading, type StoreWatchOutcome } from '../../src/recipes/store/store.ts';
 import { Scratch } from '../e2e/node-process.ts';

@@ -2,7 +2,7 @@
  * Converts store requests and responses to the JSON format of etcd's HTTP gateway, which omits fields that have their
  * default value.
  */
-import type { WatchRequest } from '../../src/model/store-request.ts';
+import type { WatchRequest } from '../../src/model/kv/store-request.ts';
 import {
   type KeyValue,
   type KvEvent,
@@ -13,7 +13,7 @@ import {
   type StoreCompare,
   type StoreOperation,
   type StoreQuery,
-} from '../../src/model/kv.ts';
+} from '../../src/model/kv/kv.ts';
 import type { StoreStep } from '../core/kv/store-steps.ts';
 
 export type Json = Readonly<Record<string, unknown>>;

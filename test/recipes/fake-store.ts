@@ -15,8 +15,8 @@ import type {
   StoreOperation,
   StoreQuery,
   StoreTransaction,
-} from '../../src/model/kv.ts';
-import type { WatchRequest } from '../../src/model/store-request.ts';
+} from '../../src/model/kv/kv.ts';
+import type { WatchRequest } from '../../src/model/kv/store-request.ts';
 import { StoreRefusedError } from '../../src/recipes/errors.ts';
 import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../../src/recipes/store/store.ts';
 import { validateStoreRequest } from '../../src/wire/kv/store-checks.ts';

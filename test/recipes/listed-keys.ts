@@ -1,6 +1,6 @@
 /** A read-only store with many keys, which is cheaper to build than a real one. */
 import type { ReadRange } from '../../src/api/recipe-survey.ts';
-import type { LeaseId } from '../../src/model/kv.ts';
+import type { LeaseId } from '../../src/model/kv/kv.ts';
 
 export function readerOf(keys: readonly string[], leased: readonly string[] = []): ReadRange {
   const sorted = keys.toSorted();

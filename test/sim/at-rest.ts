@@ -4,7 +4,7 @@
  * allows.
  */
 import { DEFAULT_SNAPSHOT_POLICY } from '../../src/core/cluster/replica/snapshot-schedule.ts';
-import type { NodeStats } from '../../src/model/node-stats.ts';
+import type { NodeStats } from '../../src/model/node/node-stats.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { Machine, Simulation } from './simulation.ts';
 

@@ -1,5 +1,5 @@
 /** The invariants that are checked in every run. Each has its own file in checkers/. */
-import type { NodeEvent } from '../../src/model/node-event.ts';
+import type { NodeEvent } from '../../src/model/node/node-event.ts';
 import { CommittedLog } from './checkers/committed-log.ts';
 import { DurablePromises } from './checkers/durable-promises.ts';
 import { ElectionSafety } from './checkers/election-safety.ts';

@@ -3,13 +3,13 @@
  * disk-directory.ts runs the production code on a simulated disk.
  */
 import type { ClusterEffect, ClusterInput } from '../../src/core/cluster/messages.ts';
-import type { AbandonedCluster } from '../../src/model/abandoned-cluster.ts';
+import type { AbandonedCluster } from '../../src/model/cluster/abandoned-cluster.ts';
 import type { Endpoint } from '../../src/model/endpoint.ts';
 import type { ClusterId, LogIndex, NodeId, DataId, Term } from '../../src/model/ids.ts';
-import type { Entry, HardState, RecoveredLog, SnapshotMeta } from '../../src/model/log.ts';
-import type { DiskSpace } from '../../src/model/disk-space.ts';
-import type { NodeLocation } from '../../src/model/node-location.ts';
-import type { Yielded } from '../../src/model/yielded-cluster.ts';
+import type { Entry, HardState, RecoveredLog, SnapshotMeta } from '../../src/model/cluster/log.ts';
+import type { DiskSpace } from '../../src/model/cluster/disk-space.ts';
+import type { NodeLocation } from '../../src/model/node/node-location.ts';
+import type { Yielded } from '../../src/model/cluster/yielded-cluster.ts';
 import type { Chance } from './chance.ts';
 
 export type DiskEffect = Extract<

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterId, LogIndex, DataId } from '../../src/model/ids.ts';
-import type { Entry, SnapshotMeta } from '../../src/model/log.ts';
+import type { Entry, SnapshotMeta } from '../../src/model/cluster/log.ts';
 import { CONFIGURATION, entries, hardState } from '../io/storage/log-model.ts';
 import { type DiskEffect, LogImage, type Operation } from './directory.ts';
 import { isValidRecovery } from './disk-claims.ts';

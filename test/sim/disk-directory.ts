@@ -6,10 +6,10 @@
 import type { ClusterInput } from '../../src/core/cluster/messages.ts';
 import type { Endpoint } from '../../src/model/endpoint.ts';
 import { type ClusterId, type MemberId, memberId, type DataId, dataIdOf } from '../../src/model/ids.ts';
-import { EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../src/model/log.ts';
-import type { DiskSpace } from '../../src/model/disk-space.ts';
-import type { NodeLocation } from '../../src/model/node-location.ts';
-import type { Yielded } from '../../src/model/yielded-cluster.ts';
+import { EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../src/model/cluster/log.ts';
+import type { DiskSpace } from '../../src/model/cluster/disk-space.ts';
+import type { NodeLocation } from '../../src/model/node/node-location.ts';
+import type { Yielded } from '../../src/model/cluster/yielded-cluster.ts';
 import { finishMovingAside } from '../../src/io/storage/quarantine.ts';
 import {
   abandonData,

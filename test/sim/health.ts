@@ -1,7 +1,7 @@
 /** Checks from outside whether a cluster has recovered (SH-7, I-27), and describes the first unmet condition. */
 import type { MemberId } from '../../src/model/ids.ts';
-import type { Configuration } from '../../src/model/log.ts';
-import type { NodeView } from '../../src/model/node-view.ts';
+import type { Configuration } from '../../src/model/cluster/log.ts';
+import type { NodeView } from '../../src/model/node/node-view.ts';
 import { decodeConfiguration } from '../../src/wire/raft/entry.ts';
 import type { LogImage } from './directory.ts';
 import type { Machine, Simulation } from './simulation.ts';

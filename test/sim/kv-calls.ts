@@ -1,7 +1,7 @@
 /** Sends a simulated client's call to any node of its cluster. The response is lost if that node dies. */
 import type { ClusterId } from '../../src/model/ids.ts';
-import type { KvResponse, KvRequest } from '../../src/model/kv.ts';
-import type { StoreResponse, StoreRequest } from '../../src/model/store-request.ts';
+import type { KvResponse, KvRequest } from '../../src/model/kv/kv.ts';
+import type { StoreResponse, StoreRequest } from '../../src/model/kv/store-request.ts';
 import type { Chance } from './chance.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { Simulation } from './simulation.ts';

@@ -1,6 +1,6 @@
 /** Records the calls and results of all key-value clients, which history/witness.ts compares with the log. */
 import type { ClusterId } from '../../src/model/ids.ts';
-import type { KvReply } from '../../src/model/kv.ts';
+import type { KvReply } from '../../src/model/kv/kv.ts';
 import { decodeCommand } from '../../src/wire/command/command.ts';
 import { decodeKvBatch } from '../../src/wire/kv/batch.ts';
 import { CommittedLog } from './checkers/committed-log.ts';

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
-import type { KvRequest, KvResponse } from '../../src/model/kv.ts';
+import type { KvRequest, KvResponse } from '../../src/model/kv/kv.ts';
 import { toLogLine } from '../../src/node/log/narrator.ts';
 import { budget, TEST_SEED } from '../budget.ts';
 import { machineStatusLines, missing } from './health.ts';

@@ -5,7 +5,7 @@
  */
 import { utf8 } from '../../src/base/bytes.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
-import type { KvResponse, KvMutation, KvReply, KvRequest, KvResult } from '../../src/model/kv.ts';
+import type { KvResponse, KvMutation, KvReply, KvRequest, KvResult } from '../../src/model/kv/kv.ts';
 import { Chance } from './chance.ts';
 import { checkLinearizable, partition } from './history/linearizability.ts';
 import {

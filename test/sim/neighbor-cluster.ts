@@ -1,6 +1,6 @@
 /** A second cluster with the same cluster name and node IDs, whose pods are given the addresses of stopped nodes. */
 import type { ClusterId } from '../../src/model/ids.ts';
-import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
+import { TAG_CLUSTER_ID } from '../../src/model/gossip/tags.ts';
 import { hostOf, type Machine, type Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
 

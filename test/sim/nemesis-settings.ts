@@ -1,7 +1,7 @@
 /** Faults that change the shard settings or the timing, one at a time. */
 import type { NodeId } from '../../src/model/ids.ts';
-import type { ShardSettingsChange } from '../../src/model/shard-plan.ts';
-import type { TimingChange } from '../../src/model/timing.ts';
+import type { ShardSettingsChange } from '../../src/model/shards/shard-plan.ts';
+import type { TimingChange } from '../../src/model/cluster/timing.ts';
 import type { Chance } from './chance.ts';
 
 /**

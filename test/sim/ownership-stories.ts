@@ -3,8 +3,8 @@
  * until when, in the same way as an application would ask.
  */
 import type { ShardId } from '../../src/model/ids.ts';
-import type { ShardMap } from '../../src/model/shard-map.ts';
-import type { ShardResize } from '../../src/model/shard-plan.ts';
+import type { ShardMap } from '../../src/model/shards/shard-map.ts';
+import type { ShardResize } from '../../src/model/shards/shard-plan.ts';
 import { nodeIdOf } from '../../src/model/ids.ts';
 import { missingVoters, votersOnDisk } from './health.ts';
 import { followerOf, form, leaderOf, type Scenario, split, whole } from './scenarios.ts';

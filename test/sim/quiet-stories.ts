@@ -3,7 +3,7 @@
  * event floods that starve failure detection.
  */
 import { utf8 } from '../../src/base/bytes.ts';
-import type { NodeEvent } from '../../src/model/node-event.ts';
+import type { NodeEvent } from '../../src/model/node/node-event.ts';
 import { budget } from '../budget.ts';
 import type { SimulatedProcess } from './process.ts';
 import { followerOf, form, leaderOf, type Scenario, split, whole } from './scenarios.ts';

@@ -12,8 +12,8 @@ import type {
   KvOperation,
   KvRequest,
   KvResult,
-} from '../../src/model/kv.ts';
-import type { RangeQuery } from '../../src/model/kv.ts';
+} from '../../src/model/kv/kv.ts';
+import type { RangeQuery } from '../../src/model/kv/kv.ts';
 import { Chance } from './chance.ts';
 import { askAnyNode } from './kv-calls.ts';
 import type { KvRecord, OpenKv } from './kv-record.ts';

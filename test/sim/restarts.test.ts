@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterOutcome, ClusterRequest } from '../../src/core/cluster/messages.ts';
 import { nodeIdOf } from '../../src/model/ids.ts';
-import type { ShardMap } from '../../src/model/shard-map.ts';
+import type { ShardMap } from '../../src/model/shards/shard-map.ts';
 import { itInSoak } from '../support/soak-only.ts';
 import { missing, missingVoters } from './health.ts';
 import { followerOf, form, leaderOf, playScenario, whole } from './scenarios.ts';

@@ -8,12 +8,12 @@ import type { ClusterOutcome, ClusterRequest } from '../../src/core/cluster/mess
 import type { ClusterEffect } from '../../src/core/cluster/messages.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../../src/core/liveness/config.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
-import { LAST_FEATURE } from '../../src/model/features.ts';
+import { LAST_FEATURE } from '../../src/model/cluster/features.ts';
 import type { Boot, LogIndex, NodeId } from '../../src/model/ids.ts';
-import type { RecoveredLog } from '../../src/model/log.ts';
-import type { NodeEvent } from '../../src/model/node-event.ts';
-import type { NodeKind } from '../../src/model/node-state.ts';
-import type { NodeView } from '../../src/model/node-view.ts';
+import type { RecoveredLog } from '../../src/model/cluster/log.ts';
+import type { NodeEvent } from '../../src/model/node/node-event.ts';
+import type { NodeKind } from '../../src/model/node/node-state.ts';
+import type { NodeView } from '../../src/model/node/node-view.ts';
 import {
   TAG_DEPLOYMENT,
   TAG_EP_LIVENESS,
@@ -23,7 +23,7 @@ import {
   TAG_ROLE,
   TAG_SERVICE_NAME,
   TAG_ZONE,
-} from '../../src/model/tags.ts';
+} from '../../src/model/gossip/tags.ts';
 import { formatTimingChange } from '../../src/model/text/timing-text.ts';
 import { DEFAULT_SNAPSHOT_POLICY } from '../../src/core/cluster/replica/snapshot-schedule.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../src/core/raft/config.ts';
@@ -82,7 +82,7 @@ export interface Machine {
   syncMs: number;
   /** The lease option for the next start. */
   ownLeaseMs: number;
-  /** The highest log feature that the software version of the next start can read (model/features.ts). */
+  /** The highest log feature that the software version of the next start can read (model/cluster/features.ts). */
   reads: number;
   /** The `--min-voters` for the next start, or 0 for none. */
   votersMin: number;

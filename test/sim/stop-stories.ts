@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { utf8 } from '../../src/base/bytes.ts';
 import { DEFAULT_SNAPSHOT_POLICY } from '../../src/core/cluster/replica/snapshot-schedule.ts';
 import { nodeIdOf } from '../../src/model/ids.ts';
-import type { NodeView } from '../../src/model/node-view.ts';
+import type { NodeView } from '../../src/model/node/node-view.ts';
 import { missing, missingVoters } from './health.ts';
 import { cutOff } from './healthy-set.ts';
 import type { SimulationOptions } from './options.ts';

@@ -5,8 +5,8 @@
  */
 import { EMPTY_BYTES, utf8 } from '../../src/base/bytes.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
-import type { KvReply, KvResult, LeaseId, StoreOperation } from '../../src/model/kv.ts';
-import type { StoreResponse, StoreRequest, StoreResult } from '../../src/model/store-request.ts';
+import type { KvReply, KvResult, LeaseId, StoreOperation } from '../../src/model/kv/kv.ts';
+import type { StoreResponse, StoreRequest, StoreResult } from '../../src/model/kv/store-request.ts';
 import { Chance } from './chance.ts';
 import { askAnyStore } from './kv-calls.ts';
 import type { KvRecord } from './kv-record.ts';

@@ -4,7 +4,7 @@
  * checked after every turn, and each liveness condition has a time limit.
  */
 import { nodeIdOf } from '../../src/model/ids.ts';
-import { TIMING_STEPS } from '../../src/model/timing-steps.ts';
+import { TIMING_STEPS } from '../../src/model/cluster/timing-steps.ts';
 import { findLeftover } from './at-rest.ts';
 import { type ClientStats, Clients } from './clients.ts';
 import { missing, missingVoters, machineStatusLines, votersOnDisk } from './health.ts';

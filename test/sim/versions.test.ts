@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
-import { featureNumber } from '../../src/model/features.ts';
-import type { StoreResponse } from '../../src/model/store-request.ts';
+import { featureNumber } from '../../src/model/cluster/features.ts';
+import type { StoreResponse } from '../../src/model/kv/store-request.ts';
 import { encodeCommand } from '../../src/wire/command/command.ts';
 import { missingVoters } from './health.ts';
 import { form, leaderOf, playScenario, split, whole } from './scenarios.ts';

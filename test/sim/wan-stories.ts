@@ -1,8 +1,8 @@
 /** Bulk data on slow and long links, in clusters of complete nodes with the default timing (raft.md 12.5). */
 import assert from 'node:assert/strict';
 import { utf8 } from '../../src/base/bytes.ts';
-import type { KvResponse, KvRequest } from '../../src/model/kv.ts';
-import type { NodeKind } from '../../src/model/node-state.ts';
+import type { KvResponse, KvRequest } from '../../src/model/kv/kv.ts';
+import type { NodeKind } from '../../src/model/node/node-state.ts';
 import { Bandwidth } from './bandwidth.ts';
 import { followerOf, form, leaderOf, type Scenario, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';

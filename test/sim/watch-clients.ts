@@ -6,8 +6,8 @@
 import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
 import type { StoreWatch } from '../../src/api/store-access.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
-import type { KeyRange, KvEvent } from '../../src/model/kv.ts';
-import type { WatchOutcome } from '../../src/model/store-request.ts';
+import type { KeyRange, KvEvent } from '../../src/model/kv/kv.ts';
+import type { WatchOutcome } from '../../src/model/kv/store-request.ts';
 import { Chance } from './chance.ts';
 import { KvStoreModel } from './history/kv-store.ts';
 import { logOf } from './kv-record.ts';

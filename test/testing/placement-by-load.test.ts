@@ -4,7 +4,7 @@ import { it } from 'node:test';
 import { SeededRandom } from '../../src/base/random.ts';
 import { type Entities, Entity, entities } from '../../src/entities.ts';
 import type { FunkNode } from '../../src/index.ts';
-import { shardOfString } from '../../src/model/shard-functions.ts';
+import { shardOfString } from '../../src/model/shards/shard-functions.ts';
 import { startCluster, type TestCluster } from '../../src/testing.ts';
 
 const SHARDS = 200;

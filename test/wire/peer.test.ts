@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { DecodeError } from '../../src/base/errors.ts';
 import { randomBelow, SeededRandom } from '../../src/base/random.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, ShardId, Term } from '../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION } from '../../src/model/log.ts';
+import { EMPTY_CONFIGURATION } from '../../src/model/cluster/log.ts';
 import { type Command, decodeCommand, encodeCommand } from '../../src/wire/command/command.ts';
 import { BATCH_FRAMES_MAX, encodePeerBatch, splitPeerBatch } from '../../src/wire/peer/peer-batch.ts';
 import {

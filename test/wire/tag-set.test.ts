@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { META_ORDER, TAG_SET } from '../../src/model/tags.ts';
+import { META_ORDER, TAG_SET } from '../../src/model/gossip/tags.ts';
 import {
   checkTags,
   decodeTagSetMessage,

@@ -1,6 +1,6 @@
 /** `funkctl entities`: lists, shows and deletes entities, and lists their failing alarms. */
 import type { EntityAddress, EntityFilter, SavedEntity } from '../../../src/client.ts';
-import { ENTITY_LIST_MAX } from '../../../src/model/entity-requests.ts';
+import { ENTITY_LIST_MAX } from '../../../src/model/workloads/entity-requests.ts';
 import { shellWord } from '../../../src/model/text/printed-text.ts';
 import { withVoter } from '../any-node.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';

@@ -5,8 +5,8 @@ import {
   type AnnouncedCertificate,
   announcedCertificate,
   mayShareCertificate,
-} from '../../../src/model/node-certificate.ts';
-import { namedKey, poolKeyAdvice, sharedCertificateText } from '../../../src/model/removal.ts';
+} from '../../../src/model/security/node-certificate.ts';
+import { namedKey, poolKeyAdvice, sharedCertificateText } from '../../../src/model/cluster/removal.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import { withTarget, withVoter } from '../any-node.ts';
 import { withNode } from '../connection.ts';

@@ -1,6 +1,6 @@
 /** The commands that list the members of a cluster and their endpoints. */
 import { CallRefusedError, type ClusterEndpoint, type ClusterMember } from '../../../src/client.ts';
-import { TAG_ROLE } from '../../../src/model/tags.ts';
+import { TAG_ROLE } from '../../../src/model/gossip/tags.ts';
 import { formatDuration, formatShortDuration } from '../../../src/model/text/durations.ts';
 import { warnIfStale, warningIfStale } from '../any-node.ts';
 import { withNode, withNodeOrOnlyCluster } from '../connection.ts';

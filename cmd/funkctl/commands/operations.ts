@@ -1,10 +1,15 @@
 /** The commands for pauses, timing, reloading and the event history. */
 import type { ClusterTiming, EventFilter, NodeStatus, TimingChange } from '../../../src/client.ts';
 import { userName } from '../../../src/io/platform/user.ts';
-import { reloadLines } from '../../../src/model/reload-report.ts';
+import { reloadLines } from '../../../src/model/node/reload-report.ts';
 import { formatDuration, formatLongDuration } from '../../../src/model/text/durations.ts';
 import { formatDurations, TIMING_CAUSE_TEXTS } from '../../../src/model/text/timing-text.ts';
-import { type Durations, electionWarning, TIMING_PROFILES, type TimingCause } from '../../../src/model/timing.ts';
+import {
+  type Durations,
+  electionWarning,
+  TIMING_PROFILES,
+  type TimingCause,
+} from '../../../src/model/cluster/timing.ts';
 import { readClusterStatus, withTarget, withVoter } from '../any-node.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';

@@ -3,7 +3,7 @@
  * key-value API, so it needs the permissions of `funkctl kv`.
  */
 import type { KeyValue, KvClient } from '../../../src/client.ts';
-import { prefixRange } from '../../../src/model/prefix-range.ts';
+import { prefixRange } from '../../../src/model/kv/prefix-range.ts';
 import {
   initialAttemptLog,
   type JobName,
@@ -12,7 +12,7 @@ import {
   queueCountQueries,
   recipePrefix,
   toQueueCounts,
-} from '../../../src/model/recipe-keys.ts';
+} from '../../../src/model/workloads/recipe-keys.ts';
 import { shellWord } from '../../../src/model/text/printed-text.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';

@@ -6,7 +6,7 @@ import type {
   ShardSettingsAnswer,
   ShardSettingsChange,
 } from '../../../src/client.ts';
-import { formatLoad } from '../../../src/model/shard-load.ts';
+import { formatLoad } from '../../../src/model/shards/shard-load.ts';
 import { formatDuration, parseDuration, SECOND_MS } from '../../../src/model/text/durations.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { readClusterStatus, warnIfStale, warningIfStale, withVoter } from '../any-node.ts';
@@ -17,7 +17,7 @@ import { NodeNames } from '../../../src/model/text/node-names.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
-import { DEFAULT_SHARD_HASH, parseIntegerKey, shardOfKey } from '../../../src/model/shard-hash.ts';
+import { DEFAULT_SHARD_HASH, parseIntegerKey, shardOfKey } from '../../../src/model/shards/shard-hash.ts';
 
 // `funkctl shards` shows each node's shards and load, and `funkctl shards show` shows the owner of one shard.
 

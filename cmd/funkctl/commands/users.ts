@@ -9,8 +9,8 @@ import type {
 } from '../../../src/client.ts';
 import { joinOptions } from '../../../src/config/join-options.ts';
 import { programCommand } from '../../../src/config/program-command.ts';
-import { MANAGEMENT_ROLES, type ManagementRight } from '../../../src/model/access.ts';
-import { TAG_EP_HTTP, TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../../src/model/tags.ts';
+import { MANAGEMENT_ROLES, type ManagementRight } from '../../../src/model/security/access.ts';
+import { TAG_EP_HTTP, TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../../src/model/gossip/tags.ts';
 import { formatDuration, formatExactDuration } from '../../../src/model/text/durations.ts';
 import { shellOperand, shellWord } from '../../../src/model/text/printed-text.ts';
 import { withVoter } from '../any-node.ts';

@@ -11,7 +11,7 @@ import { FunkNode } from '../../../src/index.ts';
 import { makeDirectoryDurablySync, writeDurablySync } from '../../../src/io/storage/durable-files.ts';
 import { nodeIdOf } from '../../../src/model/ids.ts';
 import { forceNewCluster, forceNewClusterInEtcd, inspectDirectory } from '../../../src/offline.ts';
-import { describeMember } from '../../../src/model/node-location.ts';
+import { describeMember } from '../../../src/model/node/node-location.ts';
 import { printNotice } from '../../terminal.ts';
 import { formatExactDuration } from '../../../src/model/text/durations.ts';
 

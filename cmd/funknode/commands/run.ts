@@ -2,7 +2,7 @@
 import { FunkNode } from '../../../src/index.ts';
 import { configWarnings, type NodeConfig } from '../../../src/config/node-config.ts';
 import { LOGS_EVENTS } from '../../../src/model/ports/logger.ts';
-import { TAG_EP_SERF, TAG_EP_MANAGEMENT } from '../../../src/model/tags.ts';
+import { TAG_EP_SERF, TAG_EP_MANAGEMENT } from '../../../src/model/gossip/tags.ts';
 import { errorMessage, errorStack } from '../../../src/model/text/error-text.ts';
 import { Narrator } from '../../../src/node/log/narrator.ts';
 import { isSecuredNode, type StartFacts, startFields } from '../../../src/node/log/start-facts.ts';
@@ -13,7 +13,7 @@ import { interceptSecuredEvent, printJoinCommand } from '../join-command.ts';
 import { type Log, openLog } from '../logging.ts';
 import { systemdSender, notifySystemd } from '../systemd.ts';
 import { isHangUp, listenForStop } from '../signals.ts';
-import { EXIT_FAILED, EXIT_NOT_REPLACED } from '../../../src/model/exit-codes.ts';
+import { EXIT_FAILED, EXIT_NOT_REPLACED } from '../../../src/model/node/exit-codes.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 
 /**

@@ -9,8 +9,8 @@ import { CallRefusedError, type ClusterCredentials, connectManagement } from '..
 import { ConfigError, type NodeConfig } from '../../../src/config/node-config.ts';
 import type { FunkNode } from '../../../src/index.ts';
 import { PEM_BYTES_MAX, readUserFile } from '../../../src/io/user-file.ts';
-import { localEndpoint } from '../../../src/model/local-endpoint.ts';
-import { TAG_EP_MANAGEMENT } from '../../../src/model/tags.ts';
+import { localEndpoint } from '../../../src/model/node/local-endpoint.ts';
+import { TAG_EP_MANAGEMENT } from '../../../src/model/gossip/tags.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { runningProcess } from '../../../src/offline.ts';
 import { EXIT_DONE } from '../exit-codes.ts';

@@ -1,5 +1,5 @@
 /** The authorization interface that servers consult before they execute a caller's request. */
-import type { Caller, AccessRequirement, Refusal, Principal } from '../../model/access.ts';
+import type { Caller, AccessRequirement, Refusal, Principal } from '../../model/security/access.ts';
 import type { NodeId } from '../../model/ids.ts';
 
 export interface AccessControl {

@@ -1,6 +1,6 @@
 /** Authentication and authorization errors. Each has a stable `code`, and means that the request had no effect. */
 import { FunkError } from '../../base/errors.ts';
-import type { Refusal } from '../../model/access.ts';
+import type { Refusal } from '../../model/security/access.ts';
 import { NoLeaderError } from '../kv/kv-errors.ts';
 
 /** The caller did not present a valid certificate, token or password. */

@@ -2,8 +2,8 @@
  * Reads and changes the users, roles and tokens in this node's store. Reads reflect all changes that have already
  * completed.
  */
-import type { AuthChange, AuthView } from '../../model/auth.ts';
-import type { StoreRequest, StoreResult } from '../../model/store-request.ts';
+import type { AuthChange, AuthView } from '../../model/security/auth.ts';
+import type { StoreRequest, StoreResult } from '../../model/kv/store-request.ts';
 import { storeError } from '../kv/kv-errors.ts';
 import type { StoreAccess } from '../store-access.ts';
 

@@ -2,7 +2,7 @@
  * Identifies the caller from the connection and the call's metadata, including when another node has forwarded the
  * call.
  */
-import type { Caller, Peer } from '../../model/access.ts';
+import type { Caller, Peer } from '../../model/security/access.ts';
 
 /**
  * The metadata key that carries the user whose certificate was verified by the forwarding node. It is accepted only

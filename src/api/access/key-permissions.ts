@@ -1,9 +1,9 @@
 /** Determines which keys a store request reads and writes, for {@link AccessControl}. */
 import { unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
-import type { AccessRequirement } from '../../model/access.ts';
-import type { KvRequest, KvResult, LeaseId, StoreOperation } from '../../model/kv.ts';
-import { NO_LEASE } from '../../model/kv.ts';
+import type { AccessRequirement } from '../../model/security/access.ts';
+import type { KvRequest, KvResult, LeaseId, StoreOperation } from '../../model/kv/kv.ts';
+import { NO_LEASE } from '../../model/kv/kv.ts';
 
 /**
  * Returns the permissions that an operation requires. The rules match etcd's, and also apply to nested transactions.

@@ -1,6 +1,6 @@
 /** Controls access to the pages served over HTTP. */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Caller, AccessRequirement, Peer } from '../../model/access.ts';
+import type { Caller, AccessRequirement, Peer } from '../../model/security/access.ts';
 import { type AccessControl, decide } from './access-control.ts';
 import { callerOf } from './forwarded-caller.ts';
 

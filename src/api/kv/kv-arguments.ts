@@ -23,8 +23,8 @@ import {
 import { optionFields } from '../../io/option-fields.ts';
 import { count } from '../shared-checks.ts';
 import { EMPTY_BYTES, toOwnBytes } from '../../base/bytes.ts';
-import type { KeyRange, KvCompare, KvMutation, KvOperation, KvRelation, Revision } from '../../model/kv.ts';
-import { prefixRange } from '../../model/prefix-range.ts';
+import type { KeyRange, KvCompare, KvMutation, KvOperation, KvRelation, Revision } from '../../model/kv/kv.ts';
+import { prefixRange } from '../../model/kv/prefix-range.ts';
 
 /** A key or a value. Strings are encoded as UTF-8. */
 export type KvBytes = string | Uint8Array;

@@ -23,8 +23,8 @@ import type {
   KvResult,
   Revision,
   WriteId,
-} from '../../model/kv.ts';
-import { END_OF_KEYS } from '../../model/kv.ts';
+} from '../../model/kv/kv.ts';
+import { END_OF_KEYS } from '../../model/kv/kv.ts';
 import { OutcomeUnknownError, TimedOutError } from '../handle-errors.ts';
 import {
   KV_ARGUMENTS,

@@ -4,8 +4,8 @@
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/bytes.ts';
-import { pairsOf } from '../../model/item-list.ts';
-import type { KeyValue, KvResult } from '../../model/kv.ts';
+import { pairsOf } from '../../model/kv/item-list.ts';
+import type { KeyValue, KvResult } from '../../model/kv/kv.ts';
 
 /** The limits for a batch of entries, which takes a few milliseconds to create. */
 const BATCH_ENTRIES = 2_048;

@@ -1,8 +1,8 @@
 /** Errors returned by the key-value store. Each has a stable `code`. */
 import { unreachable } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
-import type { KvResponse, KvRefusal, KvReply, KvStateRefusal } from '../../model/kv.ts';
-import type { StoreResponse } from '../../model/store-request.ts';
+import type { KvResponse, KvRefusal, KvReply, KvStateRefusal } from '../../model/kv/kv.ts';
+import type { StoreResponse } from '../../model/kv/store-request.ts';
 import { OutcomeUnknownError, RefusedError, StoppedError, StorageShortError } from '../handle-errors.ts';
 
 /**

@@ -8,7 +8,7 @@ import type { KvPutResponse, KvPutResponse__Output } from '../../gen/funk/v1/KvP
 import type { KvRangeResponse, KvRangeResponse__Output } from '../../gen/funk/v1/KvRangeResponse.ts';
 import type { KvTold, KvTold__Output } from '../../gen/funk/v1/KvTold.ts';
 import { FunkError } from '../../base/errors.ts';
-import type { KeyValue, KvRequest, KvResult } from '../../model/kv.ts';
+import type { KeyValue, KvRequest, KvResult } from '../../model/kv/kv.ts';
 import type { KvDone } from '../kv/kv-errors.ts';
 import { bufferOf } from './kv-requests.ts';
 

@@ -14,7 +14,7 @@ import {
   type KvRequest,
   type RangeQuery,
   type SessionMark,
-} from '../../model/kv.ts';
+} from '../../model/kv/kv.ts';
 import { InvalidRequestError } from './errors.ts';
 
 /** The maximum number of comparisons or operations in a transaction. etcd has the same limit. */

@@ -8,7 +8,7 @@ import type { ShardMap__Output } from '../../gen/funk/v1/ShardMap.ts';
 import type { ShardMapDelta } from '../../gen/funk/v1/ShardMapDelta.ts';
 import type { ShardMapDelta__Output } from '../../gen/funk/v1/ShardMapDelta.ts';
 import type { ShardOwner__Output } from '../../gen/funk/v1/ShardOwner.ts';
-import { NO_STANDBY, type ShardMap, sharedShards, slotCount } from '../../model/shard-map.ts';
+import { NO_STANDBY, type ShardMap, sharedShards, slotCount } from '../../model/shards/shard-map.ts';
 
 const list = kind('an array', Array.isArray);
 const MAP = fields({ version: wholeNumber(), owners: list, ownerOf: list, epochs: list });

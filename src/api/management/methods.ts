@@ -9,7 +9,7 @@ import type { OperationsDefinition } from '../../gen/funk/v1/Operations.ts';
 import type { OwnershipDefinition } from '../../gen/funk/v1/Ownership.ts';
 import type { SecurityDefinition } from '../../gen/funk/v1/Security.ts';
 import type { ClusterManagementDefinition } from '../../gen/managepb/ClusterManagement.ts';
-import type { ManagementRight } from '../../model/access.ts';
+import type { ManagementRight } from '../../model/security/access.ts';
 
 /** The generated type of each service, keyed by the service's full name. */
 export interface Services {

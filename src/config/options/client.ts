@@ -3,7 +3,7 @@
  * use for these options are also accepted.
  */
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { AutoCompaction } from '../../model/kv.ts';
+import type { AutoCompaction } from '../../model/kv/kv.ts';
 import type { OptionKey } from '../option-table.ts';
 import {
   advertisedEndpoint,

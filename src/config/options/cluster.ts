@@ -1,7 +1,7 @@
 /** Options for naming a node and its cluster, and for configuring Raft. */
 import type { RaftProfile } from '../../core/raft/config.ts';
 import { NAME_PATTERN, type NodeId } from '../../model/ids.ts';
-import type { NodeKind } from '../../model/node-state.ts';
+import type { NodeKind } from '../../model/node/node-state.ts';
 import { mdnsNameProblem } from '../config-error.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';

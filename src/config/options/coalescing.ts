@@ -2,7 +2,7 @@
  * The options for batching events for handler scripts and Serf agent RPC clients, as a Serf agent does. See
  * serf-wire.md 19.2.
  */
-import type { AgentTiming } from '../../model/agent-event.ts';
+import type { AgentTiming } from '../../model/gossip/agent-event.ts';
 import { durationOption, type DurationOption, type Option, type OptionTable } from '../option.ts';
 
 export interface CoalescingOptions {

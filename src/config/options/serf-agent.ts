@@ -1,6 +1,6 @@
 /** Options for the Serf agent features: RPC, discovery, snapshots and event handlers. */
 import { type Endpoint, formatEndpoint, isLoopback } from '../../model/endpoint.ts';
-import type { HandlerSpec } from '../../model/handler-spec.ts';
+import type { HandlerSpec } from '../../model/gossip/handler-spec.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { bindEndpoint, handlerSpecs, matching } from '../option-values.ts';

@@ -1,13 +1,13 @@
 /** The options that determine how many shards a node gets, and when it gives them up. */
 import { RAFT_PROFILES, type RaftConfig, type RaftProfile } from '../../core/raft/config.ts';
 import { RELEASE_SHARE, type ShardingConfig, shardingConfig } from '../../core/sharding/config.ts';
-import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shard-settings.ts';
-import { TIMING_PROFILES } from '../../model/timing.ts';
-import { DEFAULT_TIMING } from '../../model/timing-steps.ts';
+import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shards/shard-settings.ts';
+import { TIMING_PROFILES } from '../../model/cluster/timing.ts';
+import { DEFAULT_TIMING } from '../../model/cluster/timing-steps.ts';
 import type { NodeConfig } from '../node-config.ts';
 import { choice, decimal, duration, ratio } from '../option-values.ts';
 import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
-import { DEFAULT_SHARD_COUNT, type ShardHash } from '../../model/shard-map.ts';
+import { DEFAULT_SHARD_COUNT, type ShardHash } from '../../model/shards/shard-map.ts';
 
 export interface ShardOptions {
   /** The number of shards in a new cluster, from 1 to 65535. Default: 10000. */

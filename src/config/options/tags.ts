@@ -12,7 +12,7 @@ import {
   TAG_EP_SERF,
   TAG_ROLE,
   TAG_SERVICE_NAME,
-} from '../../model/tags.ts';
+} from '../../model/gossip/tags.ts';
 import { checkTags } from '../../wire/serf/tag-set.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey } from '../option-table.ts';

@@ -27,13 +27,13 @@ import {
   type NodeId,
   type ShardId,
 } from '../../model/ids.ts';
-import type { AuthView } from '../../model/auth.ts';
+import type { AuthView } from '../../model/security/auth.ts';
 import type { PeerContact } from '../../model/health/health-report.ts';
-import type { Revision } from '../../model/kv.ts';
-import type { RecoveredLog } from '../../model/log.ts';
-import type { NodeStats } from '../../model/node-stats.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
+import type { Revision } from '../../model/kv/kv.ts';
+import type { RecoveredLog } from '../../model/cluster/log.ts';
+import type { NodeStats } from '../../model/node/node-stats.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import type { ServingEdition, ShardMap } from '../../model/shards/shard-map.ts';
 import type { WatchId } from '../kv/messages.ts';
 import type { RaftStatusView } from '../raft/messages.ts';
 import type { ClusterConfig } from './config.ts';

@@ -1,12 +1,12 @@
 /** The settings for the node's state machine. */
-import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
+import type { AbandonedCluster } from '../../model/cluster/abandoned-cluster.ts';
 import type { Boot, ClusterId, NodeId, DataId } from '../../model/ids.ts';
-import type { AutoCompaction } from '../../model/kv.ts';
-import type { NodeKind } from '../../model/node-state.ts';
-import type { ShardHash } from '../../model/shard-map.ts';
-import type { Timing } from '../../model/timing.ts';
-import type { NodeLocation } from '../../model/node-location.ts';
-import type { Yielded } from '../../model/yielded-cluster.ts';
+import type { AutoCompaction } from '../../model/kv/kv.ts';
+import type { NodeKind } from '../../model/node/node-state.ts';
+import type { ShardHash } from '../../model/shards/shard-map.ts';
+import type { Timing } from '../../model/cluster/timing.ts';
+import type { NodeLocation } from '../../model/node/node-location.ts';
+import type { Yielded } from '../../model/cluster/yielded-cluster.ts';
 import type { RaftConfig } from '../raft/config.ts';
 import type { LivenessConfig } from '../liveness/config.ts';
 import type { SerfConfig } from '../serf/config.ts';
@@ -99,7 +99,7 @@ export interface ClusterConfig {
   /** The snapshot policy. Default: a snapshot every 10,000 entries or 32 MiB, with 5,000 entries retained. */
   readonly snapshots?: SnapshotPolicy;
   /**
-   * The highest log feature that this node can read (model/features.ts). Default: the latest. Tests use a lower value
+   * The highest log feature that this node can read (model/cluster/features.ts). Default: the latest. Tests use a lower value
    * to simulate an older version.
    */
   readonly reads?: number;

@@ -1,7 +1,7 @@
 /** Helpers for the effects that many components emit. */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { NodeId, RequestId } from '../../model/ids.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { RaftOutcome } from '../raft/messages.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from './messages.ts';
 

@@ -2,31 +2,31 @@
  * The inputs, effects, requests and outcomes that form the interface between the node's state machine and the runtime.
  */
 import type { ApplicationReport } from '../sharding/messages.ts';
-import type { EntryPoint } from '../../model/contained-failures.ts';
+import type { EntryPoint } from '../../model/node/contained-failures.ts';
 import type { EtcdEffect, EtcdInput } from '../etcd-backend/messages.ts';
 import type { WatchId, WatchOutput } from '../kv/messages.ts';
-import type { AgreedCopy, OpenParts } from '../../model/backup.ts';
-import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
-import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
+import type { AgreedCopy, OpenParts } from '../../model/cluster/backup.ts';
+import type { DraftName, PartRequest } from '../../model/cluster/snapshot-parts.ts';
+import type { AbandonedCluster } from '../../model/cluster/abandoned-cluster.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { JoinName } from '../../model/join-name.ts';
-import type { GossipOutcome, GossipRequest } from '../../model/gossip-request.ts';
-import type { NodeProof } from '../../model/identity.ts';
+import type { JoinName } from '../../model/gossip/join-name.ts';
+import type { GossipOutcome, GossipRequest } from '../../model/gossip/gossip-request.ts';
+import type { NodeProof } from '../../model/security/identity.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, RequestId, ShardId, DataId, StreamId } from '../../model/ids.ts';
-import type { BacklogChange } from '../../model/link-backlog.ts';
-import type { Reader } from '../../model/item-list.ts';
-import type { KvResponse, KvRequest } from '../../model/kv.ts';
-import type { PersistBatch, SnapshotMeta } from '../../model/log.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { ShardState } from '../../model/shard-map.ts';
-import type { ShardLoad } from '../../model/shard-load.ts';
-import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
-import type { ShardSettings } from '../../model/shard-settings.ts';
-import type { DiskSpace } from '../../model/disk-space.ts';
-import type { StoreResponse, StoreRequest, WatchRequest } from '../../model/store-request.ts';
-import type { NodeLocation } from '../../model/node-location.ts';
-import type { Yielded } from '../../model/yielded-cluster.ts';
-import type { TimingChange } from '../../model/timing.ts';
+import type { BacklogChange } from '../../model/cluster/link-backlog.ts';
+import type { Reader } from '../../model/kv/item-list.ts';
+import type { KvResponse, KvRequest } from '../../model/kv/kv.ts';
+import type { PersistBatch, SnapshotMeta } from '../../model/cluster/log.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { ShardState } from '../../model/shards/shard-map.ts';
+import type { ShardLoad } from '../../model/shards/shard-load.ts';
+import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shards/shard-plan.ts';
+import type { ShardSettings } from '../../model/shards/shard-settings.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
+import type { StoreResponse, StoreRequest, WatchRequest } from '../../model/kv/store-request.ts';
+import type { NodeLocation } from '../../model/node/node-location.ts';
+import type { Yielded } from '../../model/cluster/yielded-cluster.ts';
+import type { TimingChange } from '../../model/cluster/timing.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
 
 /** Identifies one of the node's two UDP sockets. */

@@ -4,10 +4,10 @@
  * as a different member.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
-import type { ClusterClaim } from '../../model/cluster-claim.ts';
+import type { ClusterClaim } from '../../model/cluster/cluster-claim.ts';
 import { type Boot, type ClusterId, dataIdOf, type LogIndex, type MemberId, type RequestId } from '../../model/ids.ts';
-import type { BacklogChange } from '../../model/link-backlog.ts';
-import type { Entry } from '../../model/log.ts';
+import type { BacklogChange } from '../../model/cluster/link-backlog.ts';
+import type { Entry } from '../../model/cluster/log.ts';
 import {
   TAG_CLUSTER_ID,
   TAG_DATA_ID,
@@ -16,7 +16,7 @@ import {
   TAG_MIN_VOTERS,
   TAG_REMOVED,
   TAG_YIELDS,
-} from '../../model/tags.ts';
+} from '../../model/gossip/tags.ts';
 import { REJOIN_ADVICE } from '../../model/text/recovery-advice.ts';
 import type { RaftEvent, RaftOutcome } from '../raft/messages.ts';
 import { Sharding } from '../sharding/sharding.ts';

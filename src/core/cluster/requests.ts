@@ -2,12 +2,12 @@
 import { InvariantError, unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
-import { isHealthy } from '../../model/endpoint-health.ts';
+import { isHealthy } from '../../model/gossip/endpoint-health.ts';
 import { type ClusterId, type MemberId, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
 import { parseHealthReport } from '../../model/health/health-report.ts';
-import { hasLongSelector } from '../../model/node-selector.ts';
-import type { ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
-import { stoppedReason } from '../../model/stopped-cluster.ts';
+import { hasLongSelector } from '../../model/shards/node-selector.ts';
+import type { ShardSettingsChange, ShardWhatIf } from '../../model/shards/shard-plan.ts';
+import { stoppedReason } from '../../model/cluster/stopped-cluster.ts';
 import {
   TAG_ATTACHMENT,
   TAG_CERTIFICATE,
@@ -23,7 +23,7 @@ import {
   TAG_ENTITIES,
   TAG_HEALTH,
   TRUST_TAGS,
-} from '../../model/tags.ts';
+} from '../../model/gossip/tags.ts';
 import { encodeShardCommand } from '../../wire/sharding/map-entry.ts';
 import type { RaftOutcome } from '../raft/messages.ts';
 import type { BaseContext } from './base-context.ts';

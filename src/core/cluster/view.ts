@@ -2,9 +2,9 @@
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { LogIndex } from '../../model/ids.ts';
 import { dataIdOf, NO_INDEX, NO_TERM } from '../../model/ids.ts';
-import type { NodeStats } from '../../model/node-stats.ts';
-import type { NodeView, Waiting } from '../../model/node-view.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
+import type { NodeStats } from '../../model/node/node-stats.ts';
+import type { NodeView, Waiting } from '../../model/node/node-view.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
 import type { ClusterContext } from './context.ts';
 import type { NodeStateInput } from './health/node-state.ts';
 import { deriveWaiting } from './health/waiting.ts';

@@ -19,8 +19,14 @@ import type { MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
 import { isMemberId, NO_INDEX, NO_TERM, nodeIdOf } from '../../model/ids.ts';
 import type { ClusterId, LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
-import { type Configuration, EMPTY_CONFIGURATION, type Entry, type LogId, type SnapshotMeta } from '../../model/log.ts';
-import type { RaftStats } from '../../model/node-stats.ts';
+import {
+  type Configuration,
+  EMPTY_CONFIGURATION,
+  type Entry,
+  type LogId,
+  type SnapshotMeta,
+} from '../../model/cluster/log.ts';
+import type { RaftStats } from '../../model/node/node-stats.ts';
 import type { RaftInput, RaftOutcome, RaftStatusView, RaftRole } from '../raft/messages.ts';
 import type { EtcdLogConfig } from './config.ts';
 import { tryDecode, indexIn, KeyLayout } from './key-layout.ts';

@@ -19,7 +19,7 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, NodeId, Term } from '../../model/ids.ts';
-import type { Entry, LogId } from '../../model/log.ts';
+import type { Entry, LogId } from '../../model/cluster/log.ts';
 import { readEntry, writeEntry } from '../../wire/raft/entry.ts';
 import type { KeyRange } from './messages.ts';
 

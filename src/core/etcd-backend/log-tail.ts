@@ -8,7 +8,7 @@ import { crc32c } from '../../base/crc32c.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { isClusterId, NO_INDEX, NO_TERM, type ClusterId, type LogIndex, type Term } from '../../model/ids.ts';
-import type { Entry, LogId } from '../../model/log.ts';
+import type { Entry, LogId } from '../../model/cluster/log.ts';
 import {
   decodeEntry,
   decodeImageHeader,

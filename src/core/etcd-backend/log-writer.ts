@@ -7,7 +7,7 @@ import { utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type ClusterId, type LogIndex, NO_INDEX, type RequestId, type Term } from '../../model/ids.ts';
-import type { Entry, SnapshotMeta } from '../../model/log.ts';
+import type { Entry, SnapshotMeta } from '../../model/cluster/log.ts';
 import { entrySize } from '../../wire/raft/entry.ts';
 import {
   encodeEntry,

@@ -4,7 +4,7 @@
  * exactly one response, in any order.
  */
 import type { ClusterId, LogIndex } from '../../model/ids.ts';
-import type { SnapshotMeta } from '../../model/log.ts';
+import type { SnapshotMeta } from '../../model/cluster/log.ts';
 import type { RaftEffect } from '../raft/messages.ts';
 
 /** The keys from `from` (inclusive) to `to` (exclusive). */

@@ -1,6 +1,6 @@
 /** Stores the alarms that etcd clients have raised. The leader enforces them before a write enters the log. */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
-import type { Alarm, AlarmChange } from '../../model/alarm.ts';
+import type { Alarm, AlarmChange } from '../../model/kv/alarm.ts';
 import { readAlarm, writeAlarm } from '../../wire/kv/alarm.ts';
 import { readList } from '../../wire/kv/auth-view.ts';
 

@@ -15,8 +15,8 @@ import type {
   KeyPermission,
   LoginKey,
   ShutOutNode,
-} from '../../model/auth.ts';
-import type { KeyRange } from '../../model/kv.ts';
+} from '../../model/security/auth.ts';
+import type { KeyRange } from '../../model/kv/kv.ts';
 import {
   readCaRotation,
   readLoginKey,

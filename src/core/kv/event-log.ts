@@ -2,7 +2,7 @@
  * A growable ring buffer that holds the addresses of the records in the retained history, in the order in which they
  * were written.
  */
-import type { Revision } from '../../model/kv.ts';
+import type { Revision } from '../../model/kv/kv.ts';
 import type { CellAddress } from './cells.ts';
 import type { Records } from './records.ts';
 

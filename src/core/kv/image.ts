@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter, EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { IncomingBytes } from '../../base/incoming-bytes.ts';
 import type { Steps } from '../../base/steps.ts';
-import { type KeyValue, type KvReply, type Lease, NO_LEASE, type Revision } from '../../model/kv.ts';
+import { type KeyValue, type KvReply, type Lease, NO_LEASE, type Revision } from '../../model/kv/kv.ts';
 import { readLimits, writeLimits } from '../../wire/kv/batch.ts';
 import { readLease, writeLease } from '../../wire/kv/lease.ts';
 import { readKeyValue, readReply, writeKeyValue, writeReply } from '../../wire/kv/reply.ts';

@@ -4,7 +4,7 @@
  * records are scattered, so a search compares heads first and reads records only to break ties.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
-import type { Revision } from '../../model/kv.ts';
+import type { Revision } from '../../model/kv/kv.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import type { Records } from './records.ts';
 

@@ -4,7 +4,7 @@
  * compacted.
  */
 import { compareBytes, EMPTY_BYTES } from '../../base/bytes.ts';
-import type { Revision } from '../../model/kv.ts';
+import type { Revision } from '../../model/kv/kv.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import { BLOCK_MAX, KeyBlock } from './key-block.ts';
 import type { Records } from './records.ts';

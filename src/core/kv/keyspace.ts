@@ -15,9 +15,9 @@
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { inOneTurn, type Steps, type Work } from '../../base/steps.ts';
-import type { KeyRange, KeyValue, LeaseId, Revision, StoreOperation, StoreQuery } from '../../model/kv.ts';
-import { type SizedList, withLazyArray } from '../../model/item-list.ts';
-import { NO_LEASE } from '../../model/kv.ts';
+import type { KeyRange, KeyValue, LeaseId, Revision, StoreOperation, StoreQuery } from '../../model/kv/kv.ts';
+import { type SizedList, withLazyArray } from '../../model/kv/item-list.ts';
+import { NO_LEASE } from '../../model/kv/kv.ts';
 import { AddressList } from './address-list.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import { EventLog } from './event-log.ts';

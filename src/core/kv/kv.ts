@@ -21,8 +21,8 @@ import { inOneTurn, type Steps, unlimitedWork, type Work } from '../../base/step
 import { DecodeError } from '../../base/errors.ts';
 import { IncomingBytes } from '../../base/incoming-bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import type { Alarm } from '../../model/alarm.ts';
-import type { AuthView } from '../../model/auth.ts';
+import type { Alarm } from '../../model/kv/alarm.ts';
+import type { AuthView } from '../../model/security/auth.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type {
   HistoryLimits,
@@ -34,9 +34,9 @@ import type {
   StoreOperation,
   StoreQuery,
   WriteId,
-} from '../../model/kv.ts';
-import { SMALL_RESULT_BYTES } from '../../model/item-list.ts';
-import { NO_LEASE } from '../../model/kv.ts';
+} from '../../model/kv/kv.ts';
+import { SMALL_RESULT_BYTES } from '../../model/kv/item-list.ts';
+import { NO_LEASE } from '../../model/kv/kv.ts';
 import { writeLimits } from '../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX, KV_BYTES_MAX, KV_LARGE_BYTES_MAX, LEASE_SECONDS_MAX } from '../../wire/kv/limits.ts';
 import { isReadOnly, validateStoreRequest } from '../../wire/kv/store-checks.ts';

@@ -5,7 +5,7 @@
  */
 import { binaryText, compareBytes, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import type { KeyRange, Lease, LeaseId } from '../../model/kv.ts';
+import type { KeyRange, Lease, LeaseId } from '../../model/kv/kv.ts';
 
 interface HeldLease {
   readonly id: LeaseId;

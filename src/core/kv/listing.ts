@@ -4,7 +4,7 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import type { Work } from '../../base/steps.ts';
-import type { StoreQuery } from '../../model/kv.ts';
+import type { StoreQuery } from '../../model/kv/kv.ts';
 import type { CompareRecords } from './address-list.ts';
 import type { CellAddress } from './cells.ts';
 import type { Records } from './records.ts';

@@ -1,7 +1,7 @@
-/** The types of the key-value state machine. Requests are defined in wire/kv/batch.ts, and replies in model/kv.ts. */
-export type { KvReply, KvResult } from '../../model/kv.ts';
+/** The types of the key-value state machine. Requests are defined in wire/kv/batch.ts, and replies in model/kv/kv.ts. */
+export type { KvReply, KvResult } from '../../model/kv/kv.ts';
 export type { KvBatch, KvItem } from '../../wire/kv/batch.ts';
-import type { WatchOutcome } from '../../model/store-request.ts';
+import type { WatchOutcome } from '../../model/kv/store-request.ts';
 
 /** The ID of a watch. The caller that opens the watch chooses it, and it must be unique among open watches. */
 export type WatchId = number;

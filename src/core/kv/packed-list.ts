@@ -3,8 +3,8 @@
  * take several times as much memory, and pause the garbage collector for hundreds of milliseconds.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
-import type { SizedList } from '../../model/item-list.ts';
-import type { KeyValue, KvEvent, LeaseId } from '../../model/kv.ts';
+import type { SizedList } from '../../model/kv/item-list.ts';
+import type { KeyValue, KvEvent, LeaseId } from '../../model/kv/kv.ts';
 import { readKeyValue, writeKeyValue } from '../../wire/kv/reply.ts';
 
 /** A list with at most this many items consists only of objects. */

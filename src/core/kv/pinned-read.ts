@@ -12,7 +12,7 @@ import {
   SMALL_RESULT_BYTES,
   type SizedList,
   ITEM_OVERHEAD_BYTES,
-} from '../../model/item-list.ts';
+} from '../../model/kv/item-list.ts';
 import type {
   KeyValue,
   KvReply,
@@ -22,7 +22,7 @@ import type {
   StoreCompare,
   StoreOperation,
   StoreQuery,
-} from '../../model/kv.ts';
+} from '../../model/kv/kv.ts';
 import type { AddressList } from './address-list.ts';
 import type { Keyspace } from './keyspace.ts';
 import type { ResultBudget } from './result-budget.ts';

@@ -3,7 +3,7 @@
  * between two calls, as long as the revision is retained.
  */
 import type { Work } from '../../base/steps.ts';
-import type { KeyRange, Revision } from '../../model/kv.ts';
+import type { KeyRange, Revision } from '../../model/kv/kv.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import type { IndexPart, KeyIndex } from './key-index.ts';
 import type { Records } from './records.ts';

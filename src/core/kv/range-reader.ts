@@ -7,7 +7,7 @@
  */
 import { compareBytes, EMPTY_BYTES } from '../../base/bytes.ts';
 import type { Steps, Work } from '../../base/steps.ts';
-import type { KeyRange, KeyValue, Revision, StoreQuery } from '../../model/kv.ts';
+import type { KeyRange, KeyValue, Revision, StoreQuery } from '../../model/kv/kv.ts';
 import { AddressList } from './address-list.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import type { KeyIndex } from './key-index.ts';

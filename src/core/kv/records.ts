@@ -8,7 +8,7 @@
  */
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import { type KeyValue, type LeaseId, NO_LEASE, type Revision } from '../../model/kv.ts';
+import { type KeyValue, type LeaseId, NO_LEASE, type Revision } from '../../model/kv/kv.ts';
 import { leaseOfWords, leaseWords } from '../../wire/kv/lease.ts';
 import { type CellAddress, Cells, type Page, offsetInPage } from './cells.ts';
 

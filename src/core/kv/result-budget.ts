@@ -3,7 +3,7 @@
  * is built. The limits are local to a node. They affect what a caller receives, but never how a write changes the
  * replicated state.
  */
-import type { StoreOperation } from '../../model/kv.ts';
+import type { StoreOperation } from '../../model/kv/kv.ts';
 import { KV_RESULT_BYTES_MAX, KV_SCANNED_KEYS_MAX } from '../../wire/kv/limits.ts';
 import { resultLimitText } from '../../wire/kv/store-errors.ts';
 

@@ -2,7 +2,7 @@
  * Determines how much history is retained. This is a function of the log, because revisions, log time and bytes written
  * are the same on all replicas.
  */
-import type { HistoryLimits, Revision } from '../../model/kv.ts';
+import type { HistoryLimits, Revision } from '../../model/kv/kv.ts';
 
 export const NO_HISTORY: HistoryLimits = { revisions: 0, ageMs: 0, bytes: 0 };
 /** The age and size limits are enforced with a granularity of 1/`STEPS` of the limit. */

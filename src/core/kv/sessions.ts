@@ -3,8 +3,8 @@
  * takes effect only once (raft.md 6.4; Ongaro's dissertation 6.3). Sessions expire by log time, which is the same on
  * all replicas.
  */
-import { listBehind } from '../../model/item-list.ts';
-import type { KeyValue, KvReply, KvResult, Revision, SessionMark, WriteId } from '../../model/kv.ts';
+import { listBehind } from '../../model/kv/item-list.ts';
+import type { KeyValue, KvReply, KvResult, Revision, SessionMark, WriteId } from '../../model/kv/kv.ts';
 
 export const SESSIONS_MAX = 10_000;
 export const REPLIES_MAX = 64;

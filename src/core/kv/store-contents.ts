@@ -2,10 +2,10 @@
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { unlimitedWork } from '../../base/steps.ts';
-import type { AuthChange, AuthRole, KeyPermission } from '../../model/auth.ts';
-import { BCRYPT_COST_MAX, bcryptCostOf } from '../../model/bcrypt-hash.ts';
-import { NO_LEASE, type Revision } from '../../model/kv.ts';
-import type { StoreChange, StoreContents, StoreSummary } from '../../model/store-contents.ts';
+import type { AuthChange, AuthRole, KeyPermission } from '../../model/security/auth.ts';
+import { BCRYPT_COST_MAX, bcryptCostOf } from '../../model/security/bcrypt-hash.ts';
+import { NO_LEASE, type Revision } from '../../model/kv/kv.ts';
+import type { StoreChange, StoreContents, StoreSummary } from '../../model/kv/store-contents.ts';
 import { validateAuthChange } from '../../wire/kv/auth-checks.ts';
 import { LEASE_SECONDS_MAX } from '../../wire/kv/limits.ts';
 import { Auth } from './auth.ts';

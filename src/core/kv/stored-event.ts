@@ -1,5 +1,5 @@
 /** Reads the events in the history. */
-import type { KeyValue, KvEvent, Revision } from '../../model/kv.ts';
+import type { KeyValue, KvEvent, Revision } from '../../model/kv/kv.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import type { Records } from './records.ts';
 

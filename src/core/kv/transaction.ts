@@ -23,7 +23,7 @@ import {
   sizeLimitReason,
   type StoreCompare,
   type StoreOperation,
-} from '../../model/kv.ts';
+} from '../../model/kv/kv.ts';
 import { KV_KEY_BYTES_MAX } from '../../wire/kv/limits.ts';
 import { validateStoreRequest } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';

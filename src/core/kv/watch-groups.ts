@@ -4,8 +4,8 @@
  * interval tree, which is an array sorted by range start whose middle element is the root.
  */
 import { binaryText } from '../../base/bytes.ts';
-import type { KvEvent } from '../../model/kv.ts';
-import type { WatchRequest } from '../../model/store-request.ts';
+import type { KvEvent } from '../../model/kv/kv.ts';
+import type { WatchRequest } from '../../model/kv/store-request.ts';
 import type { WatchId } from './messages.ts';
 
 export interface WatchGroup {

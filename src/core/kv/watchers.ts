@@ -10,9 +10,9 @@
  * The events of a large revision are collected over many steps, and delivered together after the last one.
  */
 import type { Steps, Work } from '../../base/steps.ts';
-import { withLazyArray } from '../../model/item-list.ts';
-import type { KeyValue, KvEvent, Revision } from '../../model/kv.ts';
-import type { WatchOutcome, WatchRequest } from '../../model/store-request.ts';
+import { withLazyArray } from '../../model/kv/item-list.ts';
+import type { KeyValue, KvEvent, Revision } from '../../model/kv/kv.ts';
+import type { WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
 import type { Keyspace } from './keyspace.ts';
 import type { WatchId, WatchOutput } from './messages.ts';
 import { EVENTS, PackedList } from './packed-list.ts';

@@ -20,7 +20,7 @@ import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
 import { formatEndpoint, sameEndpoint, type Endpoint } from '../../model/endpoint.ts';
-import type { LivenessStats } from '../../model/node-stats.ts';
+import type { LivenessStats } from '../../model/node/node-stats.ts';
 import { echoOf, isFullEcho, makeProbe, SHORT_ECHO_BYTES } from '../../wire/liveness/packet.ts';
 import type { LivenessConfig } from './config.ts';
 import type { LivenessEffect, LivenessInput } from './messages.ts';

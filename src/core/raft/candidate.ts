@@ -4,7 +4,7 @@
  */
 import { randomBetween } from '../../base/random.ts';
 import type { MemberId, Term } from '../../model/ids.ts';
-import { electionRetryMs, electionSpreadMs } from '../../model/timing.ts';
+import { electionRetryMs, electionSpreadMs } from '../../model/cluster/timing.ts';
 import { becomeFollower } from './follower.ts';
 import { becomeLeader } from './leader.ts';
 import type { RaftMessage } from './messages.ts';

@@ -1,7 +1,7 @@
 /** The follower role, which handles appends and heartbeats from the leader (raft.md 5.2, 5.3; Raft §5.3). */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
-import type { LogId } from '../../model/log.ts';
+import type { LogId } from '../../model/cluster/log.ts';
 import type { AppendReq } from '../../wire/raft/rpc.ts';
 import type { HeardLeader, RaftMessage } from './messages.ts';
 import type { RaftState } from './state.ts';

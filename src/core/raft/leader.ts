@@ -10,7 +10,7 @@ import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { NO_INDEX } from '../../model/ids.ts';
 import type { LogIndex, MemberId, RequestId } from '../../model/ids.ts';
-import type { Configuration, EntryKind } from '../../model/log.ts';
+import type { Configuration, EntryKind } from '../../model/cluster/log.ts';
 import { encodeConfiguration } from '../../wire/raft/entry.ts';
 import { CommitStall } from './commit-stall.ts';
 import { leaderLeaseMs } from './config.ts';

@@ -4,7 +4,7 @@
  * in effect, and the leader bases its lease on the shortest.
  */
 import { type LogIndex, NO_INDEX } from '../../model/ids.ts';
-import type { Entry } from '../../model/log.ts';
+import type { Entry } from '../../model/cluster/log.ts';
 import { timingRecordIn } from '../../wire/command/timing-record.ts';
 
 export interface RaftTiming {

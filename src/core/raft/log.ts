@@ -5,8 +5,8 @@
 import { assert, present } from '../../base/assert.ts';
 import { NO_INDEX, NO_TERM } from '../../model/ids.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import { EMPTY_CONFIGURATION } from '../../model/log.ts';
-import type { Configuration, Entry, LogId, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
+import { EMPTY_CONFIGURATION } from '../../model/cluster/log.ts';
+import type { Configuration, Entry, LogId, RecoveredLog, SnapshotMeta } from '../../model/cluster/log.ts';
 import { decodeConfiguration, entrySize } from '../../wire/raft/entry.ts';
 
 export interface ConfigurationRecord {

@@ -7,7 +7,7 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import type { MemberId } from '../../model/ids.ts';
-import type { Configuration } from '../../model/log.ts';
+import type { Configuration } from '../../model/cluster/log.ts';
 import type { MembershipChange, RaftRefusal } from './messages.ts';
 import { isJoint, majorityOf } from './quorum.ts';
 

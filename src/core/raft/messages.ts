@@ -1,8 +1,8 @@
 /** The inputs, effects and events of the Raft core (raft.md sections 2 and 3). */
 import type { LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
-import type { Configuration, Entry, PersistBatch, SnapshotMeta } from '../../model/log.ts';
-import type { Timing } from '../../model/timing.ts';
-import type { DiskSpace } from '../../model/disk-space.ts';
+import type { Configuration, Entry, PersistBatch, SnapshotMeta } from '../../model/cluster/log.ts';
+import type { Timing } from '../../model/cluster/timing.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
 import type { RaftMessage } from '../../wire/raft/rpc.ts';
 
 /** This type is defined next to its codec. */

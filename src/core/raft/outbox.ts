@@ -6,7 +6,7 @@
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
-import type { HardState, PersistBatch } from '../../model/log.ts';
+import type { HardState, PersistBatch } from '../../model/cluster/log.ts';
 import type { RaftMessage } from './messages.ts';
 import type { Log } from './log.ts';
 

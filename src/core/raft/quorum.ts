@@ -4,7 +4,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { MemberId } from '../../model/ids.ts';
-import type { Configuration } from '../../model/log.ts';
+import type { Configuration } from '../../model/cluster/log.ts';
 
 export type VoteOutcome = 'won' | 'lost' | 'pending';
 

@@ -24,8 +24,8 @@ import { assert, unreachable } from '../../base/assert.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
 import type { LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
-import type { Configuration, RecoveredLog } from '../../model/log.ts';
-import type { RaftStats } from '../../model/node-stats.ts';
+import type { Configuration, RecoveredLog } from '../../model/cluster/log.ts';
+import type { RaftStats } from '../../model/node/node-stats.ts';
 import {
   onPreVoteResp,
   onSlowVoteDurable,

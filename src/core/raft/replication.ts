@@ -1,7 +1,7 @@
 /** The leader's side of replicating the log to one peer (raft.md 5.1, 5.3, 5.4; Raft §5.3). */
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type LogIndex, NO_INDEX, type Term } from '../../model/ids.ts';
-import type { Entry } from '../../model/log.ts';
+import type { Entry } from '../../model/cluster/log.ts';
 import { entrySize } from '../../wire/raft/entry.ts';
 import type { Leadership } from './leader.ts';
 import type { RaftMessage } from './messages.ts';

@@ -4,7 +4,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
-import type { SnapshotMeta } from '../../model/log.ts';
+import type { SnapshotMeta } from '../../model/cluster/log.ts';
 import { becomeFollower, followLeader } from './follower.ts';
 import type { RaftState } from './state.ts';
 

@@ -2,7 +2,7 @@
 import { utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { nodeIdOf } from '../../model/ids.ts';
-import type { RaftStats } from '../../model/node-stats.ts';
+import type { RaftStats } from '../../model/node/node-stats.ts';
 import type { RaftState } from './state.ts';
 
 export function computeRaftStats(state: RaftState): RaftStats {

@@ -3,7 +3,7 @@
  * 9.6 (pre-vote).
  */
 import type { MemberId, Term } from '../../model/ids.ts';
-import type { LogId } from '../../model/log.ts';
+import type { LogId } from '../../model/cluster/log.ts';
 import type { RaftMessage } from './messages.ts';
 import { isMember } from './quorum.ts';
 import type { RaftState } from './state.ts';

@@ -8,8 +8,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { Random } from '../../base/random.ts';
-import type { NetworkCoordinate } from '../../model/gossip-request.ts';
-import type { CoordinateStats } from '../../model/node-stats.ts';
+import type { NetworkCoordinate } from '../../model/gossip/gossip-request.ts';
+import type { CoordinateStats } from '../../model/node/node-stats.ts';
 import { decodeCoordinatePayload, encodeCoordinatePayload } from '../../wire/serf/coordinate.ts';
 import {
   DIMENSIONS,

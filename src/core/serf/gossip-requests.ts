@@ -6,7 +6,7 @@
 import { unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
-import type { GossipEvent, GossipOutcome, QueryParameters } from '../../model/gossip-request.ts';
+import type { GossipEvent, GossipOutcome, QueryParameters } from '../../model/gossip/gossip-request.ts';
 import type { RequestId } from '../../model/ids.ts';
 import type { QueryFilter } from '../../wire/serf/filters.ts';
 import type { UserEvent } from '../../wire/serf/messages.ts';

@@ -5,7 +5,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { encodeBase64 } from '../../base/base64.ts';
-import type { KeyOperation } from '../../model/gossip-request.ts';
+import type { KeyOperation } from '../../model/gossip/gossip-request.ts';
 import { Keyring } from '../swim/swim.ts';
 import { encodeSerfMessage, type Query } from '../../wire/serf/messages.ts';
 import { decodeQueryPayload, encodeQueryPayload, type KeyResponse } from '../../wire/serf/payloads.ts';

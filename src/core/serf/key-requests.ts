@@ -5,7 +5,7 @@
  */
 import { decodeBase64 } from '../../base/base64.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
-import type { GossipOutcome, GossipRequest, KeysOutcome } from '../../model/gossip-request.ts';
+import type { GossipOutcome, GossipRequest, KeysOutcome } from '../../model/gossip/gossip-request.ts';
 import { decodeQueryPayload, encodeQueryPayload } from '../../wire/serf/payloads.ts';
 import type { OwnQuery, QueryKey, QueryListener } from './pending-queries.ts';
 import { KEY_QUERIES } from './key-query-handler.ts';

@@ -17,7 +17,7 @@ import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type Random, randomBelow } from '../../base/random.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import type { Member, MemberStatus } from '../../model/member.ts';
+import type { Member, MemberStatus } from '../../model/gossip/member.ts';
 import type { SwimMember } from '../swim/messages.ts';
 import { formatIpAddress } from '../../wire/memberlist/address.ts';
 import { decodeTags } from '../../wire/serf/tags.ts';

@@ -3,7 +3,7 @@
  * accepts a claim.
  */
 import { equalBytes } from '../../base/bytes.ts';
-import { TAG_CLUSTER_ID, TAG_DATA_ID } from '../../model/tags.ts';
+import { TAG_CLUSTER_ID, TAG_DATA_ID } from '../../model/gossip/tags.ts';
 import type { SwimClaim, SwimMember } from '../swim/messages.ts';
 import { decodeTags } from '../../wire/serf/tags.ts';
 

@@ -1,9 +1,9 @@
 /** Inputs, effects and events of the Serf core. */
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { GossipEvent, GossipOutcome, GossipRequest } from '../../model/gossip-request.ts';
+import type { GossipEvent, GossipOutcome, GossipRequest } from '../../model/gossip/gossip-request.ts';
 import type { RequestId, StreamId } from '../../model/ids.ts';
-import type { Member } from '../../model/member.ts';
-import type { NameClaim } from '../../model/name-claim.ts';
+import type { Member } from '../../model/gossip/member.ts';
+import type { NameClaim } from '../../model/gossip/name-claim.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
 
 /** The information that this process sends about itself to another process with the same name. */

@@ -1,6 +1,6 @@
 /**
  * Resolves a conflict with another funknode that has this node's name. The two processes exchange name claims over TCP,
- * and both rank the claims in the same way (model/name-claim.ts). Each process keeps sending the same claim for as long
+ * and both rank the claims in the same way (model/gossip/name-claim.ts). Each process keeps sending the same claim for as long
  * as both are running, so that they reach the same decision.
  *
  * When gossip delivers a claim to this node's name, the node sends a request to the claimant's address. There are three
@@ -16,7 +16,7 @@ import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type Random, randomBelow } from '../../base/random.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import { type NameClaim, outranks } from '../../model/name-claim.ts';
+import { type NameClaim, outranks } from '../../model/gossip/name-claim.ts';
 import type { OwnClaim } from './messages.ts';
 import { CLOSED_WITHOUT_RESPONSE, type SwimRequest } from '../swim/messages.ts';
 import { decodeNameClaim, encodeNameClaim, NAME_CLAIM_BYTES_MAX } from '../../wire/serf/name-claim.ts';

@@ -12,7 +12,7 @@ import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type Random, shuffle } from '../../base/random.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { GossipEvent } from '../../model/gossip-request.ts';
+import type { GossipEvent } from '../../model/gossip/gossip-request.ts';
 import { formatIpAddress } from '../../wire/memberlist/address.ts';
 import { decodeFilter } from '../../wire/serf/filters.ts';
 import {

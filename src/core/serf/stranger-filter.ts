@@ -4,8 +4,8 @@
  */
 import { equalBytes } from '../../base/bytes.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import type { NameClaim } from '../../model/name-claim.ts';
-import { TAG_DATA_ID } from '../../model/tags.ts';
+import type { NameClaim } from '../../model/gossip/name-claim.ts';
+import { TAG_DATA_ID } from '../../model/gossip/tags.ts';
 import { formatIpAddress } from '../../wire/memberlist/address.ts';
 import { decodeTags } from '../../wire/serf/tags.ts';
 import type { SwimClaim, SwimMember } from '../swim/messages.ts';

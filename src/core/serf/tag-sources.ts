@@ -1,5 +1,5 @@
 /** Determines the nodes from which a member's complete tags can be fetched. */
-import { TAG_DATA_ID } from '../../model/tags.ts';
+import { TAG_DATA_ID } from '../../model/gossip/tags.ts';
 import { isPresent, type MemberRecord, type MemberRecords } from './member-records.ts';
 import type { TagSources } from './tag-fetcher.ts';
 

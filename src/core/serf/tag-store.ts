@@ -8,8 +8,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
-import type { TagStats } from '../../model/node-stats.ts';
-import { TAG_SET } from '../../model/tags.ts';
+import type { TagStats } from '../../model/node/node-stats.ts';
+import { TAG_SET } from '../../model/gossip/tags.ts';
 import {
   checkTags,
   decodeTagSetMessage,

@@ -7,7 +7,7 @@
  * compute bit-identical coordinates.
  */
 import type { Random } from '../../base/random.ts';
-import type { NetworkCoordinate } from '../../model/gossip-request.ts';
+import type { NetworkCoordinate } from '../../model/gossip/gossip-request.ts';
 
 export const DIMENSIONS = 8;
 /** The error estimate for a node without any measurements, which is also the maximum error. */

@@ -1,10 +1,10 @@
 /** The settings of the shard ownership protocol. ownership.md section 6 explains how they depend on each other. */
-import { followLagMs, followPace } from '../../model/follow-pace.ts';
-import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
-import { electionWarning, type Timing, type TimingRecord } from '../../model/timing.ts';
-import { DEFAULT_TIMING } from '../../model/timing-steps.ts';
+import { followLagMs, followPace } from '../../model/cluster/follow-pace.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-map.ts';
+import { electionWarning, type Timing, type TimingRecord } from '../../model/cluster/timing.ts';
+import { DEFAULT_TIMING } from '../../model/cluster/timing-steps.ts';
 
-export { LEASE_MARGIN_MS } from '../../model/timing.ts';
+export { LEASE_MARGIN_MS } from '../../model/cluster/timing.ts';
 
 export interface ShardingConfig {
   /** The number of shards in a cluster's first map, which later maps inherit. Defaults to 10000, as in clusterfunk. */

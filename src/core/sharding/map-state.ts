@@ -6,8 +6,8 @@
 import { assert } from '../../base/assert.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import { type Owner, type ShardMap, sharedShards, slotCount } from '../../model/shard-map.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shard-settings.ts';
+import { type Owner, type ShardMap, sharedShards, slotCount } from '../../model/shards/shard-map.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shards/shard-settings.ts';
 import type { ShardCommand, ShardConfigure, ShardPropose } from '../../wire/sharding/map-entry.ts';
 import { decodeMapImage, encodeMapImage, type PendingMap } from '../../wire/sharding/map-image.ts';
 import { WORKER_ID_MAX, WORKER_ID_MIN } from '../../wire/sharding/owner-table.ts';

@@ -1,7 +1,14 @@
 /** The inputs, effects and events of shard ownership. The rules (`O-n`) are defined in docs/internals/ownership.md. */
 import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
-import type { LoadReport } from '../../model/shard-load.ts';
-import type { FormerOwner, OwnerPair, ReleaseEnd, ShardLayout, ShardMap, SharedShards } from '../../model/shard-map.ts';
+import type { LoadReport } from '../../model/shards/shard-load.ts';
+import type {
+  FormerOwner,
+  OwnerPair,
+  ReleaseEnd,
+  ShardLayout,
+  ShardMap,
+  SharedShards,
+} from '../../model/shards/shard-map.ts';
 import type { LeaseMessage, LeaseRefusalReason } from '../../wire/sharding/lease.ts';
 import type { ShardCommand, WrittenShardCommand } from '../../wire/sharding/map-entry.ts';
 import type { ShardingTiming } from './config.ts';

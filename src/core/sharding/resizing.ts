@@ -8,8 +8,8 @@
  * [a b] -> [a]     aborted: shardCount is a, and nextShardCount is 0
  * ```
  */
-import type { ShardMap } from '../../model/shard-map.ts';
-import type { ShardSettings } from '../../model/shard-settings.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
+import type { ShardSettings } from '../../model/shards/shard-settings.ts';
 
 export type Numbering = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
 

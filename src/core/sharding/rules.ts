@@ -4,9 +4,9 @@
  * (docs/internals/ownership.md section 8). All other callers use `OWNERSHIP_RULES`.
  */
 import { type Boot, isAttachedBoot, type LogIndex } from '../../model/ids.ts';
-import type { OwnerPair } from '../../model/shard-map.ts';
+import type { OwnerPair } from '../../model/shards/shard-map.ts';
 
-export type { OwnerPair } from '../../model/shard-map.ts';
+export type { OwnerPair } from '../../model/shards/shard-map.ts';
 
 /** A process, and the earlier process that held the lock on its data directory, if that is known (O-13). */
 export interface LockHolder extends OwnerPair {

@@ -26,7 +26,7 @@ import {
   type ShardMap,
   sharedShards,
   slotCount,
-} from '../../model/shard-map.ts';
+} from '../../model/shards/shard-map.ts';
 import { HELD_SHARDS_MAX } from '../../wire/sharding/lease.ts';
 import { RELEASE_SHARE, releaseTimeMs, SLOW_AFTER_SHARE, type ShardingConfig } from './config.ts';
 import type { PendingMap } from './map-state.ts';

@@ -1,10 +1,10 @@
 /** Pure functions that apply an operator's change to the shard settings, or explain why it is rejected. */
 import type { NodeId } from '../../model/ids.ts';
 import { isNodeId } from '../../model/ids.ts';
-import { isRuleTarget } from '../../model/node-selector.ts';
-import { resizeLimitText } from '../../model/shard-count-warning.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
-import type { ShardResize, ShardSettingsChange } from '../../model/shard-plan.ts';
+import { isRuleTarget } from '../../model/shards/node-selector.ts';
+import { resizeLimitText } from '../../model/shards/shard-count-warning.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
+import type { ShardResize, ShardSettingsChange } from '../../model/shards/shard-plan.ts';
 import {
   limitRules,
   MOVE_CAP_MAX,
@@ -17,8 +17,8 @@ import {
   type ShardRule,
   type ShardSettings,
   WORKER_QUARANTINE_MS_MAX,
-} from '../../model/shard-settings.ts';
-import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
+} from '../../model/shards/shard-settings.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-map.ts';
 
 type Numbering = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
 

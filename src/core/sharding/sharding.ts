@@ -25,11 +25,11 @@ import { assert, unreachable } from '../../base/assert.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
 import { type Boot, type LogIndex, type NodeId, nextBoot, type ShardId } from '../../model/ids.ts';
-import type { ShardingStats } from '../../model/node-stats.ts';
-import type { LoadSummary } from '../../model/shard-load.ts';
-import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
-import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
-import type { ShardSettings } from '../../model/shard-settings.ts';
+import type { ShardingStats } from '../../model/node/node-stats.ts';
+import type { LoadSummary } from '../../model/shards/shard-load.ts';
+import type { ServingEdition, ShardMap } from '../../model/shards/shard-map.ts';
+import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shards/shard-plan.ts';
+import type { ShardSettings } from '../../model/shards/shard-settings.ts';
 import {
   LEASE_MARGIN_MS,
   leaderWaitMs,

@@ -1,5 +1,5 @@
 /** The initial statistics of shard ownership. */
-import type { ShardingStats } from '../../model/node-stats.ts';
+import type { ShardingStats } from '../../model/node/node-stats.ts';
 
 export function emptyStats(): ShardingStats {
   return {

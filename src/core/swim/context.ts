@@ -7,7 +7,7 @@ import { Histogram } from '../../base/histogram.ts';
 import type { Random } from '../../base/random.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { SwimStats } from '../../model/node-stats.ts';
+import type { SwimStats } from '../../model/node/node-stats.ts';
 import type { GossipGuard } from '../../wire/memberlist/guard.ts';
 import { isHostIn } from '../../wire/memberlist/network.ts';
 import { Awareness } from './awareness.ts';

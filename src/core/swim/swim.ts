@@ -25,7 +25,7 @@ import type { Machine, MonotonicMs } from '../../base/machine.ts';
 import { randomBetween } from '../../base/random.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { RequestId } from '../../model/ids.ts';
-import type { SwimStats } from '../../model/node-stats.ts';
+import type { SwimStats } from '../../model/node/node-stats.ts';
 import { encodeDead, encodeUser } from '../../wire/memberlist/messages.ts';
 import type { Alive, DatagramMessage, Dead, Suspect } from '../../wire/memberlist/messages.ts';
 import { decodePacket } from '../../wire/memberlist/packet.ts';

@@ -4,7 +4,7 @@
  */
 import { backoffMs } from '../../base/backoff.ts';
 import { nodeIdOf } from '../../model/ids.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { EntityRuntime } from '../runtime.ts';
 

@@ -6,7 +6,7 @@ import { identityOf } from '../../api/entity-services.ts';
 import { HandshakeTimeouts } from '../../io/handshake-timeouts.ts';
 import { SecureAccept } from '../../io/tls/secure-accept.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
-import type { Peer } from '../../model/access.ts';
+import type { Peer } from '../../model/security/access.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import { bindAny } from '../../io/transport/bind.ts';
 import { type Endpoint, formatEndpoint, type ServiceEndpoint } from '../../model/endpoint.ts';

@@ -1,6 +1,6 @@
 /** One live entity: it takes calls from its mailbox one at a time, runs them, and saves their changes. */
 import { withoutContext } from '../../io/no-context.ts';
-import { holdForEntity } from '../../model/held-ownership.ts';
+import { holdForEntity } from '../../model/shards/held-ownership.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { afterFailure, afterInterruption, NO_ATTEMPTS, nextAttemptAt } from '../alarms/alarm-attempts.ts';
 import { AlarmIds } from '../alarms/alarm-ids.ts';

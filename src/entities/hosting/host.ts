@@ -1,6 +1,6 @@
 /** Holds this node's live entities, admits requests to them, and evicts those that are idle or have moved away. */
 import { InFlightMap } from '../../base/in-flight-map.ts';
-import type { EntityRequest } from '../../model/entity-requests.ts';
+import type { EntityRequest } from '../../model/workloads/entity-requests.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { Activation } from './activation.ts';
 import { EntityError, type EntityErrorCode } from '../errors.ts';

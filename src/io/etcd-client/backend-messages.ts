@@ -9,7 +9,7 @@ import type {
   KeyRange,
 } from '../../core/etcd-backend/messages.ts';
 import type { RangeResponse, ResponseHeader, TxnResponse } from '../../gen/etcd-messages.ts';
-import type { KeyValue, KvEvent, StoreCompare, StoreOperation, StoreTransaction } from '../../model/kv.ts';
+import type { KeyValue, KvEvent, StoreCompare, StoreOperation, StoreTransaction } from '../../model/kv/kv.ts';
 
 export function encodeKeyRange({ from, to }: KeyRange): { readonly key: Buffer; readonly rangeEnd: Buffer } {
   return { key: Buffer.from(from), rangeEnd: Buffer.from(to) };

@@ -19,8 +19,8 @@ import type {
   StoreOperation,
   StoreQuery,
   StoreTransaction,
-} from '../../model/kv.ts';
-import type { WatchRequest } from '../../model/store-request.ts';
+} from '../../model/kv/kv.ts';
+import type { WatchRequest } from '../../model/kv/store-request.ts';
 import type { MessageInit } from '../../wire/etcd/message-codec.ts';
 
 const FILTERS = { put: 'NOPUT', delete: 'NODELETE' } as const;

@@ -1,8 +1,8 @@
 /** Sends a single call or watch request to a single etcd member, without retries. */
 import { type Call, type Client, type ClientDuplexStream, Metadata } from '@grpc/grpc-js';
 import { METHODS, type Messages, type Methods } from '../../gen/etcd-messages.ts';
-import type { KvEvent } from '../../model/kv.ts';
-import type { WatchRequest } from '../../model/store-request.ts';
+import type { KvEvent } from '../../model/kv/kv.ts';
+import type { WatchRequest } from '../../model/kv/store-request.ts';
 import { readRangeResponse, readTxnResponse, readWatchResponse } from '../../wire/etcd/kv-responses.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
 import { openStream } from '../grpc-stream.ts';

@@ -1,6 +1,6 @@
 /** A single gRPC call on a connection. It implements the gRPC rules on top of a bidirectional HTTP/2 stream. */
-import type { Peer } from '../../model/access.ts';
-import { ListExpiredError } from '../../model/item-list.ts';
+import type { Peer } from '../../model/security/access.ts';
+import { ListExpiredError } from '../../model/kv/item-list.ts';
 import { ChunkPump, type ChunkSink } from '../chunk-pump.ts';
 import { ERROR } from './http2/protocol.ts';
 import type { GrpcCall, GrpcMethod } from './grpc-call.ts';
@@ -14,7 +14,7 @@ import type { RequestHead } from './request-head.ts';
 import type { Outgoing, Sender } from './sender.ts';
 import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from './status.ts';
 import type { Unsent } from './unsent.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 
 /**
  * Replies up to this size are sent even to a client that has fallen behind. The limit on concurrent calls bounds their

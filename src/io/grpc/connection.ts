@@ -4,7 +4,7 @@
  * GOAWAY with the reason.
  */
 import { InFlightMap } from '../../base/in-flight-map.ts';
-import type { Peer } from '../../model/access.ts';
+import type { Peer } from '../../model/security/access.ts';
 import { Call, type CallHost } from './call.ts';
 import type { GrpcMethods } from './grpc-call.ts';
 import { FrameReader, type FrameSink } from './http2/frame-reader.ts';
@@ -30,7 +30,7 @@ import { OVERSIZED_HEAD, type RequestHead } from './request-head.ts';
 import { RequestHeads } from './request-heads.ts';
 import { Sender } from './sender.ts';
 import { type GrpcStatus, STATUS } from './status.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 
 export interface ConnectionOptions {
   readonly methods: GrpcMethods;

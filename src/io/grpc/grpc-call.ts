@@ -1,5 +1,5 @@
 /** The gRPC interfaces that services use. They describe a call and the map from paths to methods. */
-import type { Peer } from '../../model/access.ts';
+import type { Peer } from '../../model/security/access.ts';
 import type { MessagePart } from '../../wire/etcd/message-parts.ts';
 import type { LargeReply } from './large-reply.ts';
 import type { CallTally } from './call-tally.ts';

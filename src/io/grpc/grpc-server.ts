@@ -12,7 +12,7 @@
  * `tls.createServer` works the same way. It needs `ALPNProtocols: ['http/1.1', 'h2']`, so that gRPC clients, which
  * offer only `h2`, get HTTP/2 and other clients get HTTP/1.1.
  */
-import type { Peer } from '../../model/access.ts';
+import type { Peer } from '../../model/security/access.ts';
 import type { Server } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { JobQueues } from '../pacing/job-queues.ts';
@@ -22,7 +22,7 @@ import type { GrpcMethods } from './grpc-call.ts';
 import { DEFAULT_LIMITS, type GrpcLimits } from './limits.ts';
 import { STATUS } from './status.ts';
 import { type Traffic, Transport, type TransportHost } from './transport.ts';
-import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 import { matchesPreface } from './http2/protocol.ts';
 
 export interface GrpcServerOptions {

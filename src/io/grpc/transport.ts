@@ -1,7 +1,7 @@
 /**
  * Moves data between a connection and its socket, which can be a TCP socket, a TLS socket or any other duplex stream.
  */
-import type { Peer } from '../../model/access.ts';
+import type { Peer } from '../../model/security/access.ts';
 import type { Duplex } from 'node:stream';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import type { Lane } from '../pacing/time-budget.ts';

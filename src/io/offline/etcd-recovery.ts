@@ -25,7 +25,7 @@ import type {
   KeyRange,
 } from '../../core/etcd-backend/messages.ts';
 import { type ClusterId, type LogIndex, NO_INDEX } from '../../model/ids.ts';
-import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../model/log.ts';
+import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../model/cluster/log.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { optionFields } from '../option-fields.ts';
 import { SystemRandom } from '../system-random.ts';

@@ -6,7 +6,7 @@
 import { booleanValue, checkCall, fields, InvalidArgumentError, listOf, optional, text } from '../../base/arguments.ts';
 import { existsSync, readdirSync } from 'node:fs';
 import { copyOfLog, copyOfLogInParts, type RecoveredState, recoveredState } from '../../core/cluster/cluster.ts';
-import type { Backup, BackupInParts } from '../../model/backup.ts';
+import type { Backup, BackupInParts } from '../../model/cluster/backup.ts';
 import { type ClusterId, type DataId, type LogIndex, NAME_PATTERN, type NodeId, type Term } from '../../model/ids.ts';
 import type { BackupFile, ScannedBackup } from '../../wire/raft/backup-file.ts';
 import { optionFields } from '../option-fields.ts';

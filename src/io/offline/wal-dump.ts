@@ -3,7 +3,7 @@
  * this, and it never modifies the log.
  */
 import { checkCall, text } from '../../base/arguments.ts';
-import type { RecoveredLog } from '../../model/log.ts';
+import type { RecoveredLog } from '../../model/cluster/log.ts';
 import { batchSize, readBatchHeader, readBatchPayload } from '../../wire/raft/batch.ts';
 import type { BatchHeader } from '../../wire/raft/batch.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';

@@ -5,10 +5,10 @@
 import { access } from 'node:fs/promises';
 import { assert } from '../../base/assert.ts';
 import { creationIn } from '../../core/cluster/cluster.ts';
-import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
+import type { AbandonedCluster } from '../../model/cluster/abandoned-cluster.ts';
 import type { NodeId, DataId } from '../../model/ids.ts';
-import type { StorageStats } from '../../model/node-stats.ts';
-import type { DiskSpace } from '../../model/disk-space.ts';
+import type { StorageStats } from '../../model/node/node-stats.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { openDefaultDataDirectory } from './data-slots.ts';
 import type { DirectoryLock } from './directory-lock.ts';

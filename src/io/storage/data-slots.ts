@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs } from '../../base/backoff.ts';
 import { type NodeId, nodeIdOf } from '../../model/ids.ts';
-import type { LogId } from '../../model/log.ts';
+import type { LogId } from '../../model/cluster/log.ts';
 import { isBorrowed } from './borrowed-directory.ts';
 import {
   lockDirectory,

@@ -1,9 +1,9 @@
 /** Converts log entries to a human-readable form for the offline commands. */
 import { bytes, checkCall, fields, text } from '../../base/arguments.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { FEATURES } from '../../model/features.ts';
-import type { KvOperation, KvTransaction } from '../../model/kv.ts';
-import type { Entry } from '../../model/log.ts';
+import { FEATURES } from '../../model/cluster/features.ts';
+import type { KvOperation, KvTransaction } from '../../model/kv/kv.ts';
+import type { Entry } from '../../model/cluster/log.ts';
 import { decodeCommand } from '../../wire/command/command.ts';
 import { decodeKvBatch, type KvItem } from '../../wire/kv/batch.ts';
 import { decodeConfiguration } from '../../wire/raft/entry.ts';

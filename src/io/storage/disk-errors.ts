@@ -1,6 +1,6 @@
 /** Data directory errors and their exit codes (sysexits). See raft.md 11.6, and "Exit codes" in process.md. */
 import { FunkError } from '../../base/errors.ts';
-import { isOutOfDescriptors } from '../../model/exit-codes.ts';
+import { isOutOfDescriptors } from '../../model/node/exit-codes.ts';
 import { shellWord } from '../../model/text/printed-text.ts';
 import { REJOIN_ADVICE } from '../../model/text/recovery-advice.ts';
 

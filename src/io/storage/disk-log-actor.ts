@@ -7,7 +7,7 @@
  */
 import { present } from '../../base/assert.ts';
 import type { ClusterId } from '../../model/ids.ts';
-import type { DiskSpace } from '../../model/disk-space.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
 import type { DiskPort } from '../../model/ports/disk-port.ts';
 import { encodeClusterFile } from '../../wire/raft/identity.ts';
 import { StorageFullError, StoreRefusedError } from './disk-errors.ts';

@@ -4,7 +4,7 @@
  */
 import { assert, present } from '../../base/assert.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import type { LogId } from '../../model/log.ts';
+import type { LogId } from '../../model/cluster/log.ts';
 
 interface TermRun {
   readonly term: Term;

@@ -1,8 +1,8 @@
 /** Defines the messages between the node and its log writer thread. They are plain values, so they can be cloned. */
 import type { ClusterId } from '../../model/ids.ts';
-import type { RecoveredLog, SnapshotMeta } from '../../model/log.ts';
-import type { DiskSpace } from '../../model/disk-space.ts';
-import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
+import type { RecoveredLog, SnapshotMeta } from '../../model/cluster/log.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
+import type { DraftName, PartRequest } from '../../model/cluster/snapshot-parts.ts';
 import { errorStack } from '../../model/text/error-text.ts';
 import {
   DamagedLogError,

@@ -5,7 +5,7 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { NO_INDEX, NO_TERM } from '../../model/ids.ts';
 import type { ClusterId, LogIndex } from '../../model/ids.ts';
-import type { Entry, HardState, LogId, RecoveredLog } from '../../model/log.ts';
+import type { Entry, HardState, LogId, RecoveredLog } from '../../model/cluster/log.ts';
 import type { DiskPort } from '../../model/ports/disk-port.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
 import type { LogRecord, Retention } from '../../wire/raft/record.ts';

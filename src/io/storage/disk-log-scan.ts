@@ -2,7 +2,7 @@
  * Reads a segment, and distinguishes a torn final write from damage (raft.md 11.4). Batch n is written only after batch
  * n-1 has been synced, so a valid batch n proves that everything before it was durable.
  */
-import type { LogId } from '../../model/log.ts';
+import type { LogId } from '../../model/cluster/log.ts';
 import { ALIGN_BYTES, batchSize, isZero, readBatchHeader, readBatchPayload } from '../../wire/raft/batch.ts';
 import type { BatchHeader } from '../../wire/raft/batch.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';

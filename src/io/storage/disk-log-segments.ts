@@ -2,7 +2,7 @@
  * Creates segment files. Each file is filled with zeros, given a header, and then renamed. See raft.md 11.2 and 11.7.
  */
 import { assert, present } from '../../base/assert.ts';
-import type { DiskSpace } from '../../model/disk-space.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
 import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
 import { ALIGN_BYTES } from '../../wire/raft/batch.ts';
 import {

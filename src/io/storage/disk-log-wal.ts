@@ -7,11 +7,11 @@
  */
 import { assert, present } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
-import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
+import type { DraftName, PartRequest } from '../../model/cluster/snapshot-parts.ts';
 import type { ClusterId, LogIndex, Term } from '../../model/ids.ts';
 import { NO_INDEX } from '../../model/ids.ts';
-import type { HardState, PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
-import type { DiskSpace } from '../../model/disk-space.ts';
+import type { HardState, PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/cluster/log.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
 import type { DiskPort } from '../../model/ports/disk-port.ts';
 import { ALIGN_BYTES, batchSize, encodeBatch } from '../../wire/raft/batch.ts';
 import { encodeRecords, toLogRecords } from '../../wire/raft/record.ts';

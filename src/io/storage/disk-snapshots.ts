@@ -2,9 +2,9 @@
 import { assert } from '../../base/assert.ts';
 import { ByteWriter, EMPTY_BYTES, equalBytes } from '../../base/bytes.ts';
 import type { ClusterId } from '../../model/ids.ts';
-import type { LogId, SnapshotMeta } from '../../model/log.ts';
+import type { LogId, SnapshotMeta } from '../../model/cluster/log.ts';
 import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
-import { type ImageInParts, PART_BYTES, WHOLE_PARTS_MAX } from '../../model/snapshot-parts.ts';
+import { type ImageInParts, PART_BYTES, WHOLE_PARTS_MAX } from '../../model/cluster/snapshot-parts.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
 import type { SnapshotReference } from '../../wire/raft/record.ts';
 import {

@@ -5,13 +5,13 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
-import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
+import type { DraftName, PartRequest } from '../../model/cluster/snapshot-parts.ts';
 import { memberId } from '../../model/ids.ts';
 import type { ClusterId, NodeId, DataId } from '../../model/ids.ts';
-import { EMPTY_RECOVERED_LOG } from '../../model/log.ts';
-import type { PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
-import type { StorageStats } from '../../model/node-stats.ts';
-import type { DiskSpace } from '../../model/disk-space.ts';
+import { EMPTY_RECOVERED_LOG } from '../../model/cluster/log.ts';
+import type { PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/cluster/log.ts';
+import type { StorageStats } from '../../model/node/node-stats.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
 import type { LogStore } from '../../model/ports/log-store.ts';
 import { StoreClosedError, StoreRefusedError } from './disk-errors.ts';
 import { randomHex } from './node-storage.ts';

@@ -1,7 +1,7 @@
 /** A node's storage, either in a directory (`data-directory.ts`) or in memory (`memory-log.ts`). */
-import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
+import type { AbandonedCluster } from '../../model/cluster/abandoned-cluster.ts';
 import type { MemberId, NodeId, DataId } from '../../model/ids.ts';
-import type { StorageStats } from '../../model/node-stats.ts';
+import type { StorageStats } from '../../model/node/node-stats.ts';
 import type { LogStore } from '../../model/ports/log-store.ts';
 
 export interface NodeStorage {

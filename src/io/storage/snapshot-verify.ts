@@ -3,7 +3,7 @@
  * it modifies nothing.
  */
 import { checkCall, text } from '../../base/arguments.ts';
-import type { SnapshotMeta } from '../../model/log.ts';
+import type { SnapshotMeta } from '../../model/cluster/log.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
 import { parseSnapshotFileName, scanSnapshotFile } from '../../wire/raft/snapshot-file.ts';
 import { windowsOf } from './disk-snapshots.ts';

@@ -1,5 +1,5 @@
-/** Statistics for the log store. See `model/node-stats.ts`. */
-import type { StorageStats } from '../../model/node-stats.ts';
+/** Statistics for the log store. See `model/node/node-stats.ts`. */
+import type { StorageStats } from '../../model/node/node-stats.ts';
 
 /**
  * The histogram's bucket bounds. They range from 0.1 ms, which is typical of a fast disk, to 5 s, at which point a

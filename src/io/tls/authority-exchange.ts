@@ -1,8 +1,8 @@
 /** Tracks the progress of a CA rotation. Each node advertises the phase that it has completed in a gossip tag. */
 import { X509Certificate } from 'node:crypto';
-import type { AuthorityExchange } from '../../model/auth.ts';
+import type { AuthorityExchange } from '../../model/security/auth.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { TAG_AUTHORITY, TAG_ROLE } from '../../model/tags.ts';
+import { TAG_AUTHORITY, TAG_ROLE } from '../../model/gossip/tags.ts';
 import { fingerprintOf } from './token-text.ts';
 
 const MARK_FINGERPRINT_LENGTH = 8;

@@ -13,7 +13,7 @@ import {
 } from 'node:crypto';
 import { utf8 } from '../../base/bytes.ts';
 import { FunkError } from '../../base/errors.ts';
-import { identityUri, type Identity } from '../../model/identity.ts';
+import { identityUri, type Identity } from '../../model/security/identity.ts';
 import { parseIpAddress } from '../../wire/memberlist/address.ts';
 import {
   bitString,

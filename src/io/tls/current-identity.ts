@@ -1,6 +1,6 @@
 /** The identity of a running node. Its certificate can be replaced while its ports stay open. */
 import { Listeners } from '../../base/listeners.ts';
-import type { ShutOutNode } from '../../model/auth.ts';
+import type { ShutOutNode } from '../../model/security/auth.ts';
 import type { PresentedCertificate } from './node-certificates.ts';
 import { type AnnouncingMember, PeerRegistry, type RemovalsState } from './peer-registry.ts';
 import type { CertificateOwner, PlainConnections, TlsIdentity, TlsMaterial } from './tls-identity.ts';

@@ -15,7 +15,7 @@ import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { encodeBase64 } from '../../base/base64.ts';
 import { FunkError } from '../../base/errors.ts';
-import { type Identity, parseIdentityUri } from '../../model/identity.ts';
+import { type Identity, parseIdentityUri } from '../../model/security/identity.ts';
 import { messageWithoutPath } from '../platform/system-error.ts';
 import {
   makeDirectoryDurablySync,

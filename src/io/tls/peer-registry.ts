@@ -8,18 +8,18 @@
  * certificate through gossip, for which only nodes have the key.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { removalOf, type ShutOutNode } from '../../model/auth.ts';
-import type { Identity } from '../../model/identity.ts';
+import { removalOf, type ShutOutNode } from '../../model/security/auth.ts';
+import type { Identity } from '../../model/security/identity.ts';
 import { isNodeId, type NodeId } from '../../model/ids.ts';
 import {
   type AnnouncedCertificate,
   announcedCertificate,
   type StoredRevocation,
   storedRevocations,
-} from '../../model/node-certificate.ts';
-import type { MemberView } from '../../model/node-view.ts';
-import type { Removal } from '../../model/removal.ts';
-import { TAG_CLUSTER_ID, TAG_PLAIN } from '../../model/tags.ts';
+} from '../../model/security/node-certificate.ts';
+import type { MemberView } from '../../model/node/node-view.ts';
+import type { Removal } from '../../model/cluster/removal.ts';
+import { TAG_CLUSTER_ID, TAG_PLAIN } from '../../model/gossip/tags.ts';
 import {
   expiryOf,
   isForServers,

@@ -5,7 +5,7 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecured, type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
 import type { Endpoint } from '../../model/endpoint.ts';
-import { removedText } from '../../model/removal.ts';
+import { removedText } from '../../model/cluster/removal.ts';
 import { type ClientMaterial, clusterTls, notNodeError } from './secure-options.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 import { isValidForHost } from './node-certificates.ts';

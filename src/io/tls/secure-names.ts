@@ -3,10 +3,10 @@
  * certificate has not expired.
  */
 import type { Socket } from 'node:net';
-import type { Peer } from '../../model/access.ts';
+import type { Peer } from '../../model/security/access.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
-import { type Identity, type NodeProof, parseIdentityUri } from '../../model/identity.ts';
-import { removedText } from '../../model/removal.ts';
+import { type Identity, type NodeProof, parseIdentityUri } from '../../model/security/identity.ts';
+import { removedText } from '../../model/cluster/removal.ts';
 import { isForServers, type PresentedCertificate } from './node-certificates.ts';
 import { verifiedCertificateOf } from './retained-certificate.ts';
 import type { TlsIdentity } from './tls-identity.ts';

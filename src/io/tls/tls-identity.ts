@@ -1,7 +1,7 @@
 /**
  * The certificate that a node presents over TLS, and the CAs that it trusts. All of its ports use the same material.
  */
-import type { Peer } from '../../model/access.ts';
+import type { Peer } from '../../model/security/access.ts';
 import type { PresentedCertificate } from './node-certificates.ts';
 
 export interface TlsMaterial {

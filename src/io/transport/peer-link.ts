@@ -3,7 +3,7 @@
  * urgent frames take an express connection, because they could not overtake the data that TCP has already accepted.
  */
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { BacklogChange } from '../../model/link-backlog.ts';
+import type { BacklogChange } from '../../model/cluster/link-backlog.ts';
 import { type Dialer, PeerConnection, SMALL_FRAME_BYTES_MAX } from './peer-connection.ts';
 import { SendQueue, type Uplink } from './send-queue.ts';
 

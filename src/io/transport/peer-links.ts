@@ -6,10 +6,10 @@
 import { BytePool } from '../../base/byte-pool.ts';
 import { plainBytes } from '../../base/bytes.ts';
 import { formatEndpoint, type Endpoint, NO_RAFT_ENDPOINT } from '../../model/endpoint.ts';
-import type { NodeProof } from '../../model/identity.ts';
+import type { NodeProof } from '../../model/security/identity.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../model/ids.ts';
-import type { PeerStats } from '../../model/node-stats.ts';
-import type { BacklogChange } from '../../model/link-backlog.ts';
+import type { PeerStats } from '../../model/node/node-stats.ts';
+import type { BacklogChange } from '../../model/cluster/link-backlog.ts';
 import { isUnconfirmedBatch, splitPeerBatch } from '../../wire/peer/peer-batch.ts';
 import { PEER_FRAME_BYTES_MAX } from '../../wire/peer/peer-message.ts';
 import type { GrpcCall, GrpcMethod } from '../grpc/grpc-call.ts';
@@ -26,8 +26,8 @@ import { type Dialer, ECHO_VALUE, EXCHANGE_PATH } from './peer-connection.ts';
 import { PeerLink, REDIAL_MS, UNUSED_MS } from './peer-link.ts';
 import { ReplyStreams } from './reply-streams.ts';
 import type { Uplink } from './send-queue.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
-import type { AdmitConnection } from '../../model/connection-budget.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
+import type { AdmitConnection } from '../../model/node/connection-budget.ts';
 
 /**
  * A link is considered dead, regardless of its TCP state, if the peer does not send an echo within this time after a

@@ -1,6 +1,6 @@
 /** Sends frames to nodes that have no Raft port, over the streams that those nodes have opened (raft.md 12.5). */
 import { DecodeError } from '../../base/errors.ts';
-import type { NodeProof } from '../../model/identity.ts';
+import type { NodeProof } from '../../model/security/identity.ts';
 import { type MemberId, nodeIdOf } from '../../model/ids.ts';
 import { FrameCodec } from '../../wire/peer/frame-codec.ts';
 import type { GrpcCall } from '../grpc/grpc-call.ts';

@@ -4,7 +4,7 @@
  * performs no I/O, and the simulator uses it too.
  */
 import { type Flight, SendWindow, type WindowSettings } from '../../base/send-window.ts';
-import type { BacklogChange } from '../../model/link-backlog.ts';
+import type { BacklogChange } from '../../model/cluster/link-backlog.ts';
 
 const KIB = 1_024;
 /** Without a backlog, messages up to this size never wait, and marks are this far apart. */

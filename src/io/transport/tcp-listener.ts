@@ -4,7 +4,7 @@
  */
 import { errorMonitor, once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from 'node:net';
-import type { AdmitConnection } from '../../model/connection-budget.ts';
+import type { AdmitConnection } from '../../model/node/connection-budget.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { matchesPreface } from '../grpc/http2/protocol.ts';
 import { ReadThrottle } from '../pacing/read-throttle.ts';

@@ -7,7 +7,7 @@ import type { StreamId } from '../../model/ids.ts';
 import { peekFirstBytes, isHandshake } from '../tls/secure-accept.ts';
 import { TcpListener } from './tcp-listener.ts';
 import { gossipKind, isRejectedProbe, PORT_NAMES, portKindAt } from './port-kind.ts';
-import type { AdmitConnection } from '../../model/connection-budget.ts';
+import type { AdmitConnection } from '../../model/node/connection-budget.ts';
 
 /** memberlist's TCP timeout (LAN profile). An exchange that makes no progress for this long is aborted. */
 const IDLE_MS = 10_000;

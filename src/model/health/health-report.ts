@@ -4,11 +4,11 @@
  */
 import { utf8 } from '../../base/bytes.ts';
 import { isClusterId, isNodeId, type NodeId } from '../ids.ts';
-import { formatLocation, type NodeLocation, parseLocation } from '../node-location.ts';
-import { isRuleTarget } from '../node-selector.ts';
-import type { ShardRule } from '../shard-settings.ts';
-import type { JobName } from '../recipe-keys.ts';
-import { TASK_SET_NAME } from '../task-sets.ts';
+import { formatLocation, type NodeLocation, parseLocation } from '../node/node-location.ts';
+import { isRuleTarget } from '../shards/node-selector.ts';
+import type { ShardRule } from '../shards/shard-settings.ts';
+import type { JobName } from '../workloads/recipe-keys.ts';
+import { TASK_SET_NAME } from '../workloads/task-sets.ts';
 
 /** The ports that nodes use among themselves. */
 export const SERVICES = {

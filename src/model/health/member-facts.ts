@@ -2,9 +2,9 @@
 import { formatEndpoint, parseEndpoint } from '../endpoint.ts';
 import { type HealthReport, parseHealthReport } from './health-report.ts';
 import { nodeIdOf } from '../ids.ts';
-import type { MemberStatus } from '../member.ts';
-import { parseHostName } from '../node-location.ts';
-import type { NodeView } from '../node-view.ts';
+import type { MemberStatus } from '../gossip/member.ts';
+import { parseHostName } from '../node/node-location.ts';
+import type { NodeView } from '../node/node-view.ts';
 import {
   applicationState,
   TAG_ATTACHMENT,
@@ -20,7 +20,7 @@ import {
   TAG_ROLE,
   TAG_STORAGE,
   TAG_ZONE,
-} from '../tags.ts';
+} from '../gossip/tags.ts';
 import { printable } from '../text/printed-text.ts';
 
 export interface MemberFacts {

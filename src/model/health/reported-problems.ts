@@ -12,9 +12,9 @@ import {
   type UnmetRule,
 } from './health-report.ts';
 import { isRunning, type MemberFacts, machineOf } from './member-facts.ts';
-import { selectorText } from '../node-selector.ts';
+import { selectorText } from '../shards/node-selector.ts';
 import { printable, shellOperand, shellWord } from '../text/printed-text.ts';
-import { type JobName, recipePrefix } from '../recipe-keys.ts';
+import { type JobName, recipePrefix } from '../workloads/recipe-keys.ts';
 import { FIREWALL_ADVICE, type ProblemName, PROBLEMS, withSubject } from './problems.ts';
 
 export interface NodeProblem {

@@ -1,6 +1,6 @@
 /** Assesses whether the store can accept more data. */
 import type { StoreProblem } from './health-report.ts';
-import type { KvStats } from '../kv.ts';
+import type { KvStats } from '../kv/kv.ts';
 
 /** The free space that a request of the default maximum size needs. */
 const FREE_BYTES_MIN = 1_536 * 1024;

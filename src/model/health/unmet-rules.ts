@@ -1,10 +1,10 @@
 /** Finds the pins and avoid rules that the nodes which accept shards cannot satisfy (ownership.md PL-2). */
 import type { NodeId } from '../ids.ts';
-import { compileSelector, type SelectableNode } from '../node-selector.ts';
-import type { NodeView } from '../node-view.ts';
-import { NO_STANDBY, type ShardMap } from '../shard-map.ts';
-import type { ShardRule, ShardSettings } from '../shard-settings.ts';
-import { TAG_DRAINED } from '../tags.ts';
+import { compileSelector, type SelectableNode } from '../shards/node-selector.ts';
+import type { NodeView } from '../node/node-view.ts';
+import { NO_STANDBY, type ShardMap } from '../shards/shard-map.ts';
+import type { ShardRule, ShardSettings } from '../shards/shard-settings.ts';
+import { TAG_DRAINED } from '../gossip/tags.ts';
 import type { RuleProblem, UnmetRule } from './health-report.ts';
 
 export interface Placement {

@@ -1,5 +1,5 @@
 /** Records the events that a node observes. */
-import type { HistoryRecord } from '../history.ts';
+import type { HistoryRecord } from '../node/history.ts';
 
 export interface History {
   /** Records an event. `ageMs` backdates the record, for an event whose cause was not known when it happened. */

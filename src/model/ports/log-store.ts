@@ -1,7 +1,7 @@
-import type { PersistBatch, RecoveredLog, SnapshotMeta } from '../log.ts';
+import type { PersistBatch, RecoveredLog, SnapshotMeta } from '../cluster/log.ts';
 import type { ClusterId } from '../ids.ts';
-import type { DiskSpace } from '../disk-space.ts';
-import type { DraftName, PartRequest } from '../snapshot-parts.ts';
+import type { DiskSpace } from '../cluster/disk-space.ts';
+import type { DraftName, PartRequest } from '../cluster/snapshot-parts.ts';
 
 /**
  * A voter's persistent log. Batches are written one at a time in `batchSeq` order, and each is completed by one

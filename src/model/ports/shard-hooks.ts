@@ -1,7 +1,7 @@
 /** The public hooks that notify an application when it gains or loses shards. `shard-hook-calls.ts` calls them. */
 import { FunkError } from '../../base/errors.ts';
 import type { LogIndex, ShardId } from '../ids.ts';
-import type { FormerOwner, OwnerPair, ReleaseEnd, ShardLayout } from '../shard-map.ts';
+import type { FormerOwner, OwnerPair, ReleaseEnd, ShardLayout } from '../shards/shard-map.ts';
 
 /** The set that all shards of a hook call belong to. During a resize, the hooks are called separately for each set. */
 export interface ShardSet {

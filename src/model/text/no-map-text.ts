@@ -1,5 +1,5 @@
 /** Explains to a caller why a node has no shard map. */
-import type { NodeView } from '../node-view.ts';
+import type { NodeView } from '../node/node-view.ts';
 
 export const NO_MAP_YET = 'this node has no shard map yet';
 

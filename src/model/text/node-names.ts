@@ -1,7 +1,7 @@
 /** Relates node IDs to host names, because people know their machines by name, and a generated ID tells them nothing. */
 import { parseHealthReport } from '../health/health-report.ts';
-import { parseHostName } from '../node-location.ts';
-import { TAG_HEALTH, TAG_HOST } from '../tags.ts';
+import { parseHostName } from '../node/node-location.ts';
+import { TAG_HEALTH, TAG_HOST } from '../gossip/tags.ts';
 
 export const GENERATED_ID: RegExp = /^[\da-f]{16}$/;
 /** Matches a generated ID in a sentence, but not as part of a key or a longer name. */

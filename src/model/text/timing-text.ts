@@ -1,5 +1,5 @@
 /** Describes the cluster's timing, for logs, events and `funkctl`. */
-import type { Durations, TimingCause, TimingView } from '../timing.ts';
+import type { Durations, TimingCause, TimingView } from '../cluster/timing.ts';
 import { formatExactDuration } from './durations.ts';
 
 export const TIMING_CAUSE_TEXTS: Readonly<Record<TimingCause, string>> = {

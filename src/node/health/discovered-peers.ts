@@ -4,8 +4,8 @@
  */
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { DiscoveredNode } from '../../model/health/health-report.ts';
-import { isPresent } from '../../model/member.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import { isPresent } from '../../model/gossip/member.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 import type { DiscoveredPeer } from '../../servers/discovery/other-networks.ts';
 import type { PortChecks } from './port-checks.ts';
 

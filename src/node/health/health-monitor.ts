@@ -2,14 +2,14 @@
 import { setMaxListeners } from 'node:events';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { probeTcp } from '../../io/transport/tcp-probe.ts';
-import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 import { formatHealthReport } from '../../model/health/health-report.ts';
 import { memberFactsOf } from '../../model/health/member-facts.ts';
 import { nodeIdOf } from '../../model/ids.ts';
-import { type NodeLocation, parseHostName } from '../../model/node-location.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import { type NodeLocation, parseHostName } from '../../model/node/node-location.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { TAG_HEALTH, TAG_HOST } from '../../model/tags.ts';
+import { TAG_HEALTH, TAG_HOST } from '../../model/gossip/tags.ts';
 import { observedProblems } from '../../model/health/verdict.ts';
 import type { PeerDiscovery } from './discovered-peers.ts';
 import { HealthObserver, type HealthSample } from './health-observer.ts';

@@ -1,6 +1,6 @@
 /** Builds this node's health report from replication progress, leases, the quota and tests of its peers' ports. */
 import type { PortState } from '../../io/transport/tcp-probe.ts';
-import { endpointTag } from '../../model/cluster-source.ts';
+import { endpointTag } from '../../model/node/cluster-source.ts';
 import { type Endpoint, parseEndpoint, sameEndpoint } from '../../model/endpoint.ts';
 import {
   type ClusterPair,
@@ -15,9 +15,9 @@ import {
   type UnmetRule,
 } from '../../model/health/health-report.ts';
 import { type NodeId, nodeIdOf } from '../../model/ids.ts';
-import type { NodeLocation } from '../../model/node-location.ts';
-import type { NodeStats } from '../../model/node-stats.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
+import type { NodeLocation } from '../../model/node/node-location.ts';
+import type { NodeStats } from '../../model/node/node-stats.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
 import { isTooSmallToVote, storeProblem } from '../../model/health/store-problem.ts';
 import { isSamePlacement, type Placement, placementOf, unmetRules } from '../../model/health/unmet-rules.ts';
 import {
@@ -32,7 +32,7 @@ import {
   TAG_HEALTH,
   TAG_ROLE,
   TAG_ZONE,
-} from '../../model/tags.ts';
+} from '../../model/gossip/tags.ts';
 import { DiscoveredPeers, type PeerDiscovery } from './discovered-peers.ts';
 import { findMissingTasks, tasksMissedByOthers } from './missing-tasks.ts';
 import type { PortChecks } from './port-checks.ts';

@@ -14,8 +14,8 @@ import {
 } from '../../api/recipe-survey.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { JobList, JobProblems } from '../../model/health/health-report.ts';
-import type { Revision, StoreQuery } from '../../model/kv.ts';
-import { type JobName, type JobSummaries, type QueueSummary, recipePrefix } from '../../model/recipe-keys.ts';
+import type { Revision, StoreQuery } from '../../model/kv/kv.ts';
+import { type JobName, type JobSummaries, type QueueSummary, recipePrefix } from '../../model/workloads/recipe-keys.ts';
 import { RevisionTimes } from './revision-times.ts';
 import { utf8 } from '../../base/bytes.ts';
 

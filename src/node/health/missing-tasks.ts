@@ -1,8 +1,8 @@
 /** Finds the nodes that do not run a task set, although its tasks follow the shards to them. */
 import { type MissingTasks, parseHealthReport } from '../../model/health/health-report.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { TAG_HEALTH, TAG_TASKS } from '../../model/tags.ts';
-import { parseTaskSets, type TaskSetInfo } from '../../model/task-sets.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
+import { TAG_HEALTH, TAG_TASKS } from '../../model/gossip/tags.ts';
+import { parseTaskSets, type TaskSetInfo } from '../../model/workloads/task-sets.ts';
 
 /** Returns this node's task sets that these peers need if they own shards, but do not run. */
 export function findMissingTasks(view: NodeView, peers: readonly MemberView[]): MissingTasks[] {

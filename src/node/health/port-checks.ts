@@ -1,7 +1,7 @@
 /** Tests the TCP ports of peers, and remembers the latest results. */
 import type { PortState } from '../../io/transport/tcp-probe.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import type { MemberView } from '../../model/node-view.ts';
+import type { MemberView } from '../../model/node/node-view.ts';
 
 export type ProbePort = (to: Endpoint) => Promise<PortState>;
 

@@ -1,8 +1,8 @@
 /** Detects the problems that show only over time: slow syncs and commits, failing requests, and repeated crashes. */
 import { IS_FAILURE } from '../../routing/shared/route-failures.ts';
 import type { HealthReport, NodePort } from '../../model/health/health-report.ts';
-import type { NodeStats } from '../../model/node-stats.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import type { NodeStats } from '../../model/node/node-stats.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 import { RepeatedFailures } from './repeated-failures.ts';
 
 const SLOW_MS = 500;

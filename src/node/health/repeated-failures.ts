@@ -3,8 +3,8 @@
  * a shard owner whose process is replaced without a leave has also failed.
  */
 import { type Boot, isSameProcess } from '../../model/ids.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { Owner } from '../../model/shard-map.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { Owner } from '../../model/shards/shard-map.ts';
 
 const FLAPS = 4;
 const FLAPS_WINDOW_MS = 600_000;

@@ -1,5 +1,5 @@
 /** Estimates when the store reached a revision, because keys have no timestamps. */
-import type { Revision } from '../../model/kv.ts';
+import type { Revision } from '../../model/kv/kv.ts';
 
 const MARKS_MAX = 1_024;
 /** A mark is dropped if its neighbors are at most this fraction of their age apart. */

@@ -1,9 +1,9 @@
 /** Finds the shard owners that do not publish a service whose requests are routed to them. */
-import { endpointTag } from '../../model/cluster-source.ts';
+import { endpointTag } from '../../model/node/cluster-source.ts';
 import { type MissingEndpoint, parseHealthReport } from '../../model/health/health-report.ts';
-import type { RoutingStats } from '../../model/node-stats.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { TAG_HEALTH } from '../../model/tags.ts';
+import type { RoutingStats } from '../../model/node/node-stats.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
+import { TAG_HEALTH } from '../../model/gossip/tags.ts';
 
 /** How long a failed request counts as evidence that a service is routed to a node. */
 const FAILURE_MEMORY_MS = 300_000;

@@ -2,7 +2,7 @@
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 
 const CHECK_MS = 200;
 

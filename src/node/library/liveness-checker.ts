@@ -6,7 +6,7 @@ import { LivenessSettingsError } from '../../core/liveness/errors.ts';
 import type { LivenessEvent } from '../../core/liveness/messages.ts';
 import { lookUpHost } from '../../io/host-names.ts';
 import { parseEndpoint, type Endpoint } from '../../model/endpoint.ts';
-import type { LivenessStats } from '../../model/node-stats.ts';
+import type { LivenessStats } from '../../model/node/node-stats.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { address } from '../../api/shared-checks.ts';
 import { guardListener } from '../../api/guarded-calls.ts';

@@ -8,7 +8,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { LivenessConfig } from '../../core/liveness/config.ts';
 import { LIVENESS_SECRET_BYTES, Liveness } from '../../core/liveness/liveness.ts';
 import type { LivenessEffect, LivenessEvent, LivenessInput } from '../../core/liveness/messages.ts';
-import type { LivenessStats } from '../../model/node-stats.ts';
+import type { LivenessStats } from '../../model/node/node-stats.ts';
 
 export class LivenessRuntime {
   readonly #core: Liveness;

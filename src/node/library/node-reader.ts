@@ -6,8 +6,8 @@ import { ClusterReader } from '../../client/cluster-reader.ts';
 import { NodeSource } from '../../servers/events/node-source.ts';
 import type { ClusterCredentials } from '../../client/client-options.ts';
 import { ClusterWatch } from '../../client/cluster-watch.ts';
-import { type ClusterState, type ClusterSource, reuseUnchanged } from '../../model/cluster-source.ts';
-import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
+import { type ClusterState, type ClusterSource, reuseUnchanged } from '../../model/node/cluster-source.ts';
+import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/gossip/tags.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { SystemRandom } from '../../io/system-random.ts';
 

@@ -4,7 +4,7 @@ import { StoppedError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import type { ShardId } from '../../model/ids.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 

@@ -2,8 +2,8 @@
 import { configWarnings, type NodeConfig } from '../../config/node-config.ts';
 import { environmentName, optionName } from '../../config/option-table.ts';
 import { parseSwitch } from '../../config/option-values.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { printable } from '../../model/text/printed-text.ts';
 import { waitingText } from '../../model/text/waiting-text.ts';

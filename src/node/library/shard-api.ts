@@ -1,8 +1,8 @@
 /** Lets applications read the active shard map. */
 import { checkedShardOf, checkShard } from '../../api/shared-checks.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
-import { DEFAULT_SHARD_HASH, type ShardKey, type ShardNumbering, shardOfKey } from '../../model/shard-hash.ts';
-import { type Ownership, type ShardHash, type ShardMap, slotOf, standbysOf } from '../../model/shard-map.ts';
+import { DEFAULT_SHARD_HASH, type ShardKey, type ShardNumbering, shardOfKey } from '../../model/shards/shard-hash.ts';
+import { type Ownership, type ShardHash, type ShardMap, slotOf, standbysOf } from '../../model/shards/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Ownerships } from '../ownership/ownerships.ts';
 import { NO_MAP_YET, yieldedText } from '../../model/text/no-map-text.ts';

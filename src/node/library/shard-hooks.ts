@@ -4,7 +4,7 @@
  */
 import { bytes as bytesArgument, checkCall, wholeNumber } from '../../base/arguments.ts';
 import type { ShardId } from '../../model/ids.ts';
-import { HANDED_OVER_BYTES_MAX, SHARD_STATE_BYTES_MAX, type ShardState } from '../../model/shard-map.ts';
+import { HANDED_OVER_BYTES_MAX, SHARD_STATE_BYTES_MAX, type ShardState } from '../../model/shards/shard-map.ts';
 import {
   type AcquireCall,
   HandOverRefusedError,

@@ -1,7 +1,7 @@
 /** Logs to an application's logger what the `funknode` program logs about its node. */
 import type { NodeConfig } from '../../config/node-config.ts';
 import { packageVersion } from '../../io/package-version.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { type EventLog, type NarratedNode, Narrator } from './narrator.ts';

@@ -1,6 +1,6 @@
 /** Formats log lines for frequent or less important events, which are shown only with `--verbose`. */
 import { formatEndpoint } from '../../model/endpoint.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 
 /** A verbose log line. Its `fields` contain counts instead of long lists and payloads. */
 export interface Detail {

@@ -1,14 +1,14 @@
 /** Logs the node's events: changes of state, leader, members and shard map, and what the node is waiting for. */
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import { formatWhere, parseHostName } from '../../model/node-location.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import { TAG_EP_SERF, TAG_HOST } from '../../model/tags.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
-import { ShardMoves } from '../../model/shard-moves.ts';
-import type { DiskSpace } from '../../model/disk-space.ts';
-import type { UnfitReason } from '../../model/unfit-reason.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import { formatWhere, parseHostName } from '../../model/node/node-location.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import { TAG_EP_SERF, TAG_HOST } from '../../model/gossip/tags.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
+import { ShardMoves } from '../../model/shards/shard-moves.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
+import type { UnfitReason } from '../../model/cluster/unfit-reason.ts';
 import type { LogLevel } from '../../model/ports/logger.ts';
 import type { Timer, Timers } from '../../model/ports/timers.ts';
 import { formatList } from '../../model/text/lists.ts';

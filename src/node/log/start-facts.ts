@@ -1,8 +1,8 @@
 /** What a node logs once it has started. */
 import type { NodeConfig } from '../../config/node-config.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import { TAG_PLAIN } from '../../model/tags.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import { TAG_PLAIN } from '../../model/gossip/tags.ts';
 
 export interface StartFacts {
   readonly version: string;

@@ -8,7 +8,7 @@ import { get as getSecurely } from 'node:https';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { TAG_APPLICATION } from '../../model/tags.ts';
+import { TAG_APPLICATION } from '../../model/gossip/tags.ts';
 import { killShell, spawnShell } from '../../io/platform/shell.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 

@@ -8,14 +8,14 @@ import { timersOf } from '../../api/timers-of.ts';
 import type { OwnReleased__Output } from '../../gen/funk/v1/OwnReleased.ts';
 import type { OwnRenew__Output } from '../../gen/funk/v1/OwnRenew.ts';
 import type { OwnRequest__Output } from '../../gen/funk/v1/OwnRequest.ts';
-import { HandoverDeadline } from '../../model/handover-deadline.ts';
+import { HandoverDeadline } from '../../model/shards/handover-deadline.ts';
 import { type Boot, isAttachedBoot, type LogIndex, type ShardId } from '../../model/ids.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import { DEFAULT_SHARD_HASH } from '../../model/shard-hash.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import { DEFAULT_SHARD_HASH } from '../../model/shards/shard-hash.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { ReleaseCall } from '../../model/ports/shard-hooks.ts';
 import type { Timer } from '../../model/ports/timers.ts';
-import type { ShardLoad } from '../../model/shard-load.ts';
+import type { ShardLoad } from '../../model/shards/shard-load.ts';
 import {
   endsResize,
   type FormerOwner,
@@ -25,7 +25,7 @@ import {
   type ShardMap,
   type ShardState,
   slotCount,
-} from '../../model/shard-map.ts';
+} from '../../model/shards/shard-map.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 import type { ApplicationListener, ApplicationStream } from '../../servers/management/handlers/own.ts';
 import { GroupedShards, HeldShards, NOT_HELD, RELEASED, RELEASING, SERVING } from './held-shards.ts';

@@ -4,7 +4,7 @@
  */
 import type { ShardGroup } from '../../gen/funk/v1/ShardGroup.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
-import { type FormerOwner, type OwnerPair, type ShardLayout, slotCount, slotOf } from '../../model/shard-map.ts';
+import { type FormerOwner, type OwnerPair, type ShardLayout, slotCount, slotOf } from '../../model/shards/shard-map.ts';
 
 export const NOT_HELD = 0;
 /** The client's `onAcquire` hook is running. */

@@ -8,9 +8,9 @@ import { sleep } from '../../api/abortable.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
-import { HOLD_FOR_ENTITY, HOLD_FOR_TASK, SLOW_HOLD_MS } from '../../model/held-ownership.ts';
+import { HOLD_FOR_ENTITY, HOLD_FOR_TASK, SLOW_HOLD_MS } from '../../model/shards/held-ownership.ts';
 import { type LogIndex, NO_INDEX, type ShardId } from '../../model/ids.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import {
   type AcquireCall,
   HookOverError,
@@ -21,7 +21,7 @@ import {
   splitBySet,
 } from '../../model/ports/shard-hooks.ts';
 import type { Timer } from '../../model/ports/timers.ts';
-import { IS_HOOK_RUNNING } from '../../model/release-hook.ts';
+import { IS_HOOK_RUNNING } from '../../model/shards/release-hook.ts';
 import {
   endsResize,
   holdTimeMs,
@@ -29,8 +29,8 @@ import {
   type Ownership,
   type ShardLayout,
   slotCount,
-} from '../../model/shard-map.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+} from '../../model/shards/shard-map.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 
 /** How long free shards wait for held ones. Each part of a release costs the cluster another shard map. */
 export const PART_INTERVAL_MS = 100;

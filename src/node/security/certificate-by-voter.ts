@@ -3,7 +3,7 @@ import type { IssuedCertificate } from '../../client/certificate-request.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { parseEndpoint } from '../../model/endpoint.ts';
-import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
+import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/gossip/tags.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { hostsOf, type NodeSecurity } from './open-security.ts';
 

@@ -9,7 +9,7 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { fingerprintOf } from '../../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { TAG_EP_SERF } from '../../model/tags.ts';
+import { TAG_EP_SERF } from '../../model/gossip/tags.ts';
 
 /** The time to wait before investigating a node. Joining normally takes a second or two. */
 const JOIN_GRACE_MS = 10_000;

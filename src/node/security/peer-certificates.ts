@@ -9,7 +9,7 @@ import { clusterTls } from '../../io/tls/secure-options.ts';
 import type { TlsIdentity, TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { TAG_PLAIN } from '../../model/tags.ts';
+import { TAG_PLAIN } from '../../model/gossip/tags.ts';
 
 const INTERVAL_MS = 2_000;
 const CHECKS_PER_INTERVAL = 5;

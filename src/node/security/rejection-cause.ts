@@ -7,7 +7,7 @@ import { signerOf } from '../../io/tls/authority-exchange.ts';
 import { fetchPresentedNode } from '../../io/tls/presented-authority.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import { reportsRemoval } from '../../model/removal.ts';
+import { reportsRemoval } from '../../model/cluster/removal.ts';
 
 /** The maximum number of nodes to contact. */
 const CONTACTED_NODES_MAX = 5;

@@ -9,7 +9,7 @@ import { makeDirectoryDurablySync, writeDurably } from '../../io/storage/durable
 import { StateWriter } from '../../io/storage/state-writer.ts';
 import { hasCode } from '../../io/platform/system-error.ts';
 import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
-import type { AuthView, ShutOutNode } from '../../model/auth.ts';
+import type { AuthView, ShutOutNode } from '../../model/security/auth.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 

@@ -6,7 +6,7 @@ import { RefusedError } from '../../api/handle-errors.ts';
 import { BACKDATE_MS, CERTIFICATE_LIFE_MS } from '../../io/tls/authority.ts';
 import { nameDigest } from '../../io/tls/node-certificates.ts';
 import { fingerprintOf } from '../../io/tls/token-text.ts';
-import type { AuthChange, AuthView } from '../../model/auth.ts';
+import type { AuthChange, AuthView } from '../../model/security/auth.ts';
 import type { NodeId } from '../../model/ids.ts';
 import {
   type AnnouncedCertificate,
@@ -16,8 +16,8 @@ import {
   type Sharing,
   type StoredRevocation,
   storedRevocations,
-} from '../../model/node-certificate.ts';
-import { poolKeyAdvice, revokeKeyCommand, sharedCertificateText } from '../../model/removal.ts';
+} from '../../model/security/node-certificate.ts';
+import { poolKeyAdvice, revokeKeyCommand, sharedCertificateText } from '../../model/cluster/removal.ts';
 
 /** A gossip member and its certificate. */
 export interface Holder extends AnnouncedCertificate {

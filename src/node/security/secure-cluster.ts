@@ -15,7 +15,7 @@ import {
 } from '../../io/tls/credential-file.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { TAG_EP_MANAGEMENT } from '../../model/tags.ts';
+import { TAG_EP_MANAGEMENT } from '../../model/gossip/tags.ts';
 import type { NodeSecurity } from './open-security.ts';
 
 const ROOT = 'root';

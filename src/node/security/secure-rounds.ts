@@ -15,10 +15,10 @@ import { makeDirectoryDurablySync, writeDurablySync } from '../../io/storage/dur
 import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
 import type { PlainConnections } from '../../io/tls/tls-identity.ts';
 import { nodeIdOf } from '../../model/ids.ts';
-import { describeMember } from '../../model/node-location.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
+import { describeMember } from '../../model/node/node-location.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { TAG_PLAIN, TAG_ROLE } from '../../model/tags.ts';
+import { TAG_PLAIN, TAG_ROLE } from '../../model/gossip/tags.ts';
 
 /** The rounds, in order. */
 const ROUNDS: readonly PlainConnections[] = ['sent', 'accepted', 'refused'];

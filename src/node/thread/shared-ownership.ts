@@ -7,8 +7,8 @@
  * even and does not change during the read.
  */
 import type { LogIndex, ShardId } from '../../model/ids.ts';
-import type { KeyLayout } from '../../model/shard-hash.ts';
-import type { Ownership, ServingEdition, ShardMap } from '../../model/shard-map.ts';
+import type { KeyLayout } from '../../model/shards/shard-hash.ts';
+import type { Ownership, ServingEdition, ShardMap } from '../../model/shards/shard-map.ts';
 import { jumpBeyond, type ReadableClock } from '../../io/system-clock.ts';
 
 /** The maximum value of `--shards`. */

@@ -3,7 +3,7 @@
  * the oldest events and log lines are dropped and counted. Other messages, such as responses, are never dropped.
  */
 import { compactBytes } from '../../base/bytes.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import { type FromThread, WORD_TAKEN, WORD_WAITS } from './thread-messages.ts';
 
 /** The maximum total weight (see `weightOf`) of messages that have been sent but not received yet. */

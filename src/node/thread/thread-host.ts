@@ -5,17 +5,17 @@
 import type { HostInterface } from '../../config/host-interface.ts';
 import type { MessagePort } from 'node:worker_threads';
 import { present } from '../../base/assert.ts';
-import type { ReloadReport } from '../../model/reload-report.ts';
-import type { EntityOutcome, EntityRequest } from '../../model/entity-requests.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { ShardState } from '../../model/shard-map.ts';
+import type { ReloadReport } from '../../model/node/reload-report.ts';
+import type { EntityOutcome, EntityRequest } from '../../model/workloads/entity-requests.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { ShardState } from '../../model/shards/shard-map.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
 import type { AcquireCall, ReleaseCall } from '../../model/ports/shard-hooks.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { RequestInput } from '../../api/node-requests.ts';
 import type { NodeRunner } from '../node-runner.ts';
 import { hookEndOf } from '../library/shard-hooks.ts';
-import { isLargeResult, ListExpiredError } from '../../model/item-list.ts';
+import { isLargeResult, ListExpiredError } from '../../model/kv/item-list.ts';
 import { toAcquireColumns, toReleaseColumns } from './hook-call-columns.ts';
 import { toThreadFailure } from './thread-failures.ts';
 import {

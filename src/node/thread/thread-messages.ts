@@ -1,16 +1,16 @@
 /** The messages between an application and its node's thread. They are plain values that can be cloned. */
 import type { HostInterface } from '../../config/host-interface.ts';
-import type { ReloadReport } from '../../model/reload-report.ts';
+import type { ReloadReport } from '../../model/node/reload-report.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { PresentedCertificate } from '../../io/tls/node-certificates.ts';
 import type { CertificateOwner, TlsIdentity } from '../../io/tls/tls-identity.ts';
-import type { EntityOutcome, EntityRequest } from '../../model/entity-requests.ts';
+import type { EntityOutcome, EntityRequest } from '../../model/workloads/entity-requests.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { NodeStats } from '../../model/node-stats.ts';
-import type { RoutingReport } from '../../model/routing-report.ts';
-import type { ShardLoad } from '../../model/shard-load.ts';
-import type { ShardState } from '../../model/shard-map.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { NodeStats } from '../../model/node/node-stats.ts';
+import type { RoutingReport } from '../../model/workloads/routing-report.ts';
+import type { ShardLoad } from '../../model/shards/shard-load.ts';
+import type { ShardState } from '../../model/shards/shard-map.ts';
 import type { LogLevel } from '../../model/ports/logger.ts';
 import type { Discovered } from '../../api/node-handle.ts';
 import type { RequestName } from '../../api/node-requests.ts';

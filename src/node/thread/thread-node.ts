@@ -5,12 +5,12 @@
 import { MessageChannel, type Worker } from 'node:worker_threads';
 import { InvalidArgumentError } from '../../base/arguments.ts';
 import { unreachable } from '../../base/assert.ts';
-import type { ReloadReport } from '../../model/reload-report.ts';
+import type { ReloadReport } from '../../model/node/reload-report.ts';
 import { ConfigError, type NodeConfig } from '../../config/node-config.ts';
 import { errorMessage, errorText } from '../../model/text/error-text.ts';
 import { type NodeRunner, type NodeRunnerHooks, NodeThreadError, NotRunningError } from '../node-runner.ts';
 import type { ShardId } from '../../model/ids.ts';
-import type { ShardState } from '../../model/shard-map.ts';
+import type { ShardState } from '../../model/shards/shard-map.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import * as handleErrors from '../../api/handle-errors.ts';
 import * as kvErrors from '../../api/kv/kv-errors.ts';
@@ -30,7 +30,7 @@ import { ThreadNodeHandle } from './thread-node-handle.ts';
 import { ThreadEventReader } from './thread-event-queue.ts';
 import { SyncCalls } from './sync-calls.ts';
 import type { NodeThreadData } from '../node-worker.ts';
-import { EXIT_FAILED } from '../../model/exit-codes.ts';
+import { EXIT_FAILED } from '../../model/node/exit-codes.ts';
 
 /** The error classes that are preserved across threads. They are the ones that `index.ts` exports. */
 const KNOWN_ERRORS: readonly ErrorClass[] = [

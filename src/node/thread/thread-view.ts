@@ -3,8 +3,8 @@
  * and even with a thousand members, usually only the `lastHeard` times change.
  */
 import { present } from '../../base/assert.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
 
 export interface ViewDelta {
   /**

@@ -1,6 +1,6 @@
 /** Elects one leader at a time, and lets other processes observe it. */
 import type { KvBytes } from '../../api/kv/kv-arguments.ts';
-import type { Revision } from '../../model/kv.ts';
+import type { Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import type { FollowOptions } from '../follow.ts';
 import type { Hold } from '../hold.ts';

@@ -2,7 +2,7 @@
  * Decides when it is the turn of each of this process's waiters for one resource. They share one list of the resource's
  * keys and one watch, so passing the resource on takes no request other than the release.
  */
-import type { KvEvent, Revision } from '../../model/kv.ts';
+import type { KvEvent, Revision } from '../../model/kv/kv.ts';
 import { LostError, StoreRefusedError } from '../errors.ts';
 import { decodeText, reading, type Store, type StoreWatchOutcome } from '../store/store.ts';
 

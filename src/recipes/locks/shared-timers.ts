@@ -1,5 +1,5 @@
 /** Leases that delete long-lived keys. Keys that expire at about the same time share one, because leases are limited. */
-import type { LeaseId } from '../../model/kv.ts';
+import type { LeaseId } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import type { Session } from '../session.ts';
 

@@ -1,7 +1,7 @@
 /** Claims several queue items with one write, and undoes the claims whose items never reach the application. */
 import { compareBytes } from '../../base/bytes.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
-import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../../model/kv.ts';
+import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { retryDuringOutage } from '../store/outage-retry.ts';
 import type { Claim } from './queue-delivery.ts';

@@ -1,7 +1,7 @@
 /** One delivery of a queue item, and the writes that end it. */
 import { utf8 } from '../../base/bytes.ts';
-import type { Revision, StoreCompare, StoreOperation } from '../../model/kv.ts';
-import { BACK_OFF } from '../../model/recipe-keys.ts';
+import type { Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
+import { BACK_OFF } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { LostError, WorkFailedError } from '../errors.ts';
 import { describeError, type ErrorListener } from '../failure-reports.ts';

@@ -2,7 +2,7 @@
 import { anything, booleanValue, kind, optional } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { optionFields } from '../../io/option-fields.ts';
-import type { Revision } from '../../model/kv.ts';
+import type { Revision } from '../../model/kv/kv.ts';
 import type { Term } from '../hold.ts';
 import type { Delivery } from './queue-delivery.ts';
 import { RETRY_DELAY_MS_MAX } from '../retry-policy.ts';

@@ -5,8 +5,8 @@
  *
  * Consumers follow the keys from `items/` to `wants/` with one watch, so the alphabetical order of the names matters.
  */
-import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../../model/kv.ts';
-import { formatDue } from '../../model/recipe-keys.ts';
+import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
+import { formatDue } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { created, decodeText, deleting, encodeText, unchanged } from '../store/store.ts';
 

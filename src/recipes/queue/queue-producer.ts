@@ -1,9 +1,9 @@
 /** Adds a process's items to one queue in the order of the calls, in pipelined batches. */
 import type { Turn } from '../../api/turn.ts';
 import { UnreachableError } from '../../client/client-errors.ts';
-import type { Revision, StoreOperation } from '../../model/kv.ts';
+import type { Revision, StoreOperation } from '../../model/kv/kv.ts';
 import type { Timer } from '../../model/ports/timers.ts';
-import { LARGE_ITEM_BYTES } from '../../model/recipe-keys.ts';
+import { LARGE_ITEM_BYTES } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { writeAlone, writeInTurn } from '../ordered-writes.ts';

@@ -1,8 +1,8 @@
 /** Removes items from a queue. It must work on a full store, because it is how the application frees space. */
 import { concatBytes } from '../../base/bytes.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
-import type { KeyValue, Revision, StoreOperation } from '../../model/kv.ts';
-import { BACK_OFF } from '../../model/recipe-keys.ts';
+import type { KeyValue, Revision, StoreOperation } from '../../model/kv/kv.ts';
+import { BACK_OFF } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { pause } from '../store/outage-retry.ts';
 import { deletingItem, itemIdFromKey, notWrittenAfter, parseTimerKey, type QueueKeys, timerKey } from './queue-keys.ts';

@@ -1,6 +1,6 @@
 /** The background tasks that a queue's consumers perform. */
 import { utf8 } from '../../base/bytes.ts';
-import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../../model/kv.ts';
+import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { itemIdFromKey, parseTimerKey, type QueueKeys, timerKey } from './queue-keys.ts';

@@ -3,8 +3,8 @@
  * items, so its size does not depend on the backlog.
  */
 import { utf8 } from '../../base/bytes.ts';
-import type { KeyValue, KvEvent, LeaseId, Revision } from '../../model/kv.ts';
-import { LARGE_ITEM_BYTES } from '../../model/recipe-keys.ts';
+import type { KeyValue, KvEvent, LeaseId, Revision } from '../../model/kv/kv.ts';
+import { LARGE_ITEM_BYTES } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { itemIdFromKey, parseTimerKey, type QueueKeys } from './queue-keys.ts';

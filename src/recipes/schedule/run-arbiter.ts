@@ -3,7 +3,7 @@
  * tell which clock is wrong, so each process trusts its own, and the history in the run record prevents a scheduled
  * time from running twice. If a whole period passes without a run, a process starts one regardless.
  */
-import type { Revision } from '../../model/kv.ts';
+import type { Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { ClockSkewError } from '../errors.ts';
 import type { ErrorListener } from '../failure-reports.ts';

@@ -4,7 +4,7 @@
  */
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import { toKvEntry } from '../../api/kv/kv-entries.ts';
-import type { Revision, StoreCompare, StoreOperation } from '../../model/kv.ts';
+import type { Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { Hold } from '../hold.ts';
 import { parseDeployment, type StoredDeployment } from './deployment.ts';
@@ -19,7 +19,7 @@ import {
   spanBefore,
 } from './run-record.ts';
 import { created, deleting, deletingAll, putting, reading, unchanged } from '../store/store.ts';
-import { NEVER } from '../../model/recipe-keys.ts';
+import { NEVER } from '../../model/workloads/recipe-keys.ts';
 
 /** The maximum number of failed runs that are kept. Older ones are deleted. */
 const FAILED_RUNS_MAX = 100;

@@ -1,7 +1,7 @@
 /** Runs a job on a schedule. Each run takes place in one of the participating processes. */
 import { InvalidArgumentError } from '../../base/arguments.ts';
 import { abortable, onAbort } from '../../api/abortable.ts';
-import type { Revision } from '../../model/kv.ts';
+import type { Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import type { CronTimes } from './cron.ts';
 import { Deployment, MISSED_MAX } from './deployment.ts';

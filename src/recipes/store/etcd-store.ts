@@ -5,8 +5,8 @@
 import { UnreachableError } from '../../client/client-errors.ts';
 import { LEASE_EXISTS, NO_LEASE } from '../../io/etcd-client/etcd-failures.ts';
 import { RPC } from '../../io/etcd-client/etcd-rpc.ts';
-import type { LeaseId, StoreOperation, StoreQuery, StoreTransaction } from '../../model/kv.ts';
-import type { WatchRequest } from '../../model/store-request.ts';
+import type { LeaseId, StoreOperation, StoreQuery, StoreTransaction } from '../../model/kv/kv.ts';
+import type { WatchRequest } from '../../model/kv/store-request.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { EtcdCalls, type EtcdCallOptions } from './etcd-calls.ts';

@@ -6,7 +6,7 @@ import { backoffMs } from '../../base/backoff.ts';
 import { OLD_TOKEN } from '../../io/etcd-client/etcd-failures.ts';
 import type { EtcdMember } from '../../io/etcd-client/etcd-members.ts';
 import { type WatchEnd, watchEtcd } from '../../io/etcd-client/etcd-rpc.ts';
-import type { WatchRequest } from '../../model/store-request.ts';
+import type { WatchRequest } from '../../model/kv/store-request.ts';
 import { StoreRefusedError } from '../errors.ts';
 import type { EtcdCalls } from './etcd-calls.ts';
 import type { Caller, StoreWatchOutcome } from './store.ts';

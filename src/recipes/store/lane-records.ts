@@ -9,7 +9,7 @@
  * | `17:failed` | It was evaluated in its turn, and its own comparisons failed. |
  * | `canceled` | The session has made sure that it is never evaluated. |
  */
-import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../../model/kv.ts';
+import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../../model/kv/kv.ts';
 import { decodeText, encodeText, getting, putting, unchanged } from './store.ts';
 import type { LaneWrite, Write } from './write-batches.ts';
 

@@ -18,8 +18,8 @@ import { type LocalProcesses, localProcesses } from '../../io/platform/local-pro
 import type { ClusterTls } from '../../io/tls/secure-options.ts';
 import type { EtcdCertificateFiles } from '../../io/etcd-client/etcd-certificates.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../../model/endpoint.ts';
-import { type ListenSettings, localEndpoint } from '../../model/local-endpoint.ts';
-import { TAG_EP_CLIENT, TAG_EP_SERF } from '../../model/tags.ts';
+import { type ListenSettings, localEndpoint } from '../../model/node/local-endpoint.ts';
+import { TAG_EP_CLIENT, TAG_EP_SERF } from '../../model/gossip/tags.ts';
 
 export interface StoreAddress extends EtcdCertificateFiles {
   /**

@@ -9,8 +9,8 @@ import type {
   StoreOperation,
   StoreQuery,
   StoreTransaction,
-} from '../../model/kv.ts';
-import type { WatchOutcome, WatchRequest } from '../../model/store-request.ts';
+} from '../../model/kv/kv.ts';
+import type { WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
 import { StoreRefusedError } from '../errors.ts';
 
 /**

@@ -3,7 +3,7 @@
  * iteration into one transaction for each kind of recipe. A batch succeeds or fails as a whole, so its outcome is known
  * even if a response is lost. A batch that fails is split until each failure belongs to a single write.
  */
-import type { KvResult, Revision, StoreCompare, StoreOperation } from '../../model/kv.ts';
+import type { KvResult, Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { type Call, type Combine, FlowControl, type Permit } from './flow-control.ts';

@@ -5,7 +5,7 @@
  */
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
-import type { StoreCompare, StoreTransaction } from '../../model/kv.ts';
+import type { StoreCompare, StoreTransaction } from '../../model/kv/kv.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { putting, requestBytes, type TxnAnswer } from './store.ts';

@@ -15,9 +15,9 @@ import {
   endpointTag,
   liveEndpoints,
   preferHealthy,
-} from '../../model/cluster-source.ts';
+} from '../../model/node/cluster-source.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import { TAG_ZONE } from '../../model/tags.ts';
+import { TAG_ZONE } from '../../model/gossip/tags.ts';
 import { CLUSTER_SCHEME as SCHEME_ARGUMENTS } from './routing-arguments.ts';
 import { ResolverInterfaceError, SchemeTakenError } from './errors.ts';
 import { type Grpc, type GrpcModule, grpcModules } from './grpc-module.ts';

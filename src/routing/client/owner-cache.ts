@@ -5,11 +5,11 @@ import {
   endpointTag,
   liveEndpoints,
   preferHealthy,
-} from '../../model/cluster-source.ts';
+} from '../../model/node/cluster-source.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
-import { TAG_ZONE } from '../../model/tags.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
+import { TAG_ZONE } from '../../model/gossip/tags.ts';
 import { requireSynchronous } from '../shared/route-decision.ts';
 import type { RouteResponse } from '../shared/route-headers.ts';
 

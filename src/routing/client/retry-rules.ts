@@ -3,7 +3,7 @@
  * declares it idempotent.
  */
 import { backoffMs, withJitter } from '../../base/backoff.ts';
-import type { ClusterSource } from '../../model/cluster-source.ts';
+import type { ClusterSource } from '../../model/node/cluster-source.ts';
 import { RequestQueue } from '../shared/request-queue.ts';
 import type { RouteReason } from '../shared/route-headers.ts';
 

@@ -17,7 +17,7 @@ import {
 import type { Random } from '../../base/random.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { remainingMsUntil } from '../../io/deadlines.ts';
-import type { ClusterSource } from '../../model/cluster-source.ts';
+import type { ClusterSource } from '../../model/node/cluster-source.ts';
 import { type GrpcModule, grpcModuleOf } from './grpc-module.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { OwnerChannels } from './owner-channels.ts';

@@ -3,7 +3,7 @@ import { channel } from 'node:diagnostics_channel';
 import { FunkError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
-import type { ClusterSource } from '../../model/cluster-source.ts';
+import type { ClusterSource } from '../../model/node/cluster-source.ts';
 import { httpEnd, pathOf, RequestTrace, type TracedRequest, type WaitCause } from '../shared/request-trace.ts';
 import {
   HEADER_MAP,

@@ -14,7 +14,7 @@ import { callback, checkCall, fields, InvalidArgumentError } from '../../base/ar
 import { checkArguments } from '../../api/checked-methods.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
-import type { Ownership } from '../../model/shard-map.ts';
+import type { Ownership } from '../../model/shards/shard-map.ts';
 import { OwnerSessions } from './owner-sessions.ts';
 import { HEADER_EPOCH, HEADER_SHARD } from '../shared/route-headers.ts';
 import { type GrpcRoute, RoutedCall, SERVED_OWNERSHIPS } from './routed-call.ts';

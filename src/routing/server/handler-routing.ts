@@ -2,7 +2,7 @@
 import type { IncomingMessage, InformationEvent, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { finished } from 'node:stream';
-import type { Ownership } from '../../model/shard-map.ts';
+import type { Ownership } from '../../model/shards/shard-map.ts';
 import { endToEndHeaders, flatHeaders, formatHead, toHeaderPairs, reasonPhrase } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';

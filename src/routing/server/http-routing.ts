@@ -7,7 +7,7 @@ import type { Duplex } from 'node:stream';
 import { checkCall } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
-import type { Ownership } from '../../model/shard-map.ts';
+import type { Ownership } from '../../model/shards/shard-map.ts';
 import { serveFetch } from './fetch-routing.ts';
 import { serveRequest } from './handler-routing.ts';
 import type { HeaderValues } from './http-headers.ts';

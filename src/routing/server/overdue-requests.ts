@@ -5,9 +5,9 @@
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import type { ShardId } from '../../model/ids.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import { isReleaseHookRunning } from '../../model/release-hook.ts';
-import { holdTimeMs, type Ownership } from '../../model/shard-map.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import { isReleaseHookRunning } from '../../model/shards/release-hook.ts';
+import { holdTimeMs, type Ownership } from '../../model/shards/shard-map.ts';
 
 /** Streams get this fraction of the time for a release. The rest is for `onRelease` to save the shard's state. */
 const STREAM_SHARE = 0.8;

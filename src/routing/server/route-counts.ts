@@ -2,8 +2,8 @@
  * A router's counters, which are reported to the node about once a second while they are changing. The node serves the
  * metrics, possibly from another thread, and a scrape must not wait for a busy application.
  */
-import { DestinationTroubles } from '../../model/destination-troubles.ts';
-import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../../model/routing-report.ts';
+import { DestinationTroubles } from '../../model/workloads/destination-troubles.ts';
+import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../../model/workloads/routing-report.ts';
 import type { RouteReason } from '../shared/route-headers.ts';
 
 const REPORT_MS = 1_000;

@@ -2,11 +2,11 @@
  * Caches the shard map and a service's endpoints, and updates them from the node's events. Routing a request therefore
  * needs no call to the node, which may run in another thread.
  */
-import { publishedEndpoints } from '../../model/cluster-source.ts';
+import { publishedEndpoints } from '../../model/node/cluster-source.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
 import { yieldedText } from '../../model/text/no-map-text.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Release } from './overdue-requests.ts';

@@ -40,7 +40,7 @@ import {
 } from '../shared/route-headers.ts';
 import { RequestTrace } from '../shared/request-trace.ts';
 import { type Here, forRetry, retryBackoffMs, type RouteAsk, type ShardRouter } from './shard-router.ts';
-import type { Ownership } from '../../model/shard-map.ts';
+import type { Ownership } from '../../model/shards/shard-map.ts';
 
 /** The ownership under which each call is served, keyed by the metadata that its handler receives. */
 export const SERVED_OWNERSHIPS: WeakMap<Metadata, Ownership> = new WeakMap();

@@ -10,8 +10,8 @@ import { checkArguments } from '../../api/checked-methods.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
-import { ShardKeyError } from '../../model/shard-functions.ts';
-import type { Ownership } from '../../model/shard-map.ts';
+import { ShardKeyError } from '../../model/shards/shard-functions.ts';
+import type { Ownership } from '../../model/shards/shard-map.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { whenStarted } from '../../api/node-start.ts';
@@ -30,8 +30,8 @@ import { ServedRequests } from './served-requests.ts';
 import { applicationErrorReporter } from '../../api/application-errors.ts';
 import { guardListener } from '../../api/guarded-calls.ts';
 import { checkedShardOf } from '../../api/shared-checks.ts';
-import { contained, type ReportFailure } from '../../model/contained-failures.ts';
-import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
+import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
+import type { ShardKey, ShardNumbering } from '../../model/shards/shard-hash.ts';
 import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
 
 /** A `FunkNode`, or an object with a running node's handle. */

@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type Duplex, finished } from 'node:stream';
 import { formatEndpoint } from '../../model/endpoint.ts';
-import type { Ownership } from '../../model/shard-map.ts';
+import type { Ownership } from '../../model/shards/shard-map.ts';
 import { endToEndHeaders, flatHeaders, formatFields, formatHead, toHeaderPairs } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';

@@ -4,8 +4,8 @@
  */
 import { type Endpoint, sameEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
-import { isShardOf } from '../../model/shard-functions.ts';
-import type { Ownership, ShardMap } from '../../model/shard-map.ts';
+import { isShardOf } from '../../model/shards/shard-functions.ts';
+import type { Ownership, ShardMap } from '../../model/shards/shard-map.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
 import { RouteError } from './route-error.ts';

@@ -20,7 +20,7 @@
  */
 import type { LogIndex, NodeId } from '../../model/ids.ts';
 import { isNodeId } from '../../model/ids.ts';
-import type { Ownership } from '../../model/shard-map.ts';
+import type { Ownership } from '../../model/shards/shard-map.ts';
 
 export const HEADER_SHARD = 'funknode-shard';
 export const HEADER_HOPS = 'funknode-hops';

@@ -4,7 +4,7 @@
  * the node's log or to a dedicated file.
  */
 import { appendFile } from 'node:fs/promises';
-import type { Caller, Refusal } from '../../model/access.ts';
+import type { Caller, Refusal } from '../../model/security/access.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { AuditRecord } from '../../api/access/access-control.ts';

@@ -1,8 +1,8 @@
 /** Resolves a certificate, token or password to the user or node that it identifies. */
 import { accessTokenIn, basicLogin, isAccessToken } from '../../api/access/authorization-header.ts';
-import type { Caller } from '../../model/access.ts';
-import { type AccessToken, type AuthUser, type AuthView, belongsToUser } from '../../model/auth.ts';
-import type { Identity } from '../../model/identity.ts';
+import type { Caller } from '../../model/security/access.ts';
+import { type AccessToken, type AuthUser, type AuthView, belongsToUser } from '../../model/security/auth.ts';
+import type { Identity } from '../../model/security/identity.ts';
 import { verifySecret, parseToken } from '../../io/tls/token-text.ts';
 import { passwordMark, readLoginToken } from './login-tokens.ts';
 import type { Passwords } from './passwords.ts';

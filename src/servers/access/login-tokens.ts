@@ -4,7 +4,7 @@
  * on every node.
  */
 import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from 'node:crypto';
-import type { AuthUser, LoginKey } from '../../model/auth.ts';
+import type { AuthUser, LoginKey } from '../../model/security/auth.ts';
 
 /** The lifetime of a token. When it expires, the client must request a new one, which etcd clients do automatically. */
 export const TOKEN_MS: number = 24 * 3_600_000;

@@ -6,7 +6,7 @@ import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { BusyError } from '../../api/kv/kv-errors.ts';
 import { verifyBcrypt } from '../../io/bcrypt.ts';
-import { isBcryptHash } from '../../model/bcrypt-hash.ts';
+import { isBcryptHash } from '../../model/security/bcrypt-hash.ts';
 
 interface Cost {
   readonly log2: number;

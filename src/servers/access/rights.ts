@@ -1,9 +1,9 @@
 /** Computes a user's permissions from its roles. */
 import { unreachable } from '../../base/assert.ts';
 import { compareBytes } from '../../base/bytes.ts';
-import { MANAGEMENT_ROLES, type ManagementRight, type AccessRequirement } from '../../model/access.ts';
-import type { AuthUser, AuthView, KeyPermission } from '../../model/auth.ts';
-import type { KeyRange } from '../../model/kv.ts';
+import { MANAGEMENT_ROLES, type ManagementRight, type AccessRequirement } from '../../model/security/access.ts';
+import type { AuthUser, AuthView, KeyPermission } from '../../model/security/auth.ts';
+import type { KeyRange } from '../../model/kv/kv.ts';
 
 /** The role that grants all permissions. */
 export const ROOT = 'root';

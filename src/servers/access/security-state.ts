@@ -1,6 +1,6 @@
 /** Tracks what a node knows about the cluster's users, revocations and authentication setting. */
 import type { StoreAccess } from '../../api/store-access.ts';
-import type { AuthView } from '../../model/auth.ts';
+import type { AuthView } from '../../model/security/auth.ts';
 
 /**
  * The state is `unknown` until a leader of the node's current cluster has confirmed it. The node's own store is no

@@ -14,10 +14,10 @@ import {
   type AccessRequirement,
   type Refusal,
   type Principal,
-} from '../../model/access.ts';
-import { type AuthUser, type AuthView, belongsToUser } from '../../model/auth.ts';
-import type { Identity } from '../../model/identity.ts';
-import { removedText } from '../../model/removal.ts';
+} from '../../model/security/access.ts';
+import { type AuthUser, type AuthView, belongsToUser } from '../../model/security/auth.ts';
+import type { Identity } from '../../model/security/identity.ts';
+import { removedText } from '../../model/cluster/removal.ts';
 import type { AuditLog } from './audit-log.ts';
 import { type Credential, Credentials, explainUnusableToken } from './credentials.ts';
 import { TokenSigner } from './login-tokens.ts';

@@ -4,11 +4,11 @@
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage } from './view/messages.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
 import { isSameMember, mapPart, memberPart, type NodeFacts, nodePart } from './cluster-state-parts.ts';
 import { type ReachabilityProbe, SilentMembers } from './silent-members.ts';
-import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 
 /**
  * The minimum interval between updates. Events arrive in bursts, and each update compares all members. Leader changes

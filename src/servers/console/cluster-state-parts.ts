@@ -2,9 +2,9 @@
 import type { MapPart, MemberPart, NodePart, SettingsPart } from './view/messages.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { type MemberId, nodeIdOf } from '../../model/ids.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
-import type { ShardSettings } from '../../model/shard-settings.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
+import type { ShardSettings } from '../../model/shards/shard-settings.ts';
 
 /** Information about the node that is not part of the view. */
 export interface NodeFacts {

@@ -1,7 +1,7 @@
 /** Serves the web console on a node's HTTP port: the page at `/`, its static files, and the stream of updates. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
-import type { Caller, AccessRequirement, Peer } from '../../model/access.ts';
+import type { Caller, AccessRequirement, Peer } from '../../model/security/access.ts';
 import { type AccessControl, decide, OPEN_ACCESS } from '../../api/access/access-control.ts';
 import type { CallManagement } from '../../api/local-calls.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
@@ -24,7 +24,7 @@ import type { PageFile, PageFiles } from './page-files.ts';
 import { ClusterStateFeed } from './cluster-state-feed.ts';
 import type { ReachabilityProbe } from './silent-members.ts';
 import { listKeysForPage } from './store-reads.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import { PageProblem } from './page-problem.ts';
 
 export interface ConsoleOptions extends VitalsSources {

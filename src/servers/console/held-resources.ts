@@ -1,7 +1,7 @@
 /** Reads the holders of locks, elections and jobs, and the time left on their leases, for the console. */
 import { type ReadRange, summarizeJobs, SURVEYED_KEYS, surveyStore } from '../../api/recipe-survey.ts';
 import { utf8 } from '../../base/bytes.ts';
-import { prefixRange } from '../../model/prefix-range.ts';
+import { prefixRange } from '../../model/kv/prefix-range.ts';
 import {
   type Waiter,
   type Resource,
@@ -11,7 +11,7 @@ import {
   type ReportedResource,
 } from './view/lock-resources.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
-import { type LeaseId, NO_LEASE } from '../../model/kv.ts';
+import { type LeaseId, NO_LEASE } from '../../model/kv/kv.ts';
 import { callStore, readKeys } from './store-reads.ts';
 
 const RESOURCES_MAX = 100;

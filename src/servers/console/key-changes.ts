@@ -1,8 +1,8 @@
 /** Notifies the page when keys change, so that it does not have to poll repeatedly. */
-import { listBehind } from '../../model/item-list.ts';
+import { listBehind } from '../../model/kv/item-list.ts';
 import { utf8 } from '../../base/bytes.ts';
 import type { StoreAccess, StoreWatch } from '../../api/store-access.ts';
-import { prefixRange } from '../../model/prefix-range.ts';
+import { prefixRange } from '../../model/kv/prefix-range.ts';
 
 /**
  * The long-poll timeout, after which the page sends a new request. It must stay below one minute, when proxies abort a

@@ -5,8 +5,8 @@
  */
 import { type VitalsMessage, type Vitals, VITALS_NAMES_MAX, parseVitals } from './view/vitals.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import type { Member } from '../../model/member.ts';
-import { TAG_FEATURES, TAG_ROLE } from '../../model/tags.ts';
+import type { Member } from '../../model/gossip/member.ts';
+import { TAG_FEATURES, TAG_ROLE } from '../../model/gossip/tags.ts';
 
 /** The sustained rate and burst size for requests to other members. */
 const REQUESTS_PER_SECOND = 2;

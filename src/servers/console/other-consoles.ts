@@ -7,8 +7,8 @@ import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import { SERVER_NAME } from '../../io/tls/secure-options.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
-import type { Member } from '../../model/member.ts';
-import { ownHttpAddress } from '../../model/tags.ts';
+import type { Member } from '../../model/gossip/member.ts';
+import { ownHttpAddress } from '../../model/gossip/tags.ts';
 
 const RESPONSE_TIMEOUT_MS = 1_500;
 /** The idle timeout for connections. It is shorter than the server's, so this side closes the connection first. */

@@ -1,7 +1,7 @@
 /** Lists the other nodes that serve the console. The page fails over to one of them when its node goes down. */
 import { parseEndpoint } from '../../model/endpoint.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import { ownHttpAddress, TAG_FEATURES } from '../../model/tags.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import { ownHttpAddress, TAG_FEATURES } from '../../model/gossip/tags.ts';
 
 /** The maximum number of origins. It is limited because they are listed in one of the page's response headers. */
 const OTHERS_MAX = 12;

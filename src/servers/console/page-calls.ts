@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
-import type { ManagementRight, Peer, Principal } from '../../model/access.ts';
+import type { ManagementRight, Peer, Principal } from '../../model/security/access.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import type { LocalCaller, CallManagement } from '../../api/local-calls.ts';
 import { findPolicy } from '../../api/management/methods.ts';

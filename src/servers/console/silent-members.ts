@@ -5,8 +5,8 @@
  */
 import { connect } from 'node:net';
 import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { TAG_EP_RAFT } from '../../model/tags.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
+import { TAG_EP_RAFT } from '../../model/gossip/tags.ts';
 
 /** The probe timeout, which is longer than an intercontinental round trip. */
 const PROBE_TIMEOUT_MS = 400;

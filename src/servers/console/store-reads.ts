@@ -1,10 +1,10 @@
 /** Store queries for the console page. */
 import { utf8 } from '../../base/bytes.ts';
-import { prefixRange } from '../../model/prefix-range.ts';
+import { prefixRange } from '../../model/kv/prefix-range.ts';
 import type { KeysMessage } from './view/keys.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
-import { type KeyValue, NO_LEASE, type Revision, type StoreQuery } from '../../model/kv.ts';
-import type { StoreResponse, StoreRequest } from '../../model/store-request.ts';
+import { type KeyValue, NO_LEASE, type Revision, type StoreQuery } from '../../model/kv/kv.ts';
+import type { StoreResponse, StoreRequest } from '../../model/kv/store-request.ts';
 import { PageProblem } from './page-problem.ts';
 
 type Done = Extract<StoreResponse, { kind: 'done' }>;

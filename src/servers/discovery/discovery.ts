@@ -7,7 +7,7 @@
  * Instead, its queries offer to move, and nodes that see each other move to one shared network (`network-choice.ts`).
  * A node that may not move reports the nodes on other interfaces, along with the local address that could reach them.
  */
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import { isIP } from 'node:net';
 import type { Random } from '../../base/random.ts';
 import { type Endpoint, isLoopback, isRoutable } from '../../model/endpoint.ts';

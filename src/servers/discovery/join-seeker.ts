@@ -5,8 +5,8 @@
 import { backoffMs } from '../../base/backoff.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import { TAG_ROLE } from '../../model/tags.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import { TAG_ROLE } from '../../model/gossip/tags.ts';
 import { resolveJoin } from './resolve-join.ts';
 
 const RETRY_MIN_MS = 1_000;

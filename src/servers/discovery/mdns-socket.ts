@@ -2,7 +2,7 @@
  * The mDNS socket for one link. This is the only module that uses the multicast-dns package, and it validates all
  * incoming packets.
  */
-import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { isIP } from 'node:net';

@@ -3,7 +3,7 @@ import { resolveSrv } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { lookUpHost } from '../../io/host-names.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
-import type { JoinName } from '../../model/join-name.ts';
+import type { JoinName } from '../../model/gossip/join-name.ts';
 
 export interface ResolvedJoin {
   /** All resolved addresses, without duplicates. */

@@ -3,7 +3,7 @@
  * queries from a separate port and receive the responses there. There are no unsolicited announcements. See
  * serf-wire.md 21.
  */
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import { isIP } from 'node:net';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { errorMessage } from '../../model/text/error-text.ts';

@@ -3,7 +3,7 @@
  * is derived from how full the store and the disk are, so it clears automatically.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
-import type { Alarm } from '../../model/alarm.ts';
+import type { Alarm } from '../../model/kv/alarm.ts';
 import { isShortOfSpace } from '../../model/health/store-problem.ts';
 import { etcdIdOf } from './reply-header.ts';
 

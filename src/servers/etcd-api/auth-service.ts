@@ -2,9 +2,9 @@
  * Implements etcd's Auth service. Users and roles are cluster-wide, and also apply to the management and HTTP ports.
  */
 import { compareBytes } from '../../base/bytes.ts';
-import type { AuthChange, AuthRole, AuthView, KeyPermission } from '../../model/auth.ts';
-import { BCRYPT_COST_MAX, BCRYPT_COST_MIN, isBcryptHash } from '../../model/bcrypt-hash.ts';
-import type { KeyRange } from '../../model/kv.ts';
+import type { AuthChange, AuthRole, AuthView, KeyPermission } from '../../model/security/auth.ts';
+import { BCRYPT_COST_MAX, BCRYPT_COST_MIN, isBcryptHash } from '../../model/security/bcrypt-hash.ts';
+import type { KeyRange } from '../../model/kv/kv.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 import { EtcdError } from './etcd-error.ts';
 import { leaderMethod } from './leader-relay.ts';

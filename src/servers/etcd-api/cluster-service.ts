@@ -4,7 +4,7 @@
  */
 import type { Member, ResponseHeader } from '../../gen/etcd-messages.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { announcedCertificate, storedRevocations } from '../../model/node-certificate.ts';
+import { announcedCertificate, storedRevocations } from '../../model/security/node-certificate.ts';
 import { EtcdError } from './etcd-error.ts';
 import { leaderMethod } from './leader-relay.ts';
 import { type GroupMember, memberOf, membersOf, nodeAt } from './members.ts';

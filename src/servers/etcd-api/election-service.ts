@@ -4,7 +4,7 @@
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { LeaderKey } from '../../gen/etcd-messages.ts';
-import type { KeyValue, Revision } from '../../model/kv.ts';
+import type { KeyValue, Revision } from '../../model/kv/kv.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { EtcdError, endWithError } from './etcd-error.ts';

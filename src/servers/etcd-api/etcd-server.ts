@@ -7,7 +7,7 @@ import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import { CallTally } from '../../io/grpc/call-tally.ts';
 import { GrpcServer } from '../../io/grpc/grpc-server.ts';
 import { MessageWriter } from '../../wire/etcd/message-writer.ts';
@@ -20,8 +20,8 @@ import { ReplyHeader } from './reply-header.ts';
 import { guardedMethods } from './guarded-methods.ts';
 import { SERVICES } from './services.ts';
 import { refuseWhenStopped } from './stopped-cluster.ts';
-import type { ContainedFailures } from '../../model/contained-failures.ts';
-import type { AdmitConnection } from '../../model/connection-budget.ts';
+import type { ContainedFailures } from '../../model/node/contained-failures.ts';
+import type { AdmitConnection } from '../../model/node/connection-budget.ts';
 import type { ClientPortTls } from '../../io/tls/secure-accept.ts';
 
 /** The grace period for in-flight calls when the node stops. */

@@ -5,7 +5,7 @@
 import type { Methods } from '../../gen/etcd-messages.ts';
 import { type AccessControl, decide } from '../../api/access/access-control.ts';
 import { callerOf } from '../../api/access/forwarded-caller.ts';
-import type { Caller, ManagementRight, AccessRequirement } from '../../model/access.ts';
+import type { Caller, ManagementRight, AccessRequirement } from '../../model/security/access.ts';
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { decodeMessage } from '../../wire/etcd/message-codec.ts';

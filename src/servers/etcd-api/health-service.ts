@@ -4,9 +4,9 @@
  */
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
 import { OK, STATUS } from '../../io/grpc/status.ts';
-import { BESIDE_ORIGINAL_SERVICE } from '../../model/merge-status.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import { STOPPED_SERVICE, stoppedTrailers } from '../../model/stopped-cluster.ts';
+import { BESIDE_ORIGINAL_SERVICE } from '../../model/cluster/merge-status.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import { STOPPED_SERVICE, stoppedTrailers } from '../../model/cluster/stopped-cluster.ts';
 import { FieldReader } from '../../wire/etcd/field-reader.ts';
 import { endWithError } from './etcd-error.ts';
 import { etcdIdOf } from './reply-header.ts';

@@ -2,10 +2,10 @@
  * Implements etcd's KV service. Its methods handle tens of thousands of calls per second, so they avoid promises and
  * intermediate message objects between the wire and the store.
  */
-import type { KvResult, StoreOperation } from '../../model/kv.ts';
-import type { StoreResponse, StoreRequest } from '../../model/store-request.ts';
+import type { KvResult, StoreOperation } from '../../model/kv/kv.ts';
+import type { StoreResponse, StoreRequest } from '../../model/kv/store-request.ts';
 import type { GrpcCall, GrpcMethod } from '../../io/grpc/grpc-call.ts';
-import { isLargeResult } from '../../model/item-list.ts';
+import { isLargeResult } from '../../model/kv/item-list.ts';
 import { CallReader, largeKvReply } from './codec/large-replies.ts';
 import { writeKvReply } from './codec/kv-replies.ts';
 import { readDelete, readPut, readRange, readTransaction } from './codec/kv-requests.ts';

@@ -4,8 +4,8 @@
  */
 import type { Steps } from '../../base/steps.ts';
 import { ChunkPump } from '../../io/chunk-pump.ts';
-import { arrayList, listBehind } from '../../model/item-list.ts';
-import type { KvEvent, Revision } from '../../model/kv.ts';
+import { arrayList, listBehind } from '../../model/kv/item-list.ts';
+import type { KvEvent, Revision } from '../../model/kv/kv.ts';
 import { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { writeEvent } from './codec/watch-replies.ts';
 

@@ -5,7 +5,7 @@ import { deadlineIn } from '../../io/deadlines.ts';
 import { grpcClient } from '../../io/tls/grpc-client.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import { grpcTarget, parseEndpoint } from '../../model/endpoint.ts';
-import { TAG_EP_CLIENT } from '../../model/tags.ts';
+import { TAG_EP_CLIENT } from '../../model/gossip/tags.ts';
 import { STATUS } from '../../io/grpc/status.ts';
 import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { EtcdError } from './etcd-error.ts';

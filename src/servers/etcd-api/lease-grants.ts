@@ -3,7 +3,7 @@
  * etcd protects it only through its keys. A user who cannot write keys has no reason to access other users' leases, and
  * so may renew and revoke only their own leases that are recorded here.
  */
-import type { LeaseId } from '../../model/kv.ts';
+import type { LeaseId } from '../../model/kv/kv.ts';
 
 /** The maximum number of recorded leases. When it is exceeded, the least recently used one is evicted. */
 const GRANTS_MAX = 10_000;

@@ -1,7 +1,7 @@
 /** Implements etcd's Lease service. */
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
-import { isLargeResult } from '../../model/item-list.ts';
+import { isLargeResult } from '../../model/kv/item-list.ts';
 import { largeLeaseReply } from './codec/large-replies.ts';
 import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';

@@ -2,7 +2,7 @@
  * The wait queue behind locks and elections. Each waiter has a key `NAME/LEASE`, with the lease ID in hexadecimal, and
  * the oldest key is first. Go's `concurrency` package, `etcdctl lock` and `etcdctl elect` share the same queues.
  */
-import { listBehind } from '../../model/item-list.ts';
+import { listBehind } from '../../model/kv/item-list.ts';
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import type { StoreAccess, StoreWatchOutcome } from '../../api/store-access.ts';
 import type {
@@ -15,9 +15,9 @@ import type {
   StoreOperation,
   StoreQuery,
   StoreTransaction,
-} from '../../model/kv.ts';
-import { prefixRange } from '../../model/prefix-range.ts';
-import { NO_LEASE } from '../../model/kv.ts';
+} from '../../model/kv/kv.ts';
+import { prefixRange } from '../../model/kv/prefix-range.ts';
+import { NO_LEASE } from '../../model/kv/kv.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { EtcdError } from './etcd-error.ts';
 import { callStore } from './store-responses.ts';

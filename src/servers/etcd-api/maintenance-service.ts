@@ -1,7 +1,7 @@
 /** Implements etcd's Maintenance service. */
 import type { AlarmRequest } from '../../gen/etcd-messages.ts';
-import type { Alarm } from '../../model/alarm.ts';
-import { stoppedReason } from '../../model/stopped-cluster.ts';
+import type { Alarm } from '../../model/kv/alarm.ts';
+import { stoppedReason } from '../../model/cluster/stopped-cluster.ts';
 import { activeAlarms, includesAlarm } from './alarms.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { databaseSize } from './database-size.ts';

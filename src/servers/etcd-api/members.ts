@@ -3,8 +3,8 @@ import type { Member } from '../../gen/etcd-messages.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { MemberId, NodeId } from '../../model/ids.ts';
 import { isNodeId, nodeIdOf } from '../../model/ids.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import { TAG_EP_CLIENT, TAG_EP_RAFT } from '../../model/tags.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import { TAG_EP_CLIENT, TAG_EP_RAFT } from '../../model/gossip/tags.ts';
 import { etcdIdOf } from './reply-header.ts';
 
 export interface GroupMember extends Member {

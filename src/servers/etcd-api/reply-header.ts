@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { ResponseHeader } from '../../gen/etcd-messages.ts';
 import type { ClusterId, NodeId, Term } from '../../model/ids.ts';
-import type { Revision } from '../../model/kv.ts';
+import type { Revision } from '../../model/kv/kv.ts';
 import { encodeMessage } from '../../wire/etcd/message-codec.ts';
 import type { MessageWriter } from '../../wire/etcd/message-writer.ts';
 
@@ -32,7 +32,7 @@ export class ReplyHeader {
   #term: Uint8Array = new Uint8Array(0);
   readonly #idsWithoutCluster: Uint8Array;
 
-  /** While `hasStopped` returns true, the header has no cluster ID (model/stopped-cluster.ts). */
+  /** While `hasStopped` returns true, the header has no cluster ID (model/cluster/stopped-cluster.ts). */
   constructor(responder: Responder, hasStopped: () => boolean = () => false) {
     this.#memberId = etcdIdOf(responder.id);
     this.#hasStopped = hasStopped;

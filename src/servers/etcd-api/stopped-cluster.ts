@@ -4,7 +4,7 @@
  */
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
-import { stoppedReason } from '../../model/stopped-cluster.ts';
+import { stoppedReason } from '../../model/cluster/stopped-cluster.ts';
 import { readRange, readTransaction } from './codec/kv-requests.ts';
 import { EtcdError, toGrpcStatus } from './etcd-error.ts';
 

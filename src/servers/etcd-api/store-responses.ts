@@ -4,9 +4,9 @@
 import { assert } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
-import type { Reader } from '../../model/item-list.ts';
-import type { Revision } from '../../model/kv.ts';
-import type { StoreResponse, StoreRefusal, StoreRequest, StoreResult } from '../../model/store-request.ts';
+import type { Reader } from '../../model/kv/item-list.ts';
+import type { Revision } from '../../model/kv/kv.ts';
+import type { StoreResponse, StoreRefusal, StoreRequest, StoreResult } from '../../model/kv/store-request.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 import { isResultLimitText, STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import type { STATUS } from '../../io/grpc/status.ts';

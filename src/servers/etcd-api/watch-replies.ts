@@ -3,8 +3,8 @@
  * the same events, one after another. The outcome is therefore encoded only once, and each watch's ID is sent as a
  * prefix.
  */
-import type { Revision } from '../../model/kv.ts';
-import type { WatchOutcome } from '../../model/store-request.ts';
+import type { Revision } from '../../model/kv/kv.ts';
+import type { WatchOutcome } from '../../model/kv/store-request.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../wire/kv/limits.ts';
 import { type MessagePart, sizeOfParts } from '../../wire/etcd/message-parts.ts';
 import { encodeEvent, EVENTS, encodeWatchId, encodeWatchReply } from './codec/watch-replies.ts';

@@ -6,8 +6,8 @@
 import { compareBytes } from '../../base/bytes.ts';
 import type { WatchCreateRequest, WatchResponse } from '../../gen/etcd-messages.ts';
 import type { StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
-import type { KvEvent, Revision } from '../../model/kv.ts';
-import type { StoreResponse } from '../../model/store-request.ts';
+import type { KvEvent, Revision } from '../../model/kv/kv.ts';
+import type { StoreResponse } from '../../model/kv/store-request.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';

@@ -8,10 +8,10 @@ import type {
   AgentTiming,
   CoalescerTiming,
   MemberEventName,
-} from '../../model/agent-event.ts';
-import type { Member } from '../../model/member.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+} from '../../model/gossip/agent-event.ts';
+import type { Member } from '../../model/gossip/member.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 import { MemberBatch } from './member-batch.ts';
 
 /**

@@ -1,5 +1,5 @@
 /** An async iterator over a node's events. */
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { CallOptions, NodeHandle } from '../../api/node-handle.ts';
 import { pullValues } from '../../api/watch-iterator.ts';
 

@@ -5,12 +5,12 @@
  */
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import type { Socket } from 'node:net';
-import type { AgentEvent, AgentEventSource } from '../../model/agent-event.ts';
-import type { Member } from '../../model/member.ts';
+import type { AgentEvent, AgentEventSource } from '../../model/gossip/agent-event.ts';
+import type { Member } from '../../model/gossip/member.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { type HandlerSpec, isWanted } from '../../model/handler-spec.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import { type HandlerSpec, isWanted } from '../../model/gossip/handler-spec.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import { killShell, spawnShell } from '../../io/platform/shell.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 

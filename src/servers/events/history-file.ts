@@ -6,7 +6,7 @@
 import { appendFile, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { renameAsync } from '../../io/platform/files.ts';
-import type { HistoryKind, HistoryRecord } from '../../model/history.ts';
+import type { HistoryKind, HistoryRecord } from '../../model/node/history.ts';
 import type { History } from '../../model/ports/history.ts';
 import { abbreviated } from '../../model/text/printed-text.ts';
 

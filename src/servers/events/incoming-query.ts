@@ -1,7 +1,7 @@
 /** Serf queries that this node has received and can respond to. See serf-wire.md 16.3. */
 import { checkCall, textOrBytes } from '../../base/arguments.ts';
 import { utf8 } from '../../base/bytes.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import { RefusedError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 

@@ -3,9 +3,9 @@
  * update hides a join, and a reap hides a departure. Here, a script that handles only joins and departures always ends
  * up with the live members.
  */
-import type { AgentEvent, MemberEventName } from '../../model/agent-event.ts';
-import { isSameMember } from '../../model/cluster-source.ts';
-import type { Member } from '../../model/member.ts';
+import type { AgentEvent, MemberEventName } from '../../model/gossip/agent-event.ts';
+import { isSameMember } from '../../model/node/cluster-source.ts';
+import type { Member } from '../../model/gossip/member.ts';
 
 /** Departures come first, because a new member may have the address of one that has left. */
 const DELIVERY_ORDER: readonly MemberEventName[] = [

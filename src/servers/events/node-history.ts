@@ -3,11 +3,11 @@
  * operators to review later.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
-import type { HistoryRecord } from '../../model/history.ts';
+import type { HistoryRecord } from '../../model/node/history.ts';
 import type { History } from '../../model/ports/history.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import { ShardMoves } from '../../model/shard-moves.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import { ShardMoves } from '../../model/shards/shard-moves.ts';
 import { formatTimingChange } from '../../model/text/timing-text.ts';
 
 type Note = Omit<HistoryRecord, 'at'>;

@@ -1,7 +1,7 @@
 /** A `ClusterSource` for a node in this process. It rereads the node's view only after a change. */
 import { Listeners } from '../../base/listeners.ts';
-import { type ClusterState, type ClusterSource, reuseUnchanged } from '../../model/cluster-source.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import { type ClusterState, type ClusterSource, reuseUnchanged } from '../../model/node/cluster-source.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import type { Timer, Timers } from '../../model/ports/timers.ts';

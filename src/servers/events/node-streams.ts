@@ -6,12 +6,17 @@
  */
 import { createRequire } from 'node:module';
 import type { Observable, ReplaySubject, Subject } from 'rxjs';
-import { EndpointTable, toEndpointChange, currentEndpoints, type EndpointChange } from '../../model/endpoint-table.ts';
+import {
+  EndpointTable,
+  toEndpointChange,
+  currentEndpoints,
+  type EndpointChange,
+} from '../../model/gossip/endpoint-table.ts';
 import type { NodeId } from '../../model/ids.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { NodeState } from '../../model/node-state.ts';
-import type { MemberView } from '../../model/node-view.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { NodeState } from '../../model/node/node-state.ts';
+import type { MemberView } from '../../model/node/node-view.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
 import { type IncomingQuery, incomingQuery } from './incoming-query.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';

@@ -24,7 +24,7 @@ import type { ManagementServerOptions } from './server.ts';
 import { createHandlers, implementService } from './services.ts';
 import { StreamRegistry } from './stream-registry.ts';
 import { containingHost } from './contained-service.ts';
-import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 
 /** The limit for watches, and for Exchange streams. It is below the port's limit, so that operators can connect. */
 const FLEET_STREAMS_MAX = 5_376;

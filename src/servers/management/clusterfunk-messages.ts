@@ -2,10 +2,10 @@
 import type { ShardInfo } from '../../gen/managepb/ShardInfo.ts';
 import type { NodeInfo } from '../../gen/managepb/NodeInfo.ts';
 import { nodeIdOf } from '../../model/ids.ts';
-import type { Configuration } from '../../model/log.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
-import { TAG_DRAINED } from '../../model/tags.ts';
+import type { Configuration } from '../../model/cluster/log.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
+import { TAG_DRAINED } from '../../model/gossip/tags.ts';
 import { NotOperationalError } from '../../api/management/errors.ts';
 
 export type RaftState = 'Voter' | 'Nonvoter' | 'Staging' | '';

@@ -1,6 +1,6 @@
 /** Confines an unexpected error in a gRPC method, or in the encoding of its response, to that call. */
 import type { Server, ServiceDefinition, UntypedHandleCall, UntypedServiceImplementation } from '@grpc/grpc-js';
-import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 import { INTERNAL_ERROR } from '../../api/management/status.ts';
 import { encodeOnce } from './shared-responses.ts';
 

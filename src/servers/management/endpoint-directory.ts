@@ -1,9 +1,9 @@
 /** Lists the endpoints that members publish in `ep.*` tags, including any aliases for those tags. */
 import { parseEndpointTag, resolveEndpointTag } from '../../model/endpoint.ts';
-import { type EndpointHealth, endpointHealth } from '../../model/endpoint-health.ts';
-import type { MemberStatus } from '../../model/member.ts';
-import type { MemberView } from '../../model/node-view.ts';
-import { ENDPOINT_ALIASES, TAG_SERVICE_NAME } from '../../model/tags.ts';
+import { type EndpointHealth, endpointHealth } from '../../model/gossip/endpoint-health.ts';
+import type { MemberStatus } from '../../model/gossip/member.ts';
+import type { MemberView } from '../../model/node/node-view.ts';
+import { ENDPOINT_ALIASES, TAG_SERVICE_NAME } from '../../model/gossip/tags.ts';
 
 export interface DirectoryEntry {
   readonly node: string;

@@ -1,9 +1,9 @@
 /** Implements grpc.health.v1. The server and its services are SERVING while the node is Operational. */
 import { Metadata, type sendUnaryData, type ServerUnaryCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import { SystemClock } from '../../io/system-clock.ts';
-import { BESIDE_ORIGINAL_SERVICE } from '../../model/merge-status.ts';
-import type { NodeState } from '../../model/node-state.ts';
-import { presentedClusterId, STOPPED_SERVICE, stoppedTrailers } from '../../model/stopped-cluster.ts';
+import { BESIDE_ORIGINAL_SERVICE } from '../../model/cluster/merge-status.ts';
+import type { NodeState } from '../../model/node/node-state.ts';
+import { presentedClusterId, STOPPED_SERVICE, stoppedTrailers } from '../../model/cluster/stopped-cluster.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { CLUSTER_ID_KEY, CREATED_KEY, HAS_LEADER_KEY, NOW_KEY, TERM_KEY } from '../../api/management/grpc-options.ts';
 import { serviceDefinition } from '../../api/management/service-definition.ts';

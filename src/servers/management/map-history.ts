@@ -1,5 +1,5 @@
 /** Keeps this node's most recent shard maps, so that a watcher that reconnects receives only the changes. */
-import type { ShardMap } from '../../model/shard-map.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 
 /**

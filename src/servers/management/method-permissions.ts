@@ -8,10 +8,10 @@ import {
 } from '@grpc/grpc-js';
 import { toAccessError } from '../../api/access/access-errors.ts';
 import { type AccessControl, decide, isPrivileged } from '../../api/access/access-control.ts';
-import type { Caller, AccessRequirement, Refusal } from '../../model/access.ts';
+import type { Caller, AccessRequirement, Refusal } from '../../model/security/access.ts';
 import { findPolicy, indexByMethod, type Permission } from '../../api/management/methods.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 
 /** The standard gRPC services have no generated types, so they are not in the method table. */
 const STANDARD_METHODS: ReadonlyMap<string, Permission> = indexByMethod<Permission>({

@@ -13,7 +13,7 @@ import { exemptFromThrottle, markProbing } from '../../io/pacing/read-throttle.t
 import { noteInput } from '../../io/pacing/time-budget.ts';
 import type { PresentedCertificate } from '../../io/tls/node-certificates.ts';
 import { RetainedCertificate } from '../../io/tls/retained-certificate.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import type { CallCounts } from './call-counts.ts';
 
 /** While this many requests and responses are waiting, a connection that already has one of them gets no more. */

@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts';
 import { inOwnTurn } from '../../io/own-turn.ts';
 import type { ServiceHost } from './contained-service.ts';
 import { INTERNAL_ERROR } from '../../api/management/status.ts';
-import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { contained, type ReportFailure } from '../../model/node/contained-failures.ts';
 
 /** The two versions have the same messages, so one implementation serves both. */
 interface Reflection {

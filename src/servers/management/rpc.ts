@@ -8,7 +8,7 @@ import {
   type StatusObject,
   status,
 } from '@grpc/grpc-js';
-import type { Caller } from '../../model/access.ts';
+import type { Caller } from '../../model/security/access.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
@@ -33,7 +33,7 @@ import type { MapHistory } from './map-history.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { Protos } from '../../api/management/protos.ts';
 import { grpcStatus, INTERNAL_ERROR, isExpectedError, statusResponse } from '../../api/management/status.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 
 /** The metadata key that counts how many times the call has been forwarded. */
 export const HOPS_KEY = 'funk-hops';

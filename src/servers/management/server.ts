@@ -18,8 +18,8 @@ import type { Reload } from './rpc.ts';
 import type { AttachApplication } from './handlers/own.ts';
 import { MapHistory } from './map-history.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
-import type { AdmitConnection } from '../../model/connection-budget.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
+import type { AdmitConnection } from '../../model/node/connection-budget.ts';
 
 /**
  * The grace period for in-flight calls when the server stops. Any remaining calls are then canceled, because grpc-js

@@ -5,10 +5,10 @@ import type { ShardSettingsChange__Output } from '../../gen/funk/v1/ShardSetting
 import { ruleFindings } from '../../model/health/reported-problems.ts';
 import { placementOf, unmetRules } from '../../model/health/unmet-rules.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { compileSelector, SELECTOR_BYTES_MAX, selectorId, selectorText } from '../../model/node-selector.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import type { ShardPlanReport, ShardResize, ShardSettingsChange } from '../../model/shard-plan.ts';
-import type { ShardRule, ShardSettings } from '../../model/shard-settings.ts';
+import { compileSelector, SELECTOR_BYTES_MAX, selectorId, selectorText } from '../../model/shards/node-selector.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import type { ShardPlanReport, ShardResize, ShardSettingsChange } from '../../model/shards/shard-plan.ts';
+import type { ShardRule, ShardSettings } from '../../model/shards/shard-settings.ts';
 import { requireNodeId } from './arguments.ts';
 import { InvalidRequestError } from '../../api/management/errors.ts';
 

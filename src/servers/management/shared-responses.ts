@@ -1,6 +1,6 @@
 /** Lets many callers receive a message that is built and encoded only once. */
 import type { NodeHandle } from '../../api/node-handle.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 
 /** The number of different requests to one method whose responses are kept. */
 const REQUESTS_MAX = 16;

@@ -1,7 +1,7 @@
 /** Follows the node for all of its watchers, so that each change is detected once. It is idle without watchers. */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { WatchResponse } from '../../gen/funk/v1/WatchResponse.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import { AGES_VALID_MS, shared } from './shared-responses.ts';
 import { noticeText, WatchState } from './watch-state.ts';
 

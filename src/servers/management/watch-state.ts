@@ -5,9 +5,9 @@
 import type { Member } from '../../gen/funk/v1/Member.ts';
 import type { Status } from '../../gen/funk/v1/Status.ts';
 import type { WatchResponse } from '../../gen/funk/v1/WatchResponse.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
 import { shardMapDelta } from '../../api/management/map-delta.ts';
 import { memberMessages, shardMapMessage, statusMessage } from './node-messages.ts';
 import { settingsMessage } from './shard-messages.ts';

@@ -1,6 +1,6 @@
 /** Metrics for the application's entities. The values can be up to a second old. */
-import type { EntityClassStats, EntityCounts } from '../../model/entity-counts.ts';
-import type { NodeStats } from '../../model/node-stats.ts';
+import type { EntityClassStats, EntityCounts } from '../../model/workloads/entity-counts.ts';
+import type { NodeStats } from '../../model/node/node-stats.ts';
 import type { Families } from './families.ts';
 
 const COUNTERS: readonly (readonly [name: string, field: keyof EntityCounts, help: string])[] = [

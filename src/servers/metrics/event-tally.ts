@@ -2,8 +2,8 @@
  * Computes metrics from events: the time spent in each state, the number of state changes, the duration of resharding,
  * and flapping members.
  */
-import type { NodeEvent } from '../../model/node-event.ts';
-import type { NodeState } from '../../model/node-state.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
+import type { NodeState } from '../../model/node/node-state.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { Histogram } from '../../base/histogram.ts';
 

@@ -4,10 +4,10 @@
  * samples instead of a zero.
  */
 import { type Metric, Registry } from 'prom-client';
-import type { NodeStats } from '../../model/node-stats.ts';
+import type { NodeStats } from '../../model/node/node-stats.ts';
 import type { CertificateTime } from '../../io/tls/certificate-time.ts';
-import type { NodeView } from '../../model/node-view.ts';
-import type { JobSummaries } from '../../model/recipe-keys.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
+import type { JobSummaries } from '../../model/workloads/recipe-keys.ts';
 import type { CumulativeBuckets } from '../../base/histogram.ts';
 import type { EventTally } from './event-tally.ts';
 import type {
@@ -17,7 +17,7 @@ import type {
   ManagementReading,
   SerfRpcReading,
 } from './server-stats.ts';
-import type { ListenerUsage } from '../../model/connection-budget.ts';
+import type { ListenerUsage } from '../../model/node/connection-budget.ts';
 
 /** The snapshot of the node that is taken for one scrape. */
 export interface Reading {

@@ -2,9 +2,9 @@
 import { type HealthReport, parseHealthReport, SERVICES } from '../../model/health/health-report.ts';
 import { isReplicating } from '../../model/health/member-facts.ts';
 import { NODE_PROBLEMS } from '../../model/health/reported-problems.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 import { storeProblem } from '../../model/health/store-problem.ts';
-import { ownHttpAddress, TAG_HEALTH } from '../../model/tags.ts';
+import { ownHttpAddress, TAG_HEALTH } from '../../model/gossip/tags.ts';
 import type { Families, Reading } from './families.ts';
 import { type ClusterFacts, spareVoters } from '../../model/health/verdict.ts';
 import { clusterFactsOf, problemSamples } from './problems.ts';

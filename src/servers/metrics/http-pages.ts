@@ -1,11 +1,11 @@
 /** Pure functions that produce the HTTP endpoint's response for each path. */
 import type { NodeHandle } from '../../api/node-handle.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import type { NodeView } from '../../model/node/node-view.ts';
 import { SystemClock } from '../../io/system-clock.ts';
 import { certificateFindings } from '../../model/health/verdict.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
-import { TAG_ENTITIES } from '../../model/tags.ts';
+import { TAG_ENTITIES } from '../../model/gossip/tags.ts';
 import type { LeaseWatch } from './lease-watch.ts';
 import type { LoopWatch } from './loop-watch.ts';
 import type { MetricsFormat, MetricsSource } from './metrics-source.ts';

@@ -5,7 +5,7 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Peer } from '../../model/access.ts';
+import type { Peer } from '../../model/security/access.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { createHttp1Server } from '../../io/http1-server.ts';
@@ -24,8 +24,8 @@ import { LoopWatch } from './loop-watch.ts';
 import type { MetricsSource } from './metrics-source.ts';
 import type { HttpReading } from './server-stats.ts';
 import { ScrapeList, type ScrapeStore } from './scrape-list.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
-import type { AdmitConnection } from '../../model/connection-budget.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
+import type { AdmitConnection } from '../../model/node/connection-budget.ts';
 
 /** Pages that another component of the node serves on the same port. */
 export interface ExtraPages {

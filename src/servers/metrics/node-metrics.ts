@@ -7,7 +7,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
-import type { JobSummaries } from '../../model/recipe-keys.ts';
+import type { JobSummaries } from '../../model/workloads/recipe-keys.ts';
 import { EventTally } from './event-tally.ts';
 import type { Reading } from './families.ts';
 import type { MetricPages } from './metric-pages.ts';

@@ -1,7 +1,7 @@
 /** Metrics for the node's state and identity. */
-import type { NodeRole, NodeState } from '../../model/node-state.ts';
-import type { NodeView, Waiting } from '../../model/node-view.ts';
-import { TAG_CLUSTER_ID, TAG_SERVICE_NAME, TAG_YIELDS } from '../../model/tags.ts';
+import type { NodeRole, NodeState } from '../../model/node/node-state.ts';
+import type { NodeView, Waiting } from '../../model/node/node-view.ts';
+import { TAG_CLUSTER_ID, TAG_SERVICE_NAME, TAG_YIELDS } from '../../model/gossip/tags.ts';
 import type { Families } from './families.ts';
 
 const STATES: readonly NodeState[] = [

@@ -2,7 +2,7 @@
 import { countUnserved, markDispensable, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
 import { GRADE_OF, type ProblemName, PROBLEMS } from '../../model/health/problems.ts';
 import { type ClusterFacts, findProblems } from '../../model/health/verdict.ts';
-import { TAG_YIELDS } from '../../model/tags.ts';
+import { TAG_YIELDS } from '../../model/gossip/tags.ts';
 import type { Reading } from './families.ts';
 import { otherClusters } from './node.ts';
 

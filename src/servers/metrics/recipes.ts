@@ -1,5 +1,5 @@
 /** Metrics for the queues and schedules in the store. Every voter that knows a leader reports them. */
-import type { ScheduleSummary } from '../../model/recipe-keys.ts';
+import type { ScheduleSummary } from '../../model/workloads/recipe-keys.ts';
 import type { Families } from './families.ts';
 
 const STATES = ['waiting', 'active', 'delayed', 'failed'] as const;

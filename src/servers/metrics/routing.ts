@@ -4,7 +4,7 @@
  */
 import type { Families } from './families.ts';
 import { IS_FAILURE } from '../../routing/shared/route-failures.ts';
-import type { RoutingStats } from '../../model/node-stats.ts';
+import type { RoutingStats } from '../../model/node/node-stats.ts';
 
 export function registerRouting(families: Families): void {
   families.counters(

@@ -1,6 +1,6 @@
 /** Metrics for Serf members and Lamport clocks. */
-import type { MemberStatus } from '../../model/member.ts';
-import type { MemberView } from '../../model/node-view.ts';
+import type { MemberStatus } from '../../model/gossip/member.ts';
+import type { MemberView } from '../../model/node/node-view.ts';
 import type { Families } from './families.ts';
 
 export function registerSerf(families: Families): void {

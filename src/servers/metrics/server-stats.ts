@@ -2,7 +2,7 @@
  * Statistics for a node's servers. Servers do not import each other, so `node/` passes in functions that read the
  * statistics. A server that is not running yields undefined, and its metrics have no samples.
  */
-import type { ListenerUsage } from '../../model/connection-budget.ts';
+import type { ListenerUsage } from '../../model/node/connection-budget.ts';
 
 export interface ServerStats {
   readonly management?: () => ManagementReading | undefined;

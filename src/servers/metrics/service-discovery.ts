@@ -2,12 +2,12 @@
  * Lists the nodes in the format of Prometheus HTTP service discovery (`http_sd_configs`). Every node returns all nodes,
  * so Prometheus needs only one address.
  */
-import { endpointTag } from '../../model/cluster-source.ts';
+import { endpointTag } from '../../model/node/cluster-source.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { markDispensable, type MemberFacts, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
-import type { MemberStatus } from '../../model/member.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { ownHttpAddress, TAG_OWN_HTTP, TAG_ROLE } from '../../model/tags.ts';
+import type { MemberStatus } from '../../model/gossip/member.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
+import { ownHttpAddress, TAG_OWN_HTTP, TAG_ROLE } from '../../model/gossip/tags.ts';
 
 export interface ScrapeTarget {
   readonly targets: readonly string[];

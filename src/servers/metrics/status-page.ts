@@ -3,8 +3,8 @@
  * escaped.
  */
 import { formatEndpoint } from '../../model/endpoint.ts';
-import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME } from '../../model/tags.ts';
+import type { MemberView, NodeView } from '../../model/node/node-view.ts';
+import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME } from '../../model/gossip/tags.ts';
 import { formatShortDuration } from '../../model/text/durations.ts';
 
 /** The maximum number of rows in the HTML page. The JSON lists all members. */

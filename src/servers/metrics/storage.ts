@@ -1,5 +1,5 @@
 /** Metrics for the write-ahead log and the disk. They have no samples on a node that does not store data on disk. */
-import type { DiskSpace } from '../../model/disk-space.ts';
+import type { DiskSpace } from '../../model/cluster/disk-space.ts';
 import type { Families } from './families.ts';
 
 const DISK_SPACE_VALUES: Readonly<Record<DiskSpace, number>> = { enough: 2, low: 1, full: 0 };

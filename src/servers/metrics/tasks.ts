@@ -1,6 +1,6 @@
 /** Metrics for the application's task sets. */
-import type { NodeStats } from '../../model/node-stats.ts';
-import type { TaskCounts } from '../../model/task-sets.ts';
+import type { NodeStats } from '../../model/node/node-stats.ts';
+import type { TaskCounts } from '../../model/workloads/task-sets.ts';
 import type { Families } from './families.ts';
 
 export function registerTasks(families: Families): void {

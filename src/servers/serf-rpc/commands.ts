@@ -1,7 +1,7 @@
 /** Executes the commands of the Serf agent RPC protocol. See serf-wire.md 20.3. */
 import { unreachable } from '../../base/assert.ts';
-import type { GossipRequest, KeyOperation } from '../../model/gossip-request.ts';
-import { TAG_CLUSTER_ID, TAG_DATA_ID, TAG_ROLE, TAG_SERVICE_NAME, TAG_SET } from '../../model/tags.ts';
+import type { GossipRequest, KeyOperation } from '../../model/gossip/gossip-request.ts';
+import { TAG_CLUSTER_ID, TAG_DATA_ID, TAG_ROLE, TAG_SERVICE_NAME, TAG_SET } from '../../model/gossip/tags.ts';
 import type { RpcBody } from '../../wire/serf/rpc-response.ts';
 import type { RpcRequest } from '../../wire/serf/rpc-request.ts';
 import { agentStats } from './agent-stats.ts';
@@ -11,7 +11,7 @@ import type { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
 import type { CommandResult } from './session.ts';
 import { compilePattern } from '../../base/pattern.ts';
-import type { Member } from '../../model/member.ts';
+import type { Member } from '../../model/gossip/member.ts';
 
 const INTERNAL_PREFIX = '_serf_';
 const PING = '_serf_ping';

@@ -1,6 +1,6 @@
 /** The errors of the Serf agent RPC protocol, with the messages that Serf's clients expect. See serf-wire.md 20.4. */
 import { FunkError } from '../../base/errors.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 
 export const RPC_ERRORS = {
   unsupportedCommand: 'Unsupported command',

@@ -3,8 +3,8 @@
  * serf-wire.md 20.5.
  */
 import { unreachable } from '../../base/assert.ts';
-import type { AgentEvent } from '../../model/agent-event.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import type { AgentEvent } from '../../model/gossip/agent-event.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
 import { printable } from '../../model/text/printed-text.ts';
 import { formatTimingChange } from '../../model/text/timing-text.ts';

@@ -3,9 +3,9 @@
  * that it can respond to.
  */
 import { unreachable } from '../../base/assert.ts';
-import { type AgentEvent, MEMBER_EVENT_NAMES } from '../../model/agent-event.ts';
-import type { GossipEvent, QueryParameters } from '../../model/gossip-request.ts';
-import type { NodeEvent } from '../../model/node-event.ts';
+import { type AgentEvent, MEMBER_EVENT_NAMES } from '../../model/gossip/agent-event.ts';
+import type { GossipEvent, QueryParameters } from '../../model/gossip/gossip-request.ts';
+import type { NodeEvent } from '../../model/node/node-event.ts';
 import { encodeRpcResponse, type RpcBody } from '../../wire/serf/rpc-response.ts';
 import { errorText, RPC_ERRORS } from './errors.ts';
 import type { RpcLogLevel } from './log-lines.ts';

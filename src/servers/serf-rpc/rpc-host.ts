@@ -1,10 +1,10 @@
 /** The state that all of the server's sessions share. */
-import type { AgentEventSource } from '../../model/agent-event.ts';
+import type { AgentEventSource } from '../../model/gossip/agent-event.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AgentFacts } from './agent-stats.ts';
 import type { LogLines } from './log-lines.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
 
 export interface ResolvedAddresses {
   readonly endpoints: readonly Endpoint[];

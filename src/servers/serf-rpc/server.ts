@@ -4,15 +4,15 @@
  */
 import type { Socket } from 'node:net';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
-import type { AgentEventSource } from '../../model/agent-event.ts';
+import type { AgentEventSource } from '../../model/gossip/agent-event.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AgentFacts } from './agent-stats.ts';
 import type { LogLines } from './log-lines.ts';
 import { type ResolvedAddresses, RpcCounts, type RpcHost, type RpcStats } from './rpc-host.ts';
 import { Session } from './session.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
-import type { AdmitConnection } from '../../model/connection-budget.ts';
+import type { ReportFailure } from '../../model/node/contained-failures.ts';
+import type { AdmitConnection } from '../../model/node/connection-budget.ts';
 
 export interface SerfRpcOptions {
   readonly handle: NodeHandle;

@@ -13,7 +13,7 @@ import { RPC_ERRORS } from './errors.ts';
 import { ClientWriter } from './outlet.ts';
 import { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
-import { contained } from '../../model/contained-failures.ts';
+import { contained } from '../../model/node/contained-failures.ts';
 
 /** The timeout for the handshake and authentication, and for receiving a complete request. */
 const REQUEST_TIMEOUT_MS = 10_000;

@@ -5,13 +5,13 @@
 import { present } from '../../base/assert.ts';
 import { ByteReader, ByteWriter, concatBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { FEATURES, LAST_FEATURE } from '../../model/features.ts';
+import { FEATURES, LAST_FEATURE } from '../../model/cluster/features.ts';
 import type { Boot, LogIndex, MemberId, NodeId } from '../../model/ids.ts';
 import { isMemberId, isNodeId } from '../../model/ids.ts';
-import { PAUSE_HOLDER_BYTES_MAX, PAUSE_REASON_BYTES_MAX } from '../../model/pause.ts';
-import { PERMIT_HOLDER_BYTES_MAX } from '../../model/restart-permit.ts';
-import type { ShardHash } from '../../model/shard-map.ts';
-import type { Timing, TimingRecord } from '../../model/timing.ts';
+import { PAUSE_HOLDER_BYTES_MAX, PAUSE_REASON_BYTES_MAX } from '../../model/cluster/pause.ts';
+import { PERMIT_HOLDER_BYTES_MAX } from '../../model/cluster/restart-permit.ts';
+import type { ShardHash } from '../../model/shards/shard-map.ts';
+import type { Timing, TimingRecord } from '../../model/cluster/timing.ts';
 import { readId } from '../decoded.ts';
 import { writeKvBatch } from '../kv/batch.ts';
 import {
@@ -41,7 +41,7 @@ const CREATE_TIMED = 32;
  */
 const WITH_VERSION = 64;
 const VERSION_BYTES_MAX = 32;
-/** Enables a feature (model/features.ts). The version is the first one that supports the feature. */
+/** Enables a feature (model/cluster/features.ts). The version is the first one that supports the feature. */
 const FEATURE = 64;
 /** These commands also start with the version. */
 const PAUSE = 65;

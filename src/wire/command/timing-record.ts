@@ -1,8 +1,8 @@
 /** Encodes the cluster's timing, for log entries and state images. */
 import { ByteReader, type ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { Entry } from '../../model/log.ts';
-import type { Timing, TimingCause, TimingRecord } from '../../model/timing.ts';
+import type { Entry } from '../../model/cluster/log.ts';
+import type { Timing, TimingCause, TimingRecord } from '../../model/cluster/timing.ts';
 import { tryDecode } from '../decoded.ts';
 
 /** The command type of a timing entry, and the first version that supports it. */

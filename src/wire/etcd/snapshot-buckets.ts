@@ -13,9 +13,9 @@
  */
 import { compareBytes, EMPTY_BYTES, equalBytes, fromUtf8, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { AuthRole, KeyPermission } from '../../model/auth.ts';
-import { type Lease, NO_LEASE, type Revision } from '../../model/kv.ts';
-import type { StoreChange, StoreContents } from '../../model/store-contents.ts';
+import type { AuthRole, KeyPermission } from '../../model/security/auth.ts';
+import { type Lease, NO_LEASE, type Revision } from '../../model/kv/kv.ts';
+import type { StoreChange, StoreContents } from '../../model/kv/store-contents.ts';
 import { type BoltEntry, viewBytes } from './bolt-format.ts';
 import type { BoltReader } from './bolt-reader.ts';
 import { FieldReader } from './field-reader.ts';

@@ -1,7 +1,7 @@
 /** Encodes alarms for the log and for snapshots. */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { ALARM_TYPES, type Alarm } from '../../model/alarm.ts';
+import { ALARM_TYPES, type Alarm } from '../../model/kv/alarm.ts';
 
 /** The number of digits in the largest 64-bit integer. */
 const MEMBER_ID_BYTES_MAX = 20;

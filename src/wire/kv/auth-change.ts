@@ -11,9 +11,9 @@ import type {
   KeyPermission,
   LoginKey,
   ShutOutNode,
-} from '../../model/auth.ts';
+} from '../../model/security/auth.ts';
 import { isNodeId, type NodeId } from '../../model/ids.ts';
-import type { NodeKind } from '../../model/node-state.ts';
+import type { NodeKind } from '../../model/node/node-state.ts';
 
 const KINDS: readonly AuthChange['kind'][] = [
   'addUser',

@@ -3,7 +3,7 @@
  * checks.
  */
 import { startsWithByteOrderMark, utf8 } from '../../base/bytes.ts';
-import type { AuthChange } from '../../model/auth.ts';
+import type { AuthChange } from '../../model/security/auth.ts';
 import { AUTH_NAME_BYTES_MAX } from './limits.ts';
 
 /** Returns an error message for an invalid change, or undefined if it may be proposed. */

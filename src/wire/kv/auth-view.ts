@@ -1,7 +1,7 @@
 /** Encodes users, roles and tokens for transfer from one node to another. */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { AuthView } from '../../model/auth.ts';
+import type { AuthView } from '../../model/security/auth.ts';
 import {
   readCaRotation,
   readLoginKey,

@@ -7,8 +7,8 @@ import { unreachable } from '../../base/assert.ts';
 import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { AlarmChange } from '../../model/alarm.ts';
-import type { AuthChange } from '../../model/auth.ts';
+import type { AlarmChange } from '../../model/kv/alarm.ts';
+import type { AuthChange } from '../../model/security/auth.ts';
 import type {
   HistoryLimits,
   KvMutation,
@@ -18,7 +18,7 @@ import type {
   Revision,
   SessionMark,
   StoreOperation,
-} from '../../model/kv.ts';
+} from '../../model/kv/kv.ts';
 import { readAlarm, writeAlarm } from './alarm.ts';
 import { readAuthChange, writeAuthChange } from './auth-change.ts';
 import { readLease, writeLease } from './lease.ts';

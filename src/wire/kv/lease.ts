@@ -3,7 +3,7 @@
  * number.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
-import type { LeaseId } from '../../model/kv.ts';
+import type { LeaseId } from '../../model/kv/kv.ts';
 
 const TWO_32 = 0x1_0000_0000;
 /** With a smaller high word, an ID is a safe integer, which is much faster to convert than a BigInt. */

@@ -2,7 +2,7 @@
 import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { KvCompare, KvMutation, KvOperation, KvTransaction, RangeQuery } from '../../model/kv.ts';
+import type { KvCompare, KvMutation, KvOperation, KvTransaction, RangeQuery } from '../../model/kv/kv.ts';
 import { KV_KEY_BYTES_MAX, KV_REQUEST_BYTES_MAX, KV_TXN_PARTS_MAX } from './limits.ts';
 import { readList, RELATIONS } from './store-operation.ts';
 

@@ -5,10 +5,18 @@
 import { unreachable } from '../../base/assert.ts';
 import { type ByteReader, type ByteWriter, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { KeyValue, KvResponse, KvRefusal, KvReply, KvResult, KvStateRefusal, Revision } from '../../model/kv.ts';
+import type {
+  KeyValue,
+  KvResponse,
+  KvRefusal,
+  KvReply,
+  KvResult,
+  KvStateRefusal,
+  Revision,
+} from '../../model/kv/kv.ts';
 import type { LogIndex } from '../../model/ids.ts';
-import { NO_LEASE } from '../../model/kv.ts';
-import type { StoreResult } from '../../model/store-request.ts';
+import { NO_LEASE } from '../../model/kv/kv.ts';
+import type { StoreResult } from '../../model/kv/store-request.ts';
 import { readAuthView, readList, writeAuthView } from './auth-view.ts';
 import { readLease, writeLease } from './lease.ts';
 import { KV_TXN_PARTS_MAX, LARGE_TXN_PARTS_MAX } from './limits.ts';

@@ -2,8 +2,8 @@
 import { unreachable } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { EARLIER_WRITES_MAX, type KvRequest, type StoreOperation, type WriteId } from '../../model/kv.ts';
-import type { StoreRequest } from '../../model/store-request.ts';
+import { EARLIER_WRITES_MAX, type KvRequest, type StoreOperation, type WriteId } from '../../model/kv/kv.ts';
+import type { StoreRequest } from '../../model/kv/store-request.ts';
 import { decodeKvItem, encodeKvItem, isEtcd35Item, isStoreItem, type KvItem } from './batch.ts';
 import { readLease, writeLease } from './lease.ts';
 import { readQuery, writeQuery } from './operation.ts';

@@ -7,9 +7,9 @@
  */
 import { ByteReader, ByteWriter, concatBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { type ItemList, idsOf, keysOf, pairsOf, type SizedList, withLazyArray } from '../../model/item-list.ts';
-import type { KeyValue, KvResult, LeaseId } from '../../model/kv.ts';
-import type { StoreResult } from '../../model/store-request.ts';
+import { type ItemList, idsOf, keysOf, pairsOf, type SizedList, withLazyArray } from '../../model/kv/item-list.ts';
+import type { KeyValue, KvResult, LeaseId } from '../../model/kv/kv.ts';
+import type { StoreResult } from '../../model/kv/store-request.ts';
 import { readList } from './auth-view.ts';
 import { readLease, writeLease } from './lease.ts';
 import { type ForwardedResponse, leasesFlag, readResponse, readKvs, writeResponse, writeKvs } from './reply.ts';

@@ -4,7 +4,7 @@
  */
 import { binaryText } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import { type KeyRange, NO_LEASE, type StoreOperation, type StoreTransaction } from '../../model/kv.ts';
+import { type KeyRange, NO_LEASE, type StoreOperation, type StoreTransaction } from '../../model/kv/kv.ts';
 import { KV_TXN_PARTS_MAX, LARGE_TXN_PARTS_MAX } from './limits.ts';
 import { STORE_ERRORS } from './store-errors.ts';
 

@@ -6,8 +6,8 @@ import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { KvRelation, StoreCompare, StoreOperation, StoreQuery, StoreTransaction } from '../../model/kv.ts';
-import { NO_LEASE } from '../../model/kv.ts';
+import type { KvRelation, StoreCompare, StoreOperation, StoreQuery, StoreTransaction } from '../../model/kv/kv.ts';
+import { NO_LEASE } from '../../model/kv/kv.ts';
 import { readLease, writeLease } from './lease.ts';
 import { KV_TXN_PARTS_MAX, LARGE_TXN_PARTS_MAX } from './limits.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { CLUSTER_CONTENTS, type ClusterClaim, REPLACED_MAX } from '../../model/cluster-claim.ts';
+import { CLUSTER_CONTENTS, type ClusterClaim, REPLACED_MAX } from '../../model/cluster/cluster-claim.ts';
 import { isClusterId } from '../../model/ids.ts';
 import { readId, readOptionalId } from '../decoded.ts';
 

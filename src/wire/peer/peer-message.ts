@@ -5,12 +5,12 @@
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { ClusterClaim } from '../../model/cluster-claim.ts';
+import type { ClusterClaim } from '../../model/cluster/cluster-claim.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, ShardId, Term } from '../../model/ids.ts';
 import { isClusterId, isMemberId, isNodeId } from '../../model/ids.ts';
-import type { Entry, SnapshotMeta } from '../../model/log.ts';
-import { LOAD_MAX, LOAD_SPAN_MS, LOAD_SPAN_MS_MAX, type LoadReport } from '../../model/shard-load.ts';
-import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
+import type { Entry, SnapshotMeta } from '../../model/cluster/log.ts';
+import { LOAD_MAX, LOAD_SPAN_MS, LOAD_SPAN_MS_MAX, type LoadReport } from '../../model/shards/shard-load.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-map.ts';
 import { readId, readOptionalId } from '../decoded.ts';
 import { type ForwardedResponse, readResponse, writeResponse } from '../kv/reply.ts';
 import { type ForwardedKvRequest, readForwardedRequest, writeForwardedRequest } from '../kv/request.ts';

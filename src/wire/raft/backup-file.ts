@@ -17,10 +17,10 @@ import { checkCall, fields, text } from '../../base/arguments.ts';
 import { createHash } from 'node:crypto';
 import { ByteReader, ByteWriter, concatBytes, equalBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { Backup, BackupInParts } from '../../model/backup.ts';
+import type { Backup, BackupInParts } from '../../model/cluster/backup.ts';
 import { isNodeId } from '../../model/ids.ts';
 import type { LogIndex, NodeId, Term } from '../../model/ids.ts';
-import type { ImageInParts } from '../../model/snapshot-parts.ts';
+import type { ImageInParts } from '../../model/cluster/snapshot-parts.ts';
 import { FormatFault } from './format-fault.ts';
 import {
   encodeSnapshotFile,

@@ -15,7 +15,7 @@
 import { assert } from '../../base/assert.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import type { LogId } from '../../model/log.ts';
+import type { LogId } from '../../model/cluster/log.ts';
 import { FormatFault } from './format-fault.ts';
 
 /**

@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isMemberId } from '../../model/ids.ts';
 import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
-import type { Configuration, Entry, EntryKind, LogId } from '../../model/log.ts';
+import type { Configuration, Entry, EntryKind, LogId } from '../../model/cluster/log.ts';
 
 /**
  * The maximum size of an entry's data. It fits the largest possible command (10.5 MiB) and its envelope. See

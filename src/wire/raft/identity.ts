@@ -9,7 +9,7 @@
  */
 import { fromUtf8, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import { type AbandonedCluster, ABANDONED_MAX } from '../../model/abandoned-cluster.ts';
+import { type AbandonedCluster, ABANDONED_MAX } from '../../model/cluster/abandoned-cluster.ts';
 import { isClusterId, isMemberId, isNodeId, isDataId } from '../../model/ids.ts';
 import type { ClusterId, NodeId, DataId } from '../../model/ids.ts';
 import { FormatFault, catchFormatFault } from './format-fault.ts';

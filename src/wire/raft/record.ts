@@ -11,7 +11,7 @@ import { ByteReader, ByteWriter, EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isMemberId } from '../../model/ids.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import type { Entry, HardState, LogId, PersistBatch } from '../../model/log.ts';
+import type { Entry, HardState, LogId, PersistBatch } from '../../model/cluster/log.ts';
 import { entrySize, readEntry, readLogId, writeEntry, writeLogId } from './entry.ts';
 import { FormatFault, catchFormatFault } from './format-fault.ts';
 

@@ -8,7 +8,7 @@ import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import type { Entry, LogId } from '../../model/log.ts';
+import type { Entry, LogId } from '../../model/cluster/log.ts';
 import { tryDecode } from '../decoded.ts';
 import { entrySize, readEntry, readLogId, writeEntry, writeLogId } from './entry.ts';
 

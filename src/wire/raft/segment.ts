@@ -9,7 +9,7 @@ import { crc32c } from '../../base/crc32c.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isClusterId } from '../../model/ids.ts';
 import type { ClusterId, LogIndex } from '../../model/ids.ts';
-import type { HardState, LogId } from '../../model/log.ts';
+import type { HardState, LogId } from '../../model/cluster/log.ts';
 import { ALIGN_BYTES } from './batch.ts';
 import { readLogId, writeLogId } from './entry.ts';
 import { FormatFault, catchFormatFault } from './format-fault.ts';

@@ -2,7 +2,7 @@
  * Encodes the network coordinate in an ack, as a version byte followed by a map. Durations are in seconds. See
  * serf-wire.md 18.3.
  */
-import type { NetworkCoordinate } from '../../model/gossip-request.ts';
+import type { NetworkCoordinate } from '../../model/gossip/gossip-request.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';

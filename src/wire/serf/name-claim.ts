@@ -4,7 +4,7 @@
  * state that it was in when it first encountered the other node.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
-import type { NameClaim } from '../../model/name-claim.ts';
+import type { NameClaim } from '../../model/gossip/name-claim.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 import { readClaim, writeClaim } from '../peer/cluster-claim.ts';

@@ -3,8 +3,8 @@
  * stream sends a header and a record for every event. The encoding follows the new msgpack specification, with struct
  * keys sorted bytewise. See serf-wire.md 20.2 to 20.5.
  */
-import type { NetworkCoordinate } from '../../model/gossip-request.ts';
-import type { Member } from '../../model/member.ts';
+import type { NetworkCoordinate } from '../../model/gossip/gossip-request.ts';
+import type { Member } from '../../model/gossip/member.ts';
 import { parseIpAddress } from '../memberlist/address.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 

@@ -8,7 +8,7 @@
  */
 import { createHash } from 'node:crypto';
 import { compareBytes, equalBytes, utf8 } from '../../base/bytes.ts';
-import { ESSENTIAL_TAGS, META_ORDER, TAG_AWAITS, TAG_HEALTH, TAG_HOST, TAG_SET } from '../../model/tags.ts';
+import { ESSENTIAL_TAGS, META_ORDER, TAG_AWAITS, TAG_HEALTH, TAG_HOST, TAG_SET } from '../../model/gossip/tags.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';

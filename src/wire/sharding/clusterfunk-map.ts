@@ -4,8 +4,8 @@
  */
 import { ByteWriter } from '../../base/bytes.ts';
 import { numberSize } from '../etcd/message-parts.ts';
-import type { ShardMap } from '../../model/shard-map.ts';
-import type { ShardCost } from '../../model/shard-settings.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
+import type { ShardCost } from '../../model/shards/shard-settings.ts';
 
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;

@@ -5,7 +5,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { NO_STANDBY, type Owner } from '../../model/shard-map.ts';
+import { NO_STANDBY, type Owner } from '../../model/shards/shard-map.ts';
 import { type MapColumns, OWNERS_MAX, readOwners, writeOwners } from './owner-table.ts';
 
 /**

@@ -6,8 +6,8 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import type { Owner } from '../../model/shard-map.ts';
-import type { ShardSettings } from '../../model/shard-settings.ts';
+import type { Owner } from '../../model/shards/shard-map.ts';
+import type { ShardSettings } from '../../model/shards/shard-settings.ts';
 import { tryDecode } from '../decoded.ts';
 import { canEncodeAsDelta, readMapChange, writeMapChange } from './map-change.ts';
 import {

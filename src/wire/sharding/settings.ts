@@ -1,12 +1,12 @@
 /**
- * Encodes the replicated shard settings (model/shard-settings.ts) for log entries and snapshots. Every list is sorted,
+ * Encodes the replicated shard settings (model/shards/shard-settings.ts) for log entries and snapshots. Every list is sorted,
  * so each value has exactly one encoding.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isNodeId } from '../../model/ids.ts';
 import type { LogIndex, NodeId } from '../../model/ids.ts';
-import { isRuleTarget, SELECTOR_ID_BYTES_MAX } from '../../model/node-selector.ts';
+import { isRuleTarget, SELECTOR_ID_BYTES_MAX } from '../../model/shards/node-selector.ts';
 import {
   MOVE_CAP_MAX,
   NODE_WEIGHT_MAX,
@@ -18,8 +18,8 @@ import {
   type ShardRule,
   type ShardSettings,
   WORKER_QUARANTINE_MS_MAX,
-} from '../../model/shard-settings.ts';
-import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
+} from '../../model/shards/shard-settings.ts';
+import { SHARD_COUNT_MAX } from '../../model/shards/shard-map.ts';
 import { readId } from '../decoded.ts';
 
 /**

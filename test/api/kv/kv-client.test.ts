@@ -10,7 +10,7 @@ import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import type { FunkError } from '../../../src/base/errors.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
-import type { KvReply, KvRequest } from '../../../src/model/kv.ts';
+import type { KvReply, KvRequest } from '../../../src/model/kv/kv.ts';
 import { OutcomeUnknownError, StorageShortError } from '../../../src/api/handle-errors.ts';
 import { toKeyRange } from '../../../src/api/kv/kv-arguments.ts';
 import { type KvAsk, KvClient } from '../../../src/api/kv/kv-client.ts';

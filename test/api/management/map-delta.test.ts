@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
-import { NO_STANDBY, type ShardMap } from '../../../src/model/shard-map.ts';
+import { NO_STANDBY, type ShardMap } from '../../../src/model/shards/shard-map.ts';
 import { unpackShardMap } from '../../../src/client/client-messages.ts';
 import { shardMapDelta, withDelta } from '../../../src/api/management/map-delta.ts';
 import { shardMapMessage } from '../../../src/servers/management/node-messages.ts';

@@ -7,7 +7,7 @@ import type { OwnMember } from '../../../src/core/cluster/own-member.ts';
 import { Replica } from '../../../src/core/cluster/replica/replica.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../../src/core/raft/config.ts';
 import { type ClusterId, NO_INDEX, type RequestId } from '../../../src/model/ids.ts';
-import { type Timing, TIMING_PROFILES } from '../../../src/model/timing.ts';
+import { type Timing, TIMING_PROFILES } from '../../../src/model/cluster/timing.ts';
 
 /** Any part of a type. The compiler checks each member that is given against the real one, at every depth. */
 export type Stub<Real> = Real extends (...args: infer Args) => infer Result

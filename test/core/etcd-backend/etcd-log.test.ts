@@ -23,7 +23,7 @@ import {
   type DataId,
   type Term,
 } from '../../../src/model/ids.ts';
-import type { Entry } from '../../../src/model/log.ts';
+import type { Entry } from '../../../src/model/cluster/log.ts';
 import { Chance } from '../../sim/chance.ts';
 import { type EtcdClient, SimulatedEtcd } from '../../sim/simulated-etcd.ts';
 

@@ -4,10 +4,10 @@
  */
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import { type Random, randomBelow } from '../../../src/base/random.ts';
-import type { AuthChange } from '../../../src/model/auth.ts';
+import type { AuthChange } from '../../../src/model/security/auth.ts';
 import type { Boot, LogIndex, MemberId, NodeId, Term } from '../../../src/model/ids.ts';
-import type { KeyRange, KvMutation, KvOperation, StoreCompare, StoreOperation } from '../../../src/model/kv.ts';
-import type { Entry } from '../../../src/model/log.ts';
+import type { KeyRange, KvMutation, KvOperation, StoreCompare, StoreOperation } from '../../../src/model/kv/kv.ts';
+import type { Entry } from '../../../src/model/cluster/log.ts';
 import { type Command, encodeCommand, encodeKvCommand } from '../../../src/wire/command/command.ts';
 import { encodeKvItem, type KvItem } from '../../../src/wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX } from '../../../src/wire/kv/limits.ts';

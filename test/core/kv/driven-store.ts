@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { ByteWriter } from '../../../src/base/bytes.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
 import type { WatchId, WatchOutput } from '../../../src/core/kv/messages.ts';
-import type { WatchOutcome, WatchRequest } from '../../../src/model/store-request.ts';
+import type { WatchOutcome, WatchRequest } from '../../../src/model/kv/store-request.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
-import type { HistoryLimits, KvEvent, KvReply } from '../../../src/model/kv.ts';
+import type { HistoryLimits, KvEvent, KvReply } from '../../../src/model/kv/kv.ts';
 import { decodeKvBatch, encodeKvItem, type KvItem, writeKvBatch } from '../../../src/wire/kv/batch.ts';
 
 export const TERM = 3 as Term;

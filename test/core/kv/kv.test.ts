@@ -6,7 +6,7 @@ import { ByteWriter, EMPTY_BYTES, fromUtf8, utf8 } from '../../../src/base/bytes
 import { DecodeError } from '../../../src/base/errors.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
-import type { KvMutation, KvOperation, KvReply, KvResult, RangeQuery, SessionMark } from '../../../src/model/kv.ts';
+import type { KvMutation, KvOperation, KvReply, KvResult, RangeQuery, SessionMark } from '../../../src/model/kv/kv.ts';
 import { decodeKvBatch, encodeKvItem, type KvItem, writeKvBatch } from '../../../src/wire/kv/batch.ts';
 import { readReply, writeReply } from '../../../src/wire/kv/reply.ts';
 import { ByteReader } from '../../../src/base/bytes.ts';

@@ -4,7 +4,7 @@ import { it } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
-import type { KvOperation, KvReply, StoreOperation } from '../../../src/model/kv.ts';
+import type { KvOperation, KvReply, StoreOperation } from '../../../src/model/kv/kv.ts';
 import type { KvItem } from '../../../src/wire/kv/batch.ts';
 
 const ALL = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) } as const;

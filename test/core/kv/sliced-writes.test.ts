@@ -6,8 +6,8 @@ import { SeededRandom, randomBelow } from '../../../src/base/random.ts';
 import { unlimitedWork } from '../../../src/base/steps.ts';
 import { Kv, ResultLimits } from '../../../src/core/kv/kv.ts';
 import type { LogIndex } from '../../../src/model/ids.ts';
-import { listBehind } from '../../../src/model/item-list.ts';
-import type { KvEvent, KvReply, StoreOperation } from '../../../src/model/kv.ts';
+import { listBehind } from '../../../src/model/kv/item-list.ts';
+import type { KvEvent, KvReply, StoreOperation } from '../../../src/model/kv/kv.ts';
 import type { KvItem } from '../../../src/wire/kv/batch.ts';
 import { TERM } from './driven-store.ts';
 

@@ -3,7 +3,7 @@
  * map of keys for every revision. The real store's responses and watch events are compared with it.
  */
 import { binaryText, compareBytes, EMPTY_BYTES } from '../../../src/base/bytes.ts';
-import type { WatchRequest } from '../../../src/model/store-request.ts';
+import type { WatchRequest } from '../../../src/model/kv/store-request.ts';
 import {
   type KeyRange,
   type KeyValue,
@@ -15,7 +15,7 @@ import {
   type StoreCompare,
   type StoreOperation,
   type StoreQuery,
-} from '../../../src/model/kv.ts';
+} from '../../../src/model/kv/kv.ts';
 import { validateStoreRequest } from '../../../src/wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../../src/wire/kv/store-errors.ts';
 import type { StoreStep } from './store-steps.ts';

@@ -1,14 +1,14 @@
 /** Generates seeded random etcd requests on a few keys, to compare the store with its model and with a real etcd. */
 import { compareBytes, EMPTY_BYTES } from '../../../src/base/bytes.ts';
 import { type Random, randomBelow } from '../../../src/base/random.ts';
-import type { WatchRequest } from '../../../src/model/store-request.ts';
+import type { WatchRequest } from '../../../src/model/kv/store-request.ts';
 import {
   type LeaseId,
   NO_LEASE,
   type StoreCompare,
   type StoreOperation,
   type StoreQuery,
-} from '../../../src/model/kv.ts';
+} from '../../../src/model/kv/kv.ts';
 import type { KvItem } from '../../../src/wire/kv/batch.ts';
 
 export type StoreStep =

@@ -1,10 +1,10 @@
 /** Step tests on a single core for edge cases: exact limits, equal values, late messages and counters. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { timingProblem } from '../../../src/model/timing.ts';
+import { timingProblem } from '../../../src/model/cluster/timing.ts';
 import { encodeConfiguration, entrySize } from '../../../src/wire/raft/entry.ts';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
-import { EMPTY_RECOVERED_LOG, type SnapshotMeta } from '../../../src/model/log.ts';
+import { EMPTY_RECOVERED_LOG, type SnapshotMeta } from '../../../src/model/cluster/log.ts';
 import { DEFAULT_RAFT_CONFIG, type RaftConfig } from '../../../src/core/raft/config.ts';
 import { at, codeOf, entry, followingCore, leadingCore, logOf, N2, N3, N4, SingleCore, THREE } from './single-core.ts';
 import { configurationOf, WORLD_CLUSTER } from './world.ts';

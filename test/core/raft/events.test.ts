@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
-import type { SnapshotMeta } from '../../../src/model/log.ts';
+import type { SnapshotMeta } from '../../../src/model/cluster/log.ts';
 import type { RaftEvent } from '../../../src/core/raft/messages.ts';
 import { at, codeOf, entry, logOf, N1, N2, N3, N4, SingleCore, THREE } from './single-core.ts';
 import { configurationOf, WORLD_CLUSTER } from './world.ts';

@@ -7,7 +7,7 @@ import { utf8 } from '../../../src/base/bytes.ts';
 import { crc32c } from '../../../src/base/crc32c.ts';
 import type { Random } from '../../../src/base/random.ts';
 import type { MemberId, RequestId, Term } from '../../../src/model/ids.ts';
-import { EMPTY_RECOVERED_LOG, type Entry, type HardState, type PersistBatch } from '../../../src/model/log.ts';
+import { EMPTY_RECOVERED_LOG, type Entry, type HardState, type PersistBatch } from '../../../src/model/cluster/log.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../../src/core/raft/config.ts';
 import type { RaftEffect, RaftInput, RaftMessage } from '../../../src/core/raft/messages.ts';
 import type { Raft } from '../../../src/core/raft/raft.ts';

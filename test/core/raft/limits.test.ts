@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
-import type { SnapshotMeta } from '../../../src/model/log.ts';
+import type { SnapshotMeta } from '../../../src/model/cluster/log.ts';
 import { DEFAULT_RAFT_CONFIG, leaderLeaseMs, type RaftConfig } from '../../../src/core/raft/config.ts';
 import { entrySize } from '../../../src/wire/raft/entry.ts';
 import { at, codeOf, entry, leadingCore, logOf, N1, N2, N3, N4, N5, SingleCore, THREE } from './single-core.ts';

@@ -1,7 +1,7 @@
 /** Step tests for timing entries in the log (raft.md 7.5). */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Entry } from '../../../src/model/log.ts';
+import type { Entry } from '../../../src/model/cluster/log.ts';
 import { at, entry, logOf, N2, N3, SingleCore, THREE } from './single-core.ts';
 import { timingCommand } from './timing-nemesis.ts';
 

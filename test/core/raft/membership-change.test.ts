@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
-import { EMPTY_RECOVERED_LOG } from '../../../src/model/log.ts';
-import type { SnapshotMeta } from '../../../src/model/log.ts';
+import { EMPTY_RECOVERED_LOG } from '../../../src/model/cluster/log.ts';
+import type { SnapshotMeta } from '../../../src/model/cluster/log.ts';
 import { DEFAULT_RAFT_CONFIG, leaderLeaseMs } from '../../../src/core/raft/config.ts';
 import type { MemberStep } from '../../../src/core/raft/messages.ts';
 import {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, Term } from '../../../src/model/ids.ts';
-import type { LogId } from '../../../src/model/log.ts';
+import type { LogId } from '../../../src/model/cluster/log.ts';
 import { COMMIT_NOTICE_MS } from '../../../src/core/raft/leader.ts';
 import { N1, N2, N3, N4, N5, SingleCore, at, entry, granted, logOf } from './single-core.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom, randomBelow } from '../../../src/base/random.ts';
 import type { MemberId } from '../../../src/model/ids.ts';
-import type { Configuration } from '../../../src/model/log.ts';
+import type { Configuration } from '../../../src/model/cluster/log.ts';
 import { configurationAfterJoint, planChange } from '../../../src/core/raft/membership-change.ts';
 import type { MemberStep } from '../../../src/core/raft/messages.ts';
 import { hasQuorum, majorityOf, quorumValue, voteOutcome } from '../../../src/core/raft/quorum.ts';

@@ -15,7 +15,7 @@
 import assert from 'node:assert/strict';
 import { utf8 } from '../../../src/base/bytes.ts';
 import type { LogIndex, MemberId, RequestId } from '../../../src/model/ids.ts';
-import type { DiskSpace } from '../../../src/model/disk-space.ts';
+import type { DiskSpace } from '../../../src/model/cluster/disk-space.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../../src/core/raft/config.ts';
 import type { MemberStep, RaftMessage } from '../../../src/core/raft/messages.ts';
 import { CALM_WORLD, World, member, nameOf } from './world.ts';

@@ -5,8 +5,15 @@
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
-import { EMPTY_RECOVERED_LOG } from '../../../src/model/log.ts';
-import type { Configuration, Entry, EntryKind, LogId, PersistBatch, RecoveredLog } from '../../../src/model/log.ts';
+import { EMPTY_RECOVERED_LOG } from '../../../src/model/cluster/log.ts';
+import type {
+  Configuration,
+  Entry,
+  EntryKind,
+  LogId,
+  PersistBatch,
+  RecoveredLog,
+} from '../../../src/model/cluster/log.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../../src/core/raft/config.ts';
 import type { RaftConfig } from '../../../src/core/raft/config.ts';
 import type { RaftEffect, RaftEvent, RaftInput, RaftMessage, RaftOutcome } from '../../../src/core/raft/messages.ts';

@@ -2,7 +2,7 @@
 import { assert, present } from '../../../src/base/assert.ts';
 import { crc32c } from '../../../src/base/crc32c.ts';
 import { type LogIndex, type MemberId, nodeIdOf, type Term } from '../../../src/model/ids.ts';
-import type { Configuration, Entry, PersistBatch } from '../../../src/model/log.ts';
+import type { Configuration, Entry, PersistBatch } from '../../../src/model/cluster/log.ts';
 import type { RaftEffect, RaftMessage, RaftOutcome } from '../../../src/core/raft/messages.ts';
 import type { TrackedRequest, Node, World } from './world.ts';
 

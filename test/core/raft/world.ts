@@ -9,7 +9,7 @@ import { DecodeError } from '../../../src/base/errors.ts';
 import type { Random } from '../../../src/base/random.ts';
 import { SeededRandom, randomBetween } from '../../../src/base/random.ts';
 import type { ClusterId, LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
+import { EMPTY_CONFIGURATION } from '../../../src/model/cluster/log.ts';
 import type {
   Configuration,
   Entry,
@@ -17,7 +17,7 @@ import type {
   PersistBatch,
   RecoveredLog,
   SnapshotMeta,
-} from '../../../src/model/log.ts';
+} from '../../../src/model/cluster/log.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../../src/core/raft/config.ts';
 import type { RaftConfig } from '../../../src/core/raft/config.ts';
 import type { RaftEffect, RaftEvent, RaftInput, RaftMessage, RaftOutcome } from '../../../src/core/raft/messages.ts';

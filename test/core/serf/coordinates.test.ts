@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../src/base/random.ts';
-import type { NetworkCoordinate } from '../../../src/model/gossip-request.ts';
+import type { NetworkCoordinate } from '../../../src/model/gossip/gossip-request.ts';
 import { Coordinates } from '../../../src/core/serf/coordinates.ts';
 import { distance, updateVivaldi, START } from '../../../src/core/serf/vivaldi.ts';
 import { decodeCoordinatePayload, encodeCoordinatePayload } from '../../../src/wire/serf/coordinate.ts';

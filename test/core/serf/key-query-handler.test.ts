@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { encodeBase64 } from '../../../src/base/base64.ts';
-import type { KeyOperation, KeysOutcome } from '../../../src/model/gossip-request.ts';
+import type { KeyOperation, KeysOutcome } from '../../../src/model/gossip/gossip-request.ts';
 import { serfConfig } from '../../../src/core/serf/config.ts';
 import { KeyQueryHandler } from '../../../src/core/serf/key-query-handler.ts';
 import { KEYS_MAX, Keyring } from '../../../src/core/swim/keyring.ts';

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { type NameClaim, outranks } from '../../../src/model/name-claim.ts';
+import { type NameClaim, outranks } from '../../../src/model/gossip/name-claim.ts';
 import type { OwnClaim } from '../../../src/core/serf/messages.ts';
 import { decodeNameClaim, encodeNameClaim } from '../../../src/wire/serf/name-claim.ts';
 import { SerfWorld, type SerfNode } from './world.ts';

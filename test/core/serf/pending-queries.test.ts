@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
-import type { GossipEvent, QueryParameters } from '../../../src/model/gossip-request.ts';
+import type { GossipEvent, QueryParameters } from '../../../src/model/gossip/gossip-request.ts';
 import { SerfWorld, type SerfNode } from './world.ts';
 
 function eventsOfKind<Kind extends GossipEvent['kind']>(

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { randomBelow, SeededRandom } from '../../../src/base/random.ts';
-import { TAG_SET, TAG_DATA_ID } from '../../../src/model/tags.ts';
-import type { Member } from '../../../src/model/member.ts';
+import { TAG_SET, TAG_DATA_ID } from '../../../src/model/gossip/tags.ts';
+import type { Member } from '../../../src/model/gossip/member.ts';
 import type { SerfConfig } from '../../../src/core/serf/config.ts';
 import type { SerfEvent } from '../../../src/core/serf/messages.ts';
 import { computeTagDigest, encodeTagSetMessage } from '../../../src/wire/serf/tag-set.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { TAG_SET } from '../../../src/model/tags.ts';
+import { TAG_SET } from '../../../src/model/gossip/tags.ts';
 import type { SerfEvent } from '../../../src/core/serf/messages.ts';
 import { TagStore } from '../../../src/core/serf/tag-store.ts';
 import type { TagSources } from '../../../src/core/serf/tag-fetcher.ts';

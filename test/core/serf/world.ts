@@ -2,7 +2,7 @@
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import type { RequestId } from '../../../src/model/ids.ts';
-import type { MemberStatus } from '../../../src/model/member.ts';
+import type { MemberStatus } from '../../../src/model/gossip/member.ts';
 import { type SerfConfig, serfConfig } from '../../../src/core/serf/config.ts';
 import type { OwnClaim, SerfEffect, SerfEvent, SerfInput, SerfOutcome } from '../../../src/core/serf/messages.ts';
 import { type MergeFilter, Serf } from '../../../src/core/serf/serf.ts';

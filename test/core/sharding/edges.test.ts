@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shards/shard-settings.ts';
 import { countLoads, type Plan, type PlanRequest, planShards } from '../../../src/core/sharding/placement/planner.ts';
 import { boot, leaderOfTwo, node, ownersOf, Rig } from './rig.ts';
 

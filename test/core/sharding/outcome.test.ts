@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { planShards } from '../../../src/core/sharding/placement/planner.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { selectorId } from '../../../src/model/node-selector.ts';
+import { selectorId } from '../../../src/model/shards/node-selector.ts';
 import { budget, TEST_SEED } from '../../budget.ts';
 import { Cluster, WALL_MS } from './outcome/cluster.ts';
 import { Scenario } from './outcome/scenario.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Boot } from '../../../src/model/ids.ts';
-import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shards/shard-settings.ts';
 import { planShards } from '../../../src/core/sharding/placement/planner.ts';
 import { node, Rig } from './rig.ts';
 

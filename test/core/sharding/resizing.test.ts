@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex } from '../../../src/model/ids.ts';
-import { slotCount } from '../../../src/model/shard-map.ts';
-import type { ShardSettings } from '../../../src/model/shard-settings.ts';
+import { slotCount } from '../../../src/model/shards/shard-map.ts';
+import type { ShardSettings } from '../../../src/model/shards/shard-settings.ts';
 import { leaderWaitMs, shardingConfig } from '../../../src/core/sharding/config.ts';
 import type { ShardCommand } from '../../../src/core/sharding/messages.ts';
 import { index, Rig, shard } from './rig.ts';

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { SHARD_COUNT_MAX } from '../../../src/model/shard-map.ts';
-import type { ShardSettingsChange } from '../../../src/model/shard-plan.ts';
+import { SHARD_COUNT_MAX } from '../../../src/model/shards/shard-map.ts';
+import type { ShardSettingsChange } from '../../../src/model/shards/shard-plan.ts';
 import {
   DEFAULT_SHARD_SETTINGS,
   MOVE_CAP_MAX,
@@ -17,7 +17,7 @@ import {
   SHARD_RULES_MAX,
   type ShardSettings,
   WORKER_QUARANTINE_MS_MAX,
-} from '../../../src/model/shard-settings.ts';
+} from '../../../src/model/shards/shard-settings.ts';
 import { numberingAfter } from '../../../src/core/sharding/resizing.ts';
 import { changedSettings } from '../../../src/core/sharding/settings-change.ts';
 import { node } from './rig.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ShardId } from '../../../src/model/ids.ts';
-import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shards/shard-settings.ts';
 import { AB, boot, index, node, ownersOf, Rig } from './rig.ts';
 
 const SLOW = { releaseTimeoutMs: 30_000 };

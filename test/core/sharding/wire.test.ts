@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { DecodeError } from '../../../src/base/errors.ts';
 import type { LogIndex, NodeId, Term } from '../../../src/model/ids.ts';
-import { NO_STANDBY, type Owner } from '../../../src/model/shard-map.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../src/model/shard-settings.ts';
+import { NO_STANDBY, type Owner } from '../../../src/model/shards/shard-map.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../src/model/shards/shard-settings.ts';
 import { decodeLeaseMessage, encodeLeaseMessage, type LeaseMessage } from '../../../src/wire/sharding/lease.ts';
 import {
   type BaseMap,

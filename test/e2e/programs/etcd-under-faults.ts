@@ -10,7 +10,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fromUtf8 } from '../../../src/base/bytes.ts';
-import type { KvEvent } from '../../../src/model/kv.ts';
+import type { KvEvent } from '../../../src/model/kv/kv.ts';
 import { until } from '../../support/until.ts';
 import { EtcdLoadClient, RenewedKey, type ObservedValue, WatchedLog } from '../etcd-clients.ts';
 import { KvLoad } from '../kv-load.ts';

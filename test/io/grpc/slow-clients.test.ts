@@ -5,7 +5,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { Steps } from '../../../src/base/steps.ts';
 import { ERROR, SETTING } from '../../../src/io/grpc/http2/protocol.ts';
 import type { LargeReply } from '../../../src/io/grpc/large-reply.ts';
-import { ListExpiredError } from '../../../src/model/item-list.ts';
+import { ListExpiredError } from '../../../src/model/kv/item-list.ts';
 import type { MessagePart } from '../../../src/wire/etcd/message-parts.ts';
 import { CHAT, call, FrameClient, frame, HOLD, headers, numbers, SAY, setting } from './frame-client.ts';
 

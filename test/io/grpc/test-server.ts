@@ -7,7 +7,7 @@ import { GrpcServer } from '../../../src/io/grpc/grpc-server.ts';
 import type { GrpcLimits } from '../../../src/io/grpc/limits.ts';
 import { NODE_CERTIFICATE, NODE_KEY } from '../../routing/server/certificates.ts';
 import { failTest } from '../../fake-failures.ts';
-import type { ReportFailure } from '../../../src/model/contained-failures.ts';
+import type { ReportFailure } from '../../../src/model/node/contained-failures.ts';
 
 export const ECHO = '/test.Test/Echo';
 /** A method that never responds. The outcome of each call is recorded in {@link TestServer.log}. */

@@ -9,7 +9,7 @@ import { DecodeError } from '../../../src/base/errors.ts';
 import { exportStore } from '../../../src/core/cluster/cluster.ts';
 import { buildStore, summarizeStore } from '../../../src/core/kv/kv.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { StoreChange, StoreContents } from '../../../src/model/store-contents.ts';
+import type { StoreChange, StoreContents } from '../../../src/model/kv/store-contents.ts';
 import {
   copyDirectory,
   isEtcdSnapshot,

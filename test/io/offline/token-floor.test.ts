@@ -11,9 +11,9 @@ import { logOfNewCluster } from '../../../src/core/cluster/identity/cluster-crea
 import { copyOfLog } from '../../../src/core/cluster/replica/recovered-state.ts';
 import { ReplicatedState } from '../../../src/core/cluster/replica/replicated-state.ts';
 import { readDirectory } from '../../../src/io/storage/data-directory.ts';
-import type { Backup } from '../../../src/model/backup.ts';
+import type { Backup } from '../../../src/model/cluster/backup.ts';
 import { type ClusterId, type DataId, type LogIndex, memberId, type NodeId } from '../../../src/model/ids.ts';
-import type { Entry } from '../../../src/model/log.ts';
+import type { Entry } from '../../../src/model/cluster/log.ts';
 import { copyDirectory, forceNewCluster, type RestoreOptions, restoreBackup, setAside } from '../../../src/offline.ts';
 import { encodeKvCommand } from '../../../src/wire/command/command.ts';
 import { encodeKvItem, type KvItem } from '../../../src/wire/kv/batch.ts';

@@ -10,9 +10,9 @@ import { concatBytes, utf8 } from '../../../src/base/bytes.ts';
 import { logOfNewCluster } from '../../../src/core/cluster/identity/cluster-creation.ts';
 import { copyOfLog, forcedState, logOfCopy } from '../../../src/core/cluster/replica/recovered-state.ts';
 import { ReplicatedState } from '../../../src/core/cluster/replica/replicated-state.ts';
-import type { Backup } from '../../../src/model/backup.ts';
+import type { Backup } from '../../../src/model/cluster/backup.ts';
 import { type ClusterId, memberId, type NodeId, type DataId, type LogIndex } from '../../../src/model/ids.ts';
-import type { Entry } from '../../../src/model/log.ts';
+import type { Entry } from '../../../src/model/cluster/log.ts';
 import {
   BackupExistsError,
   BadBackupError,
@@ -38,7 +38,7 @@ import { type BackupFile, decodeBackup, encodeBackup, encodePaddedBackup } from 
 import { encodeKvCommand } from '../../../src/wire/command/command.ts';
 import { encodeKvItem, type KvItem } from '../../../src/wire/kv/batch.ts';
 import { FormatFault } from '../../../src/wire/raft/format-fault.ts';
-import { PART_BYTES, WHOLE_PARTS_MAX } from '../../../src/model/snapshot-parts.ts';
+import { PART_BYTES, WHOLE_PARTS_MAX } from '../../../src/model/cluster/snapshot-parts.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
 const root: string = tempDir('backup');

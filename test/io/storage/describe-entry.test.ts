@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../../src/model/ids.ts';
-import type { Entry, EntryKind } from '../../../src/model/log.ts';
+import type { Entry, EntryKind } from '../../../src/model/cluster/log.ts';
 import { describeEntry } from '../../../src/io/storage/describe-entry.ts';
 import { encodeCommand, encodeKvCommand } from '../../../src/wire/command/command.ts';
 import { encodeKvItem } from '../../../src/wire/kv/batch.ts';

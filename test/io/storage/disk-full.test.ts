@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { SeededRandom } from '../../../src/base/random.ts';
-import type { DiskSpace } from '../../../src/model/disk-space.ts';
+import type { DiskSpace } from '../../../src/model/cluster/disk-space.ts';
 import { DiskFailedError } from '../../../src/io/storage/disk-errors.ts';
 import { budget } from '../../budget.ts';
 import {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { NO_INDEX } from '../../../src/model/ids.ts';
-import type { RecoveredLog } from '../../../src/model/log.ts';
+import type { RecoveredLog } from '../../../src/model/cluster/log.ts';
 import { DamagedLogError, IdentityMismatchError } from '../../../src/io/storage/disk-errors.ts';
 import { recoverWal } from '../../../src/io/storage/disk-log-recovery.ts';
 import type { WalLocation } from '../../../src/io/storage/disk-log-recovery.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Term } from '../../../src/model/ids.ts';
-import type { SnapshotMeta } from '../../../src/model/log.ts';
-import { PART_BYTES } from '../../../src/model/snapshot-parts.ts';
+import type { SnapshotMeta } from '../../../src/model/cluster/log.ts';
+import { PART_BYTES } from '../../../src/model/cluster/snapshot-parts.ts';
 import { DiskLog, type LogLink } from '../../../src/io/storage/disk-log.ts';
 import type { LogReply, LogRequest } from '../../../src/io/storage/disk-log-messages.ts';
 

@@ -4,7 +4,7 @@ import type { LogReply, LogRequest } from '../../../src/io/storage/disk-log-mess
 import { encodePersistBatch } from '../../../src/io/storage/disk-log-wal.ts';
 import { LogMailbox } from '../../../src/io/storage/log-mailbox.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
-import type { PersistBatch } from '../../../src/model/log.ts';
+import type { PersistBatch } from '../../../src/model/cluster/log.ts';
 
 const term = 3 as Term;
 

@@ -9,7 +9,7 @@ import type {
   PersistBatch,
   RecoveredLog,
   SnapshotMeta,
-} from '../../../src/model/log.ts';
+} from '../../../src/model/cluster/log.ts';
 import type { DiskPort } from '../../../src/model/ports/disk-port.ts';
 import { LogActor } from '../../../src/io/storage/disk-log-actor.ts';
 import type { LogOpenOptions, LogReply } from '../../../src/io/storage/disk-log-messages.ts';

@@ -15,7 +15,7 @@ import { ByteWriter, equalBytes, utf8 } from '../../../src/base/bytes.ts';
 import { crc32c } from '../../../src/base/crc32c.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
 import type { LogIndex, NodeId, DataId, Term } from '../../../src/model/ids.ts';
-import type { KvMutation } from '../../../src/model/kv.ts';
+import type { KvMutation } from '../../../src/model/kv/kv.ts';
 import { IdentityMismatchError } from '../../../src/io/storage/disk-errors.ts';
 import { decodeKvBatch, encodeKvItem, type KvItem, writeKvBatch } from '../../../src/wire/kv/batch.ts';
 import {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../src/base/random.ts';
-import type { DiskSpace } from '../../../src/model/disk-space.ts';
+import type { DiskSpace } from '../../../src/model/cluster/disk-space.ts';
 import { budget } from '../../budget.ts';
 import { DrivenLog, entries, hardState, MEMBER, newDisk, snapshotMeta } from './log-model.ts';
 import type { SimulatedDisk } from './simulated-disk.ts';

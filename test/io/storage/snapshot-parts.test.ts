@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { it } from 'node:test';
 import { openDataDirectory } from '../../../src/io/storage/data-directory.ts';
 import type { ClusterId, LogIndex, Term } from '../../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION, type SnapshotMeta } from '../../../src/model/log.ts';
-import { PART_BYTES } from '../../../src/model/snapshot-parts.ts';
+import { EMPTY_CONFIGURATION, type SnapshotMeta } from '../../../src/model/cluster/log.ts';
+import { PART_BYTES } from '../../../src/model/cluster/snapshot-parts.ts';
 import { encodeSnapshotFile } from '../../../src/wire/raft/snapshot-file.ts';
 
 it('a snapshot that is written in parts has the usual file format, and is verified and read in parts', async (t) => {

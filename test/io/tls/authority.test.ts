@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { BadCertificateRequestError, issueCertificate, newKeyPair } from '../../../src/io/tls/authority.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
-import { identityUri } from '../../../src/model/identity.ts';
+import { identityUri } from '../../../src/model/security/identity.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { TestAuthority } from './test-authority.ts';
 

@@ -10,7 +10,7 @@ import { certificateTags } from '../../../src/node/own-tags.ts';
 import { type OwnCertificateFiles, OwnCertificates } from '../../../src/io/tls/own-certificates.ts';
 import { SecureConnect } from '../../../src/io/tls/secure-connect.ts';
 import { identifyPeer } from '../../../src/io/tls/secure-names.ts';
-import { TAG_PLAIN } from '../../../src/model/tags.ts';
+import { TAG_PLAIN } from '../../../src/model/gossip/tags.ts';
 import { skipWithout } from '../../peers/peer.ts';
 import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
 import { tempDir } from '../../support/temp-dir.ts';

@@ -12,7 +12,7 @@ import { SecureConnect } from '../../../src/io/tls/secure-connect.ts';
 import type { ClientMaterial } from '../../../src/io/tls/secure-options.ts';
 import { identityIn, nodeProof, peerOf } from '../../../src/io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../../src/io/tls/tls-identity.ts';
-import type { Identity } from '../../../src/model/identity.ts';
+import type { Identity } from '../../../src/model/security/identity.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { until } from '../../support/until.ts';
 import { SlowWork } from '../pacing/slow-work.ts';

@@ -1,7 +1,7 @@
 /** Prepares a data directory for a secured node, so that the node needs neither `--secure` nor `--token`. */
 import { IdentityDirectory } from '../../../src/io/tls/identity-directory.ts';
 import { type ClusterTls, clusterTls } from '../../../src/io/tls/secure-options.ts';
-import type { NodeKind } from '../../../src/model/node-state.ts';
+import type { NodeKind } from '../../../src/model/node/node-state.ts';
 import type { TestAuthority } from './test-authority.ts';
 
 const GOSSIP_KEY: Uint8Array = new Uint8Array(32).fill(7);

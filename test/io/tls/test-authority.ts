@@ -8,9 +8,9 @@ import {
 } from '../../../src/io/tls/authority.ts';
 import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
-import type { Identity } from '../../../src/model/identity.ts';
+import type { Identity } from '../../../src/model/security/identity.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { NodeKind } from '../../../src/model/node-state.ts';
+import type { NodeKind } from '../../../src/model/node/node-state.ts';
 
 export interface TestCertificateOptions {
   /**

@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { describe, it } from 'node:test';
 import type { TlsIdentity } from '../../../src/io/tls/tls-identity.ts';
 import { PeerLinks } from '../../../src/io/transport/peer-links.ts';
-import type { NodeProof } from '../../../src/model/identity.ts';
+import type { NodeProof } from '../../../src/model/security/identity.ts';
 import type { MemberId } from '../../../src/model/ids.ts';
 import { TestAuthority } from '../tls/test-authority.ts';
 

@@ -8,7 +8,7 @@ import type { OwnResponse } from '../../../src/gen/funk/v1/OwnResponse.ts';
 import { formatHealthReport } from '../../../src/model/health/health-report.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
-import { TAG_HEALTH } from '../../../src/model/tags.ts';
+import { TAG_HEALTH } from '../../../src/model/gossip/tags.ts';
 import { ApplicationHost } from '../../../src/node/ownership/attached-application.ts';
 import { HealthObserver } from '../../../src/node/health/health-observer.ts';
 import { PortChecks } from '../../../src/node/health/port-checks.ts';

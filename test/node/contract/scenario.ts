@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBelow, randomBetween, SeededRandom, shuffle } from '../../../src/base/random.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { ShardSettingsChange } from '../../../src/model/shard-plan.ts';
+import type { ShardSettingsChange } from '../../../src/model/shards/shard-plan.ts';
 import { type Host, type HostOptions, VOTERS } from './host.ts';
 import { Site } from './site.ts';
 import { World } from './world.ts';

@@ -1,7 +1,7 @@
 /** A cluster of hosts under load, and the checks that compare what their applications do with what they should. */
 import assert from 'node:assert/strict';
 import { type ClusterReading, runChecks } from '../../../cmd/funkctl/checks.ts';
-import type { ShardMap } from '../../../src/model/shard-map.ts';
+import type { ShardMap } from '../../../src/model/shards/shard-map.ts';
 import { memberMessage, shardMapMessage, statusMessage } from '../../../src/servers/management/node-messages.ts';
 import { type PageSources, renderPage } from '../../../src/servers/metrics/http-pages.ts';
 import { NodeMetrics } from '../../../src/servers/metrics/node-metrics.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ReadRange } from '../../../src/api/recipe-survey.ts';
 import { formatHealthReport, JOB_LISTS, parseHealthReport } from '../../../src/model/health/health-report.ts';
-import type { StoreResponse, StoreRequest } from '../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../../../src/model/kv/store-request.ts';
 import { JobMonitor } from '../../../src/node/health/job-monitor.ts';
 import { RevisionTimes } from '../../../src/node/health/revision-times.ts';
 import { reading } from '../../../src/recipes/store/store.ts';

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, NodeId, ShardId, Boot } from '../../../src/model/ids.ts';
-import type { NodeEvent } from '../../../src/model/node-event.ts';
-import type { ShardState } from '../../../src/model/shard-map.ts';
+import type { NodeEvent } from '../../../src/model/node/node-event.ts';
+import type { ShardState } from '../../../src/model/shards/shard-map.ts';
 import { Ownerships } from '../../../src/node/ownership/ownerships.ts';
 import { ShardHookCalls } from '../../../src/node/ownership/shard-hook-calls.ts';
 import {

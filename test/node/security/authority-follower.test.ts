@@ -10,7 +10,7 @@ import { signerOf } from '../../../src/io/tls/authority-exchange.ts';
 import { AuthorityKeys } from '../../../src/io/tls/authority-keys.ts';
 import type { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
-import type { NodeKind } from '../../../src/model/node-state.ts';
+import type { NodeKind } from '../../../src/model/node/node-state.ts';
 import { AuthorityFollower } from '../../../src/node/security/authority-follower.ts';
 import { CertificateRenewal } from '../../../src/node/security/certificate-renewal.ts';
 import { GossipKeys } from '../../../src/node/security/gossip-keys.ts';

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connectManagement, portKindAt } from '../../../src/client.ts';
-import { TAG_EP_MANAGEMENT, TAG_EP_RAFT } from '../../../src/model/tags.ts';
+import { TAG_EP_MANAGEMENT, TAG_EP_RAFT } from '../../../src/model/gossip/tags.ts';
 import { FunkNode } from '../../../src/node/library/funk-node.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { tempDir } from '../../support/temp-dir.ts';

@@ -8,7 +8,7 @@ import { resolveNodeConfig } from '../../../src/config/node-config.ts';
 import { certificatesIn, IdentityDirectory, IdentityFolderError } from '../../../src/io/tls/identity-directory.ts';
 import { newToken } from '../../../src/io/tls/token-text.ts';
 import type { ClusterId, NodeId } from '../../../src/model/ids.ts';
-import { type Configuration, EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
+import { type Configuration, EMPTY_CONFIGURATION } from '../../../src/model/cluster/log.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { openSecurity, type SecurityStart } from '../../../src/node/security/open-security.ts';
 import { saveRound } from '../../../src/node/security/secure-rounds.ts';

@@ -18,7 +18,7 @@ import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import { type PresentedCertificate, parseCertificate } from '../../../src/io/tls/node-certificates.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
 import type { MemberId, NodeId } from '../../../src/model/ids.ts';
-import type { MemberView, NodeView } from '../../../src/model/node-view.ts';
+import type { MemberView, NodeView } from '../../../src/model/node/node-view.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { certificateTags } from '../../../src/node/own-tags.ts';
 import { NodeRevocation } from '../../../src/node/security/node-revocation.ts';

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import type { LogIndex, ShardId } from '../../../src/model/ids.ts';
-import type { ServingEdition } from '../../../src/model/shard-map.ts';
+import type { ServingEdition } from '../../../src/model/shards/shard-map.ts';
 import type { Clock } from '../../../src/model/ports/clock.ts';
 import {
   OwnershipReader,

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, ShardId } from '../../../src/model/ids.ts';
-import type { NodeEvent } from '../../../src/model/node-event.ts';
+import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import { type FromThread, threadWords } from '../../../src/node/thread/thread-messages.ts';
 import { ThreadEventReader, ThreadEventQueue } from '../../../src/node/thread/thread-event-queue.ts';
 

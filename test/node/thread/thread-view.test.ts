@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { MemberView, NodeView } from '../../../src/model/node-view.ts';
+import type { MemberView, NodeView } from '../../../src/model/node/node-view.ts';
 import { ViewReceiver, ViewSender } from '../../../src/node/thread/thread-view.ts';
 import { fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 

@@ -1,6 +1,6 @@
 /** A fake cluster source. The test controls its contents and when it notifies listeners. */
 import { Listeners } from '../../../src/base/listeners.ts';
-import type { ClusterState, ClusterSource } from '../../../src/model/cluster-source.ts';
+import type { ClusterState, ClusterSource } from '../../../src/model/node/cluster-source.ts';
 import type { ClusterId, NodeId } from '../../../src/model/ids.ts';
 import { type FakeMember, fakeMember } from '../../fake-node-handle.ts';
 

@@ -10,7 +10,7 @@ import { afterEach, describe, it } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { shardOfInteger } from '../../../src/model/shard-functions.ts';
+import { shardOfInteger } from '../../../src/model/shards/shard-functions.ts';
 import { NoOwnerError, ShardFetch, type ShardFetchOptions } from '../../../src/routing/client/shard-fetch.ts';
 import { fakeShardMap } from '../../fake-node-handle.ts';
 import { FakeSource } from './fake-source.ts';

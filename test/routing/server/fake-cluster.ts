@@ -4,7 +4,7 @@
  */
 import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
 import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
-import type { ShardMap } from '../../../src/model/shard-map.ts';
+import type { ShardMap } from '../../../src/model/shards/shard-map.ts';
 import { FakeNodeHandle, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 
 /** A fake handle that uses the real clock, because routers depend on it and their timeouts are short in tests. */

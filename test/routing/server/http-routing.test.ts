@@ -12,7 +12,7 @@ import {
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import type { Ownership } from '../../../src/model/shard-map.ts';
+import type { Ownership } from '../../../src/model/shards/shard-map.ts';
 import { HttpRouting, type HttpRoutingOptions } from '../../../src/routing/server/http-routing.ts';
 import * as headers from '../../../src/routing/shared/route-headers.ts';
 import { ShardRouter, type ShardRouterOptions } from '../../../src/routing/server/shard-router.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, ShardId } from '../../../src/model/ids.ts';
-import { IS_HOOK_RUNNING } from '../../../src/model/release-hook.ts';
+import { IS_HOOK_RUNNING } from '../../../src/model/shards/release-hook.ts';
 import type { Timers } from '../../../src/model/ports/timers.ts';
-import type { Ownership } from '../../../src/model/shard-map.ts';
+import type { Ownership } from '../../../src/model/shards/shard-map.ts';
 import { OverdueRequests } from '../../../src/routing/server/overdue-requests.ts';
 
 /** One open stream on shard 0. */

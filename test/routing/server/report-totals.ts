@@ -2,7 +2,7 @@
  * The totals of several routing reports. A router reports once a second, so on a slow machine even a few requests can
  * span several reports.
  */
-import type { RoutingReport } from '../../../src/model/routing-report.ts';
+import type { RoutingReport } from '../../../src/model/workloads/routing-report.ts';
 
 type Totals = Pick<RoutingReport, 'requests' | 'refusals' | 'connections'>;
 

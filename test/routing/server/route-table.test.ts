@@ -1,9 +1,9 @@
 /** Tests that a table which starts from a view agrees with the events that update it. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { currentEndpoints } from '../../../src/model/endpoint-table.ts';
+import { currentEndpoints } from '../../../src/model/gossip/endpoint-table.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { TAG_EP_SERF } from '../../../src/model/tags.ts';
+import { TAG_EP_SERF } from '../../../src/model/gossip/tags.ts';
 import { RouteTable } from '../../../src/routing/server/route-table.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
-import type { AuthRole, KeyPermission } from '../../../src/model/auth.ts';
+import type { AuthRole, KeyPermission } from '../../../src/model/security/auth.ts';
 import { Rights } from '../../../src/servers/access/rights.ts';
 
 const EMPTY = { revision: 1, isEnabled: true, users: [], tokens: [], loginKeys: [], exchange: undefined, shutOut: [] };

@@ -1,9 +1,9 @@
 /** Test users in an in-memory store, and the credentials that they present. */
 import { randomBytes, scryptSync } from 'node:crypto';
 import { utf8 } from '../../../src/base/bytes.ts';
-import type { Caller } from '../../../src/model/access.ts';
-import type { AuthChange, KeyPermission } from '../../../src/model/auth.ts';
-import type { StoreResponse } from '../../../src/model/store-request.ts';
+import type { Caller } from '../../../src/model/security/access.ts';
+import type { AuthChange, KeyPermission } from '../../../src/model/security/auth.ts';
+import type { StoreResponse } from '../../../src/model/kv/store-request.ts';
 import { UserAccess, type UserAccessOptions } from '../../../src/servers/access/user-access.ts';
 import { MemoryStore } from '../etcd-api/memory-store.ts';
 

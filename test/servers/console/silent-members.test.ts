@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import type { NodeView } from '../../../src/model/node-view.ts';
+import type { NodeView } from '../../../src/model/node/node-view.ts';
 import { SilentMembers } from '../../../src/servers/console/silent-members.ts';
 import { fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 

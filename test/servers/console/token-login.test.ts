@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import type { LocalCall } from '../../../src/api/local-calls.ts';
 import { hashOfSecret, formatToken } from '../../../src/io/tls/token-text.ts';
-import type { AccessToken } from '../../../src/model/auth.ts';
+import type { AccessToken } from '../../../src/model/security/auth.ts';
 import { AuditLog } from '../../../src/servers/access/audit-log.ts';
 import type { UserAccess, UserAccessOptions } from '../../../src/servers/access/user-access.ts';
 import { Console } from '../../../src/servers/console/console.ts';

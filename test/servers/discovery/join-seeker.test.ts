@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { NodeKind } from '../../../src/model/node-state.ts';
+import type { NodeKind } from '../../../src/model/node/node-state.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { JoinSeeker } from '../../../src/servers/discovery/join-seeker.ts';
 import { resolveJoin } from '../../../src/servers/discovery/resolve-join.ts';

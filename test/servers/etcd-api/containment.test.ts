@@ -5,7 +5,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { describe, it } from 'node:test';
 import { Client, credentials, Metadata, type StatusObject } from '@grpc/grpc-js';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
-import type { KeyValue } from '../../../src/model/kv.ts';
+import type { KeyValue } from '../../../src/model/kv/kv.ts';
 import { writeKvReply } from '../../../src/servers/etcd-api/codec/kv-replies.ts';
 import { decodeMessage } from '../../../src/wire/etcd/message-codec.ts';
 import { createGateway, type GatewayOptions } from '../../../src/servers/etcd-api/http/gateway.ts';

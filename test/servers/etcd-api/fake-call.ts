@@ -1,5 +1,5 @@
 /** A call that has no connection and records the method's responses. */
-import type { Peer } from '../../../src/model/access.ts';
+import type { Peer } from '../../../src/model/security/access.ts';
 import { Metadata } from '../../../src/io/grpc/metadata.ts';
 import type { GrpcCall } from '../../../src/io/grpc/grpc-call.ts';
 import { type GrpcStatus, INTERNAL_ERROR } from '../../../src/io/grpc/status.ts';

@@ -1,10 +1,10 @@
 /** A single-member store that applies each request immediately and responds asynchronously. */
 import { Kv } from '../../../src/core/kv/kv.ts';
 import type { StoreAccess, StoreWatch } from '../../../src/api/store-access.ts';
-import type { AuthView } from '../../../src/model/auth.ts';
+import type { AuthView } from '../../../src/model/security/auth.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
-import type { KvReply } from '../../../src/model/kv.ts';
-import type { StoreResponse, StoreRequest, StoreResult } from '../../../src/model/store-request.ts';
+import type { KvReply } from '../../../src/model/kv/kv.ts';
+import type { StoreResponse, StoreRequest, StoreResult } from '../../../src/model/kv/store-request.ts';
 import type { KvItem } from '../../../src/wire/kv/batch.ts';
 
 const TERM = 1 as Term;

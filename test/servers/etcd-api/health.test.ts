@@ -1,7 +1,7 @@
 /** Tests the health pages and the gRPC health service on the client port. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Alarm } from '../../../src/model/alarm.ts';
+import type { Alarm } from '../../../src/model/kv/alarm.ts';
 import { healthMethods } from '../../../src/servers/etcd-api/health-service.ts';
 import { healthPages } from '../../../src/servers/etcd-api/http/health-pages.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';

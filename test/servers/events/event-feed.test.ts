@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
 import { describe, it } from 'node:test';
 import { nodeStreams } from '../../../src/servers/events/node-streams.ts';
-import type { NodeEvent } from '../../../src/model/node-event.ts';
+import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import { NodeGossip } from '../../../src/node/library/node-gossip.ts';
 import { RefusedError } from '../../../src/api/handle-errors.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';

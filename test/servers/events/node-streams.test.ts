@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { concatMap, NEVER, type Observable } from 'rxjs';
 import { nodeStreams } from '../../../src/servers/events/node-streams.ts';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
-import type { NodeEvent } from '../../../src/model/node-event.ts';
+import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 
 interface Seen<T> {

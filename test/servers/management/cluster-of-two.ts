@@ -8,8 +8,8 @@ import {
   type ManagementServerOptions,
 } from '../../../src/servers/management/server.ts';
 import { formatEndpoint } from '../../../src/model/endpoint.ts';
-import type { NodeView } from '../../../src/model/node-view.ts';
-import { TAG_EP_SERF } from '../../../src/model/tags.ts';
+import type { NodeView } from '../../../src/model/node/node-view.ts';
+import { TAG_EP_SERF } from '../../../src/model/gossip/tags.ts';
 import type { LogLevel, Logger } from '../../../src/model/ports/logger.ts';
 import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { failTest } from '../../fake-failures.ts';

@@ -8,7 +8,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { ClusterWatch } from '../../../src/client/cluster-watch.ts';
 import { toShardMapModel } from '../../../src/client/watched-cluster.ts';
 import { shardMapMessage } from '../../../src/servers/management/node-messages.ts';
-import type { ClusterState } from '../../../src/model/cluster-source.ts';
+import type { ClusterState } from '../../../src/model/node/cluster-source.ts';
 import { formatEndpoint } from '../../../src/model/endpoint.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { FakeNodeHandle, fakeShardMap, fakeView } from '../../fake-node-handle.ts';

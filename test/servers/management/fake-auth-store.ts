@@ -1,8 +1,8 @@
 /** A store that holds only users, roles and tokens, and does not need a cluster. */
 import { Auth } from '../../../src/core/kv/auth.ts';
 import type { StoreAccess, StoreWatch } from '../../../src/api/store-access.ts';
-import type { AuthChange, AuthView } from '../../../src/model/auth.ts';
-import type { StoreResponse, StoreRequest } from '../../../src/model/store-request.ts';
+import type { AuthChange, AuthView } from '../../../src/model/security/auth.ts';
+import type { StoreResponse, StoreRequest } from '../../../src/model/kv/store-request.ts';
 
 export class FakeAuthStore implements StoreAccess {
   readonly #auth: Auth = new Auth();

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { it, type TestContext } from 'node:test';
 import { loadProtos } from '../../../src/api/management/protos.ts';
-import type { NodeView } from '../../../src/model/node-view.ts';
+import type { NodeView } from '../../../src/model/node/node-view.ts';
 import { FollowedView } from '../../../src/servers/management/non-member/followed-view.ts';
 import { WatchState } from '../../../src/servers/management/watch-state.ts';
 import { FakeNodeHandle, fakeShardMap, fakeView } from '../../fake-node-handle.ts';

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ForbiddenError } from '../../../src/api/access/access-errors.ts';
 import { callerOf } from '../../../src/api/access/forwarded-caller.ts';
-import type { Caller } from '../../../src/model/access.ts';
-import type { Identity } from '../../../src/model/identity.ts';
+import type { Caller } from '../../../src/model/security/access.ts';
+import type { Identity } from '../../../src/model/security/identity.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { callerMetadata } from '../../../src/servers/management/non-member/forwarded-calls.ts';
 

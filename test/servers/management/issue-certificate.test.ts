@@ -10,7 +10,7 @@ import { newKeyPair } from '../../../src/io/tls/authority.ts';
 import { grpcClient } from '../../../src/io/tls/grpc-client.ts';
 import { SecureConnect } from '../../../src/io/tls/secure-connect.ts';
 import { newToken } from '../../../src/io/tls/token-text.ts';
-import type { AccessToken } from '../../../src/model/auth.ts';
+import type { AccessToken } from '../../../src/model/security/auth.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import { callUnary } from '../../../src/api/management/unary-call.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';

@@ -6,8 +6,8 @@ import { describe, it } from 'node:test';
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { type StatusObject, status } from '@grpc/grpc-js';
 import { serviceDefinition } from '../../../src/api/management/service-definition.ts';
-import { ListExpiredError } from '../../../src/model/item-list.ts';
-import type { KeyValue } from '../../../src/model/kv.ts';
+import { ListExpiredError } from '../../../src/model/kv/item-list.ts';
+import type { KeyValue } from '../../../src/model/kv/kv.ts';
 import { createLargeResponseInterceptor, largeResponse } from '../../../src/servers/management/large-responses.ts';
 
 const KV: KeyValue = {

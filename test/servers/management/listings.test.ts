@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
-import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shards/shard-settings.ts';
 import { backup } from '../../../src/servers/management/handlers/maintenance.ts';
 import { peerText } from '../../../src/servers/management/rpc.ts';
 import { encodeBackup } from '../../../src/wire/raft/backup-file.ts';

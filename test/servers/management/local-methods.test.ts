@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import type { LocalResponse } from '../../../src/api/local-calls.ts';
-import type { AccessRequirement } from '../../../src/model/access.ts';
+import type { AccessRequirement } from '../../../src/model/security/access.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { clusterOfTwo } from './cluster-of-two.ts';

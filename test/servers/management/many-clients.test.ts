@@ -10,7 +10,7 @@ import type { GetLoadResponse__Output } from '../../../src/gen/funk/v1/GetLoadRe
 import type { GetShardMapResponse__Output } from '../../../src/gen/funk/v1/GetShardMapResponse.ts';
 import type { GetStatusResponse__Output } from '../../../src/gen/funk/v1/GetStatusResponse.ts';
 import type { WatchResponse__Output } from '../../../src/gen/funk/v1/WatchResponse.ts';
-import type { ShardMap } from '../../../src/model/shard-map.ts';
+import type { ShardMap } from '../../../src/model/shards/shard-map.ts';
 import type { ManagementServerOptions } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 import { SlowWork } from '../../io/pacing/slow-work.ts';

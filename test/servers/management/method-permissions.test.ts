@@ -9,7 +9,7 @@ import { type CallRefusedError, connectKv, connectManagement, type ManagementCli
 import { ForbiddenError } from '../../../src/api/access/access-errors.ts';
 import { SessionExpiredError } from '../../../src/api/kv/kv-errors.ts';
 import type { CertificateIssuer } from '../../../src/io/tls/certificate-issuer.ts';
-import type { KvRequest } from '../../../src/model/kv.ts';
+import type { KvRequest } from '../../../src/model/kv/kv.ts';
 import { callKv } from '../../../src/servers/management/guarded-kv.ts';
 import { permissionForMethod } from '../../../src/servers/management/method-permissions.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';

@@ -17,7 +17,7 @@ import {
 } from '../../../src/client.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { ShardMap } from '../../../src/model/shard-map.ts';
+import type { ShardMap } from '../../../src/model/shards/shard-map.ts';
 import { JoinFailedError, OutcomeUnknownError, RefusedError } from '../../../src/api/handle-errors.ts';
 import { FakeNodeHandle, fakeMember, fakeMemberId, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 import { type ClusterOfTwo, clusterOfTwo, type ServedNode, serve } from './cluster-of-two.ts';

@@ -14,9 +14,9 @@ import {
   openClusterReader,
 } from '../../../src/client.ts';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
-import { selectorId } from '../../../src/model/node-selector.ts';
-import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
-import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
+import { selectorId } from '../../../src/model/shards/node-selector.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shards/shard-settings.ts';
+import { EMPTY_CONFIGURATION } from '../../../src/model/cluster/log.ts';
 import type { ManagementServerOptions } from '../../../src/servers/management/server.ts';
 import { FollowedView } from '../../../src/servers/management/non-member/followed-view.ts';
 import { Upstream } from '../../../src/servers/management/non-member/upstream.ts';

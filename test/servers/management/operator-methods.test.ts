@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../src/model/shard-settings.ts';
-import { NO_STANDBY } from '../../../src/model/shard-map.ts';
-import type { MemberView } from '../../../src/model/node-view.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../src/model/shards/shard-settings.ts';
+import { NO_STANDBY } from '../../../src/model/shards/shard-map.ts';
+import type { MemberView } from '../../../src/model/node/node-view.ts';
 import { decodeMap } from '../../../src/wire/sharding/map-image.ts';
 import { recordFailures } from '../../fake-failures.ts';
 import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';

@@ -4,7 +4,7 @@ import { it } from 'node:test';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import { SessionExpiredError } from '../../../src/api/kv/kv-errors.ts';
 import type { LogIndex } from '../../../src/model/ids.ts';
-import type { KvRequest } from '../../../src/model/kv.ts';
+import type { KvRequest } from '../../../src/model/kv/kv.ts';
 import { callKv, markedSession, withOwnSession } from '../../../src/servers/management/guarded-kv.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { certified } from '../access/users.ts';

@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type AccessControl, OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import { abortable } from '../../../src/api/abortable.ts';
 import { serviceDefinition } from '../../../src/api/management/service-definition.ts';
-import type { Refusal } from '../../../src/model/access.ts';
+import type { Refusal } from '../../../src/model/security/access.ts';
 import { exchange } from '../../../src/servers/management/handlers/exchange.ts';
 import { type ApplicationStream, own } from '../../../src/servers/management/handlers/own.ts';
 import { watch } from '../../../src/servers/management/handlers/watch.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
 import { serviceDefinition } from '../../../src/api/management/service-definition.ts';
-import { arrayList } from '../../../src/model/item-list.ts';
+import { arrayList } from '../../../src/model/kv/item-list.ts';
 import type { ApplicationStream } from '../../../src/servers/management/handlers/own.ts';
 import type { ManagementServerOptions } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';

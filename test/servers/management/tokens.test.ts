@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { CreateTokenRequest } from '../../../src/gen/funk/v1/CreateTokenRequest.ts';
-import type { AuthView } from '../../../src/model/auth.ts';
+import type { AuthView } from '../../../src/model/security/auth.ts';
 import { readAuth } from '../../../src/api/access/auth-store.ts';
 import { RefusedError } from '../../../src/api/handle-errors.ts';
 import { fingerprintOf, verifySecret, parseToken } from '../../../src/io/tls/token-text.ts';

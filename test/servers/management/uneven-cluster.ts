@@ -1,6 +1,6 @@
 /** A cluster in which every count differs, so that a status or a scrape that reports the wrong one is detected. */
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
-import type { NodeView } from '../../../src/model/node-view.ts';
+import type { NodeView } from '../../../src/model/node/node-view.ts';
 import { type FakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 
 const NON_VOTER = { raft: '', tags: { 'fn.role': 'non-voter' } } as const;

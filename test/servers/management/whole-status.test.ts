@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { connectManagement } from '../../../src/client.ts';
 import { packageVersion } from '../../../src/io/package-version.ts';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
-import type { NodeView } from '../../../src/model/node-view.ts';
+import type { NodeView } from '../../../src/model/node/node-view.ts';
 import { FakeNodeHandle, fakeBoot } from '../../fake-node-handle.ts';
 import { serve } from './cluster-of-two.ts';
 import { unevenView } from './uneven-cluster.ts';

@@ -16,9 +16,9 @@ import {
 import type { MetricsSource } from '../../../src/servers/metrics/metrics-source.ts';
 import { ScrapeList } from '../../../src/servers/metrics/scrape-list.ts';
 import { scrapeTargets } from '../../../src/servers/metrics/service-discovery.ts';
-import type { NodeState } from '../../../src/model/node-state.ts';
-import type { NodeView } from '../../../src/model/node-view.ts';
-import { TAG_ENTITIES } from '../../../src/model/tags.ts';
+import type { NodeState } from '../../../src/model/node/node-state.ts';
+import type { NodeView } from '../../../src/model/node/node-view.ts';
+import { TAG_ENTITIES } from '../../../src/model/gossip/tags.ts';
 import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { freePort } from '../../support/ports.ts';

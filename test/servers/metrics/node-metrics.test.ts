@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterId, LogIndex, NodeId } from '../../../src/model/ids.ts';
-import type { NodeStats } from '../../../src/model/node-stats.ts';
-import type { NodeView } from '../../../src/model/node-view.ts';
+import type { NodeStats } from '../../../src/model/node/node-stats.ts';
+import type { NodeView } from '../../../src/model/node/node-view.ts';
 import { zeroStats } from '../../fake-node-stats.ts';
 import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 import {

@@ -1,7 +1,7 @@
 /** A sample running node. Every metric family has a sample, and all values within a subsystem are distinct. */
 import type { NodeId } from '../../../src/model/ids.ts';
-import { noEntityCounts } from '../../../src/model/entity-counts.ts';
-import type { NodeStats } from '../../../src/model/node-stats.ts';
+import { noEntityCounts } from '../../../src/model/workloads/entity-counts.ts';
+import type { NodeStats } from '../../../src/model/node/node-stats.ts';
 import { NodeMetrics } from '../../../src/servers/metrics/node-metrics.ts';
 import type { ServerStats } from '../../../src/servers/metrics/server-stats.ts';
 import type { LogLevel, Logger } from '../../../src/model/ports/logger.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { NodeStats } from '../../../src/model/node-stats.ts';
+import type { NodeStats } from '../../../src/model/node/node-stats.ts';
 import { NodeMetrics } from '../../../src/servers/metrics/node-metrics.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { zeroStats } from '../../fake-node-stats.ts';

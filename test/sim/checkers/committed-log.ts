@@ -4,7 +4,7 @@
  * so it does not rely on the core's own reports.
  */
 import { crc32c } from '../../../src/base/crc32c.ts';
-import type { Entry } from '../../../src/model/log.ts';
+import type { Entry } from '../../../src/model/cluster/log.ts';
 import type { Checker } from '../checkers.ts';
 import type { SimulatedProcess } from '../process.ts';
 import type { Simulation } from '../simulation.ts';

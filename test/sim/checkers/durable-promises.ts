@@ -4,7 +4,7 @@
  * durable images instead of relying on the core's reports.
  */
 import { memberId, type MemberId } from '../../../src/model/ids.ts';
-import type { Configuration, HardState } from '../../../src/model/log.ts';
+import type { Configuration, HardState } from '../../../src/model/cluster/log.ts';
 import type { Checker } from '../checkers.ts';
 import type { SimulatedProcess } from '../process.ts';
 import type { LogImage } from '../directory.ts';

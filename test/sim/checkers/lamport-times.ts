@@ -3,8 +3,8 @@
  * however often it is received.
  */
 import { fromUtf8 } from '../../../src/base/bytes.ts';
-import type { NodeEvent } from '../../../src/model/node-event.ts';
-import type { SerfStats } from '../../../src/model/node-stats.ts';
+import type { NodeEvent } from '../../../src/model/node/node-event.ts';
+import type { SerfStats } from '../../../src/model/node/node-stats.ts';
 import type { Checker } from '../checkers.ts';
 import type { SimulatedProcess } from '../process.ts';
 import type { Simulation } from '../simulation.ts';

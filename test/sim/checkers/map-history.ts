@@ -3,8 +3,8 @@
  * process returns to an older map (SH-3), and a shard's epoch increases exactly when its (node, boot) owner changes
  * (SO-7, ownership.md 7).
  */
-import type { NodeEvent } from '../../../src/model/node-event.ts';
-import { type ShardMap, sharedShards } from '../../../src/model/shard-map.ts';
+import type { NodeEvent } from '../../../src/model/node/node-event.ts';
+import { type ShardMap, sharedShards } from '../../../src/model/shards/shard-map.ts';
 import type { Checker } from '../checkers.ts';
 import type { SimulatedProcess } from '../process.ts';
 import type { Simulation } from '../simulation.ts';

@@ -5,8 +5,8 @@
  * shard is identified by its number within its numbering, regardless of its position in any node's map.
  */
 import type { ShardId } from '../../../src/model/ids.ts';
-import type { NodeEvent } from '../../../src/model/node-event.ts';
-import { type ShardMap, slotCount, slotOf } from '../../../src/model/shard-map.ts';
+import type { NodeEvent } from '../../../src/model/node/node-event.ts';
+import { type ShardMap, slotCount, slotOf } from '../../../src/model/shards/shard-map.ts';
 import type { Checker } from '../checkers.ts';
 import type { SimulatedProcess } from '../process.ts';
 import type { Simulation } from '../simulation.ts';

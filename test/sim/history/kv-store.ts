@@ -3,7 +3,7 @@
  * responses are compared with it. It handles sessions itself, and delegates keys to the model of etcd's store.
  */
 import { fromUtf8 } from '../../../src/base/bytes.ts';
-import type { KeyRange, KvEvent, KvReply, KvResult, SessionMark, StoreQuery } from '../../../src/model/kv.ts';
+import type { KeyRange, KvEvent, KvReply, KvResult, SessionMark, StoreQuery } from '../../../src/model/kv/kv.ts';
 import type { KvBatch, KvItem } from '../../../src/wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX } from '../../../src/wire/kv/limits.ts';
 import { StoreModel } from '../../core/kv/store-model.ts';

@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
-import type { KvMutation, KvReply, KvRequest, KvResult, RangeQuery } from '../../../src/model/kv.ts';
+import type { KvMutation, KvReply, KvRequest, KvResult, RangeQuery } from '../../../src/model/kv/kv.ts';
 import type { KvItem } from '../../../src/wire/kv/batch.ts';
 import { Chance } from '../chance.ts';
 import { checkLinearizable } from './linearizability.ts';

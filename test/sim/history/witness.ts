@@ -7,8 +7,8 @@
  * The check is O(n log n), so histories need no size limit. Wrong revisions cannot mislead it, because the replay would
  * produce different replies for them.
  */
-import type { KeyValue, KvReply, KvRequest, KvResult, StoreOperation } from '../../../src/model/kv.ts';
-import type { StoreRequest } from '../../../src/model/store-request.ts';
+import type { KeyValue, KvReply, KvRequest, KvResult, StoreOperation } from '../../../src/model/kv/kv.ts';
+import type { StoreRequest } from '../../../src/model/kv/store-request.ts';
 import { fromUtf8 } from '../../../src/base/bytes.ts';
 import type { KvBatch, KvItem } from '../../../src/wire/kv/batch.ts';
 import { Violation } from '../violation.ts';

@@ -5,7 +5,7 @@ import { ByteReader, ByteWriter, utf8 } from '../../../src/base/bytes.ts';
 import { DecodeError } from '../../../src/base/errors.ts';
 import { memberId } from '../../../src/model/ids.ts';
 import type { LogIndex, MemberId, NodeId, DataId, Term } from '../../../src/model/ids.ts';
-import type { Configuration, Entry, LogId } from '../../../src/model/log.ts';
+import type { Configuration, Entry, LogId } from '../../../src/model/cluster/log.ts';
 import { decodeConfiguration, encodeConfiguration, readEntry, writeEntry } from '../../../src/wire/raft/entry.ts';
 import { decodeRaftMessage, encodeRaftMessage, TERM_MAX } from '../../../src/wire/raft/rpc.ts';
 import type { RaftMessage } from '../../../src/wire/raft/rpc.ts';

@@ -4,8 +4,8 @@
  * accepting entries once the disk is full. See raft.md 11.6 and R-7.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { DiskSpace } from '../../../model/disk-space.ts';
-import { TAG_STORAGE } from '../../../model/tags.ts';
+import type { DiskSpace } from '../../../model/cluster/disk-space.ts';
+import { TAG_STORAGE } from '../../../model/gossip/tags.ts';
 import { notify } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Gossip } from '../peers/gossip.ts';

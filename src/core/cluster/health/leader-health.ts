@@ -5,10 +5,10 @@
  * voter. A healthy leader transfers leadership only to a voter with a higher priority. See raft.md 11.6, 12.3 and 12.4.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { UnfitReason } from '../../../model/unfit-reason.ts';
+import type { UnfitReason } from '../../../model/cluster/unfit-reason.ts';
 import { type MemberId, nodeIdOf, type Term } from '../../../model/ids.ts';
-import { TAG_HEALTH_PROBLEM } from '../../../model/tags.ts';
-import { electionSpreadMs } from '../../../model/timing.ts';
+import { TAG_HEALTH_PROBLEM } from '../../../model/gossip/tags.ts';
+import { electionSpreadMs } from '../../../model/cluster/timing.ts';
 import type { BaseContext } from '../base-context.ts';
 import { notify, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';

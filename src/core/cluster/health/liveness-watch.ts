@@ -2,7 +2,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
 import { type Endpoint, formatEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
-import { FAST_PACE } from '../../../model/follow-pace.ts';
+import { FAST_PACE } from '../../../model/cluster/follow-pace.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import { Liveness, LIVENESS_SECRET_BYTES } from '../../liveness/liveness.ts';

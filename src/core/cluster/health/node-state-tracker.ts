@@ -1,8 +1,8 @@
 /** Reports changes in a node's state, role and leader, and in what it is waiting for. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type NodeId, NO_TERM, type Term } from '../../../model/ids.ts';
-import type { NodeRole, NodeState } from '../../../model/node-state.ts';
-import type { Waiting } from '../../../model/node-view.ts';
+import type { NodeRole, NodeState } from '../../../model/node/node-state.ts';
+import type { Waiting } from '../../../model/node/node-view.ts';
 import { notify } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { KnownLeader } from '../replica/replica.ts';

@@ -3,10 +3,10 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
-import type { Configuration } from '../../../model/log.ts';
-import type { MergeStatus } from '../../../model/merge-status.ts';
-import type { NodeKind, NodeRole, NodeState } from '../../../model/node-state.ts';
-import { applicationState, TAG_ATTACHMENT } from '../../../model/tags.ts';
+import type { Configuration } from '../../../model/cluster/log.ts';
+import type { MergeStatus } from '../../../model/cluster/merge-status.ts';
+import type { NodeKind, NodeRole, NodeState } from '../../../model/node/node-state.ts';
+import { applicationState, TAG_ATTACHMENT } from '../../../model/gossip/tags.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterCreation } from '../identity/cluster-creation.ts';
 import type { ClusterIdentity, Conflict } from '../identity/cluster-identity.ts';

@@ -1,6 +1,6 @@
 /** Describes the progress of a node that is receiving a snapshot or a long part of the log. */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { Waiting } from '../../../model/node-view.ts';
+import type { Waiting } from '../../../model/node/node-view.ts';
 import type { CatchUpProgress } from '../replica/catch-up.ts';
 
 /** Shorter transfers are not reported. A node that is serving may lag for longer, as it does after a large write. */

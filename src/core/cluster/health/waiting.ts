@@ -2,9 +2,9 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
-import { formatNodesToStart } from '../../../model/node-location.ts';
-import type { Waiting } from '../../../model/node-view.ts';
-import { removedText } from '../../../model/removal.ts';
+import { formatNodesToStart } from '../../../model/node/node-location.ts';
+import type { Waiting } from '../../../model/node/node-view.ts';
+import { removedText } from '../../../model/cluster/removal.ts';
 import { conflictAdvice } from '../identity/conflict-advice.ts';
 import { holdsLog } from '../peers/peers.ts';
 import { type EtcdStatus, type NodeStateInput, deriveNodeState } from './node-state.ts';

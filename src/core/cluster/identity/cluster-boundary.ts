@@ -3,7 +3,7 @@
  * this node ignores, and reports those clusters.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { ClusterClaim } from '../../../model/cluster-claim.ts';
+import type { ClusterClaim } from '../../../model/cluster/cluster-claim.ts';
 import { type Endpoint, formatEndpoint } from '../../../model/endpoint.ts';
 import { type ClusterId, isClusterId, isNodeId } from '../../../model/ids.ts';
 import {
@@ -12,10 +12,17 @@ import {
   formatMergeStatus,
   mergeStatusOf,
   parseMergeStatus,
-} from '../../../model/merge-status.ts';
-import type { NameClaim } from '../../../model/name-claim.ts';
-import type { IgnoredCluster } from '../../../model/node-view.ts';
-import { TAG_CLUSTER_ID, TAG_EP_RAFT, TAG_MERGE, TAG_ROLE, TAG_SERVICE_NAME, TAG_YIELDS } from '../../../model/tags.ts';
+} from '../../../model/cluster/merge-status.ts';
+import type { NameClaim } from '../../../model/gossip/name-claim.ts';
+import type { IgnoredCluster } from '../../../model/node/node-view.ts';
+import {
+  TAG_CLUSTER_ID,
+  TAG_EP_RAFT,
+  TAG_MERGE,
+  TAG_ROLE,
+  TAG_SERVICE_NAME,
+  TAG_YIELDS,
+} from '../../../model/gossip/tags.ts';
 import type { ClusterRelations, Relation } from '../../serf/serf.ts';
 import { notify, warn } from '../effects.ts';
 import type { NodeStateTracker } from '../health/node-state-tracker.ts';

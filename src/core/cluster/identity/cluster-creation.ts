@@ -14,7 +14,7 @@ import {
   type NodeId,
   type Term,
 } from '../../../model/ids.ts';
-import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../../model/log.ts';
+import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../../model/cluster/log.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { encodeConfiguration } from '../../../wire/raft/entry.ts';
 import type { NewCluster } from '../replica/replicated-state.ts';

@@ -5,13 +5,13 @@
  * clusters with the same name" in duplicates.md.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { type AbandonedCluster, ABANDONED_MAX } from '../../../model/abandoned-cluster.ts';
-import type { ClusterClaim } from '../../../model/cluster-claim.ts';
+import { type AbandonedCluster, ABANDONED_MAX } from '../../../model/cluster/abandoned-cluster.ts';
+import type { ClusterClaim } from '../../../model/cluster/cluster-claim.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
-import type { Configuration } from '../../../model/log.ts';
-import type { Yielded } from '../../../model/yielded-cluster.ts';
+import type { Configuration } from '../../../model/cluster/log.ts';
+import type { Yielded } from '../../../model/cluster/yielded-cluster.ts';
 import type { BaseContext } from '../base-context.ts';
 import { holdsLog, type Peer, type Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';

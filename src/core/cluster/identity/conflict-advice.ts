@@ -4,7 +4,7 @@
  */
 import { formatEndpoint } from '../../../model/endpoint.ts';
 import type { ClusterId } from '../../../model/ids.ts';
-import { describeNode, formatNodesToStart } from '../../../model/node-location.ts';
+import { describeNode, formatNodesToStart } from '../../../model/node/node-location.ts';
 import type { NodeLocations } from '../peers/node-locations.ts';
 import type { Conflict } from './cluster-identity.ts';
 import { shellWord } from '../../../model/text/printed-text.ts';

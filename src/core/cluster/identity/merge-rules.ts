@@ -2,8 +2,13 @@
  * Decides what happens when two clusters with the same name meet. The rows are those of the table in duplicates.md.
  * Both sides decide from each other's tags, so that clusters that both continue never share their gossip.
  */
-import type { ClusterClaim } from '../../../model/cluster-claim.ts';
-import { areRelated, ESTABLISHED_VOTERS, fingerprintOf, type MergeStatus } from '../../../model/merge-status.ts';
+import type { ClusterClaim } from '../../../model/cluster/cluster-claim.ts';
+import {
+  areRelated,
+  ESTABLISHED_VOTERS,
+  fingerprintOf,
+  type MergeStatus,
+} from '../../../model/cluster/merge-status.ts';
 
 export interface Party extends MergeStatus {
   readonly clusterId: string;

@@ -4,10 +4,10 @@
  * happens to its voters or the network. duplicates.md explains how to move its nodes to the other cluster.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { ClusterClaim } from '../../../model/cluster-claim.ts';
+import type { ClusterClaim } from '../../../model/cluster/cluster-claim.ts';
 import type { ClusterId, MemberId } from '../../../model/ids.ts';
-import { parseMergeStatus } from '../../../model/merge-status.ts';
-import type { Yielded } from '../../../model/yielded-cluster.ts';
+import { parseMergeStatus } from '../../../model/cluster/merge-status.ts';
+import type { Yielded } from '../../../model/cluster/yielded-cluster.ts';
 import type { Peer } from '../peers/peers.ts';
 import { mustYield, type OwnCluster, prevails } from './merge-rules.ts';
 

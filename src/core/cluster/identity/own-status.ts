@@ -1,6 +1,6 @@
 /** Derives what this node publishes about its cluster, from its log or from the voters' tags. */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { type ClusterClaim, REPLACED_MAX } from '../../../model/cluster-claim.ts';
+import { type ClusterClaim, REPLACED_MAX } from '../../../model/cluster/cluster-claim.ts';
 import type { ClusterId, MemberId } from '../../../model/ids.ts';
 import {
   type ClusterProfile,
@@ -8,7 +8,7 @@ import {
   fingerprintOf,
   type MergeMode,
   type MergeStatus,
-} from '../../../model/merge-status.ts';
+} from '../../../model/cluster/merge-status.ts';
 import { isKvCommand } from '../../../wire/command/command.ts';
 import type { BaseContext } from '../base-context.ts';
 import { holdsLog, type Peer, type Peers } from '../peers/peers.ts';

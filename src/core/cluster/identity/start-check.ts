@@ -9,8 +9,8 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { dataIdOf, type MemberId, type NodeId } from '../../../model/ids.ts';
-import type { NameClaim } from '../../../model/name-claim.ts';
-import type { NodeState } from '../../../model/node-state.ts';
+import type { NameClaim } from '../../../model/gossip/name-claim.ts';
+import type { NodeState } from '../../../model/node/node-state.ts';
 import type { OwnClaim } from '../../serf/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';

@@ -4,7 +4,7 @@
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { Steps, Work } from '../../../base/steps.ts';
-import type { KvResponse, StoreOperation } from '../../../model/kv.ts';
+import type { KvResponse, StoreOperation } from '../../../model/kv/kv.ts';
 import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
 import { decodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_REQUEST_BYTES_MAX, KV_RESULT_BYTES_MAX } from '../../../wire/kv/limits.ts';

@@ -1,6 +1,6 @@
 /** Decides which client writes the leader rejects while an alarm is raised. The rules are the same as in etcd. */
-import type { Alarm } from '../../../model/alarm.ts';
-import type { KvResponse, StoreOperation } from '../../../model/kv.ts';
+import type { Alarm } from '../../../model/kv/alarm.ts';
+import type { KvResponse, StoreOperation } from '../../../model/kv/kv.ts';
 import { decodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import { invalid, type OpenRequest, refused } from './pending-requests.ts';

@@ -3,7 +3,7 @@
  * send, so all replicas compact at the same position in the log, whatever their versions, clocks and settings are.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { AutoCompaction, HistoryLimits, Revision } from '../../../model/kv.ts';
+import type { AutoCompaction, HistoryLimits, Revision } from '../../../model/kv/kv.ts';
 
 /**
  * The limits that replicas enforce on their own while the cluster has a node of version 0.2.0, which does not propose

@@ -7,7 +7,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId } from '../../../model/ids.ts';
-import type { Revision } from '../../../model/kv.ts';
+import type { Revision } from '../../../model/kv/kv.ts';
 import { validateStoreRequest } from '../../../wire/kv/store-checks.ts';
 import { resultLimitText } from '../../../wire/kv/store-errors.ts';
 import { ResultLimits } from '../../kv/kv.ts';

@@ -6,8 +6,8 @@
 import { unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId } from '../../../model/ids.ts';
-import type { Revision } from '../../../model/kv.ts';
-import { stoppedReason } from '../../../model/stopped-cluster.ts';
+import type { Revision } from '../../../model/kv/kv.ts';
+import { stoppedReason } from '../../../model/cluster/stopped-cluster.ts';
 import type { Kv } from '../../kv/kv.ts';
 import type { WatchId } from '../../kv/messages.ts';
 import type { ClusterEffect, WatchChange } from '../messages.ts';

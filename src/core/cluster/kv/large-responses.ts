@@ -8,7 +8,7 @@ import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
-import { ListExpiredError } from '../../../model/item-list.ts';
+import { ListExpiredError } from '../../../model/kv/item-list.ts';
 import { ResponseAssembler, responseChunks } from '../../../wire/kv/response-chunks.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';

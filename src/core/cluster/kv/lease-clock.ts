@@ -14,8 +14,8 @@
 import { DeadlineHeap } from '../../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Term } from '../../../model/ids.ts';
-import type { LeaseResult } from '../../../model/item-list.ts';
-import type { Lease, LeaseId } from '../../../model/kv.ts';
+import type { LeaseResult } from '../../../model/kv/item-list.ts';
+import type { Lease, LeaseId } from '../../../model/kv/kv.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, type LeaseCheckpoint } from '../../../wire/kv/batch.ts';
 import { LEASE_CHECKPOINTS_MAX } from '../../../wire/kv/limits.ts';
 import type { StoreOnlyResult } from '../../../wire/kv/reply.ts';

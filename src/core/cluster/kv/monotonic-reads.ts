@@ -8,7 +8,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId } from '../../../model/ids.ts';
-import type { Revision } from '../../../model/kv.ts';
+import type { Revision } from '../../../model/kv/kv.ts';
 import { decodeKvItem, isCompactItem } from '../../../wire/kv/batch.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';

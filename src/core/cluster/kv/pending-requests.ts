@@ -2,9 +2,9 @@
 import { ByteWriter } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
-import { type PinnedLists, type Reader, sizeOfResult } from '../../../model/item-list.ts';
-import type { KvResponse, KvRefusal, Revision } from '../../../model/kv.ts';
-import type { StoreResponse, StoreResult } from '../../../model/store-request.ts';
+import { type PinnedLists, type Reader, sizeOfResult } from '../../../model/kv/item-list.ts';
+import type { KvResponse, KvRefusal, Revision } from '../../../model/kv/kv.ts';
+import type { StoreResponse, StoreResult } from '../../../model/kv/store-request.ts';
 import { type ForwardedResponse, type StoreOnlyResult, writeResponse } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import type { NumberedResponse } from '../../../wire/peer/peer-message.ts';

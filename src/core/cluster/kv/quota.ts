@@ -4,7 +4,7 @@
  * enters the log.
  */
 import { binaryText } from '../../../base/bytes.ts';
-import { END_OF_KEYS, type KeyRange, type StoreCompare, type StoreOperation } from '../../../model/kv.ts';
+import { END_OF_KEYS, type KeyRange, type StoreCompare, type StoreOperation } from '../../../model/kv/kv.ts';
 import { decodeKvItem, isEtcd35Item } from '../../../wire/kv/batch.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import { KEY_OVERHEAD_BYTES, type Kv } from '../../kv/kv.ts';

@@ -1,7 +1,7 @@
 /** Converts read requests to the steps that produce their responses. */
 import type { Steps } from '../../../base/steps.ts';
-import { type LeaseResult, SMALL_RESULT_BYTES, withLazyArray } from '../../../model/item-list.ts';
-import type { KvReply, Revision, StoreOperation } from '../../../model/kv.ts';
+import { type LeaseResult, SMALL_RESULT_BYTES, withLazyArray } from '../../../model/kv/item-list.ts';
+import type { KvReply, Revision, StoreOperation } from '../../../model/kv/kv.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import { isResultLimitText } from '../../../wire/kv/store-errors.ts';
 import type { Kv, ResultLimits } from '../../kv/kv.ts';

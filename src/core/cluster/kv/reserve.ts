@@ -3,8 +3,8 @@
  * locks and delivering queue items, so that consumers can free space. Nothing that adds application data may use it.
  */
 import { binaryText, compareBytes, utf8 } from '../../../base/bytes.ts';
-import { NO_LEASE } from '../../../model/kv.ts';
-import { BACK_OFF } from '../../../model/recipe-keys.ts';
+import { NO_LEASE } from '../../../model/kv/kv.ts';
+import { BACK_OFF } from '../../../model/workloads/recipe-keys.ts';
 import type { WriteChanges } from '../../kv/kv.ts';
 
 const MIB = 1024 * 1024;

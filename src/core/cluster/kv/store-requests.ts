@@ -2,8 +2,8 @@
 import { unreachable } from '../../../base/assert.ts';
 import type { BytePool } from '../../../base/byte-pool.ts';
 import type { Random } from '../../../base/random.ts';
-import { type LeaseId, NO_LEASE, type Revision } from '../../../model/kv.ts';
-import type { StoreRequest, StoreResult } from '../../../model/store-request.ts';
+import { type LeaseId, NO_LEASE, type Revision } from '../../../model/kv/kv.ts';
+import type { StoreRequest, StoreResult } from '../../../model/kv/store-request.ts';
 import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
 import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { leaseOfWords } from '../../../wire/kv/lease.ts';

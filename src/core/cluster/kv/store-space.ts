@@ -4,8 +4,8 @@
  */
 import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { featureNumber } from '../../../model/features.ts';
-import { type KvResponse, sizeLimitReason } from '../../../model/kv.ts';
+import { featureNumber } from '../../../model/cluster/features.ts';
+import { type KvResponse, sizeLimitReason } from '../../../model/kv/kv.ts';
 import { decodeKvItem, encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { BaseContext } from '../base-context.ts';

@@ -2,7 +2,7 @@
  * Keeps a pipelined write out of the log until it is certain to be applied after the writes that it follows (raft.md
  * 6.4). Only the leader checks this, so the log stays readable for older versions.
  */
-import type { WriteId } from '../../../model/kv.ts';
+import type { WriteId } from '../../../model/kv/kv.ts';
 import { sessionMarkOf } from '../../../wire/kv/batch.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 

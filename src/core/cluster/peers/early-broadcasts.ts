@@ -3,7 +3,7 @@
  * from a push/pull. With an earlier time, its peers would discard them as old (serf-wire.md 15.4).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { GossipRequest } from '../../../model/gossip-request.ts';
+import type { GossipRequest } from '../../../model/gossip/gossip-request.ts';
 import type { RequestId } from '../../../model/ids.ts';
 import type { BaseContext } from '../base-context.ts';
 import { reply } from '../effects.ts';

@@ -1,7 +1,7 @@
 /** Derives endpoint change events from changes in members' tags. */
 import { type Endpoint, parseEndpointTag, sameEndpoint } from '../../../model/endpoint.ts';
-import { isPresent, type Member } from '../../../model/member.ts';
-import type { NodeEvent } from '../../../model/node-event.ts';
+import { isPresent, type Member } from '../../../model/gossip/member.ts';
+import type { NodeEvent } from '../../../model/node/node-event.ts';
 
 type EndpointChanged = Extract<NodeEvent, { kind: 'endpointChanged' }>;
 

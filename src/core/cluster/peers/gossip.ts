@@ -4,9 +4,9 @@
 import { assert, unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
-import type { GossipRequest } from '../../../model/gossip-request.ts';
+import type { GossipRequest } from '../../../model/gossip/gossip-request.ts';
 import type { RequestId } from '../../../model/ids.ts';
-import { ESSENTIAL_TAGS, TAG_DRAINED, TAG_REMOVED } from '../../../model/tags.ts';
+import { ESSENTIAL_TAGS, TAG_DRAINED, TAG_REMOVED } from '../../../model/gossip/tags.ts';
 import type { SerfEffect, SerfEvent, SerfInput, SerfOutcome } from '../../serf/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import { drop, notify, refusal, reply, warn } from '../effects.ts';

@@ -4,7 +4,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
-import type { BacklogChange } from '../../../model/link-backlog.ts';
+import type { BacklogChange } from '../../../model/cluster/link-backlog.ts';
 
 /** Beyond this number of peers, the backlogs that have ended are forgotten. */
 const PEERS_MAX = 8_192;

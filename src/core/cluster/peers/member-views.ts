@@ -4,9 +4,9 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, NodeId } from '../../../model/ids.ts';
-import type { Configuration } from '../../../model/log.ts';
-import type { Member } from '../../../model/member.ts';
-import type { MemberView } from '../../../model/node-view.ts';
+import type { Configuration } from '../../../model/cluster/log.ts';
+import type { Member } from '../../../model/gossip/member.ts';
+import type { MemberView } from '../../../model/node/node-view.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Gossip } from './gossip.ts';

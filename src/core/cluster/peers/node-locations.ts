@@ -11,8 +11,8 @@ import {
   type NodeLocation,
   parseHostName,
   parseLocation,
-} from '../../../model/node-location.ts';
-import { TAG_AWAITS, TAG_EP_MANAGEMENT, TAG_HOST } from '../../../model/tags.ts';
+} from '../../../model/node/node-location.ts';
+import { TAG_AWAITS, TAG_EP_MANAGEMENT, TAG_HOST } from '../../../model/gossip/tags.ts';
 import { encodeTags, META_SIZE_MAX } from '../../../wire/serf/tags.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';

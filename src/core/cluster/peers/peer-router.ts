@@ -6,9 +6,9 @@
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { ClusterClaim } from '../../../model/cluster-claim.ts';
+import type { ClusterClaim } from '../../../model/cluster/cluster-claim.ts';
 import { type Endpoint, NO_RAFT_ENDPOINT } from '../../../model/endpoint.ts';
-import type { NodeProof } from '../../../model/identity.ts';
+import type { NodeProof } from '../../../model/security/identity.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import { FrameCodec } from '../../../wire/peer/frame-codec.ts';
 import { isKvMessage, type PeerFrame, type PeerMessage, type PeerResponse } from '../../../wire/peer/peer-message.ts';

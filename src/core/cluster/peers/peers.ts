@@ -9,11 +9,11 @@ import { parseHealthReport } from '../../../model/health/health-report.ts';
 import { formatEndpoint, parseEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { isClusterId, isNodeId, isDataId, memberId, nodeIdOf } from '../../../model/ids.ts';
-import type { JoinName } from '../../../model/join-name.ts';
-import { isPresent, type Member } from '../../../model/member.ts';
-import { type MergeStatus, mergeStatusOf } from '../../../model/merge-status.ts';
-import type { NodeKind } from '../../../model/node-state.ts';
-import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../../model/shard-settings.ts';
+import type { JoinName } from '../../../model/gossip/join-name.ts';
+import { isPresent, type Member } from '../../../model/gossip/member.ts';
+import { type MergeStatus, mergeStatusOf } from '../../../model/cluster/merge-status.ts';
+import type { NodeKind } from '../../../model/node/node-state.ts';
+import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../../model/shards/shard-settings.ts';
 import {
   applicationState,
   TAG_CAPACITY,
@@ -35,7 +35,7 @@ import {
   TAG_WEIGHT,
   TAG_YIELDS,
   TAG_ZONE,
-} from '../../../model/tags.ts';
+} from '../../../model/gossip/tags.ts';
 import type { Serf } from '../../serf/serf.ts';
 import type { Deployment, NodeTraits } from '../../sharding/messages.ts';
 import type { BaseContext } from '../base-context.ts';

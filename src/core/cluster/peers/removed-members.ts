@@ -3,9 +3,9 @@
  * can be added again, but they are reported to observers as having left.
  */
 import type { NodeId } from '../../../model/ids.ts';
-import { isPresent, type Member } from '../../../model/member.ts';
-import type { NodeEvent } from '../../../model/node-event.ts';
-import { TAG_REMOVED } from '../../../model/tags.ts';
+import { isPresent, type Member } from '../../../model/gossip/member.ts';
+import type { NodeEvent } from '../../../model/node/node-event.ts';
+import { TAG_REMOVED } from '../../../model/gossip/tags.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Peers } from './peers.ts';

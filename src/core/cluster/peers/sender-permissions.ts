@@ -2,9 +2,9 @@
  * Determines which messages a node may send, based on the role in its certificate. A non-voter cannot vote or lead. A
  * non-member also cannot own shards, or read or write keys.
  */
-import { allowsRole, type NodeProof } from '../../../model/identity.ts';
+import { allowsRole, type NodeProof } from '../../../model/security/identity.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
-import type { NodeKind } from '../../../model/node-state.ts';
+import type { NodeKind } from '../../../model/node/node-state.ts';
 import { isAuthItem } from '../../../wire/kv/batch.ts';
 import type { PeerFrame, PeerMessage } from '../../../wire/peer/peer-message.ts';
 

@@ -1,7 +1,7 @@
 /** The interface between a replica and its consensus backend, which is either the Raft core or a standalone etcd. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
-import type { RaftStats } from '../../../model/node-stats.ts';
+import type { RaftStats } from '../../../model/node/node-stats.ts';
 import type { EtcdLogEffect } from '../../etcd-backend/messages.ts';
 import type { RaftEffect, RaftInput, RaftStatusView } from '../../raft/messages.ts';
 

@@ -6,7 +6,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBetween } from '../../../base/random.ts';
 import { type Boot, type DataId, memberId, type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
-import type { ShardMap } from '../../../model/shard-map.ts';
+import type { ShardMap } from '../../../model/shards/shard-map.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';

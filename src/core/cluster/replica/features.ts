@@ -1,6 +1,6 @@
 /**
  * Prevents new entry types from being written to the log until every node in the cluster supports them
- * (model/features.ts). The leader then enables the feature with a log entry. From then on, nodes that run older
+ * (model/cluster/features.ts). The leader then enables the feature with a log entry. From then on, nodes that run older
  * versions are locked out. They do not receive entries, snapshots or leases, so they never stop on data that they
  * cannot read. They resume once they are upgraded.
  */
@@ -12,7 +12,7 @@ import {
   type FeatureState,
   featureNumber,
   LAST_FEATURE,
-} from '../../../model/features.ts';
+} from '../../../model/cluster/features.ts';
 import { type MemberId, type NodeId, nodeIdOf, type RequestId, type Term } from '../../../model/ids.ts';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';

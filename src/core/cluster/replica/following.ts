@@ -4,9 +4,9 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow, type Random } from '../../../base/random.ts';
-import { FAST_PACE, type FollowPace } from '../../../model/follow-pace.ts';
+import { FAST_PACE, type FollowPace } from '../../../model/cluster/follow-pace.ts';
 import type { LogIndex, MemberId } from '../../../model/ids.ts';
-import type { Entry } from '../../../model/log.ts';
+import type { Entry } from '../../../model/cluster/log.ts';
 
 /** A follower switches voters if a response is overdue by this fraction of the retry interval (ownership.md O-16). */
 const OVERDUE_RETRIES = 0.8;

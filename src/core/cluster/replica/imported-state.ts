@@ -1,10 +1,10 @@
 /** Converts between the contents of a key-value store and the replicated state of a cluster. */
 import { DecodeError } from '../../../base/errors.ts';
 import { inOneTurn } from '../../../base/steps.ts';
-import type { AgreedCopy } from '../../../model/backup.ts';
-import { type FeatureName, featureNumber } from '../../../model/features.ts';
+import type { AgreedCopy } from '../../../model/cluster/backup.ts';
+import { type FeatureName, featureNumber } from '../../../model/cluster/features.ts';
 import { type ClusterId, type LogIndex, NO_INDEX, type Term } from '../../../model/ids.ts';
-import type { StoreContents, StoreSummary } from '../../../model/store-contents.ts';
+import type { StoreContents, StoreSummary } from '../../../model/kv/store-contents.ts';
 import { type Command, encodeCommand } from '../../../wire/command/command.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import { buildStore, listContents, Retention, summarizeStore } from '../../kv/kv.ts';

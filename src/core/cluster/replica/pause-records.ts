@@ -2,7 +2,12 @@
 import { ByteReader, type ByteWriter } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { LogIndex } from '../../../model/ids.ts';
-import { type Pause, PAUSE_HOLDER_BYTES_MAX, PAUSE_REASON_BYTES_MAX, PAUSES_MAX } from '../../../model/pause.ts';
+import {
+  type Pause,
+  PAUSE_HOLDER_BYTES_MAX,
+  PAUSE_REASON_BYTES_MAX,
+  PAUSES_MAX,
+} from '../../../model/cluster/pause.ts';
 import type { Command } from '../../../wire/command/command.ts';
 
 type PauseCommand = Extract<Command, { kind: 'pause' | 'resume' }>;

@@ -5,12 +5,12 @@
  */
 import { DecodeError } from '../../../base/errors.ts';
 import { inOneTurn } from '../../../base/steps.ts';
-import type { AgreedCopy, OpenParts } from '../../../model/backup.ts';
+import type { AgreedCopy, OpenParts } from '../../../model/cluster/backup.ts';
 import type { ClusterId, LogIndex, MemberId, Term } from '../../../model/ids.ts';
 import { NO_INDEX } from '../../../model/ids.ts';
-import type { Revision } from '../../../model/kv.ts';
-import type { Configuration, LogId, RecoveredLog } from '../../../model/log.ts';
-import { type ImageInParts, PART_BYTES } from '../../../model/snapshot-parts.ts';
+import type { Revision } from '../../../model/kv/kv.ts';
+import type { Configuration, LogId, RecoveredLog } from '../../../model/cluster/log.ts';
+import { type ImageInParts, PART_BYTES } from '../../../model/cluster/snapshot-parts.ts';
 import { MapState } from '../../sharding/sharding.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { decodeShardCommand } from '../../../wire/sharding/map-entry.ts';

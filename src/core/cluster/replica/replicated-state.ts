@@ -10,16 +10,16 @@ import { DecodeError } from '../../../base/errors.ts';
 import { IncomingBytes } from '../../../base/incoming-bytes.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
 import { type CapturedKv, type EntryFacts, Kv, readKv, type RestoredKv, type WantedResults } from '../../kv/kv.ts';
-import { featureNumber } from '../../../model/features.ts';
+import { featureNumber } from '../../../model/cluster/features.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from '../../../model/ids.ts';
 import { isClusterId, isMemberId, isNodeId, memberId, nodeIdOf, NO_INDEX, NO_TERM } from '../../../model/ids.ts';
-import type { KvReply } from '../../../model/kv.ts';
-import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../model/log.ts';
-import { EMPTY_CONFIGURATION } from '../../../model/log.ts';
-import type { Pause } from '../../../model/pause.ts';
-import { PERMIT_HOLDER_BYTES_MAX, type RestartPermit } from '../../../model/restart-permit.ts';
-import type { ShardHash } from '../../../model/shard-map.ts';
-import type { AppliedTiming, Timing } from '../../../model/timing.ts';
+import type { KvReply } from '../../../model/kv/kv.ts';
+import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../model/cluster/log.ts';
+import { EMPTY_CONFIGURATION } from '../../../model/cluster/log.ts';
+import type { Pause } from '../../../model/cluster/pause.ts';
+import { PERMIT_HOLDER_BYTES_MAX, type RestartPermit } from '../../../model/cluster/restart-permit.ts';
+import type { ShardHash } from '../../../model/shards/shard-map.ts';
+import type { AppliedTiming, Timing } from '../../../model/cluster/timing.ts';
 import type { Command } from '../../../wire/command/command.ts';
 import { decodeCommand, readFeature, writeFeature } from '../../../wire/command/command.ts';
 import { readTiming, readTimingRecord, writeTiming, writeTimingRecord } from '../../../wire/command/timing-record.ts';
@@ -182,7 +182,7 @@ export class ReplicatedState {
     return this.#timing;
   }
 
-  /** The numbers of the enabled features (model/features.ts). */
+  /** The numbers of the enabled features (model/cluster/features.ts). */
   get features(): ReadonlySet<number> {
     return this.#features;
   }

@@ -2,8 +2,8 @@
 import type { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
-import type { SnapshotMeta } from '../../../model/log.ts';
-import type { PartRequest } from '../../../model/snapshot-parts.ts';
+import type { SnapshotMeta } from '../../../model/cluster/log.ts';
+import type { PartRequest } from '../../../model/cluster/snapshot-parts.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { ImageDecoder, type ImageStream } from './image-stream.ts';

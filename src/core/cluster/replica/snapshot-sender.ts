@@ -5,7 +5,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Flight, SendWindow, type WindowSettings } from '../../../base/send-window.ts';
 import type { LogIndex, MemberId, Term } from '../../../model/ids.ts';
-import type { SnapshotMeta } from '../../../model/log.ts';
+import type { SnapshotMeta } from '../../../model/cluster/log.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import { LinkBacklogs } from '../peers/link-backlogs.ts';
 import type { ImageStream } from './image-stream.ts';

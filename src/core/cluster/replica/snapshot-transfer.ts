@@ -2,7 +2,7 @@
 import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
-import { SNAPSHOT_BYTES_MAX } from '../../../model/snapshot-parts.ts';
+import { SNAPSHOT_BYTES_MAX } from '../../../model/cluster/snapshot-parts.ts';
 
 export type SnapshotChunk = Extract<PeerMessage, { kind: 'snapshotChunk' }>;
 

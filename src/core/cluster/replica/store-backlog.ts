@@ -11,7 +11,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Steps, Work } from '../../../base/steps.ts';
 import type { Term } from '../../../model/ids.ts';
-import type { Entry } from '../../../model/log.ts';
+import type { Entry } from '../../../model/cluster/log.ts';
 import { type Kv, SLICE_WORK } from '../../kv/kv.ts';
 import type { ClusterEffect } from '../messages.ts';
 

@@ -7,7 +7,7 @@
  * depend on them.
  */
 import type { LogIndex, Term } from '../../../model/ids.ts';
-import type { Revision } from '../../../model/kv.ts';
+import type { Revision } from '../../../model/kv/kv.ts';
 
 /** 2025-01-01T00:00:00Z. */
 export const FLOOR_TIME_MIN_MS = 1_735_689_600_000;

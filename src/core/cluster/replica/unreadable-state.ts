@@ -4,7 +4,7 @@
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { LogIndex } from '../../../model/ids.ts';
-import type { Entry, SnapshotMeta } from '../../../model/log.ts';
+import type { Entry, SnapshotMeta } from '../../../model/cluster/log.ts';
 import { NewerVersionError } from '../../../wire/command/command.ts';
 import type { WantedResults } from '../../kv/kv.ts';
 import type { ReplicatedState, Applied } from './replicated-state.ts';

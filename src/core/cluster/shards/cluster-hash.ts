@@ -1,8 +1,8 @@
 /** Publishes the cluster's shard hash with its map, and warns about options that do not suit the hash. */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { resizeLimitText, shardCountWarning } from '../../../model/shard-count-warning.ts';
-import { DEFAULT_SHARD_HASH } from '../../../model/shard-hash.ts';
-import { SHARD_COUNT_MAX, type ShardMap } from '../../../model/shard-map.ts';
+import { resizeLimitText, shardCountWarning } from '../../../model/shards/shard-count-warning.ts';
+import { DEFAULT_SHARD_HASH } from '../../../model/shards/shard-hash.ts';
+import { SHARD_COUNT_MAX, type ShardMap } from '../../../model/shards/shard-map.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';

@@ -13,7 +13,7 @@ import {
   LOAD_SPAN_MS_MAX,
   type LoadReport,
   type ShardLoad,
-} from '../../../model/shard-load.ts';
+} from '../../../model/shards/shard-load.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';

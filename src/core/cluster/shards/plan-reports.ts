@@ -2,7 +2,7 @@
 import { InvariantError } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { RequestId } from '../../../model/ids.ts';
-import type { ShardPlanReport } from '../../../model/shard-plan.ts';
+import type { ShardPlanReport } from '../../../model/shards/shard-plan.ts';
 import { runSlice, type SettingsProblem, SLICE_PAUSE_MS, type Sliced } from '../../sharding/sharding.ts';
 import { refusal, reply } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';

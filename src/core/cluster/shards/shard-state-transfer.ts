@@ -10,7 +10,7 @@
 import { concatBytes } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Boot, isAttachedBoot, type LogIndex, type NodeId, type ShardId } from '../../../model/ids.ts';
-import type { HandOverStats } from '../../../model/node-stats.ts';
+import type { HandOverStats } from '../../../model/node/node-stats.ts';
 import {
   type FormerOwner,
   HANDED_OVER_BYTES_MAX,
@@ -18,7 +18,7 @@ import {
   SHARD_STATE_BYTES_MAX,
   type ShardState,
   type SharedShards,
-} from '../../../model/shard-map.ts';
+} from '../../../model/shards/shard-map.ts';
 import type { PeerMessage, StatePiece } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';

@@ -6,13 +6,13 @@
 import { unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { featureNumber } from '../../../model/features.ts';
-import { FAST_PACE } from '../../../model/follow-pace.ts';
+import { featureNumber } from '../../../model/cluster/features.ts';
+import { FAST_PACE } from '../../../model/cluster/follow-pace.ts';
 import type { Boot, LogIndex, MemberId, NodeId, ShardId, Term } from '../../../model/ids.ts';
 import { isAttachedBoot, NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
-import type { Configuration, Entry } from '../../../model/log.ts';
-import type { ShardMap } from '../../../model/shard-map.ts';
-import { awaitsAdmission, TAG_ATTACHMENT } from '../../../model/tags.ts';
+import type { Configuration, Entry } from '../../../model/cluster/log.ts';
+import type { ShardMap } from '../../../model/shards/shard-map.ts';
+import { awaitsAdmission, TAG_ATTACHMENT } from '../../../model/gossip/tags.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { decodeLeaseMessage, encodeLeaseMessage } from '../../../wire/sharding/lease.ts';

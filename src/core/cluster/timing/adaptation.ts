@@ -3,10 +3,10 @@
  * instance. These decisions affect only availability, because every change is safe.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { followPace } from '../../../model/follow-pace.ts';
+import { followPace } from '../../../model/cluster/follow-pace.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import type { Durations, Timing, TimingCause } from '../../../model/timing.ts';
-import { DEFAULT_TIMING, fasterStep, slowerStep } from '../../../model/timing-steps.ts';
+import type { Durations, Timing, TimingCause } from '../../../model/cluster/timing.ts';
+import { DEFAULT_TIMING, fasterStep, slowerStep } from '../../../model/cluster/timing-steps.ts';
 
 /** The number of incidents in a series that slows the cluster down. */
 const INCIDENTS_TO_SLOW = 3;

@@ -3,7 +3,7 @@
  * instead of their own options, or a shard could have two owners (docs/internals/ownership.md section 12).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { followPace } from '../../../model/follow-pace.ts';
+import { followPace } from '../../../model/cluster/follow-pace.ts';
 import { NO_INDEX } from '../../../model/ids.ts';
 import {
   type AppliedTiming,
@@ -12,7 +12,7 @@ import {
   TIMING_PROFILES,
   type Timing,
   type TimingView,
-} from '../../../model/timing.ts';
+} from '../../../model/cluster/timing.ts';
 import type { RaftInput } from '../../raft/messages.ts';
 import type { ShardingInput } from '../../sharding/messages.ts';
 import type { BaseContext } from '../base-context.ts';

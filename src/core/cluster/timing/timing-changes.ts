@@ -16,8 +16,8 @@ import {
   type TimingChange,
   type TimingRecord,
   timingProblem,
-} from '../../../model/timing.ts';
-import { DEFAULT_TIMING } from '../../../model/timing-steps.ts';
+} from '../../../model/cluster/timing.ts';
+import { DEFAULT_TIMING } from '../../../model/cluster/timing-steps.ts';
 import { leaderLeaseMs } from '../../raft/config.ts';
 import type { BaseContext } from '../base-context.ts';
 import { type Done, refusal, warn } from '../effects.ts';

@@ -6,7 +6,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
-import type { Configuration } from '../../../model/log.ts';
+import type { Configuration } from '../../../model/cluster/log.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
 import { majorityOf } from '../../raft/raft.ts';
 import { bestAdditions, overlapWith, type Zones, zoneSize } from './voter-zones.ts';

@@ -4,10 +4,10 @@
  * change at a time (raft.md 9.2 rule 2).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { featureNumber, LAST_FEATURE } from '../../../model/features.ts';
+import { featureNumber, LAST_FEATURE } from '../../../model/cluster/features.ts';
 import type { MemberId, NodeId, RequestId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
-import type { Configuration } from '../../../model/log.ts';
+import type { Configuration } from '../../../model/cluster/log.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { MembershipChange, RaftEvent, RaftOutcome } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';

@@ -1,8 +1,8 @@
 /** Drains or stops the node. It executes {@link LeaveSteps} and responds to drain requests. */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { followPace } from '../../../model/follow-pace.ts';
+import { followPace } from '../../../model/cluster/follow-pace.ts';
 import { type MemberId, type NodeId, nodeIdOf, type RequestId } from '../../../model/ids.ts';
-import { worstElectionMs } from '../../../model/timing.ts';
+import { worstElectionMs } from '../../../model/cluster/timing.ts';
 import type { BaseContext } from '../base-context.ts';
 import { REPLACEMENT_TIMEOUT_MS } from '../config.ts';
 import { refusal, reply, warn } from '../effects.ts';

@@ -4,7 +4,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { RequestId } from '../../../model/ids.ts';
-import { HandoverDeadline } from '../../../model/handover-deadline.ts';
+import { HandoverDeadline } from '../../../model/shards/handover-deadline.ts';
 
 const RETIRE_MS = 4_000;
 /**

@@ -12,7 +12,7 @@ import {
   PAUSE_MS_MIN,
   PAUSE_REASON_BYTES_MAX,
   PAUSES_MAX,
-} from '../../../model/pause.ts';
+} from '../../../model/cluster/pause.ts';
 import type { Command } from '../../../wire/command/command.ts';
 import type { BaseContext } from '../base-context.ts';
 import { type Done, refusal } from '../effects.ts';

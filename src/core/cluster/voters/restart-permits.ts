@@ -14,8 +14,8 @@ import {
   PERMIT_LEASE_MS_MAX,
   PERMIT_LEASE_MS_MIN,
   type RestartPermit,
-} from '../../../model/restart-permit.ts';
-import { awaitsAdmission, TAG_DRAINED } from '../../../model/tags.ts';
+} from '../../../model/cluster/restart-permit.ts';
+import { awaitsAdmission, TAG_DRAINED } from '../../../model/gossip/tags.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { type Done, notify, refusal } from '../effects.ts';

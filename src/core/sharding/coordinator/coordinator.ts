@@ -20,9 +20,9 @@
  */
 import { assert } from '../../../base/assert.ts';
 import type { LogIndex, NodeId, Term } from '../../../model/ids.ts';
-import type { ShardingStats } from '../../../model/node-stats.ts';
-import { endsResize } from '../../../model/shard-map.ts';
-import type { ShardPlanReport, ShardWhatIf } from '../../../model/shard-plan.ts';
+import type { ShardingStats } from '../../../model/node/node-stats.ts';
+import { endsResize } from '../../../model/shards/shard-map.ts';
+import type { ShardPlanReport, ShardWhatIf } from '../../../model/shards/shard-plan.ts';
 import type { ShardingConfig } from '../config.ts';
 import type { Candidates, Grants, OwnerStatus } from '../leases/grants.ts';
 import type { MapState } from '../map-state.ts';

@@ -3,7 +3,7 @@
  * coordinator checks this after every renewal, so the usual case takes constant time.
  */
 import type { LogIndex } from '../../../model/ids.ts';
-import { endsResize, type Owner } from '../../../model/shard-map.ts';
+import { endsResize, type Owner } from '../../../model/shards/shard-map.ts';
 import { indexOfOwner } from '../map-state.ts';
 import type { Plan } from '../placement/planner.ts';
 import type { Numbering } from '../resizing.ts';

@@ -3,9 +3,9 @@
  * must pass on to the next. The coordinator decides when to plan.
  */
 import type { Boot, NodeId } from '../../../model/ids.ts';
-import type { Owner } from '../../../model/shard-map.ts';
-import type { ShardPlanReport, ShardWhatIf } from '../../../model/shard-plan.ts';
-import type { ShardSettings } from '../../../model/shard-settings.ts';
+import type { Owner } from '../../../model/shards/shard-map.ts';
+import type { ShardPlanReport, ShardWhatIf } from '../../../model/shards/shard-plan.ts';
+import type { ShardSettings } from '../../../model/shards/shard-settings.ts';
 import type { ShardingConfig } from '../config.ts';
 import type { Candidates, Grants, OwnerStatus } from '../leases/grants.ts';
 import type { MapState } from '../map-state.ts';

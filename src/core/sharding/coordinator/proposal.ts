@@ -1,5 +1,5 @@
 /** The leader's record of a map that has been proposed and applied, but is not committed yet. */
-import type { Owner } from '../../../model/shard-map.ts';
+import type { Owner } from '../../../model/shards/shard-map.ts';
 import { ackWaitMs, type ShardingConfig } from '../config.ts';
 import { indexOfOwner, type MapState } from '../map-state.ts';
 import { findLosers, Losers } from './losers.ts';

@@ -5,8 +5,8 @@
  */
 import { assert } from '../../../base/assert.ts';
 import { type Boot, isAttachedBoot, type LogIndex, type NodeId, type ShardId, type Term } from '../../../model/ids.ts';
-import type { Owner } from '../../../model/shard-map.ts';
-import type { ShardingStats } from '../../../model/node-stats.ts';
+import type { Owner } from '../../../model/shards/shard-map.ts';
+import type { ShardingStats } from '../../../model/node/node-stats.ts';
 import type { LeaseRefusalReason, LeaseRelease, LeaseRenew } from '../../../wire/sharding/lease.ts';
 import { leaderWaitMs, type ShardingConfig } from '../config.ts';
 import { Flapping } from './flapping.ts';

@@ -3,7 +3,7 @@
  * network, and moving all of their shards away and back would add to the load. Owners that are really dead are replaced
  * after the delay.
  */
-import { DEFAULT_TIMING } from '../../../model/timing-steps.ts';
+import { DEFAULT_TIMING } from '../../../model/cluster/timing-steps.ts';
 import type { ShardingConfig } from '../config.ts';
 import type { OwnerPair } from '../rules.ts';
 import { keyOf } from './holders.ts';

@@ -2,8 +2,8 @@
  * Determines in constant time whether a node must avoid a shard. The rules' boundaries divide the shards into segments,
  * and the same rules apply to all shards in a segment.
  */
-import { compileSelector, type SelectableNode } from '../../../model/node-selector.ts';
-import { limitRules, type ShardRule } from '../../../model/shard-settings.ts';
+import { compileSelector, type SelectableNode } from '../../../model/shards/node-selector.ts';
+import { limitRules, type ShardRule } from '../../../model/shards/shard-settings.ts';
 import { forEachIndex, type Sliced } from './slices.ts';
 
 /** The work of decoding a selector. */

@@ -4,7 +4,7 @@
  * probably have a common cause, such as a database outage, so their shards stay in place.
  */
 import type { NodeId } from '../../../model/ids.ts';
-import type { Owner } from '../../../model/shard-map.ts';
+import type { Owner } from '../../../model/shards/shard-map.ts';
 import type { Candidates } from '../leases/grants.ts';
 import { keyOf } from '../leases/holders.ts';
 import type { NodeTraits } from './targets.ts';

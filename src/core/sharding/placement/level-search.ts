@@ -7,7 +7,7 @@
  * block the descent. The search then *forces* one of them onto another target, descends from there, and keeps the
  * result only if it is better. This finds swaps, chains of moves, and exchanges of one large shard for many small ones.
  */
-import { NO_STANDBY } from '../../../model/shard-map.ts';
+import { NO_STANDBY } from '../../../model/shards/shard-map.ts';
 import { forEachIndex, type Sliced } from './slices.ts';
 
 /** Levels that differ by less than this fraction are close enough, and a shard below it is small. */

@@ -11,9 +11,9 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import { HOTTEST_MAX, type LoadSummary } from '../../../model/shard-load.ts';
-import type { Owner, ShardMap } from '../../../model/shard-map.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../model/shard-settings.ts';
+import { HOTTEST_MAX, type LoadSummary } from '../../../model/shards/shard-load.ts';
+import type { Owner, ShardMap } from '../../../model/shards/shard-map.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../model/shards/shard-settings.ts';
 import { formatList } from '../../../model/text/lists.ts';
 import { rollingUpdate } from './deployments.ts';
 import { estimateShares, findQuietOwners, type Measurement, raiseToMedian, toCosts } from './load-estimate.ts';

@@ -4,7 +4,7 @@
  * it stands out clearly. The other shards form a *pool*, in which differences count only as far as noise cannot explain
  * them (the James-Stein estimator). With little evidence, all shards come out equal.
  */
-import type { ShardSettings } from '../../../model/shard-settings.ts';
+import type { ShardSettings } from '../../../model/shards/shard-settings.ts';
 import type { Sliced } from './slices.ts';
 import { sumCosts } from './spread.ts';
 

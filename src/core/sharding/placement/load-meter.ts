@@ -8,8 +8,8 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import { LOAD_SPAN_MS, LOAD_SPAN_MS_MAX, type LoadReport } from '../../../model/shard-load.ts';
-import type { ShardMap } from '../../../model/shard-map.ts';
+import { LOAD_SPAN_MS, LOAD_SPAN_MS_MAX, type LoadReport } from '../../../model/shards/shard-load.ts';
+import type { ShardMap } from '../../../model/shards/shard-map.ts';
 import type { Measurement } from './load-estimate.ts';
 
 export const SAMPLE_MS = 1_000;

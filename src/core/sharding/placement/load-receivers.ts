@@ -5,7 +5,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import type { Owner, ShardMap } from '../../../model/shard-map.ts';
+import type { Owner, ShardMap } from '../../../model/shards/shard-map.ts';
 import type { Goal } from './planner.ts';
 import { sumCosts } from './spread.ts';
 

@@ -1,6 +1,6 @@
 /** A trial plan of placement by load: the moves that it would make, and what they would gain (PL-12, PL-13). */
 import type { NodeId } from '../../../model/ids.ts';
-import { DEFAULT_SHARD_SETTINGS } from '../../../model/shard-settings.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../model/shards/shard-settings.ts';
 import { toCosts } from './load-estimate.ts';
 import { type Estimate, visibleRise } from './load-receivers.ts';
 import { weightOf } from './plan-conditions.ts';

@@ -1,7 +1,7 @@
 /** Describes the nodes and rules that a plan is for. Its goal remains valid until they change (ownership.md PL-6). */
 import type { NodeId } from '../../../model/ids.ts';
-import { parseSelector } from '../../../model/node-selector.ts';
-import { DEFAULT_SHARD_SETTINGS } from '../../../model/shard-settings.ts';
+import { parseSelector } from '../../../model/shards/node-selector.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../model/shards/shard-settings.ts';
 import type { PlanRequest } from './planner.ts';
 
 export type Weighting = Pick<PlanRequest, 'traits' | 'settings'>;

@@ -10,15 +10,15 @@ import {
   sharedShards,
   type ShardMap,
   slotCount,
-} from '../../../model/shard-map.ts';
+} from '../../../model/shards/shard-map.ts';
 import {
   type MoveReason,
   PLAN_EXAMPLES_MAX,
   type PlannedMoves,
   type PlannedNode,
   type ShardPlanReport,
-} from '../../../model/shard-plan.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../model/shard-settings.ts';
+} from '../../../model/shards/shard-plan.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../model/shards/shard-settings.ts';
 import { AvoidTable } from './avoid-table.ts';
 import { rollingUpdate } from './deployments.ts';
 import { balancesLater, costsOf, countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';

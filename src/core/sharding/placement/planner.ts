@@ -12,8 +12,8 @@
  */
 import { assert } from '../../../base/assert.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import { NO_STANDBY, type Owner } from '../../../model/shard-map.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../model/shard-settings.ts';
+import { NO_STANDBY, type Owner } from '../../../model/shards/shard-map.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../model/shards/shard-settings.ts';
 import { AvoidTable } from './avoid-table.ts';
 import { rollingUpdate, type UpdateTime } from './deployments.ts';
 import { indexOfOwner } from '../map-state.ts';

@@ -7,7 +7,7 @@
  * the golden ratio, neighboring and regularly spaced shards cover the positions evenly, as in Fibonacci hashing.
  */
 import { assert } from '../../../base/assert.ts';
-import { NO_STANDBY } from '../../../model/shard-map.ts';
+import { NO_STANDBY } from '../../../model/shards/shard-map.ts';
 
 /**
  * The last digit is chosen for the default of 10,000 shards, where it spreads the CRC-64 of similar strings better than

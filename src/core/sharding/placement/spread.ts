@@ -1,7 +1,7 @@
 /** Distributes one set of shards over the targets. Owners are target indexes here, and `NO_STANDBY` means none. */
 import type { NodeId } from '../../../model/ids.ts';
-import { NO_STANDBY } from '../../../model/shard-map.ts';
-import type { ShardSettings } from '../../../model/shard-settings.ts';
+import { NO_STANDBY } from '../../../model/shards/shard-map.ts';
+import type { ShardSettings } from '../../../model/shards/shard-settings.ts';
 import { AvoidTable } from './avoid-table.ts';
 import { sharesInUpdate } from './deployments.ts';
 import { computeQuotas, computeShares } from './quotas.ts';

@@ -3,7 +3,7 @@
  * one node's shards are spread over all other nodes, so that each of them gains only a little load if that node fails.
  * Existing standbys stay in place if possible.
  */
-import { NO_STANDBY } from '../../../model/shard-map.ts';
+import { NO_STANDBY } from '../../../model/shards/shard-map.ts';
 import type { AvoidTable } from './avoid-table.ts';
 import { forEachIndex, type Sliced } from './slices.ts';
 import type { Target } from './targets.ts';

@@ -4,8 +4,8 @@
  */
 import { assert } from '../../../base/assert.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import type { SelectableNode } from '../../../model/node-selector.ts';
-import type { Owner } from '../../../model/shard-map.ts';
+import type { SelectableNode } from '../../../model/shards/node-selector.ts';
+import type { Owner } from '../../../model/shards/shard-map.ts';
 import type { OwnerPair } from '../rules.ts';
 
 /** The properties that a node publishes in its tags. */

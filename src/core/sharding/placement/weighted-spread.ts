@@ -3,7 +3,7 @@
  * allowed targets are interchangeable, and form a group. `level-search.ts` finds out how many shards of each group
  * every target gets. Only then are the shards chosen, so the search can take detours without causing moves.
  */
-import { NO_STANDBY } from '../../../model/shard-map.ts';
+import { NO_STANDBY } from '../../../model/shards/shard-map.ts';
 import { type Group, LevelSearch } from './level-search.ts';
 import { exchangeShards } from './shard-order.ts';
 import { forEachIndex, type Sliced } from './slices.ts';

@@ -3,7 +3,7 @@
  * reused only after all others have been used (clusterfunk's rule) and its quarantine has expired.
  */
 import { assert } from '../../../base/assert.ts';
-import type { Owner } from '../../../model/shard-map.ts';
+import type { Owner } from '../../../model/shards/shard-map.ts';
 import { WORKER_ID_MAX, WORKER_ID_MIN } from '../../../wire/sharding/owner-table.ts';
 import { indexOfOwner } from '../map-state.ts';
 import type { Target } from './targets.ts';

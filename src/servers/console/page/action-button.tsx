@@ -1,7 +1,7 @@
 /** A button that first previews an action, and performs it after confirmation. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ManagementRight } from '../../../model/access.ts';
+import type { ManagementRight } from '../../../model/security/access.ts';
 import type { Action } from '../view/actions.ts';
 import { countText } from '../view/times.ts';
 import { usePolled } from './use-polled.ts';

@@ -1,5 +1,5 @@
 /** Requests data that the node's change stream does not include. */
-import type { ManagementRight } from '../../../model/access.ts';
+import type { ManagementRight } from '../../../model/security/access.ts';
 
 /** The current user, as identified by the node. */
 export interface PageCaller {

@@ -1,6 +1,6 @@
 /** Shows the backlog, the dead letters and the last error of queues and schedules. */
 import type { JSX } from 'preact';
-import type { JobName, JobSummaries } from '../../../model/recipe-keys.ts';
+import type { JobName, JobSummaries } from '../../../model/workloads/recipe-keys.ts';
 import { countText } from '../view/times.ts';
 import { PlainTable } from './plain-table.tsx';
 

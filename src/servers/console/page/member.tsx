@@ -8,7 +8,7 @@ import { actionsFor, weightAction } from '../view/actions.ts';
 import { displayedStatus, type MemberRow, toMemberRows } from '../view/member-rows.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
 import { parseEndpoint, resolveEndpointTag } from '../../../model/endpoint.ts';
-import { endpointHealth } from '../../../model/endpoint-health.ts';
+import { endpointHealth } from '../../../model/gossip/endpoint-health.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton } from './action-button.tsx';

@@ -1,6 +1,6 @@
 /** The default view, which shows whether the cluster is healthy and, if not, what to do. */
 import type { JSX } from 'preact';
-import { TAG_FEATURES, TAG_ROLE } from '../../../model/tags.ts';
+import { TAG_FEATURES, TAG_ROLE } from '../../../model/gossip/tags.ts';
 import type { Finding } from '../../../model/health/finding.ts';
 import { type ClusterFacts, diagnoseCluster, spareVoters } from '../../../model/health/verdict.ts';
 import { toClusterFacts, type ClusterState } from '../view/cluster-state.ts';

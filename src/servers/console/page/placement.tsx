@@ -1,7 +1,7 @@
 /** The shard placement view, which covers pauses, load, pinned shards, weights and the number of shards. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { formatLoad } from '../../../model/shard-load.ts';
+import { formatLoad } from '../../../model/shards/shard-load.ts';
 import type { SettingsPart } from '../view/messages.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
 import {
@@ -22,7 +22,7 @@ import { ActionButton, ActionCell, useHasPermission } from './action-button.tsx'
 import { useNodeLabels, usePageState, useElapsedSince } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 import { useLoad } from './use-vitals.ts';
-import { shardCountWarning } from '../../../model/shard-count-warning.ts';
+import { shardCountWarning } from '../../../model/shards/shard-count-warning.ts';
 
 const SHARDS_MAX = 65_535;
 /** The maximum number of nodes in the list of loads, which starts with the busiest. */

@@ -4,8 +4,8 @@
  */
 import type { JSX } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
-import type { RoutingStats } from '../../../model/node-stats.ts';
-import { TAG_FEATURES } from '../../../model/tags.ts';
+import type { RoutingStats } from '../../../model/node/node-stats.ts';
+import { TAG_FEATURES } from '../../../model/gossip/tags.ts';
 import { type Flow, flowsBetween, type RoutingSample } from '../view/routing-flows.ts';
 import { countText, msText } from '../view/times.ts';
 import { DASH } from '../view/vitals.ts';

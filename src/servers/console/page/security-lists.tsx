@@ -1,6 +1,6 @@
 /** Admin-only lists of users and their permissions, and of voter certificates and their expiry times. */
 import type { ComponentChildren, JSX } from 'preact';
-import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/access.ts';
+import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/security/access.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
 import { formatExpiry } from '../view/times.ts';

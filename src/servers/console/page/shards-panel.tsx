@@ -6,7 +6,7 @@ import { unservedColor } from '../view/owner-colors.ts';
 import { findUnservingOwners, isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { movedBetween } from '../view/timeline-events.ts';
 import { relativeLoads, type ClusterState, shardAt, type ShardMapState } from '../view/cluster-state.ts';
-import { TAG_ZONE } from '../../../model/tags.ts';
+import { TAG_ZONE } from '../../../model/gossip/tags.ts';
 import { countText } from '../view/times.ts';
 import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
 import { NodeLink, NodeName } from './node-name.tsx';

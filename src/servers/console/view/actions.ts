@@ -2,8 +2,8 @@
  * The actions that an operator can perform from the console. Each one has a description, a preview and an equivalent
  * `funkctl` command.
  */
-import type { ManagementRight } from '../../../model/access.ts';
-import { TAG_DRAINED } from '../../../model/tags.ts';
+import type { ManagementRight } from '../../../model/security/access.ts';
+import { TAG_DRAINED } from '../../../model/gossip/tags.ts';
 import type { MemberRow } from './member-rows.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 

@@ -9,7 +9,7 @@ import {
   markDispensable,
 } from '../../../model/health/member-facts.ts';
 import { type ClusterFacts, FAILURE_CONFIRMATION_MS } from '../../../model/health/verdict.ts';
-import { NO_STANDBY } from '../../../model/shard-map.ts';
+import { NO_STANDBY } from '../../../model/shards/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
 
 export interface ClusterState {

@@ -1,5 +1,5 @@
 /** Interprets the text in the search box of the shards panel. */
-import { DEFAULT_SHARD_HASH, type KeyLayout, parseIntegerKey, shardOfKey } from '../../../model/shard-hash.ts';
+import { DEFAULT_SHARD_HASH, type KeyLayout, parseIntegerKey, shardOfKey } from '../../../model/shards/shard-hash.ts';
 
 export interface KeyLookup {
   readonly shard: number | undefined;

@@ -2,7 +2,7 @@
  * Derives the holders and waiters of locks, elections and jobs from the keys that the recipes (`src/recipes`) and etcd
  * clients keep in the store.
  */
-import type { JobSummaries } from '../../../model/recipe-keys.ts';
+import type { JobSummaries } from '../../../model/workloads/recipe-keys.ts';
 
 export interface LeasedKey {
   readonly key: string;

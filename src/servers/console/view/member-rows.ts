@@ -1,6 +1,6 @@
 /** Converts the members to table rows, and filters and sorts them. */
-import { endpointHealth } from '../../../model/endpoint-health.ts';
-import { TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
+import { endpointHealth } from '../../../model/gossip/endpoint-health.ts';
+import { TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/gossip/tags.ts';
 import type { MemberPart } from './messages.ts';
 import type { ClusterState } from './cluster-state.ts';
 import { nodeLabels } from './node-labels.ts';

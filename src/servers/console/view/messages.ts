@@ -2,7 +2,7 @@
  * The messages that a node sends to the console in a browser: the full state first, and then the changes. They are sent
  * as JSON, so they use only plain types.
  */
-import type { MemberStatus } from '../../../model/member.ts';
+import type { MemberStatus } from '../../../model/gossip/member.ts';
 
 /** A state update. Each part that is present is complete and replaces its previous value. */
 export interface ClusterStateMessage {

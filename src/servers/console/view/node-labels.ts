@@ -2,8 +2,8 @@
  * The names under which the page shows nodes. People know their machines by host name, so it replaces a generated ID.
  * Labels are only for display: links and requests use the ID.
  */
-import { parseHostName } from '../../../model/node-location.ts';
-import { TAG_HOST } from '../../../model/tags.ts';
+import { parseHostName } from '../../../model/node/node-location.ts';
+import { TAG_HOST } from '../../../model/gossip/tags.ts';
 import { GENERATED_ID, ID_IN_TEXT } from '../../../model/text/node-names.ts';
 import type { MemberPart } from './messages.ts';
 

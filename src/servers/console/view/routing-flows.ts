@@ -1,6 +1,6 @@
 /** Computes the request and error rates for each destination from two samples of the routing counters. */
-import type { DestinationTrouble } from '../../../model/destination-troubles.ts';
-import type { RoutingStats } from '../../../model/node-stats.ts';
+import type { DestinationTrouble } from '../../../model/workloads/destination-troubles.ts';
+import type { RoutingStats } from '../../../model/node/node-stats.ts';
 
 export interface RoutingSample {
   /** The time at which the sample was taken, in milliseconds from an arbitrary origin. */

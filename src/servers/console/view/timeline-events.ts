@@ -1,5 +1,5 @@
 /** Converts the differences between two cluster states into timeline events. */
-import { TAG_DRAINED } from '../../../model/tags.ts';
+import { TAG_DRAINED } from '../../../model/gossip/tags.ts';
 import type { MemberPart } from './messages.ts';
 import { emptiedOwners, type ClusterState, type ShardMapState } from './cluster-state.ts';
 import { countText } from './times.ts';

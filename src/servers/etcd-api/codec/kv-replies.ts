@@ -1,7 +1,7 @@
 /** Encodes store results as replies of etcd's KV service. */
 import { assert, unreachable } from '../../../base/assert.ts';
-import type { KeyValue, KvResult, Revision } from '../../../model/kv.ts';
-import { NO_LEASE } from '../../../model/kv.ts';
+import type { KeyValue, KvResult, Revision } from '../../../model/kv/kv.ts';
+import { NO_LEASE } from '../../../model/kv/kv.ts';
 import type { ReplyHeader } from '../reply-header.ts';
 import type { MessageWriter } from '../../../wire/etcd/message-writer.ts';
 

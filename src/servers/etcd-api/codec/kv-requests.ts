@@ -13,7 +13,7 @@ import {
   type StoreOperation,
   type StoreQuery,
   type StoreTransaction,
-} from '../../../model/kv.ts';
+} from '../../../model/kv/kv.ts';
 import { KV_TXN_PARTS_MAX } from '../../../wire/kv/limits.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import { EtcdError } from '../etcd-error.ts';

@@ -2,9 +2,9 @@
 import type { Steps } from '../../../base/steps.ts';
 import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
 import type { LargeReply } from '../../../io/grpc/large-reply.ts';
-import { idsOf, keysOf, type PinnedLists, pairsOf, type Reader, sizeOfResult } from '../../../model/item-list.ts';
-import { type KeyValue, type KvResult, type LeaseId, NO_LEASE, type Revision } from '../../../model/kv.ts';
-import type { StoreResult } from '../../../model/store-request.ts';
+import { idsOf, keysOf, type PinnedLists, pairsOf, type Reader, sizeOfResult } from '../../../model/kv/item-list.ts';
+import { type KeyValue, type KvResult, type LeaseId, NO_LEASE, type Revision } from '../../../model/kv/kv.ts';
+import type { StoreResult } from '../../../model/kv/store-request.ts';
 import {
   delimitedSize,
   fieldsPart,

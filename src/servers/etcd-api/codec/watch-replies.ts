@@ -1,5 +1,5 @@
 /** Encodes events for etcd clients that watch keys. */
-import type { KvEvent, Revision } from '../../../model/kv.ts';
+import type { KvEvent, Revision } from '../../../model/kv/kv.ts';
 import type { ReplyHeader } from '../reply-header.ts';
 import { writeKeyValue } from './kv-replies.ts';
 import type { MessageWriter } from '../../../wire/etcd/message-writer.ts';

@@ -10,7 +10,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { type AccessControl, decide, OPEN_ACCESS } from '../../../api/access/access-control.ts';
 import { AUTHENTICATE, checkPageAccess } from '../../../api/access/page-access.ts';
 import { callerOf } from '../../../api/access/forwarded-caller.ts';
-import { contained } from '../../../model/contained-failures.ts';
+import { contained } from '../../../model/node/contained-failures.ts';
 import { createHttp1Server } from '../../../io/http1-server.ts';
 import { PacedRequests } from '../../../io/pacing/http-requests.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';

@@ -1,7 +1,7 @@
 /** Implements etcd's `/health`, `/livez` and `/readyz` pages, with the same checks, parameters and output. */
 import type { NodeHandle } from '../../../api/node-handle.ts';
 import type { StoreAccess } from '../../../api/store-access.ts';
-import type { KvConsistency } from '../../../model/kv.ts';
+import type { KvConsistency } from '../../../model/kv/kv.ts';
 import { activeAlarms } from '../alarms.ts';
 import { isLearner } from '../members.ts';
 import { responseToEtcdError, FRESH_READ } from '../store-responses.ts';

@@ -1,5 +1,5 @@
 /** Adapts a JSON gateway request to the gRPC call interface, so that the same methods serve both kinds of client. */
-import type { Peer } from '../../../model/access.ts';
+import type { Peer } from '../../../model/security/access.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -9,13 +9,13 @@ import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
 import type { LargeReply } from '../../../io/grpc/large-reply.ts';
 import type { MessagePart } from '../../../wire/etcd/message-parts.ts';
 import { ChunkPump, type Chunks, type ChunkSink } from '../../../io/chunk-pump.ts';
-import { ListExpiredError } from '../../../model/item-list.ts';
+import { ListExpiredError } from '../../../model/kv/item-list.ts';
 import { Metadata } from '../../../io/grpc/metadata.ts';
 import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from '../../../io/grpc/status.ts';
 import { decodeMessage, type Field, fieldsOf, type MessageName } from '../../../wire/etcd/message-codec.ts';
 import { jsonText, messageToJson } from './json-codec.ts';
 import { sendError, streamErrorText } from './http-errors.ts';
-import type { ReportFailure } from '../../../model/contained-failures.ts';
+import type { ReportFailure } from '../../../model/node/contained-failures.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 import { present } from '../../../base/assert.ts';
 

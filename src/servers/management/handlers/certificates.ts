@@ -17,19 +17,19 @@ import { createAuthority, issueCertificate as sign } from '../../../io/tls/autho
 import type { CertificateIssuer } from '../../../io/tls/certificate-issuer.ts';
 import { serializeAuthority } from '../../../io/tls/identity-directory.ts';
 import { fingerprintOf, parseToken, verifySecret } from '../../../io/tls/token-text.ts';
-import type { Caller } from '../../../model/access.ts';
+import type { Caller } from '../../../model/security/access.ts';
 import {
   type AccessToken,
   type AuthorityExchange,
   type AuthUser,
   belongsToUser,
   removalOf,
-} from '../../../model/auth.ts';
-import { type Identity, allowsRole } from '../../../model/identity.ts';
+} from '../../../model/security/auth.ts';
+import { type Identity, allowsRole } from '../../../model/security/identity.ts';
 import { type ClusterId, isNodeId } from '../../../model/ids.ts';
-import type { NodeView } from '../../../model/node-view.ts';
-import { removedText } from '../../../model/removal.ts';
-import { TAG_ROLE } from '../../../model/tags.ts';
+import type { NodeView } from '../../../model/node/node-view.ts';
+import { removedText } from '../../../model/cluster/removal.ts';
+import { TAG_ROLE } from '../../../model/gossip/tags.ts';
 import { atLeader } from '../leader-forwarder.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
 import { revokeTokensOfOtherCAs } from './tokens.ts';

@@ -18,7 +18,7 @@ import type { ListShardsRequest__Output } from '../../../gen/managepb/ListShards
 import type { ListShardsResponse } from '../../../gen/managepb/ListShardsResponse.ts';
 import type { StepDownRequest__Output } from '../../../gen/managepb/StepDownRequest.ts';
 import type { StepDownResponse } from '../../../gen/managepb/StepDownResponse.ts';
-import type { NodeView } from '../../../model/node-view.ts';
+import type { NodeView } from '../../../model/node/node-view.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { requireNodeId } from '../arguments.ts';
 import {

@@ -15,7 +15,7 @@ import type { RoundTripRequest__Output } from '../../../gen/funk/v1/RoundTripReq
 import type { RoundTripResponse } from '../../../gen/funk/v1/RoundTripResponse.ts';
 import type { SendEventRequest__Output } from '../../../gen/funk/v1/SendEventRequest.ts';
 import type { SendEventResponse } from '../../../gen/funk/v1/SendEventResponse.ts';
-import type { KeyOperation, QueryParameters } from '../../../model/gossip-request.ts';
+import type { KeyOperation, QueryParameters } from '../../../model/gossip/gossip-request.ts';
 import { requireAddresses } from '../arguments.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
 

@@ -16,7 +16,7 @@ import type { KvTold } from '../../../gen/funk/v1/KvTold.ts';
 import type { KvTxnRequest__Output } from '../../../gen/funk/v1/KvTxnRequest.ts';
 import type { KvTxnResponse } from '../../../gen/funk/v1/KvTxnResponse.ts';
 import { remainingMsUntil } from '../../../io/deadlines.ts';
-import { isLargeResult } from '../../../model/item-list.ts';
+import { isLargeResult } from '../../../model/kv/item-list.ts';
 import { callKv } from '../guarded-kv.ts';
 import { largeResponse } from '../large-responses.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';

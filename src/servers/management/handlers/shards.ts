@@ -1,12 +1,12 @@
 /** Implements the methods of funk.v1.Node that read and configure the placement of shards. */
-import { describeMember } from '../../../model/node-location.ts';
+import { describeMember } from '../../../model/node/node-location.ts';
 import { RefusedError } from '../../../api/handle-errors.ts';
 import { InvalidRequestError, NotOperationalError } from '../../../api/management/errors.ts';
 import type { NodeHandle } from '../../../api/node-handle.ts';
 import type { ConfigureShardsRequest__Output } from '../../../gen/funk/v1/ConfigureShardsRequest.ts';
 import type { ConfigureShardsResponse } from '../../../gen/funk/v1/ConfigureShardsResponse.ts';
-import type { FeatureName } from '../../../model/features.ts';
-import { hasLongSelector } from '../../../model/node-selector.ts';
+import type { FeatureName } from '../../../model/cluster/features.ts';
+import { hasLongSelector } from '../../../model/shards/node-selector.ts';
 import type { GetLoadRequest__Output } from '../../../gen/funk/v1/GetLoadRequest.ts';
 import type { GetLoadResponse } from '../../../gen/funk/v1/GetLoadResponse.ts';
 import type { GetShardDistributionRequest__Output } from '../../../gen/funk/v1/GetShardDistributionRequest.ts';
@@ -22,11 +22,11 @@ import type { PlanShardsResponse } from '../../../gen/funk/v1/PlanShardsResponse
 import type { ReportLoadRequest__Output } from '../../../gen/funk/v1/ReportLoadRequest.ts';
 import type { ReportLoadResponse } from '../../../gen/funk/v1/ReportLoadResponse.ts';
 import type { ShardId } from '../../../model/ids.ts';
-import type { NodeView } from '../../../model/node-view.ts';
-import { shardCountWarning } from '../../../model/shard-count-warning.ts';
-import { DEFAULT_SHARD_HASH, parseIntegerKey, type ShardKey, shardOfKey } from '../../../model/shard-hash.ts';
-import { LOAD_MAX, type ShardLoad } from '../../../model/shard-load.ts';
-import { SHARD_COUNT_MAX, slotOf } from '../../../model/shard-map.ts';
+import type { NodeView } from '../../../model/node/node-view.ts';
+import { shardCountWarning } from '../../../model/shards/shard-count-warning.ts';
+import { DEFAULT_SHARD_HASH, parseIntegerKey, type ShardKey, shardOfKey } from '../../../model/shards/shard-hash.ts';
+import { LOAD_MAX, type ShardLoad } from '../../../model/shards/shard-load.ts';
+import { SHARD_COUNT_MAX, slotOf } from '../../../model/shards/shard-map.ts';
 import { explainNoMap } from '../../../model/text/no-map-text.ts';
 import { encodeShardDistribution } from '../../../wire/sharding/clusterfunk-map.ts';
 import { requireNodeId } from '../arguments.ts';

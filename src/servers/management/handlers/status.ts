@@ -17,7 +17,7 @@ import { memberMessages, statusMessage } from '../node-messages.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
 import { AGES_VALID_MS, SharedResponses, withOwnFields } from '../shared-responses.ts';
 import type { Status } from '../../../gen/funk/v1/Status.ts';
-import type { NodeView } from '../../../model/node-view.ts';
+import type { NodeView } from '../../../model/node/node-view.ts';
 import { compilePattern, PATTERN_LENGTH_MAX } from '../../../base/pattern.ts';
 import type { Member } from '../../../gen/funk/v1/Member.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';

@@ -15,10 +15,10 @@ import type { ReadAuditResponse } from '../../../gen/funk/v1/ReadAuditResponse.t
 import type { WhoAmIRequest__Output } from '../../../gen/funk/v1/WhoAmIRequest.ts';
 import type { WhoAmIResponse } from '../../../gen/funk/v1/WhoAmIResponse.ts';
 import { SystemClock } from '../../../io/system-clock.ts';
-import { MANAGEMENT_ROLES } from '../../../model/access.ts';
-import type { AuthChange, AuthView, KeyPermission } from '../../../model/auth.ts';
-import type { KeyRange } from '../../../model/kv.ts';
-import { prefixRange } from '../../../model/prefix-range.ts';
+import { MANAGEMENT_ROLES } from '../../../model/security/access.ts';
+import type { AuthChange, AuthView, KeyPermission } from '../../../model/security/auth.ts';
+import type { KeyRange } from '../../../model/kv/kv.ts';
+import { prefixRange } from '../../../model/kv/prefix-range.ts';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 import { AUTH_ERRORS } from '../../../wire/kv/auth-errors.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';

@@ -6,7 +6,7 @@ import { type handleServerStreamingCall, type ServerWritableStream, status } fro
 import type { WatchRequest__Output } from '../../../gen/funk/v1/WatchRequest.ts';
 import type { WatchResponse } from '../../../gen/funk/v1/WatchResponse.ts';
 import { Lane, type Task } from '../../../io/pacing/time-budget.ts';
-import type { ShardMap } from '../../../model/shard-map.ts';
+import type { ShardMap } from '../../../model/shards/shard-map.ts';
 import { StoppedError } from '../../../api/handle-errors.ts';
 import { StreamLimitError } from '../../../api/management/errors.ts';
 import { whileAllowed } from '../method-permissions.ts';

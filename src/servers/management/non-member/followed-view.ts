@@ -9,7 +9,7 @@ import type { NodeHandle } from '../../../api/node-handle.ts';
 import { backoffMs } from '../../../base/backoff.ts';
 import type { WatchResponse__Output } from '../../../gen/funk/v1/WatchResponse.ts';
 import { settledWithin } from '../../../io/with-timeout.ts';
-import type { NodeEvent } from '../../../model/node-event.ts';
+import type { NodeEvent } from '../../../model/node/node-event.ts';
 import { ReportedState } from './reported-state.ts';
 import type { Upstream } from './upstream.ts';
 

@@ -9,7 +9,7 @@ import { callUnary } from '../../../api/management/unary-call.ts';
 import { deadlineIn, earlierDeadline } from '../../../io/deadlines.ts';
 import { wasReset } from '../../../io/grpc-status.ts';
 import { whenBudgetAllows } from '../../../io/pacing/job-queues.ts';
-import type { Caller } from '../../../model/access.ts';
+import type { Caller } from '../../../model/security/access.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { toForwardingError } from '../leader-forwarder.ts';
 import type { UnaryCall } from '../rpc.ts';

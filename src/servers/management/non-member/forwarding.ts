@@ -7,7 +7,7 @@ import { present } from '../../../base/assert.ts';
 import { remainingMsUntil } from '../../../io/deadlines.ts';
 import { whenBudgetAllows } from '../../../io/pacing/job-queues.ts';
 import { settledWithin } from '../../../io/with-timeout.ts';
-import type { Caller } from '../../../model/access.ts';
+import type { Caller } from '../../../model/security/access.ts';
 import { orRefusal } from '../handlers/clusterfunk.ts';
 import {
   callerOf,

@@ -17,13 +17,13 @@ import {
   type NodeId,
   type Term,
 } from '../../../model/ids.ts';
-import { EMPTY_CONFIGURATION } from '../../../model/log.ts';
-import { selectorId } from '../../../model/node-selector.ts';
-import type { MemberView, NodeView, Waiting } from '../../../model/node-view.ts';
-import { DEFAULT_SHARD_HASH } from '../../../model/shard-hash.ts';
-import type { ShardHash, ShardMap } from '../../../model/shard-map.ts';
-import type { ShardRule, ShardSettings } from '../../../model/shard-settings.ts';
-import type { TimingCause } from '../../../model/timing.ts';
+import { EMPTY_CONFIGURATION } from '../../../model/cluster/log.ts';
+import { selectorId } from '../../../model/shards/node-selector.ts';
+import type { MemberView, NodeView, Waiting } from '../../../model/node/node-view.ts';
+import { DEFAULT_SHARD_HASH } from '../../../model/shards/shard-hash.ts';
+import type { ShardHash, ShardMap } from '../../../model/shards/shard-map.ts';
+import type { ShardRule, ShardSettings } from '../../../model/shards/shard-settings.ts';
+import type { TimingCause } from '../../../model/cluster/timing.ts';
 import { decodeMap } from '../../../wire/sharding/map-image.ts';
 
 /** Stands in for the data ID of a Raft member that gossip no longer knows. */

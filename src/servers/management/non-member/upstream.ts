@@ -17,8 +17,8 @@ import { SecureConnect } from '../../../io/tls/secure-connect.ts';
 import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
 import { settledWithin } from '../../../io/with-timeout.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../../../model/endpoint.ts';
-import type { MemberView } from '../../../model/node-view.ts';
-import { TAG_CLUSTER_ID, TAG_EP_RAFT, TAG_PLAIN, TAG_ROLE } from '../../../model/tags.ts';
+import type { MemberView } from '../../../model/node/node-view.ts';
+import { TAG_CLUSTER_ID, TAG_EP_RAFT, TAG_PLAIN, TAG_ROLE } from '../../../model/gossip/tags.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { explainUnreachable, managementEndpoint } from '../leader-forwarder.ts';
 

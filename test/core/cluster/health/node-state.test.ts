@@ -10,8 +10,8 @@ import {
 import { NodeStateTracker } from '../../../../src/core/cluster/health/node-state-tracker.ts';
 import { deriveWaiting } from '../../../../src/core/cluster/health/waiting.ts';
 import type { ClusterId, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION } from '../../../../src/model/log.ts';
-import type { NodeEvent } from '../../../../src/model/node-event.ts';
+import { EMPTY_CONFIGURATION } from '../../../../src/model/cluster/log.ts';
+import type { NodeEvent } from '../../../../src/model/node/node-event.ts';
 import { NO_LOCATIONS } from '../fake-context.ts';
 
 const SELF = 'a@0000000000000000' as MemberId;

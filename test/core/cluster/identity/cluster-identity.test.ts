@@ -7,12 +7,12 @@ import { describe, it } from 'node:test';
 import { ClusterIdentity, type ClusterIdentityStep } from '../../../../src/core/cluster/identity/cluster-identity.ts';
 import { ClusterCreation, type CreationMode } from '../../../../src/core/cluster/identity/cluster-creation.ts';
 import type { Peers, Peer } from '../../../../src/core/cluster/peers/peers.ts';
-import type { ClusterClaim } from '../../../../src/model/cluster-claim.ts';
-import type { AbandonedCluster } from '../../../../src/model/abandoned-cluster.ts';
+import type { ClusterClaim } from '../../../../src/model/cluster/cluster-claim.ts';
+import type { AbandonedCluster } from '../../../../src/model/cluster/abandoned-cluster.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../../src/model/ids.ts';
 import { nodeIdOf } from '../../../../src/model/ids.ts';
-import type { NodeKind } from '../../../../src/model/node-state.ts';
-import type { Yielded } from '../../../../src/model/yielded-cluster.ts';
+import type { NodeKind } from '../../../../src/model/node/node-state.ts';
+import type { Yielded } from '../../../../src/model/cluster/yielded-cluster.ts';
 import { fakeContext } from '../fake-context.ts';
 
 const ZEROCONF: CreationMode = { isZeroconf: true, isBootstrap: false, expect: 0 };

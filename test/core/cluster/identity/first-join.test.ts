@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ClusterBoundary } from '../../../../src/core/cluster/identity/cluster-boundary.ts';
-import { TAG_CLUSTER_ID, TAG_SERVICE_NAME } from '../../../../src/model/tags.ts';
+import { TAG_CLUSTER_ID, TAG_SERVICE_NAME } from '../../../../src/model/gossip/tags.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { form } from '../../../sim/scenarios.ts';
 import { Simulation } from '../../../sim/simulation.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { type Party, type Verdict, verdictFor } from '../../../../src/core/cluster/identity/merge-rules.ts';
-import { formatMergeStatus, parseMergeStatus } from '../../../../src/model/merge-status.ts';
+import { formatMergeStatus, parseMergeStatus } from '../../../../src/model/cluster/merge-status.ts';
 
 const MIRRORED = { ignore: 'ignore', compare: 'compare', yield: 'prevail', prevail: 'yield' } as const;
 /** The tags of the clusters AAAA and BBBB, and the verdict for the first. */

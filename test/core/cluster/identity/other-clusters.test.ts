@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { ReplicatedState, replacedMember } from '../../../../src/core/cluster/replica/replicated-state.ts';
 import { conflictAdvice } from '../../../../src/core/cluster/identity/conflict-advice.ts';
 import { prevails } from '../../../../src/core/cluster/identity/merge-rules.ts';
-import type { ClusterClaim } from '../../../../src/model/cluster-claim.ts';
+import type { ClusterClaim } from '../../../../src/model/cluster/cluster-claim.ts';
 import type { ClusterId, LogIndex, NodeId, Term } from '../../../../src/model/ids.ts';
 import { encodeCommand } from '../../../../src/wire/command/command.ts';
 import { NO_LOCATIONS } from '../fake-context.ts';

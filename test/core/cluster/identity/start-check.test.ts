@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { StartCheck } from '../../../../src/core/cluster/identity/start-check.ts';
 import type { Peers } from '../../../../src/core/cluster/peers/peers.ts';
 import type { ClusterId, MemberId } from '../../../../src/model/ids.ts';
-import type { NodeState } from '../../../../src/model/node-state.ts';
+import type { NodeState } from '../../../../src/model/node/node-state.ts';
 import { fakeContext, type Stub } from '../fake-context.ts';
 
 interface Environment {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import type { NodeEvent } from '../../../../src/model/node-event.ts';
-import type { NodeKind } from '../../../../src/model/node-state.ts';
+import type { NodeEvent } from '../../../../src/model/node/node-event.ts';
+import type { NodeKind } from '../../../../src/model/node/node-state.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { form } from '../../../sim/scenarios.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';

@@ -1,10 +1,10 @@
 /** Tests the requests that version 0.2.0 cannot read: large writes, large transactions and alarms. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { Alarm } from '../../../../src/model/alarm.ts';
-import { LAST_FEATURE } from '../../../../src/model/features.ts';
-import type { StoreOperation } from '../../../../src/model/kv.ts';
-import type { StoreRequest } from '../../../../src/model/store-request.ts';
+import type { Alarm } from '../../../../src/model/kv/alarm.ts';
+import { LAST_FEATURE } from '../../../../src/model/cluster/features.ts';
+import type { StoreOperation } from '../../../../src/model/kv/kv.ts';
+import type { StoreRequest } from '../../../../src/model/kv/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';

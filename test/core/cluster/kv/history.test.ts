@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';
 import { CompactionSchedule, HISTORY_BYTES } from '../../../../src/core/cluster/kv/history.ts';
 import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
-import type { AutoCompaction } from '../../../../src/model/kv.ts';
+import type { AutoCompaction } from '../../../../src/model/kv/kv.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';

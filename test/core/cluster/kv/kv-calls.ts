@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';
-import type { KvConsistency, StoreOperation } from '../../../../src/model/kv.ts';
-import type { StoreResponse, StoreRequest, StoreResult } from '../../../../src/model/store-request.ts';
+import type { KvConsistency, StoreOperation } from '../../../../src/model/kv/kv.ts';
+import type { StoreResponse, StoreRequest, StoreResult } from '../../../../src/model/kv/store-request.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import type { KvResponse, KvConsistency, KvRequest, SessionMark } from '../../../../src/model/kv.ts';
+import type { KvResponse, KvConsistency, KvRequest, SessionMark } from '../../../../src/model/kv/kv.ts';
 import { encodeKvItem } from '../../../../src/wire/kv/batch.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../../../src/wire/kv/limits.ts';
 import { decodePeerFrame, encodePeerFrame, type PeerMessage } from '../../../../src/wire/peer/peer-message.ts';

@@ -6,8 +6,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import type { StoreOperation } from '../../../../src/model/kv.ts';
-import type { StoreResponse } from '../../../../src/model/store-request.ts';
+import type { StoreOperation } from '../../../../src/model/kv/kv.ts';
+import type { StoreResponse } from '../../../../src/model/kv/store-request.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import {

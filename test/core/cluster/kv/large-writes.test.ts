@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import type { StoreOperation } from '../../../../src/model/kv.ts';
-import type { StoreResponse, StoreRequest } from '../../../../src/model/store-request.ts';
+import type { StoreOperation } from '../../../../src/model/kv/kv.ts';
+import type { StoreResponse, StoreRequest } from '../../../../src/model/kv/store-request.ts';
 import { missing } from '../../../sim/health.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';

@@ -1,7 +1,7 @@
 /** Tests etcd leases: which node tracks their time, and how much time they have under a new leader. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { LeaseId } from '../../../../src/model/kv.ts';
+import type { LeaseId } from '../../../../src/model/kv/kv.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import { ListExpiredError, pairsOf, type Reader } from '../../../../src/model/item-list.ts';
-import type { StoreOperation } from '../../../../src/model/kv.ts';
-import type { StoreResponse, StoreRequest } from '../../../../src/model/store-request.ts';
+import { ListExpiredError, pairsOf, type Reader } from '../../../../src/model/kv/item-list.ts';
+import type { StoreOperation } from '../../../../src/model/kv/kv.ts';
+import type { StoreResponse, StoreRequest } from '../../../../src/model/kv/store-request.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import {

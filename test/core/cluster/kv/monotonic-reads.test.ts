@@ -1,7 +1,7 @@
 /** Tests that a node never returns an older revision than it has returned before. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { StoreResponse, StoreRequest } from '../../../../src/model/store-request.ts';
+import type { StoreResponse, StoreRequest } from '../../../../src/model/kv/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import {

@@ -5,7 +5,7 @@ import type { OpenRequest } from '../../../../src/core/cluster/kv/pending-reques
 import { beyondQuota, type QuotaState } from '../../../../src/core/cluster/kv/quota.ts';
 import { Kv } from '../../../../src/core/kv/kv.ts';
 import type { LogIndex, Term } from '../../../../src/model/ids.ts';
-import type { StoreOperation } from '../../../../src/model/kv.ts';
+import type { StoreOperation } from '../../../../src/model/kv/kv.ts';
 import { encodeKvItem, type KvItem } from '../../../../src/wire/kv/batch.ts';
 
 const QUOTA = 100_000;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { DEFAULT_SNAPSHOT_POLICY } from '../../../../src/core/cluster/replica/snapshot-schedule.ts';
-import type { StoreRequest } from '../../../../src/model/store-request.ts';
+import type { StoreRequest } from '../../../../src/model/kv/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import { missing } from '../../../sim/health.ts';
 import type { Machine } from '../../../sim/simulation.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { EndpointChanges } from '../../../../src/core/cluster/peers/endpoint-changes.ts';
-import type { Member, MemberStatus } from '../../../../src/model/member.ts';
+import type { Member, MemberStatus } from '../../../../src/model/gossip/member.ts';
 
 function member(status: MemberStatus, tags: Readonly<Record<string, string>>): Member {
   return {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { checkSenderPermission } from '../../../../src/core/cluster/peers/sender-permissions.ts';
 import type { LogIndex, MemberId, NodeId } from '../../../../src/model/ids.ts';
-import type { NodeKind } from '../../../../src/model/node-state.ts';
+import type { NodeKind } from '../../../../src/model/node/node-state.ts';
 import { encodeKvItem, type KvItem } from '../../../../src/wire/kv/batch.ts';
 import type { ForwardedKvRequest } from '../../../../src/wire/kv/request.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';

@@ -24,10 +24,10 @@ import {
   type RequestId,
   type Term,
 } from '../../../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION, type Entry } from '../../../../src/model/log.ts';
+import { EMPTY_CONFIGURATION, type Entry } from '../../../../src/model/cluster/log.ts';
 import { encodeCommand } from '../../../../src/wire/command/command.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
-import { FEATURES } from '../../../../src/model/features.ts';
+import { FEATURES } from '../../../../src/model/cluster/features.ts';
 import { ByteWriter } from '../../../../src/base/bytes.ts';
 import { fakeContext, createReplica } from '../fake-context.ts';
 

@@ -6,7 +6,7 @@ import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import type { Replica } from '../../../../src/core/cluster/replica/replica.ts';
 import { SnapshotReceiver } from '../../../../src/core/cluster/replica/snapshot-transfer.ts';
 import type { ClusterId, LogIndex, MemberId, Term } from '../../../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type Entry } from '../../../../src/model/log.ts';
+import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type Entry } from '../../../../src/model/cluster/log.ts';
 import { decodePeerFrame, encodePeerFrame } from '../../../../src/wire/peer/peer-message.ts';
 import { createReplica } from '../fake-context.ts';
 

@@ -9,7 +9,7 @@ import { logOfNewCluster } from '../../../../src/core/cluster/identity/cluster-c
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import type { Replica } from '../../../../src/core/cluster/replica/replica.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION, type Entry } from '../../../../src/model/log.ts';
+import { EMPTY_CONFIGURATION, type Entry } from '../../../../src/model/cluster/log.ts';
 import { createReplica } from '../fake-context.ts';
 
 const SELF = 'a@0000000000000000' as MemberId;

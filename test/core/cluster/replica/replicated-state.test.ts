@@ -12,7 +12,12 @@ import { logOfNewCluster } from '../../../../src/core/cluster/identity/cluster-c
 import { type SnapshotChunk, SnapshotReceiver } from '../../../../src/core/cluster/replica/snapshot-transfer.ts';
 import { SnapshotSender, type TransferEvent } from '../../../../src/core/cluster/replica/snapshot-sender.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type Entry, type SnapshotMeta } from '../../../../src/model/log.ts';
+import {
+  EMPTY_CONFIGURATION,
+  EMPTY_RECOVERED_LOG,
+  type Entry,
+  type SnapshotMeta,
+} from '../../../../src/model/cluster/log.ts';
 import { type Command, encodeCommand, encodeKvCommand } from '../../../../src/wire/command/command.ts';
 import { encodeKvItem } from '../../../../src/wire/kv/batch.ts';
 import { encodeConfiguration } from '../../../../src/wire/raft/entry.ts';

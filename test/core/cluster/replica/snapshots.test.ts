@@ -15,7 +15,7 @@ import type { KvItem } from '../../../../src/core/kv/messages.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../../../src/core/raft/config.ts';
 import type { ClusterId, LogIndex, MemberId, RequestId, Term } from '../../../../src/model/ids.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import { EMPTY_RECOVERED_LOG, type SnapshotMeta } from '../../../../src/model/log.ts';
+import { EMPTY_RECOVERED_LOG, type SnapshotMeta } from '../../../../src/model/cluster/log.ts';
 import { encodeKvCommand } from '../../../../src/wire/command/command.ts';
 import { encodeKvItem } from '../../../../src/wire/kv/batch.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';

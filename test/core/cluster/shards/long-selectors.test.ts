@@ -1,9 +1,9 @@
 /** Tests avoid rules whose selector is too long for version 0.5.0 to read. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { featureNumber, LAST_FEATURE } from '../../../../src/model/features.ts';
+import { featureNumber, LAST_FEATURE } from '../../../../src/model/cluster/features.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
-import { selectorId } from '../../../../src/model/node-selector.ts';
+import { selectorId } from '../../../../src/model/shards/node-selector.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { whole } from '../../../sim/scenarios.ts';
 import { Simulation } from '../../../sim/simulation.ts';

@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import { ShardStateTransfer, type StateMessage } from '../../../../src/core/cluster/shards/shard-state-transfer.ts';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import type { Boot, LogIndex, MemberId, NodeId, ShardId } from '../../../../src/model/ids.ts';
-import type { OwnerPair } from '../../../../src/model/shard-map.ts';
+import type { OwnerPair } from '../../../../src/model/shards/shard-map.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
 import { LinkBacklogs } from '../../../../src/core/cluster/peers/link-backlogs.ts';
 import { fakeContext } from '../fake-context.ts';

@@ -9,7 +9,7 @@ import type { OwnMember } from '../../../../src/core/cluster/own-member.ts';
 import { ShardingDriver } from '../../../../src/core/cluster/shards/sharding-driver.ts';
 import { Replica } from '../../../../src/core/cluster/replica/replica.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../../../src/model/log.ts';
+import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../../../src/model/cluster/log.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../../../src/core/raft/config.ts';
 import { shardingConfig } from '../../../../src/core/sharding/config.ts';
 import type { ShardingEffect, ShardingInput } from '../../../../src/core/sharding/messages.ts';

@@ -4,8 +4,13 @@ import { describe, it } from 'node:test';
 import { Adaptation, type Observation } from '../../../../src/core/cluster/timing/adaptation.ts';
 import { RAFT_PROFILES } from '../../../../src/core/raft/config.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
-import { type Durations, electionWarning, TIMING_PROFILES, timingProblem } from '../../../../src/model/timing.ts';
-import { DEFAULT_TIMING, TIMING_STEPS } from '../../../../src/model/timing-steps.ts';
+import {
+  type Durations,
+  electionWarning,
+  TIMING_PROFILES,
+  timingProblem,
+} from '../../../../src/model/cluster/timing.ts';
+import { DEFAULT_TIMING, TIMING_STEPS } from '../../../../src/model/cluster/timing-steps.ts';
 
 const A = 'a' as NodeId;
 const B = 'b' as NodeId;

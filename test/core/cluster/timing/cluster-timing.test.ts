@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { ClusterTiming } from '../../../../src/core/cluster/timing/cluster-timing.ts';
-import { TIMING_PROFILES } from '../../../../src/model/timing.ts';
-import { DEFAULT_TIMING } from '../../../../src/model/timing-steps.ts';
+import { TIMING_PROFILES } from '../../../../src/model/cluster/timing.ts';
+import { DEFAULT_TIMING } from '../../../../src/model/cluster/timing-steps.ts';
 import { fakeContext } from '../fake-context.ts';
 
 it('O-24: assumes the same lease as older nodes if the creation entry has no timing', () => {

@@ -6,9 +6,9 @@ import { logOfNewCluster } from '../../../../src/core/cluster/identity/cluster-c
 import { forcedState } from '../../../../src/core/cluster/replica/recovered-state.ts';
 import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
 import type { ClusterId, LogIndex, MemberId, Term } from '../../../../src/model/ids.ts';
-import type { Entry } from '../../../../src/model/log.ts';
-import { FEATURES } from '../../../../src/model/features.ts';
-import { changedRecord, TIMING_PROFILES } from '../../../../src/model/timing.ts';
+import type { Entry } from '../../../../src/model/cluster/log.ts';
+import { FEATURES } from '../../../../src/model/cluster/features.ts';
+import { changedRecord, TIMING_PROFILES } from '../../../../src/model/cluster/timing.ts';
 import { type Command, decodeCommand, encodeCommand } from '../../../../src/wire/command/command.ts';
 import { timingRecordIn } from '../../../../src/wire/command/timing-record.ts';
 

@@ -11,7 +11,7 @@ import {
 import { planStops, type StoppingVoter } from '../../../../src/core/cluster/voters/stop-plan.ts';
 import type { MemberId, NodeId } from '../../../../src/model/ids.ts';
 import { nodeIdOf } from '../../../../src/model/ids.ts';
-import { type Configuration, EMPTY_CONFIGURATION } from '../../../../src/model/log.ts';
+import { type Configuration, EMPTY_CONFIGURATION } from '../../../../src/model/cluster/log.ts';
 import type { MembershipChange } from '../../../../src/core/raft/messages.ts';
 
 const NOW = 1_000_000;

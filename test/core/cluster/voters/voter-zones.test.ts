@@ -6,7 +6,7 @@ import { type AutopilotInput, nextChange } from '../../../../src/core/cluster/vo
 import { planStops } from '../../../../src/core/cluster/voters/stop-plan.ts';
 import type { MembershipChange } from '../../../../src/core/raft/messages.ts';
 import type { MemberId } from '../../../../src/model/ids.ts';
-import { EMPTY_CONFIGURATION } from '../../../../src/model/log.ts';
+import { EMPTY_CONFIGURATION } from '../../../../src/model/cluster/log.ts';
 import { budget, TEST_SEED } from '../../../budget.ts';
 
 /** A node's name starts with its zone, or with `-` if it has none. */

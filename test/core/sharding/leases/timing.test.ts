@@ -3,7 +3,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ShardingInput } from '../../../../src/core/sharding/messages.ts';
 import type { Term } from '../../../../src/model/ids.ts';
-import { changedRecord, completedRecord, TIMING_PROFILES, type TimingRecord } from '../../../../src/model/timing.ts';
+import {
+  changedRecord,
+  completedRecord,
+  TIMING_PROFILES,
+  type TimingRecord,
+} from '../../../../src/model/cluster/timing.ts';
 import { decodeLeaseMessage, encodeLeaseMessage, type LeaseRenew } from '../../../../src/wire/sharding/lease.ts';
 import { AB, boot, index, leaderOfTwo, node, Rig } from '../rig.ts';
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { randomBelow, randomBetween, SeededRandom, shuffle } from '../../../../src/base/random.ts';
 import type { ShardId, Term } from '../../../../src/model/ids.ts';
-import type { Owner, ShardMap } from '../../../../src/model/shard-map.ts';
+import type { Owner, ShardMap } from '../../../../src/model/shards/shard-map.ts';
 import { type ShardingConfig, shardingConfig } from '../../../../src/core/sharding/config.ts';
 import type { ShardCommit, ShardingEffect } from '../../../../src/core/sharding/messages.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from '../../../../src/core/sharding/rules.ts';

@@ -6,7 +6,7 @@
 import { randomBetween } from '../../../../src/base/random.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../../../src/model/ids.ts';
 import type { PriorLeaseHolder, ShardCommand } from '../../../../src/core/sharding/messages.ts';
-import type { TimingRecord } from '../../../../src/model/timing.ts';
+import type { TimingRecord } from '../../../../src/model/cluster/timing.ts';
 import { timingInput } from './timing.ts';
 import type { Network, Timeline } from './world.ts';
 import type { Member } from './member.ts';

@@ -1,6 +1,6 @@
 /** The part of the node that changes the timing (ownership.md section 12), for one member of the model. */
 import type { ShardingInput } from '../../../../src/core/sharding/messages.ts';
-import { changedRecord, completedRecord, type TimingRecord } from '../../../../src/model/timing.ts';
+import { changedRecord, completedRecord, type TimingRecord } from '../../../../src/model/cluster/timing.ts';
 import type { LogEntry } from './consensus.ts';
 import type { Member } from './member.ts';
 

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { NodeTraits } from '../../../../src/core/sharding/messages.ts';
-import type { ShardMap } from '../../../../src/model/shard-map.ts';
-import type { ShardSettingsChange } from '../../../../src/model/shard-plan.ts';
+import type { ShardMap } from '../../../../src/model/shards/shard-map.ts';
+import type { ShardSettingsChange } from '../../../../src/model/shards/shard-plan.ts';
 import { boot, index, node, Rig } from '../rig.ts';
 
 export const WALL_MS = 1_800_000_000_000;

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { randomBelow, SeededRandom } from '../../../../src/base/random.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
-import { selectorId } from '../../../../src/model/node-selector.ts';
-import type { ShardMap } from '../../../../src/model/shard-map.ts';
-import type { ShardCost, ShardRange, ShardRule } from '../../../../src/model/shard-settings.ts';
+import { selectorId } from '../../../../src/model/shards/node-selector.ts';
+import type { ShardMap } from '../../../../src/model/shards/shard-map.ts';
+import type { ShardCost, ShardRange, ShardRule } from '../../../../src/model/shards/shard-settings.ts';
 import { node } from '../rig.ts';
 import { Cluster } from './cluster.ts';
 import { bestLevels, fewestMoves, type Shard } from './oracle.ts';

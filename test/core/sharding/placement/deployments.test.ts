@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Boot, NodeId } from '../../../../src/model/ids.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../../src/model/shard-settings.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../../src/model/shards/shard-settings.ts';
 import { rollingUpdate, UPDATE_STEP_MS } from '../../../../src/core/sharding/placement/deployments.ts';
 import type { NodeTraits, ShardCommand } from '../../../../src/core/sharding/messages.ts';
 import { countLoads, type Plan, planShards } from '../../../../src/core/sharding/placement/planner.ts';

@@ -10,7 +10,7 @@ import {
   fastShardOfString,
   shardOfInteger,
   shardOfString,
-} from '../../../../src/model/shard-functions.ts';
+} from '../../../../src/model/shards/shard-functions.ts';
 import { budget } from '../../../budget.ts';
 import { Cluster } from '../outcome/cluster.ts';
 import { node } from '../rig.ts';

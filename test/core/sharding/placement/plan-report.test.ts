@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId } from '../../../../src/model/ids.ts';
-import type { ShardMap } from '../../../../src/model/shard-map.ts';
-import type { ShardPlanReport } from '../../../../src/model/shard-plan.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../../src/model/shard-settings.ts';
+import type { ShardMap } from '../../../../src/model/shards/shard-map.ts';
+import type { ShardPlanReport } from '../../../../src/model/shards/shard-plan.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../../src/model/shards/shard-settings.ts';
 import type { PlanRequest } from '../../../../src/core/sharding/placement/planner.ts';
 import { explainPlan } from '../../../../src/core/sharding/placement/plan-report.ts';
 import { runToEnd } from '../../../../src/core/sharding/placement/slices.ts';

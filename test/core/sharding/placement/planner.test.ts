@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { Owner } from '../../../../src/model/shard-map.ts';
+import type { Owner } from '../../../../src/model/shards/shard-map.ts';
 import {
   countLoads,
   type Plan,

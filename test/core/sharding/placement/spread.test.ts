@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../../../../src/model/ids.ts';
-import { NO_STANDBY } from '../../../../src/model/shard-map.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../../src/model/shard-settings.ts';
+import { NO_STANDBY } from '../../../../src/model/shards/shard-map.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../../src/model/shards/shard-settings.ts';
 import {
   countLoads,
   type Plan,

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Term } from '../../../../src/model/ids.ts';
-import type { ShardPlanReport, ShardWhatIf } from '../../../../src/model/shard-plan.ts';
-import type { ShardSettings } from '../../../../src/model/shard-settings.ts';
+import type { ShardPlanReport, ShardWhatIf } from '../../../../src/model/shards/shard-plan.ts';
+import type { ShardSettings } from '../../../../src/model/shards/shard-settings.ts';
 import { shardingConfig, validateShardingConfig, warnShardingConfig } from '../../../../src/core/sharding/config.ts';
 import { ClockRates } from '../../../../src/core/sharding/leases/clock-rates.ts';
 import { Chance } from '../../../sim/chance.ts';

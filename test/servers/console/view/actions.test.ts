@@ -17,7 +17,7 @@ import {
   parseShardSpan,
   unpinAction,
 } from '../../../../src/servers/console/view/placement-actions.ts';
-import { DEFAULT_SHARD_SETTINGS } from '../../../../src/model/shard-settings.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../../src/model/shards/shard-settings.ts';
 import { type FakeCall, FakeNodeHandle, fakeView } from '../../../fake-node-handle.ts';
 import { type ServedNode, serve } from '../../management/cluster-of-two.ts';
 import { runHosted } from '../../../cmd/funkctl-program.ts';

@@ -1,7 +1,7 @@
 /** Builds the cluster state that the console would have for a node with a given view. */
 import type { ClusterStateMessage } from '../../../../src/servers/console/view/messages.ts';
 import { type ClusterState, withMessage } from '../../../../src/servers/console/view/cluster-state.ts';
-import type { NodeView } from '../../../../src/model/node-view.ts';
+import type { NodeView } from '../../../../src/model/node/node-view.ts';
 import { ClusterStateFeed } from '../../../../src/servers/console/cluster-state-feed.ts';
 import { FakeNodeHandle, type FakeViewOptions, fakeView } from '../../../fake-node-handle.ts';
 import { failTest } from '../../../fake-failures.ts';

@@ -1,7 +1,7 @@
 /** Tests how the console displays the keys in the store. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { prefixRange } from '../../../../src/model/prefix-range.ts';
+import { prefixRange } from '../../../../src/model/kv/prefix-range.ts';
 import { type KeyPair, groupByDirectory } from '../../../../src/servers/console/view/keys.ts';
 
 function pairs(...keys: readonly string[]): KeyPair[] {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { flowsBetween, type RoutingSample } from '../../../../src/servers/console/view/routing-flows.ts';
-import { DestinationTroubles } from '../../../../src/model/destination-troubles.ts';
+import { DestinationTroubles } from '../../../../src/model/workloads/destination-troubles.ts';
 import { RoutingTally } from '../../../../src/node/routing-tally.ts';
 
 function sampleOf(at: number, count: number, errors: number): RoutingSample {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { timelineEventsBetween } from '../../../../src/servers/console/view/timeline-events.ts';
-import type { NodeView } from '../../../../src/model/node-view.ts';
+import type { NodeView } from '../../../../src/model/node/node-view.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
 import { pictureOf } from './cluster-states.ts';
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../../src/base/bytes.ts';
 import type { TxnRequest } from '../../../../src/gen/etcd-messages.ts';
 import type { ClusterId, NodeId, Term } from '../../../../src/model/ids.ts';
-import type { KeyValue } from '../../../../src/model/kv.ts';
+import type { KeyValue } from '../../../../src/model/kv/kv.ts';
 import { writeKvReply } from '../../../../src/servers/etcd-api/codec/kv-replies.ts';
 import { readDelete, readPut, readRange, readTransaction } from '../../../../src/servers/etcd-api/codec/kv-requests.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../../../src/wire/etcd/message-codec.ts';

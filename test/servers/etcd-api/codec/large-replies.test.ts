@@ -7,7 +7,7 @@ import { utf8 } from '../../../../src/base/bytes.ts';
 import { inOneTurn } from '../../../../src/base/steps.ts';
 import type { LargeReply } from '../../../../src/io/grpc/large-reply.ts';
 import type { NodeId, Term } from '../../../../src/model/ids.ts';
-import type { KeyValue, KvResult } from '../../../../src/model/kv.ts';
+import type { KeyValue, KvResult } from '../../../../src/model/kv/kv.ts';
 import { writeKvReply } from '../../../../src/servers/etcd-api/codec/kv-replies.ts';
 import { largeKvReply, largeLeaseReply } from '../../../../src/servers/etcd-api/codec/large-replies.ts';
 import { jsonChunks } from '../../../../src/servers/etcd-api/http/http-call.ts';

@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { shardCountWarning } from '../../../src/model/shards/shard-count-warning.ts';
+import { shardOfKey } from '../../../src/model/shards/shard-hash.ts';
+import { lookUpKey } from '../../../src/servers/console/view/key-lookup.ts';
+import { expectedShard, SAMPLE_KEYS } from '../../support/expected-shard.ts';
+
+describe("a cluster's hash", () => {
+  it('is crc64 if an older node does not name it, and is rejected if it is unknown', () => {
+    for (const key of SAMPLE_KEYS)
+      assert.equal(shardOfKey({ shardCount: 251, shardHash: '' }, key), expectedShard('crc64', key, 251));
+    assert.throws(() => shardOfKey({ shardCount: 251, shardHash: 'xxh3' }, 'a'), /"xxh3" requires a newer version/);
+  });
+
+  it("is used by the console's search box, which names the kind of key", () => {
+    for (const shardHash of ['crc64', 'murmur3'] as const) {
+      const map = { shardCount: 256, shardHash };
+      const [text, integer] = ['12345', 12_345].map((key) => expectedShard(shardHash, key, 256));
+      assert.deepEqual(lookUpKey(map, '12345', false), { shard: text, note: `${shardHash}, text key` });
+      assert.deepEqual(lookUpKey(map, '12345', true), { shard: integer, note: `${shardHash}, integer key` });
+      assert.equal(lookUpKey(map, '#42', true).shard, 42);
+      for (const bad of ['-1', 'a', '1.5', `${2n ** 64n}`]) assert.equal(lookUpKey(map, bad, true).shard, undefined);
+    }
+  });
+});
+
+describe('the warning about a shard count', () => {
+  it('is absent for the default, and for counts that crc64 fills well', () => {
+    for (const count of [10_000, 1, 3, 7, 31, 251, 1_021, 10_007, 65_521])
+      assert.equal(shardCountWarning(count), undefined);
+  });
+
+  it('suggests a count nearby that other keys fill about as well as random ones', () => {
+    const keys = Array.from({ length: 1_000 }, (_, i) => `t/${70_000 + i}`);
+    for (const count of [2, 8, 16, 64, 100, 256, 257, 1_000, 1_024, 4_096, 65_535]) {
+      const better = Number(/--shard-hash murmur3, or with --shards (\d+)/.exec(shardCountWarning(count) ?? '')?.[1]);
+      assert.ok(Math.abs(better - count) <= 20, `${better} instead of ${count}`);
+      assert.equal(shardCountWarning(better), undefined);
+      const used = new Set(keys.map((key) => expectedShard('crc64', key, better))).size;
+      assert.ok(used > 0.9 * better * (1 - Math.exp(-keys.length / better)), `${used} of ${better} shards are used`);
+    }
+  });
+
+  it('suggests only a count that the cluster can be resized to', () => {
+    assert.match(shardCountWarning(256, 251) ?? '', /Resize to (?!251)\d+ /);
+    assert.match(shardCountWarning(16, 65_535 - 16) ?? '', /Resize to 13 /);
+  });
+});
