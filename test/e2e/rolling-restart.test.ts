@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { budget } from '../budget.ts';
-import { Chance } from '../sim/chance.ts';
+import { Chance } from '../sim/world/chance.ts';
 import { until } from '../support/until.ts';
 import { type NodeProcess, E2E_TIMEOUT_MS, settled } from './node-process.ts';
 import { kill } from './program-runs.ts';

@@ -5,12 +5,12 @@
 import type { ClusterEffect } from '../../src/core/cluster/messages.ts';
 import type { PersistBatch, SnapshotMeta } from '../../src/model/cluster/log.ts';
 import { decodePeerFrame } from '../../src/wire/peer/peer-message.ts';
-import { quietOptions } from '../sim/options.ts';
-import type { SimulatedProcess } from '../sim/process.ts';
-import { Simulation } from '../sim/simulation.ts';
-import { mustBecome } from '../sim/swarm.ts';
-import { Trace } from '../sim/trace.ts';
-import { missing } from '../sim/health.ts';
+import { quietOptions } from '../sim/runs/options.ts';
+import type { SimulatedProcess } from '../sim/world/process.ts';
+import { Simulation } from '../sim/world/simulation.ts';
+import { mustBecome } from '../sim/runs/swarm.ts';
+import { Trace } from '../sim/world/trace.ts';
+import { missing } from '../sim/checkers/health.ts';
 
 /** The limit on seeds of each kind. More would not find anything new. */
 const EACH_MAX = 60;

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { missing } from './health.ts';
-import { followerOf, form, leaderOf, playScenario } from './scenarios.ts';
-import type { Machine, Simulation } from './simulation.ts';
-import { mustBecome } from './swarm.ts';
+import { missing } from './checkers/health.ts';
+import { followerOf, form, leaderOf, playScenario } from './stories/scenarios.ts';
+import type { Machine, Simulation } from './world/simulation.ts';
+import { mustBecome } from './runs/swarm.ts';
 
 const SEEDS = budget({ quick: 1, full: 3, long: 30 });
 /** The time for gossip to spread a new address, which is a few gossip intervals. */

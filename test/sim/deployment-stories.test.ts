@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget, IS_SOAK, TEST_SEED } from '../budget.ts';
 import { itInSoak } from '../support/soak-only.ts';
-import { DEPLOYMENT_STORIES, sharedAddresses } from './deployment-stories.ts';
-import { playScenario } from './scenarios.ts';
-import { seedRangeStart } from './seed-ranges.ts';
+import { DEPLOYMENT_STORIES, sharedAddresses } from './stories/deployment-stories.ts';
+import { playScenario } from './stories/scenarios.ts';
+import { seedRangeStart } from './runs/seed-ranges.ts';
 
 const SEEDS = budget({ quick: 1, full: 4, long: 200 });
 const IN_GATE = ['rolling restart', 'rolling replacement', 'surge', 'blue/green', 'host replacement', 'rescheduling'];

@@ -4,8 +4,8 @@ import { describe, it } from 'node:test';
 import type { ClusterId, LogIndex, DataId } from '../../src/model/ids.ts';
 import type { Entry, SnapshotMeta } from '../../src/model/cluster/log.ts';
 import { CONFIGURATION, entries, hardState } from '../io/storage/log-model.ts';
-import { type DiskEffect, LogImage, type Operation } from './directory.ts';
-import { isValidRecovery } from './disk-claims.ts';
+import { type DiskEffect, LogImage, type Operation } from './world/directory.ts';
+import { isValidRecovery } from './checkers/disk-claims.ts';
 
 const STAMP = '0123456789abcdef' as DataId;
 const CLUSTER = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;

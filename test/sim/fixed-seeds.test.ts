@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { replayCommand } from './main.ts';
-import { runSeed } from './swarm.ts';
+import { runSeed } from './runs/swarm.ts';
 
 const SEEDS = [7, 9, 11, 20, 26, 28, 35, 42, 51, 65];
 

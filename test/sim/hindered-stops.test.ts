@@ -6,11 +6,11 @@ import { utf8 } from '../../src/base/bytes.ts';
 import { DEFAULT_SNAPSHOT_POLICY } from '../../src/core/cluster/replica/snapshot-schedule.ts';
 import { nodeIdOf } from '../../src/model/ids.ts';
 import { budget } from '../budget.ts';
-import { cutOff } from './healthy-set.ts';
-import type { SimulationOptions } from './options.ts';
-import { followerOf, form, leaderOf, playScenario } from './scenarios.ts';
-import type { Machine, Simulation } from './simulation.ts';
-import { mustBecome } from './swarm.ts';
+import { cutOff } from './faults/healthy-set.ts';
+import type { SimulationOptions } from './runs/options.ts';
+import { followerOf, form, leaderOf, playScenario } from './stories/scenarios.ts';
+import type { Machine, Simulation } from './world/simulation.ts';
+import { mustBecome } from './runs/swarm.ts';
 
 const SEEDS = budget({ full: 1, long: 20 });
 /** The stop timeout of the shipped systemd unit and manifests. */

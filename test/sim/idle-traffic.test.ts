@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { shardingConfig } from '../../src/core/sharding/config.ts';
-import { LargeCluster, type LargeNode, measureWork, type Work } from './large-cluster.ts';
+import { LargeCluster, type LargeNode, measureWork, type Work } from './world/large-cluster.ts';
 
 const NON_VOTERS = 9;
 /** With this lease, non-voters renew every 270 to 300 ms. */

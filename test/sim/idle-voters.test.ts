@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { shardingConfig } from '../../src/core/sharding/config.ts';
-import { LargeCluster, type LargeNode, measureWork, type Work } from './large-cluster.ts';
+import { LargeCluster, type LargeNode, measureWork, type Work } from './world/large-cluster.ts';
 
 /** The offsets from the start of a test at which a fault is injected. They span one renewal interval. */
 const PHASES_MS = [0, 70, 139, 210, 279];

@@ -9,12 +9,12 @@ import { utf8 } from '../../src/base/bytes.ts';
 import type { KvRequest, KvResponse } from '../../src/model/kv/kv.ts';
 import { toLogLine } from '../../src/node/log/narrator.ts';
 import { budget, TEST_SEED } from '../budget.ts';
-import { machineStatusLines, missing } from './health.ts';
-import { quietOptions } from './options.ts';
-import { form, leaderOf } from './scenarios.ts';
-import { hostOf, type Machine, Simulation } from './simulation.ts';
-import { mustBecome } from './swarm.ts';
-import { Trace } from './trace.ts';
+import { machineStatusLines, missing } from './checkers/health.ts';
+import { quietOptions } from './runs/options.ts';
+import { form, leaderOf } from './stories/scenarios.ts';
+import { hostOf, type Machine, Simulation } from './world/simulation.ts';
+import { mustBecome } from './runs/swarm.ts';
+import { Trace } from './world/trace.ts';
 
 /** A run plays every nth of the 7,200 days, and n consecutive seeds play them all. A prime varies every part. */
 const STRIDE = budget({ quick: 499, full: 149, long: 11 });

@@ -13,13 +13,20 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Marks } from './marks/marks.ts';
 import { reportMarks } from './marks/report.ts';
-import { extendFaultPeriod, type SimulationOptions } from './options.ts';
-import { runParallel, type SeedReport } from './parallel.ts';
-import { toOverrides, parseSchedule, type Schedule, ScheduleError, toSchedule, formatSchedule } from './schedule.ts';
-import { firstSeed } from './seed-ranges.ts';
-import { shrink } from './shrink.ts';
-import { type RunReport, runSeed } from './swarm.ts';
-import { faultsText, Tally } from './tally.ts';
+import { extendFaultPeriod, type SimulationOptions } from './runs/options.ts';
+import { runParallel, type SeedReport } from './runs/parallel.ts';
+import {
+  toOverrides,
+  parseSchedule,
+  type Schedule,
+  ScheduleError,
+  toSchedule,
+  formatSchedule,
+} from './runs/schedule.ts';
+import { firstSeed } from './runs/seed-ranges.ts';
+import { shrink } from './runs/shrink.ts';
+import { type RunReport, runSeed } from './runs/swarm.ts';
+import { faultsText, Tally } from './runs/tally.ts';
 
 const OPTIONS = {
   seeds: { type: 'string', default: '50' },

@@ -5,9 +5,9 @@ import { availableParallelism } from 'node:os';
 import { describe, it } from 'node:test';
 import { budget, TEST_SEED } from '../budget.ts';
 import { replayCommand } from './main.ts';
-import { runParallel, type SeedReport } from './parallel.ts';
-import { seedRangeStart } from './seed-ranges.ts';
-import { distribution, Tally } from './tally.ts';
+import { runParallel, type SeedReport } from './runs/parallel.ts';
+import { seedRangeStart } from './runs/seed-ranges.ts';
+import { distribution, Tally } from './runs/tally.ts';
 
 const SEEDS = budget({ full: 60, long: 10_000 });
 /** Each seed injects faults for 10 to 25 s. With this factor, a run lasts 72 s on average. */

@@ -1,10 +1,10 @@
 /** Tests how parallel runs distribute seeds and report failures. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { runParallel, type SeedWorker } from './parallel.ts';
-import { SeedProcess } from './seed-process.ts';
-import { type RunReport, runSeed } from './swarm.ts';
-import { Tally } from './tally.ts';
+import { runParallel, type SeedWorker } from './runs/parallel.ts';
+import { SeedProcess } from './runs/seed-process.ts';
+import { type RunReport, runSeed } from './runs/swarm.ts';
+import { Tally } from './runs/tally.ts';
 
 const SMALL = { voters: 1, nonVoters: 0, clients: 0, faultsForMs: 0 };
 const PASSED: RunReport = runSeed(1, { overrides: SMALL });

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { followerOf, leaderOf, playScenario, whole } from './scenarios.ts';
-import type { Machine, Simulation } from './simulation.ts';
-import { formAdaptive } from './timing-stories.ts';
+import { followerOf, leaderOf, playScenario, whole } from './stories/scenarios.ts';
+import type { Machine, Simulation } from './world/simulation.ts';
+import { formAdaptive } from './stories/timing-stories.ts';
 
 const SEEDS = budget({ full: 2, long: 50 });
 const PAUSES_MS = [100, 300, 700, 1_200, 2_000, 2_800, 4_000, 60_000];

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { hunt, loadTrial } from './hunt.ts';
-import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts';
-import { removePlanted } from './planting.ts';
+import { hunt, loadTrial } from './planted/hunt.ts';
+import { PLANTED_BUGS, type PlantedBug } from './planted/planted-bugs.ts';
+import { removePlanted } from './planted/planting.ts';
 
 /** The number of starting seeds from which each bug is searched for. */
 const HUNTS = budget({ full: 1, long: 9 });

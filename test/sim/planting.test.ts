@@ -7,9 +7,9 @@ import { IMMEDIATE_COMMIT_NOTICES } from '../core/raft/exploration.ts';
 import { BREAKS } from '../core/sharding/rule-breaks.ts';
 import { STORAGE_BUGS } from '../io/storage/storage-bugs.ts';
 import { ROOT } from '../tools/source-tree.ts';
-import { OLD_BUGS } from './old-bugs.ts';
-import { PLANTED_BUGS } from './planted-bugs.ts';
-import type { Change } from './planting.ts';
+import { OLD_BUGS } from './planted/old-bugs.ts';
+import { PLANTED_BUGS } from './planted/planted-bugs.ts';
+import type { Change } from './planted/planting.ts';
 
 const CHANGES: readonly Change[] = [
   ...PLANTED_BUGS,

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget, TEST_SEED } from '../budget.ts';
 import { replayCommand } from './main.ts';
-import { seedRangeStart } from './seed-ranges.ts';
-import { runSeed } from './swarm.ts';
+import { seedRangeStart } from './runs/seed-ranges.ts';
+import { runSeed } from './runs/swarm.ts';
 
 const FIXED_SEEDS: Readonly<Record<string, number>> = {
   'a flapping link': 1,

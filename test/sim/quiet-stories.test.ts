@@ -2,8 +2,8 @@
 // Command: npm run test:proofs
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { QUIET_STORIES } from './quiet-stories.ts';
-import { playScenario } from './scenarios.ts';
+import { QUIET_STORIES } from './stories/quiet-stories.ts';
+import { playScenario } from './stories/scenarios.ts';
 
 const SEEDS = budget({ full: 1, long: 30 });
 

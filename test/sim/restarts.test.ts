@@ -9,10 +9,10 @@ import type { ClusterOutcome, ClusterRequest } from '../../src/core/cluster/mess
 import { nodeIdOf } from '../../src/model/ids.ts';
 import type { ShardMap } from '../../src/model/shards/shard-map.ts';
 import { itInSoak } from '../support/soak-only.ts';
-import { missing, missingVoters } from './health.ts';
-import { followerOf, form, leaderOf, playScenario, whole } from './scenarios.ts';
-import type { Machine, Simulation } from './simulation.ts';
-import { mustBecome } from './swarm.ts';
+import { missing, missingVoters } from './checkers/health.ts';
+import { followerOf, form, leaderOf, playScenario, whole } from './stories/scenarios.ts';
+import type { Machine, Simulation } from './world/simulation.ts';
+import { mustBecome } from './runs/swarm.ts';
 
 /** Sends a request, and runs the simulation until the response arrives. */
 function ask(simulation: Simulation, machine: Machine, request: ClusterRequest): string {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findRuntimeCorruption } from './runtime-check.ts';
+import { findRuntimeCorruption } from './runs/runtime-check.ts';
 
 describe('the runtime check', () => {
   it('finds nothing in a healthy process', () => {

@@ -11,12 +11,12 @@ import { fileURLToPath } from 'node:url';
 import { present } from '../../src/base/assert.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { readSchedule, runCommandLine } from './main.ts';
-import { OLD_BUGS } from './old-bugs.ts';
-import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts';
-import { type Change, plant, planted, removePlanted } from './planting.ts';
-import { toOverrides, parseSchedule, type Schedule, toSchedule, formatSchedule } from './schedule.ts';
-import type * as Swarm from './swarm.ts';
-import { runSeed } from './swarm.ts';
+import { OLD_BUGS } from './planted/old-bugs.ts';
+import { PLANTED_BUGS, type PlantedBug } from './planted/planted-bugs.ts';
+import { type Change, plant, planted, removePlanted } from './planted/planting.ts';
+import { toOverrides, parseSchedule, type Schedule, toSchedule, formatSchedule } from './runs/schedule.ts';
+import type * as Swarm from './runs/swarm.ts';
+import { runSeed } from './runs/swarm.ts';
 
 const FOLDER: string = fileURLToPath(new URL('../../../test/scenarios/cluster/', import.meta.url));
 const FILES: readonly string[] = readdirSync(FOLDER).filter((name) => name.endsWith('.json'));
@@ -96,7 +96,7 @@ describe('regression schedules', () => {
           BUGS.find(({ name: bugName }) => bugName === schedule.catches),
           'the bug that it catches',
         );
-        const { runSeed: broken } = await planted<typeof Swarm>(plant(bug), 'test/sim/swarm.js');
+        const { runSeed: broken } = await planted<typeof Swarm>(plant(bug), 'test/sim/runs/swarm.js');
         const { options } = schedule;
         for (let tries = 1; tries <= TRIES_MAX; tries++) {
           const seed = options.seed + (tries - 1) * SEEDS_APART;

@@ -7,14 +7,14 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
 import { runCommandLine } from './main.ts';
-import { ETCD_STORIES } from './etcd-stories.ts';
-import { LEASE_STORIES } from './lease-stories.ts';
-import { OWNERSHIP_STORIES } from './ownership-stories.ts';
-import { extendFaultPeriod, type SimulationOptions } from './options.ts';
-import { playScenario, SCENARIOS } from './scenarios.ts';
-import { violatedInvariant, shrink } from './shrink.ts';
-import { type RunReport, runSeed } from './swarm.ts';
-import { distribution, Tally } from './tally.ts';
+import { ETCD_STORIES } from './stories/etcd-stories.ts';
+import { LEASE_STORIES } from './stories/lease-stories.ts';
+import { OWNERSHIP_STORIES } from './stories/ownership-stories.ts';
+import { extendFaultPeriod, type SimulationOptions } from './runs/options.ts';
+import { playScenario, SCENARIOS } from './stories/scenarios.ts';
+import { violatedInvariant, shrink } from './runs/shrink.ts';
+import { type RunReport, runSeed } from './runs/swarm.ts';
+import { distribution, Tally } from './runs/tally.ts';
 
 const SCENARIO_SEEDS = budget({ quick: 1, full: 3, long: 100 });
 /** Seeds that once violated an invariant. */

@@ -2,8 +2,8 @@
 // Command: npm run test:proofs
 import { describe, it } from 'node:test';
 import { budget, IS_SOAK } from '../budget.ts';
-import { playScenario } from './scenarios.ts';
-import { STOP_STORIES } from './stop-stories.ts';
+import { playScenario } from './stories/scenarios.ts';
+import { STOP_STORIES } from './stories/stop-stories.ts';
 
 const SEEDS = budget({ quick: 1, full: 4, long: 100 });
 const IN_GATE = /restarts from any two|after 3 stop at once|shrinks to 3 and no further|vote of a stopping voter/;

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { drawOptions, type FaultFamily, type SimulationOptions } from './options.ts';
+import { drawOptions, type FaultFamily, type SimulationOptions } from './runs/options.ts';
 
 const HUNDREDS = 10;
 const LEAST = 10;

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { playScenario } from './scenarios.ts';
-import { TIMING_STORIES } from './timing-stories.ts';
+import { playScenario } from './stories/scenarios.ts';
+import { TIMING_STORIES } from './stories/timing-stories.ts';
 
 const SEEDS = budget({ full: 1, long: 50 });
 

@@ -9,10 +9,10 @@ import { utf8 } from '../../src/base/bytes.ts';
 import { featureNumber } from '../../src/model/cluster/features.ts';
 import type { StoreResponse } from '../../src/model/kv/store-request.ts';
 import { encodeCommand } from '../../src/wire/command/command.ts';
-import { missingVoters } from './health.ts';
-import { form, leaderOf, playScenario, split, whole } from './scenarios.ts';
-import type { Machine, Simulation } from './simulation.ts';
-import { mustBecome } from './swarm.ts';
+import { missingVoters } from './checkers/health.ts';
+import { form, leaderOf, playScenario, split, whole } from './stories/scenarios.ts';
+import type { Machine, Simulation } from './world/simulation.ts';
+import { mustBecome } from './runs/swarm.ts';
 
 /** Writes a key through the given node, as an etcd client would. */
 function put(simulation: Simulation, machine: Machine): StoreResponse {

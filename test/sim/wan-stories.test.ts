@@ -2,8 +2,8 @@
 // Command: npm run test:proofs
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { playScenario } from './scenarios.ts';
-import { WAN_STORIES } from './wan-stories.ts';
+import { playScenario } from './stories/scenarios.ts';
+import { WAN_STORIES } from './stories/wan-stories.ts';
 
 const SEEDS = budget({ full: 1, long: 20 });
 

@@ -6,11 +6,11 @@ import type { ClusterRequest } from '../../src/core/cluster/messages.ts';
 import { type NodeId, nodeIdOf } from '../../src/model/ids.ts';
 import { budget } from '../budget.ts';
 import { callStore, getOperation, putOperation, store } from '../core/cluster/kv/kv-calls.ts';
-import { quietOptions, type SimulationOptions } from './options.ts';
-import { followerOf, leaderOf, leaveTogether, whole } from './scenarios.ts';
-import { type Machine, Simulation } from './simulation.ts';
-import { mustBecome } from './swarm.ts';
-import { Trace } from './trace.ts';
+import { quietOptions, type SimulationOptions } from './runs/options.ts';
+import { followerOf, leaderOf, leaveTogether, whole } from './stories/scenarios.ts';
+import { type Machine, Simulation } from './world/simulation.ts';
+import { mustBecome } from './runs/swarm.ts';
+import { Trace } from './world/trace.ts';
 
 const SEEDS = budget({ quick: 1, full: 2, long: 10 });
 

@@ -4,11 +4,11 @@ import { describe, it } from 'node:test';
 import { InvariantError } from '../../../src/base/assert.ts';
 import type { ClusterEffect, ClusterInput } from '../../../src/core/cluster/messages.ts';
 import type { RequestId } from '../../../src/model/ids.ts';
-import { quietOptions } from '../../sim/options.ts';
-import type { SimulatedProcess } from '../../sim/process.ts';
-import { form, leaderOf, whole } from '../../sim/scenarios.ts';
-import { Simulation } from '../../sim/simulation.ts';
-import { Trace } from '../../sim/trace.ts';
+import { quietOptions } from '../../sim/runs/options.ts';
+import type { SimulatedProcess } from '../../sim/world/process.ts';
+import { form, leaderOf, whole } from '../../sim/stories/scenarios.ts';
+import { Simulation } from '../../sim/world/simulation.ts';
+import { Trace } from '../../sim/world/trace.ts';
 
 const FROM = { host: '10.0.0.9', port: 7946 };
 

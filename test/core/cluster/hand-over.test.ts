@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterOutcome } from '../../../src/core/cluster/messages.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { mustBecome } from '../../sim/swarm.ts';
+import { mustBecome } from '../../sim/runs/swarm.ts';
 import { cluster, leaderOf } from './kv/kv-calls.ts';
 
 test('leadership is transferred to the named voter and to no other node', () => {

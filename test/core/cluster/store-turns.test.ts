@@ -5,11 +5,11 @@ import { utf8 } from '../../../src/base/bytes.ts';
 import type { Cluster } from '../../../src/core/cluster/cluster.ts';
 import type { ClusterEffect, ClusterInput } from '../../../src/core/cluster/messages.ts';
 import { nodeIdOf, type RequestId } from '../../../src/model/ids.ts';
-import { quietOptions } from '../../sim/options.ts';
-import type { SimulatedProcess } from '../../sim/process.ts';
-import { form } from '../../sim/scenarios.ts';
-import { Simulation } from '../../sim/simulation.ts';
-import { Trace } from '../../sim/trace.ts';
+import { quietOptions } from '../../sim/runs/options.ts';
+import type { SimulatedProcess } from '../../sim/world/process.ts';
+import { form } from '../../sim/stories/scenarios.ts';
+import { Simulation } from '../../sim/world/simulation.ts';
+import { Trace } from '../../sim/world/trace.ts';
 
 const PUT: ClusterInput = {
   kind: 'kvRequests',

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StartCheck } from '../../../src/core/cluster/identity/start-check.ts';
-import { missing } from '../../sim/health.ts';
-import { quietOptions } from '../../sim/options.ts';
-import { Simulation } from '../../sim/simulation.ts';
-import { mustBecome } from '../../sim/swarm.ts';
-import { Trace } from '../../sim/trace.ts';
+import { missing } from '../../sim/checkers/health.ts';
+import { quietOptions } from '../../sim/runs/options.ts';
+import { Simulation } from '../../sim/world/simulation.ts';
+import { mustBecome } from '../../sim/runs/swarm.ts';
+import { Trace } from '../../sim/world/trace.ts';
 
 test('a node that may not serve because of a name conflict reports no lease, even though it was granted one', (t) => {
   const simulation = new Simulation(quietOptions(1, { voters: 1 }), new Trace());

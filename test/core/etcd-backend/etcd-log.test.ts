@@ -24,8 +24,8 @@ import {
   type Term,
 } from '../../../src/model/ids.ts';
 import type { Entry } from '../../../src/model/cluster/log.ts';
-import { Chance } from '../../sim/chance.ts';
-import { type EtcdClient, SimulatedEtcd } from '../../sim/simulated-etcd.ts';
+import { Chance } from '../../sim/world/chance.ts';
+import { type EtcdClient, SimulatedEtcd } from '../../sim/world/simulated-etcd.ts';
 
 const PREFIX = '/test';
 const layout = new KeyLayout(PREFIX);

@@ -7,7 +7,7 @@ import { type PinnedRead, ResultLimits } from '../../../src/core/kv/kv.ts';
 import { ListExpiredError, pairsOf } from '../../../src/model/kv/item-list.ts';
 import type { KeyValue, KvReply, StoreOperation, StoreQuery } from '../../../src/model/kv/kv.ts';
 import { budget } from '../../budget.ts';
-import { Chance } from '../../sim/chance.ts';
+import { Chance } from '../../sim/world/chance.ts';
 import { DrivenStore } from './driven-store.ts';
 
 const ALL: StoreQuery = { key: utf8('k'), rangeEnd: utf8('l'), limit: 0, keysOnly: false, countOnly: false };

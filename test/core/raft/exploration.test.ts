@@ -9,8 +9,8 @@ import { after, describe, it } from 'node:test';
 import { present } from '../../../src/base/assert.ts';
 import type * as RaftModule from '../../../src/core/raft/raft.ts';
 import { budget } from '../../budget.ts';
-import { PLANTED_BUGS } from '../../sim/planted-bugs.ts';
-import { breakRule, type Change, copyBuilt, planted, removePlanted } from '../../sim/planting.ts';
+import { PLANTED_BUGS } from '../../sim/planted/planted-bugs.ts';
+import { breakRule, type Change, copyBuilt, planted, removePlanted } from '../../sim/planted/planting.ts';
 import { explore, IMMEDIATE_COMMIT_NOTICES, openFields, type Scope, Violation } from './exploration.ts';
 
 const NOTHING: Scope = {

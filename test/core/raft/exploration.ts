@@ -25,7 +25,7 @@ import {
 } from './explored-core.ts';
 import { SeenStates } from './seen-states.ts';
 import { configurationOf, creationEntry } from './world.ts';
-import type { Change } from '../../sim/planting.ts';
+import type { Change } from '../../sim/planted/planting.ts';
 
 /** Sends commit notices in the same action as the commit, because the exploration has no action for a short wait. */
 export const IMMEDIATE_COMMIT_NOTICES: Change = {

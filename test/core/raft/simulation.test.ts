@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget, TEST_SEED } from '../../budget.ts';
-import { seedRangeStart } from '../../sim/seed-ranges.ts';
+import { seedRangeStart } from '../../sim/runs/seed-ranges.ts';
 import { playSchedule, SCHEDULES } from './schedules.ts';
 import { runSeed } from './simulation.ts';
 

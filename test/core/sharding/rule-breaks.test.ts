@@ -6,8 +6,8 @@
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { breakRule, copyBuilt, removePlanted } from '../../sim/planting.ts';
-import { findFailingTests } from '../../sim/planted-tests.ts';
+import { breakRule, copyBuilt, removePlanted } from '../../sim/planted/planting.ts';
+import { findFailingTests } from '../../sim/planted/planted-tests.ts';
 import { BREAKS } from './rule-breaks.ts';
 
 const STEP_TESTS: readonly string[] = [

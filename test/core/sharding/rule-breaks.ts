@@ -1,5 +1,5 @@
 /** One planted bug for each rule in ownership.md. */
-import type { Change } from '../../sim/planting.ts';
+import type { Change } from '../../sim/planted/planting.ts';
 
 interface Break {
   readonly id: string;

@@ -5,8 +5,8 @@
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { findFailingTests } from '../../sim/planted-tests.ts';
-import { breakRule, copyBuilt, removePlanted } from '../../sim/planting.ts';
+import { findFailingTests } from '../../sim/planted/planted-tests.ts';
+import { breakRule, copyBuilt, removePlanted } from '../../sim/planted/planting.ts';
 import { STORAGE_BUGS } from './storage-bugs.ts';
 
 const TESTS: readonly string[] = ['io/storage/disk-log-crash', 'io/storage/disk-log-damage'];

@@ -2,7 +2,7 @@
  * The planted storage bugs. Each breaks one rule, and lists the title prefixes of tests that detect it, although other
  * tests may detect it too (testing.md 6).
  */
-import type { Change } from '../../sim/planting.ts';
+import type { Change } from '../../sim/planted/planting.ts';
 
 const WAL = 'src/io/storage/disk-log-wal.js';
 const SEGMENTS = 'src/io/storage/disk-log-segments.js';

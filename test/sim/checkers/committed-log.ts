@@ -5,10 +5,10 @@
  */
 import { crc32c } from '../../../src/base/crc32c.ts';
 import type { Entry } from '../../../src/model/cluster/log.ts';
-import type { Checker } from '../checkers.ts';
-import type { SimulatedProcess } from '../process.ts';
-import type { Simulation } from '../simulation.ts';
-import { Violation } from '../violation.ts';
+import type { Checker } from './checkers.ts';
+import type { SimulatedProcess } from '../world/process.ts';
+import type { Simulation } from '../world/simulation.ts';
+import { Violation } from './violation.ts';
 
 interface Committed {
   readonly term: number;

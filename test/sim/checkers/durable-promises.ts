@@ -5,11 +5,11 @@
  */
 import { memberId, type MemberId } from '../../../src/model/ids.ts';
 import type { Configuration, HardState } from '../../../src/model/cluster/log.ts';
-import type { Checker } from '../checkers.ts';
-import type { SimulatedProcess } from '../process.ts';
-import type { LogImage } from '../directory.ts';
-import type { Simulation } from '../simulation.ts';
-import { Violation } from '../violation.ts';
+import type { Checker } from './checkers.ts';
+import type { SimulatedProcess } from '../world/process.ts';
+import type { LogImage } from '../world/directory.ts';
+import type { Simulation } from '../world/simulation.ts';
+import { Violation } from './violation.ts';
 
 interface Seen {
   readonly member: MemberId;

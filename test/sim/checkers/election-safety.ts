@@ -1,8 +1,8 @@
 /** Checks I-1 and Raft §5.2: a cluster never has more than one leader in a term. */
-import type { Checker } from '../checkers.ts';
-import type { SimulatedProcess } from '../process.ts';
-import type { Simulation } from '../simulation.ts';
-import { Violation } from '../violation.ts';
+import type { Checker } from './checkers.ts';
+import type { SimulatedProcess } from '../world/process.ts';
+import type { Simulation } from '../world/simulation.ts';
+import { Violation } from './violation.ts';
 
 export class ElectionSafety implements Checker {
   readonly #leaderOf: Map<string, string> = new Map();

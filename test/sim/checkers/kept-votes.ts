@@ -4,11 +4,11 @@
  * declared minimum only at an operator's request.
  */
 import { type MemberId, nodeIdOf } from '../../../src/model/ids.ts';
-import type { Checker } from '../checkers.ts';
-import type { FaultFamily } from '../options.ts';
-import type { SimulatedProcess } from '../process.ts';
-import type { Machine, Simulation } from '../simulation.ts';
-import { Violation } from '../violation.ts';
+import type { Checker } from './checkers.ts';
+import type { FaultFamily } from '../runs/options.ts';
+import type { SimulatedProcess } from '../world/process.ts';
+import type { Machine, Simulation } from '../world/simulation.ts';
+import { Violation } from './violation.ts';
 
 /**
  * The maximum time for the leader to notice that a node is back, and the maximum age of a request from a stopping node.

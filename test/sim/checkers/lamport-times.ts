@@ -5,10 +5,10 @@
 import { fromUtf8 } from '../../../src/base/bytes.ts';
 import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import type { SerfStats } from '../../../src/model/node/node-stats.ts';
-import type { Checker } from '../checkers.ts';
-import type { SimulatedProcess } from '../process.ts';
-import type { Simulation } from '../simulation.ts';
-import { Violation } from '../violation.ts';
+import type { Checker } from './checkers.ts';
+import type { SimulatedProcess } from '../world/process.ts';
+import type { Simulation } from '../world/simulation.ts';
+import { Violation } from './violation.ts';
 
 /** The clocks are sampled at this interval, because each read allocates a new statistics object. */
 const TURNS_BETWEEN_CHECKS = 32;

@@ -1,8 +1,8 @@
 /** Checks I-33 (raft.md 7.4): at any instant of true time, a cluster has at most one valid leader lease. */
-import type { Checker } from '../checkers.ts';
-import type { SimulatedProcess } from '../process.ts';
-import type { Simulation } from '../simulation.ts';
-import { Violation } from '../violation.ts';
+import type { Checker } from './checkers.ts';
+import type { SimulatedProcess } from '../world/process.ts';
+import type { Simulation } from '../world/simulation.ts';
+import { Violation } from './violation.ts';
 
 export class LeaderLeases implements Checker {
   afterTurn(simulation: Simulation, process: SimulatedProcess): void {

@@ -1,8 +1,8 @@
 /** Checks that a read never returns an older revision than the same node returned before it began (raft.md 7.3). */
 import type { KvRequest, Revision } from '../../../src/model/kv/kv.ts';
 import type { StoreRequest } from '../../../src/model/kv/store-request.ts';
-import type { SimulatedProcess } from '../process.ts';
-import { Violation } from '../violation.ts';
+import type { SimulatedProcess } from '../world/process.ts';
+import { Violation } from './violation.ts';
 
 export class ReturnedRevisions {
   /** The highest revision by cluster and machine. It outlives the machine's processes and its disk. */

@@ -7,10 +7,10 @@
 import type { ShardId } from '../../../src/model/ids.ts';
 import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import { type ShardMap, slotCount, slotOf } from '../../../src/model/shards/shard-map.ts';
-import type { Checker } from '../checkers.ts';
-import type { SimulatedProcess } from '../process.ts';
-import type { Simulation } from '../simulation.ts';
-import { Violation } from '../violation.ts';
+import type { Checker } from './checkers.ts';
+import type { SimulatedProcess } from '../world/process.ts';
+import type { Simulation } from '../world/simulation.ts';
+import { Violation } from './violation.ts';
 
 const SAMPLED = 3;
 

@@ -11,7 +11,7 @@ import { randomBetween, SeededRandom } from '../../../src/base/random.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import { formatEndpoint } from '../../../src/model/endpoint.ts';
 import type { RequestId } from '../../../src/model/ids.ts';
-import { EventQueue } from '../event-queue.ts';
+import { EventQueue } from '../world/event-queue.ts';
 import type { GossipProcess, NetworkEffect, NetworkInput } from './process.ts';
 import { VirtualStreams } from './streams.ts';
 

@@ -6,7 +6,7 @@
 import { strict as assert } from 'node:assert';
 import type { SwimTiming } from '../../../src/core/swim/config.ts';
 import { pushPullIntervalMs } from '../../../src/core/swim/push-pull.ts';
-import { Chance } from '../chance.ts';
+import { Chance } from '../world/chance.ts';
 import { assertConverged, GossipCheckers, isAgreed, isConverged } from './checkers.ts';
 import { LAN, suspicionBounds } from './theory.ts';
 import type { GossipNode } from './node.ts';

@@ -1,7 +1,7 @@
 /** Tests the linearizability checker with histories whose verdict is known, and against a brute-force search. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { Chance } from '../chance.ts';
+import { Chance } from '../world/chance.ts';
 import { checkLinearizable, partition } from './linearizability.ts';
 import { describeIllegal, EMPTY_REGISTER, REGISTER, type RegisterInput, type RegisterOperation } from './register.ts';
 

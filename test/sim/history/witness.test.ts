@@ -9,7 +9,7 @@ import { Kv } from '../../../src/core/kv/kv.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
 import type { KvMutation, KvReply, KvRequest, KvResult, RangeQuery } from '../../../src/model/kv/kv.ts';
 import type { KvItem } from '../../../src/wire/kv/batch.ts';
-import { Chance } from '../chance.ts';
+import { Chance } from '../world/chance.ts';
 import { checkLinearizable } from './linearizability.ts';
 import { EMPTY_REGISTER, REGISTER, type RegisterOperation } from './register.ts';
 import { type RecordedKvCall, judgeByLog, type KvEntry } from './witness.ts';

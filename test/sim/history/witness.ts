@@ -11,7 +11,7 @@ import type { KeyValue, KvReply, KvRequest, KvResult, StoreOperation } from '../
 import type { StoreRequest } from '../../../src/model/kv/store-request.ts';
 import { fromUtf8 } from '../../../src/base/bytes.ts';
 import type { KvBatch, KvItem } from '../../../src/wire/kv/batch.ts';
-import { Violation } from '../violation.ts';
+import { Violation } from '../checkers/violation.ts';
 import { type Applied, KvStoreModel, replyText } from './kv-store.ts';
 
 export interface KvEntry {

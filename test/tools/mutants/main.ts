@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { fileURLToPath } from 'node:url';
 import { SeededRandom, shuffle } from '../../../src/base/random.ts';
 import { parseSeed } from '../../budget.ts';
-import { removePlanted } from '../../sim/planting.ts';
+import { removePlanted } from '../../sim/planted/planting.ts';
 import { prepareEnvironment } from '../test-run.ts';
 import { readEquivalent } from './equivalent.ts';
 import { listBuiltFiles, type Mutant, generateMutants } from './mutant-list.ts';

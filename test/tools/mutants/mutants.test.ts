@@ -8,7 +8,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { removePlanted } from '../../sim/planting.ts';
+import { removePlanted } from '../../sim/planted/planting.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { readEquivalent } from './equivalent.ts';
 import { generateMutants } from './mutant-list.ts';

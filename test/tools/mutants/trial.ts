@@ -12,7 +12,7 @@ import type * as RaftSimulation from '../../core/raft/simulation.ts';
 import type * as Schedules from '../../core/raft/schedules.ts';
 import type * as Model from '../../core/sharding/model/cluster.ts';
 import type * as GossipSwarm from '../../sim/gossip/swarm.ts';
-import type * as NodeSwarm from '../../sim/swarm.ts';
+import type * as NodeSwarm from '../../sim/runs/swarm.ts';
 import { type Collected, takeCollected } from './collected-tests.ts';
 import type { MutantSuite } from './nets.ts';
 import { SWITCH } from './switches.ts';
@@ -164,7 +164,7 @@ async function coreOf({ core }: MutantSuite): Promise<RunSeed> {
 }
 
 async function wholeNodes(): Promise<RunSeed> {
-  const { runSeed } = await loaded<typeof NodeSwarm>('sim/swarm');
+  const { runSeed } = await loaded<typeof NodeSwarm>('sim/runs/swarm');
   return (seed) => {
     const { failure } = runSeed(seed);
     if (failure !== undefined) throw new Error(failure);

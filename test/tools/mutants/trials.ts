@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { copyBuilt } from '../../sim/planting.ts';
+import { copyBuilt } from '../../sim/planted/planting.ts';
 import { ROOT } from '../source-tree.ts';
 import type { MutantList } from './mutant-list.ts';
 import type { MutantSuite } from './nets.ts';

@@ -9,11 +9,11 @@ import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import { ShardHolds } from '../../../../src/core/cluster/shards/shard-holds.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../../src/model/ids.ts';
 import type { PeerMessage, PeerResponse } from '../../../../src/wire/peer/peer-message.ts';
-import { missing } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 import { fakeContext, stub } from '../fake-context.ts';
 
 function clusterOf(shards: number): Simulation {

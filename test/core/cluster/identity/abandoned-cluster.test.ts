@@ -9,11 +9,11 @@ import { describe, it } from 'node:test';
 import type { ClusterId, NodeId } from '../../../../src/model/ids.ts';
 import { openDataDirectory, setDirectoryAside } from '../../../../src/io/storage/data-directory.ts';
 import { decodeAbandonedClusters } from '../../../../src/wire/raft/identity.ts';
-import { configurationOf, missing, missingVoters, votersOf } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { configurationOf, missing, missingVoters, votersOf } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 import { tempDir } from '../../../support/temp-dir.ts';
 
 const CLUSTER = 'MMMMMMMMMMMMMMMMMMMMMA' as ClusterId;

@@ -9,13 +9,13 @@ import type { ClusterEffect, ClusterOutcome, ClusterRequest } from '../../../../
 import type { ClusterId, MemberId, NodeId } from '../../../../src/model/ids.ts';
 import { openDataDirectory } from '../../../../src/io/storage/data-directory.ts';
 import { encodePeerFrame } from '../../../../src/wire/peer/peer-message.ts';
-import { missing, missingVoters } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import type { SimulatedProcess } from '../../../sim/process.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { followerOf } from '../../../sim/scenarios.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing, missingVoters } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import type { SimulatedProcess } from '../../../sim/world/process.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { followerOf } from '../../../sim/stories/scenarios.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 import { tempDir } from '../../../support/temp-dir.ts';
 
 const LOST = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ClusterBoundary } from '../../../../src/core/cluster/identity/cluster-boundary.ts';
 import { TAG_CLUSTER_ID, TAG_SERVICE_NAME } from '../../../../src/model/gossip/tags.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { form } from '../../../sim/scenarios.ts';
-import { Simulation } from '../../../sim/simulation.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { form } from '../../../sim/stories/scenarios.ts';
+import { Simulation } from '../../../sim/world/simulation.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 const SEED_ADDRESS = { host: '10.0.0.1', port: 7946 };
 const UNDECLARED_VOTER = new Map([

@@ -6,10 +6,10 @@ import type { ClusterId, ShardId, DataId } from '../../../../src/model/ids.ts';
 import { memberId } from '../../../../src/model/ids.ts';
 import type { KvConsistency, KvResponse, KvRequest } from '../../../../src/model/kv/kv.ts';
 import { EMPTY_CONFIGURATION, type RecoveredLog } from '../../../../src/model/cluster/log.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 export const SHARDS = 48;
 export const FORCED = 'FFFFFFFFFFFFFFFFFFFFFA' as ClusterId;

@@ -1,12 +1,12 @@
 /** Tests that neither a restored copy nor an old laptop stops a cluster, or takes its nodes. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { missing, missingVoters } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { form } from '../../../sim/scenarios.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing, missingVoters } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { form } from '../../../sim/stories/scenarios.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 import {
   clusterOf,
   FORCED,

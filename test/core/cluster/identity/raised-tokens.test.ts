@@ -1,10 +1,10 @@
 /** Tests clusters that are created with `--raise-tokens`, on the simulated network of test/sim. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { quietOptions } from '../../../sim/options.ts';
-import { form, split } from '../../../sim/scenarios.ts';
-import { Simulation } from '../../../sim/simulation.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { form, split } from '../../../sim/stories/scenarios.ts';
+import { Simulation } from '../../../sim/world/simulation.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 it('two empty clusters with raised tokens merge after a split first start', () => {
   const simulation = new Simulation(quietOptions(1, { votersWanted: 3, votersMin: 3 }), new Trace());

@@ -1,10 +1,10 @@
 /** Tests non-voters whose only voter is replaced by one with no data, on the simulated network of test/sim. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { quietOptions } from '../../../sim/options.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 /** Creates two non-voters that have lost their voter, and a voter with no data that has not started yet. */
 function orphaned(): { readonly simulation: Simulation; readonly workers: Machine[]; readonly fresh: Machine } {

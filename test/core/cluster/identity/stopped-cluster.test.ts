@@ -4,11 +4,11 @@ import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import type { NodeEvent } from '../../../../src/model/node/node-event.ts';
 import type { NodeKind } from '../../../../src/model/node/node-state.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { form } from '../../../sim/scenarios.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { form } from '../../../sim/stories/scenarios.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 import { ask, FORCED, forceNewCluster, partitionMachines, put, read, serves, SHARDS } from './meeting-clusters.ts';
 
 /** Starts a replacement beside three running voters, and returns just before the two clusters meet. */

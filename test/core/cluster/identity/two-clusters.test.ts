@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ShardId } from '../../../../src/model/ids.ts';
 import { IS_SOAK } from '../../../budget.ts';
-import { missing, missingVoters } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { form } from '../../../sim/scenarios.ts';
-import { hostOf, type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing, missingVoters } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { form } from '../../../sim/stories/scenarios.ts';
+import { hostOf, type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 import {
   assertSingleOwner,
   clusterOf,

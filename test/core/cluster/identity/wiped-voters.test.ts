@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { TEST_SEED } from '../../../budget.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { form } from '../../../sim/scenarios.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { form } from '../../../sim/stories/scenarios.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 import { clusterOf, forceNewCluster, put, serves, SHARDS } from './meeting-clusters.ts';
 
 const BOOTSTRAP = { creation: { isZeroconf: true, isBootstrap: true, expect: 0 } };

@@ -6,11 +6,11 @@ import { LAST_FEATURE } from '../../../../src/model/cluster/features.ts';
 import type { StoreOperation } from '../../../../src/model/kv/kv.ts';
 import type { StoreRequest } from '../../../../src/model/kv/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
-import { missing, missingVoters } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing, missingVoters } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 import { callStore, cluster, describeOutcome, getOperation, one, putOperation, resultOf, store } from './kv-calls.ts';
 
 const MIB = 1024 * 1024;

@@ -7,8 +7,8 @@ import { CompactionSchedule, HISTORY_BYTES } from '../../../../src/core/cluster/
 import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
 import type { AutoCompaction } from '../../../../src/model/kv/kv.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
-import type { Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
+import type { Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
 import { callStore, cluster, describeOutcome, getOperation, leaderOf, one, putOperation, store } from './kv-calls.ts';
 
 const MIB = 1024 * 1024;

@@ -4,11 +4,11 @@ import { utf8 } from '../../../../src/base/bytes.ts';
 import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';
 import type { KvConsistency, StoreOperation } from '../../../../src/model/kv/kv.ts';
 import type { StoreResponse, StoreRequest, StoreResult } from '../../../../src/model/kv/store-request.ts';
-import { missing, missingVoters } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing, missingVoters } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 export function cluster(
   seed: number,

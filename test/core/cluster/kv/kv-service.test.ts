@@ -6,11 +6,11 @@ import type { KvResponse, KvConsistency, KvRequest, SessionMark } from '../../..
 import { encodeKvItem } from '../../../../src/wire/kv/batch.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../../../src/wire/kv/limits.ts';
 import { decodePeerFrame, encodePeerFrame, type PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
-import { missing, missingVoters } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing, missingVoters } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 function cluster(seed: number, { nonVoters = 0 } = {}): Simulation {
   const simulation = new Simulation(quietOptions(seed, { voters: 3, nonVoters }), new Trace());

@@ -8,11 +8,11 @@ import { fromUtf8, utf8 } from '../../../../src/base/bytes.ts';
 import type { StoreWatch } from '../../../../src/api/store-access.ts';
 import type { KvRequest } from '../../../../src/model/kv/kv.ts';
 import type { WatchOutcome } from '../../../../src/model/kv/store-request.ts';
-import { missing, missingVoters } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing, missingVoters } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 const ALL = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), prevKv: false } as const;
 

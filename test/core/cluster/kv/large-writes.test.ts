@@ -5,9 +5,9 @@ import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import type { StoreOperation } from '../../../../src/model/kv/kv.ts';
 import type { StoreResponse, StoreRequest } from '../../../../src/model/kv/store-request.ts';
-import { missing } from '../../../sim/health.ts';
-import type { Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
+import { missing } from '../../../sim/checkers/health.ts';
+import type { Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
 import { callStore, cluster, describeOutcome, leaderOf, putOperation, resultOf, store } from './kv-calls.ts';
 
 /** With the smallest slice, a replica deletes one key per simulated millisecond. */

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LeaseId } from '../../../../src/model/kv/kv.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
-import type { Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
+import type { Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
 import {
   callStore,
   cluster,

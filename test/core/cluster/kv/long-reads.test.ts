@@ -6,8 +6,8 @@ import { utf8 } from '../../../../src/base/bytes.ts';
 import { ListExpiredError, pairsOf, type Reader } from '../../../../src/model/kv/item-list.ts';
 import type { StoreOperation } from '../../../../src/model/kv/kv.ts';
 import type { StoreResponse, StoreRequest } from '../../../../src/model/kv/store-request.ts';
-import type { Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
+import type { Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
 import {
   callStore,
   cluster,

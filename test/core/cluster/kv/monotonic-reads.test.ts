@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { StoreResponse, StoreRequest } from '../../../../src/model/kv/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
-import type { Machine, Simulation } from '../../../sim/simulation.ts';
+import type { Machine, Simulation } from '../../../sim/world/simulation.ts';
 import {
   callStore,
   cluster,

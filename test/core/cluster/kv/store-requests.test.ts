@@ -5,9 +5,9 @@ import { utf8 } from '../../../../src/base/bytes.ts';
 import { DEFAULT_SNAPSHOT_POLICY } from '../../../../src/core/cluster/replica/snapshot-schedule.ts';
 import type { StoreRequest } from '../../../../src/model/kv/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
-import { missing } from '../../../sim/health.ts';
-import type { Machine } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
+import { missing } from '../../../sim/checkers/health.ts';
+import type { Machine } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
 import {
   callStore,
   cluster,

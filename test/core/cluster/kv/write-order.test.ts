@@ -12,7 +12,7 @@ import { featureNumber } from '../../../../src/model/cluster/features.ts';
 import type { KvResponse, KvRequest, WriteId } from '../../../../src/model/kv/kv.ts';
 import type { Timer, Timers } from '../../../../src/model/ports/timers.ts';
 import { budget, TEST_SEED } from '../../../budget.ts';
-import type { Machine, Simulation } from '../../../sim/simulation.ts';
+import type { Machine, Simulation } from '../../../sim/world/simulation.ts';
 import { cluster, leaderOf } from './kv-calls.ts';
 
 const STEP_MS = 5;

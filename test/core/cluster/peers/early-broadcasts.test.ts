@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterOutcome } from '../../../../src/core/cluster/messages.ts';
 import { Peers } from '../../../../src/core/cluster/peers/peers.ts';
-import { missing } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 test('an event from a node that has just started reaches every member, or is rejected', (t) => {
   const simulation = new Simulation(quietOptions(1, { voters: 1 }), new Trace());

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterId, MemberId } from '../../../../src/model/ids.ts';
 import { encodePeerFrame } from '../../../../src/wire/peer/peer-message.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { form } from '../../../sim/scenarios.ts';
-import { Simulation } from '../../../sim/simulation.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { form } from '../../../sim/stories/scenarios.ts';
+import { Simulation } from '../../../sim/world/simulation.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 const OTHER = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
 

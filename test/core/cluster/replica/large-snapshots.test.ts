@@ -8,9 +8,9 @@ import { inOneTurn } from '../../../../src/base/steps.ts';
 import type { ClusterOutcome } from '../../../../src/core/cluster/messages.ts';
 import { ImageDecoder, ImageStream } from '../../../../src/core/cluster/replica/image-stream.ts';
 import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
-import { missing, missingVoters } from '../../../sim/health.ts';
-import type { Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
+import { missing, missingVoters } from '../../../sim/checkers/health.ts';
+import type { Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
 import { callStore, cluster, getOperation, leaderOf, one, putOperation, store, valueIn } from '../kv/kv-calls.ts';
 
 const NO_SHARDS = new Uint8Array();

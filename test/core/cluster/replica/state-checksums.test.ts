@@ -5,12 +5,12 @@ import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import { StateChecksums } from '../../../../src/core/cluster/replica/state-checksums.ts';
 import { type LogIndex, type MemberId, nodeIdOf } from '../../../../src/model/ids.ts';
 import { decodePeerFrame } from '../../../../src/wire/peer/peer-message.ts';
-import { missing } from '../../../sim/health.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import type { SimulatedProcess } from '../../../sim/process.ts';
-import { type Machine, Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { missing } from '../../../sim/checkers/health.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import type { SimulatedProcess } from '../../../sim/world/process.ts';
+import { type Machine, Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 const [A, B, C, D] = ['a', 'b', 'c', 'd'].map((name) => `${name}@0000000000000000` as MemberId) as [
   MemberId,

@@ -4,10 +4,10 @@ import { it } from 'node:test';
 import { featureNumber, LAST_FEATURE } from '../../../../src/model/cluster/features.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { selectorId } from '../../../../src/model/shards/node-selector.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { whole } from '../../../sim/scenarios.ts';
-import { Simulation } from '../../../sim/simulation.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { whole } from '../../../sim/stories/scenarios.ts';
+import { Simulation } from '../../../sim/world/simulation.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 it('a long selector is rejected until every node can read it', () => {
   const simulation = new Simulation(quietOptions(1, { voters: 1, nonVoters: 1 }), new Trace());

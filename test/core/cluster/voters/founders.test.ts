@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type NodeId, nodeIdOf } from '../../../../src/model/ids.ts';
-import { quietOptions } from '../../../sim/options.ts';
-import { Simulation } from '../../../sim/simulation.ts';
-import { mustBecome } from '../../../sim/swarm.ts';
-import { Trace } from '../../../sim/trace.ts';
+import { quietOptions } from '../../../sim/runs/options.ts';
+import { Simulation } from '../../../sim/world/simulation.ts';
+import { mustBecome } from '../../../sim/runs/swarm.ts';
+import { Trace } from '../../../sim/world/trace.ts';
 
 test('two of three founders create the cluster, the third joins them, and an unlisted node gets no vote', () => {
   const names = ['b1', 'b2', 'b3'];

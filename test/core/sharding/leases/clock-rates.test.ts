@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Term } from '../../../../src/model/ids.ts';
 import { ClockRates } from '../../../../src/core/sharding/leases/clock-rates.ts';
-import { Chance } from '../../../sim/chance.ts';
+import { Chance } from '../../../sim/world/chance.ts';
 import { Rig } from '../rig.ts';
 
 const DRIFT = 0.02;

@@ -9,7 +9,7 @@ import type { ShardPlanReport, ShardWhatIf } from '../../../../src/model/shards/
 import type { ShardSettings } from '../../../../src/model/shards/shard-settings.ts';
 import { shardingConfig, validateShardingConfig, warnShardingConfig } from '../../../../src/core/sharding/config.ts';
 import { ClockRates } from '../../../../src/core/sharding/leases/clock-rates.ts';
-import { Chance } from '../../../sim/chance.ts';
+import { Chance } from '../../../sim/world/chance.ts';
 import { leaderOfTwo, node, ownersOf, Rig } from '../rig.ts';
 import { runToEnd } from '../../../../src/core/sharding/placement/slices.ts';
 
