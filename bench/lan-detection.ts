@@ -5,7 +5,7 @@
  * Usage: `node dist/bench/lan-detection.js --nodes 3 --kills 15`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Lan, logs } from '../test/e2e/lan.ts';
+import { Lan, logs } from '../test/e2e/support/lan.ts';
 import type { SpawnedProcess } from '../test/support/spawned-process.ts';
 import { parseOptions } from './lib/options.ts';
 import { print, printHead, printSpread } from './lib/report.ts';

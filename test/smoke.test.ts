@@ -4,7 +4,7 @@
 // Runs in its own process, because it starts real nodes.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { freshClusterName, Scratch, settled } from './e2e/node-process.ts';
+import { freshClusterName, Scratch, settled } from './e2e/support/node-process.ts';
 
 it('three nodes form a cluster, one is killed, and its shards move to the others', async () => {
   await using scratch = new Scratch();

@@ -5,7 +5,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { FUNKCTL } from '../e2e/node-process.ts';
+import { FUNKCTL } from '../e2e/support/node-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
 function funkctl(...args: string[]): string {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { type Endpoint, FunkNode, formatEndpoint } from '../../src/index.ts';
 import { type Coordination, coordination } from '../../src/recipes.ts';
-import { E2E_TIMEOUT_MS, freshClusterName } from '../e2e/node-process.ts';
+import { E2E_TIMEOUT_MS, freshClusterName } from '../e2e/support/node-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 import { runHosted } from './funkctl-program.ts';

@@ -7,7 +7,7 @@ import { rmSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
 import { FunkNode } from '../../src/index.ts';
-import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/node-process.ts';
+import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/support/node-process.ts';
 import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';

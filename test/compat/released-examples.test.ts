@@ -4,7 +4,7 @@
  */
 import { it } from 'node:test';
 import { budget } from '../budget.ts';
-import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
+import { skipWithoutNamespaces } from '../e2e/support/network-namespaces.ts';
 import type { Cell } from '../examples/cells.ts';
 import { readPrograms, runProgram } from '../examples/example-programs.ts';
 import { createExampleProject } from '../examples/example-project.ts';

@@ -15,8 +15,8 @@ import { type Random, randomBelow, SeededRandom } from '../../src/base/random.ts
 import { type Credential, connectKv, openClusterReader, readCredential, shardFetch } from '../../src/client.ts';
 import type { NodeOptions } from '../../src/index.ts';
 import { budget, TEST_SEED } from '../budget.ts';
-import { KvLoad } from '../e2e/kv-load.ts';
-import { type Answer, conflicts } from '../e2e/ownership-poll.ts';
+import { KvLoad } from '../e2e/support/kv-load.ts';
+import { type Answer, conflicts } from '../e2e/support/ownership-poll.ts';
 import { until } from '../support/until.ts';
 import type { Build } from './build.ts';
 import type { NodeStatusJson } from './data-sets.ts';

@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import * as entitiesApi from '../../src/entities.ts';
 import * as nodeApi from '../../src/index.ts';
 import * as recipesApi from '../../src/recipes.ts';
-import { freshClusterName } from '../e2e/node-process.ts';
+import { freshClusterName } from '../e2e/support/node-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { importEntry } from './build.ts';

@@ -50,7 +50,7 @@ const BESIDE_PROGRAM: Partial<Program> = {
   only: { placement: 'remote', because: 'an application can attach only to the funknode program' },
 };
 
-/** test/e2e/example-servers.test.ts checks what these servers do. */
+/** test/e2e/applications/example-servers.test.ts checks what these servers do. */
 const SERVER: Partial<Program> = { port: 8080, prints: [] };
 
 /**

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
 import { budget, IS_SOAK } from '../budget.ts';
-import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
+import { skipWithoutNamespaces } from '../e2e/support/network-namespaces.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { type Requirements, skipUnlessInstalled } from '../peers/third-party.ts';
 import { tempDir } from '../support/temp-dir.ts';

@@ -548,15 +548,19 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
     because: 'it needs a checkout; test/smoke.test.ts starts such nodes',
   },
   { page: TOUR, block: '$ npm start', because: 'it needs a checkout; test/smoke.test.ts starts such nodes' },
-  { page: 'docs/guides/console.md', block: 'proxy_pass', because: 'test/e2e/standard-clients.test.ts runs it' },
+  {
+    page: 'docs/guides/console.md',
+    block: 'proxy_pass',
+    because: 'test/e2e/management/standard-clients.test.ts runs it',
+  },
   { page: 'docs/internals/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
   { page: 'docs/internals/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
   {
     page: 'docs/guides/backup-restore.md',
     block: 'staging',
-    because: 'test/e2e/restore-drill.test.ts runs these commands',
+    because: 'test/e2e/recovery/restore-drill.test.ts runs these commands',
   },
-  { page: 'docs/guides/backup-restore.md', block: 'unshare', because: 'test/e2e/rehearsal.test.ts runs it' },
+  { page: 'docs/guides/backup-restore.md', block: 'unshare', because: 'test/e2e/recovery/rehearsal.test.ts runs it' },
   { page: 'docs/guides/start-and-stop.md', block: 'NestFactory', because: 'it needs a NestJS project' },
   { page: 'docs/guides/workers.md', block: 'pm2 start', because: 'test/install/pm2.test.ts runs these commands' },
   {
@@ -575,8 +579,8 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
 
 /** The path prefixes of files in examples/ that no program in the matrix uses. */
 export const EXCLUDED_FILES: Readonly<Record<string, string>> = {
-  'examples/worker.py': 'test/e2e/python-workers.test.ts runs it',
-  'examples/service.py': 'test/e2e/python-service.test.ts runs it',
-  'examples/orders/': 'test/e2e/order-deploys.test.ts runs the service and its tests',
+  'examples/worker.py': 'test/e2e/applications/python-workers.test.ts runs it',
+  'examples/service.py': 'test/e2e/applications/python-service.test.ts runs it',
+  'examples/orders/': 'test/e2e/deployments/order-deploys.test.ts runs the service and its tests',
   'examples/deploy/': 'test/deploy/ runs them on systemd, podman and Kubernetes',
 };

@@ -13,7 +13,7 @@ import {
   E2E_TIMEOUT_MS,
   type Scratch,
   type StartOptions,
-} from '../e2e/node-process.ts';
+} from '../e2e/support/node-process.ts';
 import { runProgram } from '../peers/peer.ts';
 import { until } from '../support/until.ts';
 

@@ -13,7 +13,7 @@ import { configText } from '../../cmd/funknode/commands/config.ts';
 import { readObjects } from '../../cmd/funknode/object-files.ts';
 import { ConfigError } from '../../src/config/node-config.ts';
 import { loadTestSettings } from '../config/given-settings.ts';
-import { freshClusterName, Scratch } from '../e2e/node-process.ts';
+import { freshClusterName, Scratch } from '../e2e/support/node-process.ts';
 import {
   awkwardObjects,
   awkwardPath,

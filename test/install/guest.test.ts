@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
-import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
+import { skipWithoutNamespaces } from '../e2e/support/network-namespaces.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { createPackedProject } from './packed-project.ts';

@@ -4,7 +4,13 @@ import { execFile } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { IS_SOAK } from '../budget.ts';
-import { E2E_TIMEOUT_MS, freshClusterName, type LogLine, type NodeProcess, Scratch } from '../e2e/node-process.ts';
+import {
+  E2E_TIMEOUT_MS,
+  freshClusterName,
+  type LogLine,
+  type NodeProcess,
+  Scratch,
+} from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 import { assertNoLatePackages, latePackageProbe } from './late-packages.ts';
 

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
+import { skipWithoutNamespaces } from '../e2e/support/network-namespaces.ts';
 import { runProgram } from '../peers/peer.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { scratchDirectory, writeFiles } from './example-application.ts';

@@ -4,7 +4,7 @@ import { appendFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
-import { Scratch } from '../e2e/node-process.ts';
+import { Scratch } from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 import { scratchDirectory, writeFiles } from './example-application.ts';
 import { assertClusterWorks, InstalledPrograms } from './installed-cluster.ts';

@@ -7,7 +7,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, copyFileSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
+import { skipWithoutNamespaces } from '../e2e/support/network-namespaces.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { until } from '../support/until.ts';
 import { npmOnline } from '../tools/network-isolation.ts';

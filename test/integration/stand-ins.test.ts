@@ -12,7 +12,7 @@ import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import type { NodeView } from '../../src/model/node/node-view.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import { LocalNode } from '../../src/node/local-node.ts';
-import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/node-process.ts';
+import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/support/node-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 

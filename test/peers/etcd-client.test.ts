@@ -5,7 +5,7 @@ import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
 import type { StoreOperation } from '../../src/model/kv/kv.ts';
 import { EtcdStore } from '../../src/recipes/store/etcd-store.ts';
 import { deleting, putting, reading, type StoreWatchOutcome } from '../../src/recipes/store/store.ts';
-import { Scratch } from '../e2e/node-process.ts';
+import { Scratch } from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 import { EtcdMembers } from './etcd-members.ts';
 import { peerOrSkip } from './peer.ts';

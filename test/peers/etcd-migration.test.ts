@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { budget } from '../budget.ts';
-import { funknode } from '../e2e/program-runs.ts';
+import { funknode } from '../e2e/support/program-runs.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import type { Json } from './etcd-json.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { budget } from '../budget.ts';
-import { freshClusterName, Scratch } from '../e2e/node-process.ts';
+import { freshClusterName, Scratch } from '../e2e/support/node-process.ts';
 import { EtcdMembers } from './etcd-members.ts';
 import { peerOrSkip } from './peer.ts';
 import { RoutedLoad } from './routed-load.ts';

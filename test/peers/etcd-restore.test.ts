@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
-import { assertAbove, issueTokens } from '../e2e/issued-tokens.ts';
-import { freshClusterName, type NodeProcess, Scratch, settled } from '../e2e/node-process.ts';
-import { funkctlInProcess, kill } from '../e2e/program-runs.ts';
+import { assertAbove, issueTokens } from '../e2e/support/issued-tokens.ts';
+import { freshClusterName, type NodeProcess, Scratch, settled } from '../e2e/support/node-process.ts';
+import { funkctlInProcess, kill } from '../e2e/support/program-runs.ts';
 import { EtcdMembers } from './etcd-members.ts';
 import { peerOrSkip } from './peer.ts';
 

@@ -10,7 +10,7 @@ import { NO_LEASE, type StoreOperation } from '../../src/model/kv/kv.ts';
 import { budget, TEST_SEED } from '../budget.ts';
 import { DrivenStore, type SeenWatch } from '../core/kv/driven-store.ts';
 import { type StoreStep, StoreSteps } from '../core/kv/store-steps.ts';
-import { Scratch } from '../e2e/node-process.ts';
+import { Scratch } from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 import { replyToJson, eventToJson, type Json, toGatewayRequest, watchToJson } from './etcd-json.ts';
 import { EtcdMembers } from './etcd-members.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { FUNKCTL, START } from '../e2e/node-process.ts';
+import { FUNKCTL, START } from '../e2e/support/node-process.ts';
 import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';

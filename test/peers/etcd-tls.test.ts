@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { freshClusterName, type LogLine, Scratch, settled } from '../e2e/node-process.ts';
+import { freshClusterName, type LogLine, Scratch, settled } from '../e2e/support/node-process.ts';
 import { EtcdMembers, type TlsFiles } from './etcd-members.ts';
 import { pause, peerOrSkip, runProgram } from './peer.ts';
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from '../e2e/node-process.ts';
+import { freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from '../e2e/support/node-process.ts';
 import { EtcdMembers } from './etcd-members.ts';
 import { peerOrSkip } from './peer.ts';
 

@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { it } from 'node:test';
-import { freshClusterName, type NodeProcess, Scratch } from '../e2e/node-process.ts';
-import { funknodeInProcess, kill } from '../e2e/program-runs.ts';
+import { freshClusterName, type NodeProcess, Scratch } from '../e2e/support/node-process.ts';
+import { funknodeInProcess, kill } from '../e2e/support/program-runs.ts';
 import { peerOrSkip, runProgram } from './peer.ts';
 
 async function etcdctl(node: NodeProcess, ...words: readonly string[]): Promise<string> {

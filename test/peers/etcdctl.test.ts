@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { freshClusterName, Scratch, settled } from '../e2e/node-process.ts';
+import { freshClusterName, Scratch, settled } from '../e2e/support/node-process.ts';
 import { peerOrSkip, runProgram } from './peer.ts';
 
 it('etcdctl writes to one node, reads from another, and locks through all of them', async (test) => {

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
-import { freshClusterName } from '../e2e/node-process.ts';
+import { freshClusterName } from '../e2e/support/node-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { skipWithout } from './peer.ts';

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { FunkNode, type IncomingQuery, type QueryOptions, RefusedError } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
-import { FUNKCTL, freshClusterName } from '../e2e/node-process.ts';
+import { FUNKCTL, freshClusterName } from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 import { runProgram, skipWithout } from './peer.ts';
 import { type CliResult, serfCli } from './serf-cli.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
-import { freshClusterName } from '../e2e/node-process.ts';
+import { freshClusterName } from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
 import { runProgram, skipWithout } from './peer.ts';

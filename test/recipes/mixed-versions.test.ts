@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url';
 import { FunkNode } from '../../src/index.ts';
 import { type Coordination, coordination } from '../../src/recipes.ts';
 import { releasedBuildOrSkip } from '../compat/released-build.ts';
-import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/node-process.ts';
+import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 
 it('processes running 0.2.0 and this version share schedules and queues', async (t) => {

@@ -5,7 +5,7 @@ import { after, before, describe, it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
 import { type Coordination, coordination, type Hold, type StoreSource } from '../../src/recipes.ts';
 import { budget, IS_SOAK } from '../budget.ts';
-import { Scratch } from '../e2e/node-process.ts';
+import { Scratch } from '../e2e/support/node-process.ts';
 import { EtcdMembers } from '../peers/etcd-members.ts';
 import { skipWithout } from '../peers/peer.ts';
 

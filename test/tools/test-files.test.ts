@@ -19,7 +19,7 @@ function pathsMatching(pattern: RegExp): string[] {
 describe('the gate and the soak', () => {
   it('together run every test file in the repository', () => {
     const selected = new Set([...filesOf('quick'), ...filesOf('gate'), ...filesOf('all')]);
-    // e2e/order-deploys runs the example's own test.
+    // e2e/deployments/order-deploys runs the example's own test.
     selected.add('examples/orders/orders.test.ts');
     assert.deepEqual(
       [...selected].sort(),

@@ -17,7 +17,7 @@ const IMPORTS_BUDGET = /^import .* from '(?:\.\.?\/)+budget\.ts';$/m;
 const SLOW = /^test\/(?:sim\/(?:many-seeds|planted-bugs)|examples\/matrix|smoke)/;
 /** These files run alone, because they saturate the machine, or what they check does not hold on a saturated one. */
 const NEEDS_IDLE_MACHINE =
-  /^test\/(?:e2e\/(?:many-clients|slow-links|task-applications|(?:postgres-)?entity-deploys|order-deploys)|compat\/comparison)\./;
+  /^test\/(?:e2e\/\w+\/(?:many-clients|slow-links|task-applications|(?:postgres-)?entity-deploys|order-deploys)|compat\/comparison)\./;
 const OWN_PROCESS_LINE = /^\/\/ Runs in its own process, because /m;
 /** In `npm test`, files share the process of the first pattern that they match. They use mostly the same modules. */
 const SHARED_PROCESSES: readonly RegExp[] = [

@@ -24,7 +24,7 @@ export const END_OF_FILE = 'the end of the file';
 
 const logs: string | undefined = process.env[LOGS_VARIABLE];
 
-/** Returns the log directory for a source or compiled test file, such as `test/e2e/backup.test.ts`. */
+/** Returns the log directory for a source or compiled test file, such as `test/e2e/recovery/backup.test.ts`. */
 export function logDirectoryOf(parent: string, name: string): string {
   return join(parent, name.replace(/^test.|\.test\.[jt]s$/g, '').replace(/[\\/]/g, '.'));
 }

@@ -1,4 +1,4 @@
 /** Tests the monitoring of secured, embedded nodes with entities under real faults. */
-import { testStates } from './run-states.ts';
+import { testStates } from './support/run-states.ts';
 
 testStates('embedded');

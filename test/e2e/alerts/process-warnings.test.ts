@@ -5,8 +5,8 @@ import { it } from 'node:test';
 import { PeerProcess, runProgram } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
-import { addressOf, namespaceOf, Namespaces, skipWithoutNamespaces } from '../network-namespaces.ts';
-import { APPLICATION, PACKAGE } from './monitored-cluster.ts';
+import { addressOf, namespaceOf, Namespaces, skipWithoutNamespaces } from '../support/network-namespaces.ts';
+import { APPLICATION, PACKAGE } from './support/monitored-cluster.ts';
 
 it('embedded nodes warn once about their open ports and about yielding', {
   skip: skipWithoutNamespaces(),

@@ -1,4 +1,4 @@
 /** Tests the monitoring of plain `funknode` programs under real faults. */
-import { testStates } from './run-states.ts';
+import { testStates } from './support/run-states.ts';
 
 testStates('program');

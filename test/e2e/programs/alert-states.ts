@@ -11,11 +11,11 @@ import { diagnoseCluster } from '../../../src/model/health/verdict.ts';
 import { toClusterFacts, withMessage } from '../../../src/servers/console/view/cluster-state.ts';
 import { withoutSlowMachineWarnings } from '../../support/slow-machine.ts';
 import { until } from '../../support/until.ts';
-import { Alerting } from '../alerts/alerting.ts';
-import { MonitoredCluster, PACKAGE, type Setup, VOTERS } from '../alerts/monitored-cluster.ts';
-import { type State, STATES, type Step } from '../alerts/states.ts';
-import { SCENARIOS } from '../alerts/incidents.ts';
-import { Recorder } from '../alerts/recorder.ts';
+import { Alerting } from '../alerts/support/alerting.ts';
+import { MonitoredCluster, PACKAGE, type Setup, VOTERS } from '../alerts/support/monitored-cluster.ts';
+import { type State, STATES, type Step } from '../alerts/support/states.ts';
+import { SCENARIOS } from '../alerts/support/incidents.ts';
+import { Recorder } from '../alerts/support/recorder.ts';
 import { CELLS, type Phase, replay } from '../../servers/metrics/replay.ts';
 
 const [prefix = '', mode = '', speedup = ''] = process.argv.slice(2);

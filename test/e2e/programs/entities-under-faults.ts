@@ -12,9 +12,9 @@ import { connectManagement, readCredential } from '../../../src/client.ts';
 import type { NodeOptions } from '../../../src/index.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
-import { checkHistory, type Operation } from '../entity-history.ts';
-import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
-import { testRandom } from '../test-random.ts';
+import { checkHistory, type Operation } from '../support/entity-history.ts';
+import { addressOf, heal, namespaceOf, split } from '../support/network-namespaces.ts';
+import { testRandom } from '../support/test-random.ts';
 import type { Activity, ClientSettings, Command, FinalState } from './entity-client.ts';
 
 export interface Trial {

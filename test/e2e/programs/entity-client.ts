@@ -10,8 +10,8 @@ import { EntityRuntime } from '../../../src/entities/runtime.ts';
 import type { EntityStore } from '../../../src/entities/store/store.ts';
 import { decodeValue } from '../../../src/entities/values.ts';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
-import { type Entry, impatientOptions, type Operation } from '../entity-history.ts';
-import { testRandom } from '../test-random.ts';
+import { type Entry, impatientOptions, type Operation } from '../support/entity-history.ts';
+import { testRandom } from '../support/test-random.ts';
 
 export interface ClientSettings {
   readonly node: NodeOptions;

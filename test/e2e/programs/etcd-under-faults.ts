@@ -12,13 +12,20 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fromUtf8 } from '../../../src/base/bytes.ts';
 import type { KvEvent } from '../../../src/model/kv/kv.ts';
 import { until } from '../../support/until.ts';
-import { EtcdLoadClient, RenewedKey, type ObservedValue, WatchedLog } from '../etcd-clients.ts';
-import { KvLoad } from '../kv-load.ts';
-import { LockContenders } from '../lock-contenders.ts';
-import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
-import { freshClusterName, type LogLine, type NodeProcess, E2E_TIMEOUT_MS, Scratch, settled } from '../node-process.ts';
-import { SmallDisk } from '../small-disk.ts';
-import { testRandom } from '../test-random.ts';
+import { EtcdLoadClient, RenewedKey, type ObservedValue, WatchedLog } from '../kv/support/etcd-clients.ts';
+import { KvLoad } from '../support/kv-load.ts';
+import { LockContenders } from '../kv/support/lock-contenders.ts';
+import { addressOf, heal, namespaceOf, split } from '../support/network-namespaces.ts';
+import {
+  freshClusterName,
+  type LogLine,
+  type NodeProcess,
+  E2E_TIMEOUT_MS,
+  Scratch,
+  settled,
+} from '../support/node-process.ts';
+import { SmallDisk } from '../support/small-disk.ts';
+import { testRandom } from '../support/test-random.ts';
 
 const CLIENTS = 4;
 const TTL_SECONDS = 3;

@@ -6,10 +6,10 @@
  * `oneWay` or `threeWay`. It prints statistics for each kind as JSON, and fails if any response was wrong.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvLoad } from '../kv-load.ts';
-import { addressOf, cutOff, reconnect, namespaceOf } from '../network-namespaces.ts';
-import { freshClusterName, type NodeProcess, Scratch, settled } from '../node-process.ts';
-import { testRandom } from '../test-random.ts';
+import { KvLoad } from '../support/kv-load.ts';
+import { addressOf, cutOff, reconnect, namespaceOf } from '../support/network-namespaces.ts';
+import { freshClusterName, type NodeProcess, Scratch, settled } from '../support/node-process.ts';
+import { testRandom } from '../support/test-random.ts';
 
 const [prefix = '', ...kinds] = process.argv.slice(2);
 const random = testRandom('kv-under-faults');

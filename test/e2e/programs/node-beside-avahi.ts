@@ -4,7 +4,7 @@
  */
 import { runProgram } from '../../peers/peer.ts';
 import { until } from '../../support/until.ts';
-import { freshClusterName, Scratch, settled } from '../node-process.ts';
+import { freshClusterName, Scratch, settled } from '../support/node-process.ts';
 
 const [address = ''] = process.argv.slice(2);
 

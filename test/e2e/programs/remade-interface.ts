@@ -9,8 +9,8 @@
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { addressOf, addressOf6, remakeInterface, namespaceOf, useIPv6Alone } from '../network-namespaces.ts';
-import { freshClusterName, type NodeProcess, Scratch, settled } from '../node-process.ts';
+import { addressOf, addressOf6, remakeInterface, namespaceOf, useIPv6Alone } from '../support/network-namespaces.ts';
+import { freshClusterName, type NodeProcess, Scratch, settled } from '../support/node-process.ts';
 
 const [prefix = '', family = '', rounds = '1'] = process.argv.slice(2);
 /** The timeout for discovery. It excludes the program's startup, which is slow on a busy machine. */

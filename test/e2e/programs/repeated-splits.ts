@@ -8,9 +8,9 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { budget } from '../../budget.ts';
-import { freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from '../node-process.ts';
-import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
-import { conflicts, OwnershipPoll } from '../ownership-poll.ts';
+import { freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from '../support/node-process.ts';
+import { addressOf, heal, namespaceOf, split } from '../support/network-namespaces.ts';
+import { conflicts, OwnershipPoll } from '../support/ownership-poll.ts';
 
 const [prefix = '', way = '', rounds = '1', lastsMs = '3000'] = process.argv.slice(2);
 /** A sample of shards from across the map. Each query costs CPU time in both the node and this process. */

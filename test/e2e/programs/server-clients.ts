@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { connectManagement } from '../../../src/client.ts';
 import { fastShardOfString } from '../../../src/routing.ts';
-import { addressOf, namespaceOf } from '../network-namespaces.ts';
+import { addressOf, namespaceOf } from '../support/network-namespaces.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 import { ROOT } from '../../tools/source-tree.ts';

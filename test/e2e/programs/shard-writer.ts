@@ -9,8 +9,8 @@
 import { createSocket } from 'node:dgram';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode, type NodeOptions, parseEndpoint } from '../../../src/index.ts';
-import { testRandom } from '../test-random.ts';
-import { type OwnedSpan, WRITTEN_SHARDS } from '../writer-register.ts';
+import { testRandom } from '../support/test-random.ts';
+import { type OwnedSpan, WRITTEN_SHARDS } from '../support/writer-register.ts';
 
 /**
  * The largest step of the wall clock, in milliseconds. Steps simulate a user who sets the time, or a virtual machine

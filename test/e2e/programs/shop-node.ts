@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type * as entitiesLibrary from '../../../src/entities.ts';
 import type * as library from '../../../src/index.ts';
 import { importEntry, openBuild } from '../../compat/build.ts';
-import { impatientOptions } from '../entity-history.ts';
-import { testRandom } from '../test-random.ts';
+import { impatientOptions } from '../support/entity-history.ts';
+import { testRandom } from '../support/test-random.ts';
 
 export interface ShopSettings {
   /** The directory of the funknode package. */

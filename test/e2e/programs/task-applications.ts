@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TaskContext } from '../../../src/tasks.ts';
-import type { Statement } from '../task-recorder.ts';
-import { testRandom } from '../test-random.ts';
+import type { Statement } from '../applications/support/task-recorder.ts';
+import { testRandom } from '../support/test-random.ts';
 
 const [root = '', options = '', port] = process.argv.slice(2);
 const load = createRequire(join(root, 'package.json'));

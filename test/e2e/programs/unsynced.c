@@ -1,7 +1,7 @@
 /*
  * This library is preloaded into a node. It journals everything under UNSYNCED_FOLDER that a power failure could undo:
  * unsynced writes, and names that were created, changed or removed in a directory that was not synced. After kill -9,
- * the test undoes these changes (test/e2e/unsynced.ts).
+ * the test undoes these changes (test/e2e/support/unsynced.ts).
  * UNSYNCED_FAIL=n makes the n-th fdatasync fail with EIO, once. UNSYNCED_LIE=1 makes every call succeed without syncing.
  *
  * A record consists of its kind, three 8-byte numbers (file or directory inode, offset or size, length), and the data.

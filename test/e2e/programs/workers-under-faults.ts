@@ -11,10 +11,10 @@ import { readCredential } from '../../../src/client.ts';
 import { SpawnedProcess } from '../../support/spawned-process.ts';
 import { until } from '../../support/until.ts';
 import { ROOT } from '../../tools/source-tree.ts';
-import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
-import { distribution, E2E_TIMEOUT_MS, freshClusterName, type NodeProcess, Scratch } from '../node-process.ts';
-import { adminEnvironment, funkctlAsAdmin, securedStart } from '../secured-start.ts';
-import { testRandom } from '../test-random.ts';
+import { addressOf, heal, namespaceOf, split } from '../support/network-namespaces.ts';
+import { distribution, E2E_TIMEOUT_MS, freshClusterName, type NodeProcess, Scratch } from '../support/node-process.ts';
+import { adminEnvironment, funkctlAsAdmin, securedStart } from '../support/secured-start.ts';
+import { testRandom } from '../support/test-random.ts';
 
 const [prefix = '', rounds = '1', mode = 'plain'] = process.argv.slice(2);
 const random = testRandom('workers-under-faults');

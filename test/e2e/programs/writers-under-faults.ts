@@ -15,10 +15,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
-import { addressOf, cutOff, MIDDLE, reconnect, namespaceOf } from '../network-namespaces.ts';
-import { freshClusterName } from '../node-process.ts';
-import { testRandom } from '../test-random.ts';
-import { type OwnedSpan, WriterRegister, WRITTEN_SHARDS } from '../writer-register.ts';
+import { addressOf, cutOff, MIDDLE, reconnect, namespaceOf } from '../support/network-namespaces.ts';
+import { freshClusterName } from '../support/node-process.ts';
+import { testRandom } from '../support/test-random.ts';
+import { type OwnedSpan, WriterRegister, WRITTEN_SHARDS } from '../support/writer-register.ts';
 
 const [prefix = '', lastsMs = '12000', pauseMsMax = '4000'] = process.argv.slice(2);
 const random = testRandom('writers-under-faults');

@@ -4,8 +4,8 @@ import { describe, it, type TestContext } from 'node:test';
 import { type CallOptions, Entity } from '../../../src/entities.ts';
 import type { FunkNode } from '../../../src/index.ts';
 import { budget } from '../../budget.ts';
-import { checkHistory, type Entry, impatientOptions, type Operation } from '../../e2e/entity-history.ts';
-import { testRandom } from '../../e2e/test-random.ts';
+import { checkHistory, type Entry, impatientOptions, type Operation } from '../../e2e/support/entity-history.ts';
+import { testRandom } from '../../e2e/support/test-random.ts';
 import { type EntityCluster, startEntities } from '../entity-cluster.ts';
 import { gate } from '../gate.ts';
 

@@ -16,7 +16,7 @@ import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { NodeOptions } from '../../../src/index.ts';
-import { FUNKCTL, freshClusterName, Scratch } from '../../e2e/node-process.ts';
+import { FUNKCTL, freshClusterName, Scratch } from '../../e2e/support/node-process.ts';
 import { AwkwardValues, fuzzSeconds, fuzzSeeds } from '../awkward-values.ts';
 import { compareGrpc } from './grpc-cases.ts';
 import { compareHttp } from './http-cases.ts';

@@ -1,7 +1,7 @@
 /** Fuzzes the management port through raw HTTP/2, which allows metadata that gRPC libraries refuse to send. */
 import assert from 'node:assert/strict';
 import type { ClientHttp2Session, IncomingHttpHeaders } from 'node:http2';
-import { E2E_TIMEOUT_MS } from '../../e2e/node-process.ts';
+import { E2E_TIMEOUT_MS } from '../../e2e/support/node-process.ts';
 import { until } from '../../support/until.ts';
 import type { AwkwardValues, Header } from '../awkward-values.ts';
 import { generateRequest, PROTO_METHODS, type ProtoMethod } from './proto-requests.ts';

@@ -11,7 +11,7 @@ import { connectManagement, type ManagementClient, readCredential } from '../../
 import type { Credential } from '../../../src/io/tls/credential-file.ts';
 import { clusterTls } from '../../../src/io/tls/secure-options.ts';
 import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
-import { type NodeProcess, E2E_TIMEOUT_MS, type Scratch } from '../../e2e/node-process.ts';
+import { type NodeProcess, E2E_TIMEOUT_MS, type Scratch } from '../../e2e/support/node-process.ts';
 import { until } from '../../support/until.ts';
 
 export const CLUSTER_NAME = 'fuzzed';

@@ -16,7 +16,7 @@ import { Worker } from 'node:worker_threads';
 import { DirectoryLock, runningProcess } from '../../../src/io/storage/directory-lock.ts';
 import { budget, TEST_SEED } from '../../budget.ts';
 import { releasedBuildOrSkip } from '../../compat/released-build.ts';
-import { skipWithoutNamespaces } from '../../e2e/network-namespaces.ts';
+import { skipWithoutNamespaces } from '../../e2e/support/network-namespaces.ts';
 import { programPath } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { budget } from '../../budget.ts';
-import { skipWithoutMounts } from '../../e2e/small-disk.ts';
+import { skipWithoutMounts } from '../../e2e/support/small-disk.ts';
 import { programPath, runProgram } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 

@@ -8,7 +8,7 @@ import { type Endpoint, FunkNode, type NodeOptions, formatEndpoint } from '../..
 import { coordination, type Queue, type QueueJob } from '../../../src/recipes.ts';
 import { IS_SOAK } from '../../budget.ts';
 import { releasedBuildOrSkip } from '../../compat/released-build.ts';
-import { E2E_TIMEOUT_MS, freshClusterName } from '../../e2e/node-process.ts';
+import { E2E_TIMEOUT_MS, freshClusterName } from '../../e2e/support/node-process.ts';
 import { EtcdMembers } from '../../peers/etcd-members.ts';
 import { skipWithout } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';

@@ -1,4 +1,4 @@
-/** The invariants that are checked in every run. Each has its own file in checkers/. */
+/** The invariants that are checked in every run. Each has its own file in this directory. */
 import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import { CommittedLog } from './committed-log.ts';
 import { DurablePromises } from './durable-promises.ts';

@@ -1,12 +1,12 @@
 /**
  * Fuzzes the services of a running cluster. Each seed gets a new cluster, which is plain for odd seeds and secured for
- * even ones. The generated messages contain arbitrary addresses, so `test/e2e/fuzzed-services.test.ts` runs this
+ * even ones. The generated messages contain arbitrary addresses, so `test/e2e/failures/fuzzed-services.test.ts` runs this
  * program in a network namespace with no route to the outside.
  */
 import assert from 'node:assert/strict';
 import { readlinkSync } from 'node:fs';
 import { budget } from '../../../budget.ts';
-import { Scratch } from '../../../e2e/node-process.ts';
+import { Scratch } from '../../../e2e/support/node-process.ts';
 import { AwkwardValues, fuzzSeeds } from '../../awkward-values.ts';
 import { fuzzGossip } from '../gossip.ts';
 import { fuzzHttp } from '../http.ts';

@@ -5,7 +5,7 @@
 import { mkdirSync, rmdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DirectoryLock } from '../../../../src/io/storage/directory-lock.ts';
-import { testRandom } from '../../../e2e/test-random.ts';
+import { testRandom } from '../../../e2e/support/test-random.ts';
 
 const [path = '', rounds = '0', name = ''] = process.argv.slice(2);
 const random = testRandom(name);

@@ -1,0 +1,321 @@
+/**
+ * Causes ordinary incidents on a LAN with generated IDs. In each, `status`, `check`, `top` and the console must begin
+ * with the true cause and the machine's name, and following their advice must restore the cluster. `TESTED_BUILD`
+ * selects an installed package.
+ */
+import assert from 'node:assert/strict';
+import { describe, it, type TestContext } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { skipWithout } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
+import { IncidentLan, type Setup, TIMEOUT_MS } from './support/incident-lan.ts';
+import { skipWithoutNamespaces } from '../support/network-namespaces.ts';
+import { skipWithoutMounts } from '../support/small-disk.ts';
+
+const WORDS_MAX = 50;
+const CONSOLE = fileURLToPath(new URL('../programs/console-findings.js', import.meta.url));
+const METRICS = "fetch('http://127.0.0.1:7950/metrics').then((response) => response.text()).then(console.log)";
+
+/** What the tools say on some machines. */
+interface Diagnosis {
+  readonly on: readonly number[];
+  readonly exitCode: 1 | 2;
+  readonly problem: string;
+  /** The whole text of the only problem, with its advice. */
+  readonly says: RegExp;
+}
+
+interface Incident {
+  readonly name: string;
+  readonly setup?: Setup;
+  readonly cause: (lan: IncidentLan) => unknown;
+  /** The problems that pc1 exports for the alerts, which are those of version 0.9.0. */
+  readonly exported: readonly string[];
+  readonly diagnoses: readonly Diagnosis[];
+  /** Checks other commands while the incident lasts. */
+  readonly meanwhile?: (lan: IncidentLan) => unknown;
+  /** Does what the advice says. `command` is the one at the end of the first diagnosis. */
+  readonly follow: (lan: IncidentLan, command: string) => unknown;
+}
+
+const NO_SPARE = 'The cluster cannot tolerate another voter failure\\.';
+const VOTER_DOWN = ['NextLossStopsCluster', 'NodeDown'];
+
+function warning(on: readonly number[], problem: string, says: string): Diagnosis {
+  return { on, exitCode: 1, problem, says: new RegExp(`^${says}\\.?$`) };
+}
+
+const PC3_DOWN = warning(
+  [1, 2],
+  'NodeDown',
+  `pc3 \\(10.91.0.3\\) is down or unreachable. ${NO_SPARE} Start it, or repair the network. If it will not return, [^:]*: funkctl node rm pc3`,
+);
+
+function alone(at: number, others: string): Diagnosis {
+  const text = `No quorum: pc${at} cannot reach pc[${others}], pc[${others}], and serves nothing.`;
+  const cutOff = `If they are running, pc${at} is cut off and the cluster may still work: repair the network.`;
+  const start = `Otherwise, start pc[${others}] \\S+ or pc[${others}] \\S+ with its data: one more voter is needed`;
+  return { on: [at], exitCode: 2, problem: 'NoLeader', says: new RegExp(`^${text} ${cutOff} ${start}\\.?$`) };
+}
+
+const INCIDENTS: readonly Incident[] = [
+  {
+    name: 'a killed process',
+    cause: (lan) => lan.kill(3),
+    exported: VOTER_DOWN,
+    diagnoses: [PC3_DOWN],
+    meanwhile: async (lan) => {
+      assert.match((await lan.funkctl(3, 'status')).output, /^funkctl: no node is running on this machine/);
+      assert.match(await lan.run(1, 'status'), /^Voters: +3: 1 is down \(pc3\)/m);
+      assert.match(await lan.run(1, 'members'), /^[\da-f]{16} .* failed .* pc3$/m);
+      assert.match(await lan.run(1, 'events --kind member'), /[\da-f]{16} \(pc3\) .*(fail|not respond)/);
+    },
+    follow: (lan) => lan.start(3),
+  },
+  {
+    name: 'a power cut',
+    cause: (lan) => lan.powerOff(3),
+    exported: [...VOTER_DOWN, 'PortUnreachable'],
+    diagnoses: [PC3_DOWN],
+    follow: (lan) => lan.powerOn(3),
+  },
+  {
+    name: 'a power cut of all machines, after which one stays off',
+    cause: async (lan) => {
+      await Promise.all([1, 2, 3].map((at) => lan.powerOff(at)));
+      for (const at of [1, 2]) lan.powerOn(at);
+      await until('the cluster serves', async () => (await lan.funkctl(1, 'kv', 'get', 'kept')).code === 0);
+    },
+    exported: VOTER_DOWN,
+    diagnoses: [PC3_DOWN],
+    meanwhile: async (lan) => {
+      assert.match(await lan.run(1, 'members'), /^[\da-f]{16} .* unknown .* pc3$/m);
+      assert.match(await lan.run(1, 'get member pc3'), /^[\da-f]{16} primary/m);
+    },
+    follow: (lan) => lan.powerOn(3),
+  },
+  {
+    name: 'a reboot under a restart permit',
+    cause: async (lan) => {
+      await lan.run(3, 'restart-permit acquire --node pc3 --wait');
+      await lan.stop(3);
+      lan.setLink(3, false);
+    },
+    exported: VOTER_DOWN,
+    diagnoses: [
+      warning(
+        [1, 2],
+        'NodeDown',
+        `pc3 \\S+ is down for a planned restart. ${NO_SPARE} If it does not return soon, start it`,
+      ),
+    ],
+    follow: (lan) => lan.powerOn(3),
+  },
+  {
+    name: 'the leader off',
+    setup: { isLeader: true },
+    cause: async (lan) => {
+      // The followers then have a connection to the leader, on which the next requests get no response.
+      for (const at of [1, 2]) await lan.run(at, 'nodes');
+      await lan.powerOff(3);
+      await Promise.all([lan.run(1, 'nodes'), lan.run(2, 'shards set --move-cap 0')]);
+    },
+    exported: [...VOTER_DOWN, 'PortUnreachable'],
+    diagnoses: [PC3_DOWN],
+    follow: (lan) => lan.powerOn(3),
+  },
+  {
+    name: 'two of three off',
+    cause: (lan) => Promise.all([lan.powerOff(2), lan.powerOff(3)]),
+    exported: ['NoLeader', 'PortUnreachable', 'Waiting'],
+    diagnoses: [alone(1, '23')],
+    meanwhile: async (lan) => {
+      const { code, output } = await lan.funkctl(1, 'node', 'rm', 'pc3');
+      assert.equal(code, 1);
+      assert.match(output, /has no leader: start .*pc[23] .* or .*pc[23] /);
+    },
+    follow: (lan) => {
+      for (const at of [2, 3]) lan.powerOn(at);
+    },
+  },
+  {
+    name: 'a machine that is cut off',
+    cause: (lan) => lan.setLink(3, false),
+    exported: [...VOTER_DOWN, 'PortUnreachable'],
+    diagnoses: [PC3_DOWN, alone(3, '12')],
+    follow: (lan) => lan.setLink(3, true),
+  },
+  {
+    name: 'a graceful stop',
+    cause: (lan) => lan.stop(3),
+    exported: VOTER_DOWN,
+    diagnoses: [warning([1, 2], 'NodeDown', `pc3 \\S+ is down after a graceful stop. ${NO_SPARE} Start it again`)],
+    follow: (lan) => lan.start(3),
+  },
+  {
+    name: 'a full disk',
+    setup: { hasSmallDisk: true },
+    cause: async (lan) => {
+      lan.disk.fill();
+      await until('the log has used its space', async () => {
+        await lan.funkctl(1, 'kv', 'put', 'key', 'x'.repeat(100_000));
+        return /^Disk: +full/m.test(await lan.run(3, 'status'));
+      });
+    },
+    exported: ['DiskFull', 'NextLossStopsCluster'],
+    diagnoses: [
+      warning(
+        [1, 2, 3],
+        'DiskFull',
+        `The disk on pc3 is full: [^.]*. ${NO_SPARE} Free up disk space, [^.]*. It cannot restart [^.]*`,
+      ),
+    ],
+    meanwhile: async (lan) => assert.match(await lan.run(1, 'status'), /^Voters: +3: 1 cannot store writes \(pc3\)/m),
+    follow: (lan) => lan.disk.free(),
+  },
+  {
+    name: 'a frozen machine',
+    cause: (lan) => lan.signal(3, 'SIGSTOP'),
+    exported: [...VOTER_DOWN, 'PortUnreachable'],
+    diagnoses: [PC3_DOWN],
+    follow: (lan) => lan.signal(3, 'SIGCONT'),
+  },
+  {
+    name: 'a blocked port',
+    cause: (lan) =>
+      lan.nft(3, 'table ip wall { chain c { type filter hook input priority 0; tcp dport 7947 drop; }; }'),
+    exported: ['NextLossStopsCluster', 'PortUnreachable', 'VoterNotReplicating'],
+    diagnoses: [
+      warning(
+        [1, 2, 3],
+        'PortUnreachable',
+        `pc[12], pc[12] cannot reach pc3 on TCP port 7947 \\(Raft\\). ${NO_SPARE} Check the firewalls [^.]*`,
+      ),
+    ],
+    meanwhile: async (lan) => assert.doesNotMatch(await lan.run(3, 'status'), /no leader has been elected/),
+    follow: (lan) => lan.nft(3, 'delete table ip wall'),
+  },
+  {
+    name: 'a reinstall',
+    cause: async (lan) => {
+      await lan.powerOff(3);
+      lan.wipe(3);
+      // The new node then does not learn of the old one from gossip.
+      await until('pc3 has failed', async () => / failed /.test(await lan.run(1, 'members')));
+      lan.powerOn(3);
+    },
+    exported: VOTER_DOWN,
+    diagnoses: [
+      warning(
+        [1, 3],
+        'NodeDown',
+        `\\w+ on pc3 \\S+ is a new node in place of the voter (\\w+), as after a reinstall. ${NO_SPARE} [^:]*: funkctl node rm \\1`,
+      ),
+    ],
+    meanwhile: async (lan) => {
+      assert.doesNotMatch(await lan.run(1, 'members'), /another node must join/);
+      assert.match((await lan.funkctl(1, 'node', 'rm', 'pc3')).output, /2 nodes have the host name pc3/);
+    },
+    follow: (lan, command) => lan.run(1, command),
+  },
+  {
+    name: 'a removed machine that returns',
+    cause: async (lan) => {
+      await lan.powerOff(3);
+      await lan.run(1, 'node rm pc3');
+      await until('only the missing voter is reported', async () => {
+        const { output } = await lan.check(1);
+        return /^FUNKNODE WARNING - voters: The loss of [^;]* nodes=0 /.test(output) || output;
+      });
+      lan.powerOn(3);
+    },
+    exported: ['NextLossStopsCluster'],
+    diagnoses: [
+      warning(
+        [1, 2],
+        'NextLossStopsCluster',
+        'pc3 \\S+ is running, but was removed from the cluster. The loss [^.]*. Stop it if [^,]*, or add it back: funkctl node add pc3',
+      ),
+    ],
+    meanwhile: (lan) =>
+      until('pc3 knows of its removal', async () => {
+        const { output } = await lan.funkctl(3, 'status');
+        return /was removed from its cluster: stop it, or add it back with .* node add /.test(output) || output;
+      }),
+    follow: (lan, command) => lan.run(1, command),
+  },
+];
+
+interface Finding {
+  readonly problem?: string;
+  readonly text: string;
+  readonly advice: string;
+}
+
+/** Returns the problems that each tool reports. An overloaded test machine is not part of any incident. */
+async function readProblems(lan: IncidentLan, at: number): Promise<Readonly<Record<string, readonly string[]>>> {
+  const texts = (findings: readonly Finding[]): string[] =>
+    findings.flatMap(({ problem, text, advice }) => (problem === undefined ? [] : `${text} ${advice}`));
+  const status = await lan.run(at, 'status');
+  const top = (await lan.run(at, 'top')).replaceAll('\n  ', ' ');
+  const summary = /^FUNKNODE \w+ - (.*) \| voters=/.exec((await lan.check(at)).output)?.[1] ?? '';
+  const tools = {
+    status: [...status.matchAll(/^Problem: +(.*)$/gm)].map(([, text = '']) => text),
+    check: summary.split(/(?:^|; )[a-z]+: /).slice(1),
+    top: [...top.matchAll(/^(?:Critical|Warning): (.*)$/gm)].map(([, text = '']) => text.replace(/ For \d\S*\./, '')),
+    console: texts(JSON.parse(await lan.node(at, CONSOLE))),
+  };
+  const isRelevant = (text: string): boolean => !text.startsWith('An overloaded machine');
+  return Object.fromEntries(Object.entries(tools).map(([tool, all]) => [tool, all.filter(isRelevant)]));
+}
+
+/** Waits until every tool reports the one problem, and returns its text. */
+async function verify(lan: IncidentLan, at: number, { exitCode, problem, says }: Diagnosis): Promise<string> {
+  let text = '';
+  const agree = async (): Promise<true | string> => {
+    const tools = await readProblems(lan, at);
+    text = tools['status']?.[0] ?? '';
+    const isRight = (texts: readonly string[]): boolean => texts.length === 1 && says.test(texts[0] ?? '');
+    return Object.values(tools).every(isRight) || JSON.stringify(tools, undefined, 2);
+  };
+  await until(`the tools on pc${at} say ${says}`, agree, TIMEOUT_MS / 2);
+  assert.ok(text.split(' ').length < WORDS_MAX, text);
+  const { code, output } = await lan.check(at, '--json');
+  assert.equal(code, exitCode, output);
+  const { findings } = JSON.parse(output) as { findings: readonly (Finding & { readonly subject?: string })[] };
+  assert.match(findings.find((one) => one.problem === problem)?.subject ?? 'absent', /^(?:[\da-f]{16})?$/, output);
+  assert.doesNotMatch(output, problem === 'PortUnreachable' ? /funknode recover/ : /funknode recover|firewall/);
+  return text;
+}
+
+async function untilExported(lan: IncidentLan, expected: readonly string[]): Promise<void> {
+  const hasAll = async (): Promise<true | string> => {
+    const samples = (await lan.node(1, '-e', METRICS)).matchAll(/^funknode_health_problem\{problem="(\w+)"/gm);
+    const names = new Set([...samples].map(([, name]) => name).filter((name) => name !== 'Late'));
+    return [...names].sort().join() === expected.toSorted().join() || [...names].join();
+  };
+  await until(`pc1 exports [${expected}]`, hasAll, TIMEOUT_MS / 2);
+}
+
+async function run(
+  test: TestContext,
+  { setup = {}, cause, exported, diagnoses, meanwhile, follow }: Incident,
+): Promise<void> {
+  await using lan = new IncidentLan();
+  await lan.form(setup);
+  await lan.run(1, 'kv put kept yes');
+  await cause(lan);
+  await untilExported(lan, exported);
+  const texts: string[] = [];
+  for (const diagnosis of diagnoses) for (const at of diagnosis.on) texts.push(await verify(lan, at, diagnosis));
+  for (const text of new Set(texts)) test.diagnostic(`${text.split(' ').length} words: ${text}`);
+  await meanwhile?.(lan);
+  await follow(lan, texts[0]?.split(': funkctl ')[1] ?? '');
+  await lan.untilHealthy();
+  await untilExported(lan, []);
+  assert.equal((await lan.run(3, 'kv get kept')).trim(), 'yes');
+}
+
+describe('an ordinary incident', { skip: skipWithoutNamespaces() || skipWithoutMounts() || skipWithout('nft') }, () => {
+  for (const incident of INCIDENTS) it(incident.name, (test) => run(test, incident));
+});

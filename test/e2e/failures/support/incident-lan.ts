@@ -1,0 +1,132 @@
+/** Three machines that run the README's LAN command, and the things that can happen to them. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { SpawnedProcess } from '../../../support/spawned-process.ts';
+import { until } from '../../../support/until.ts';
+import { BUILD, Lan, pressCtrlC } from '../../support/lan.ts';
+import { namespaceOf } from '../../support/network-namespaces.ts';
+import { SmallDisk } from '../../support/small-disk.ts';
+
+export const MACHINES = [1, 2, 3] as const;
+export const TIMEOUT_MS = 180_000;
+const OPTIONS = ['--cluster-name', 'lab', '--min-voters', '3', '--shard-hash', 'murmur3'];
+/** A busy test machine delays event loops, which is not the incident under test. */
+const CHECK = ['check', '--loop-delay', '1m:1m'];
+
+export interface Setup {
+  readonly isLeader?: boolean;
+  readonly hasSmallDisk?: boolean;
+}
+
+interface Result {
+  readonly code: number | null;
+  readonly output: string;
+}
+
+export class IncidentLan implements AsyncDisposable {
+  readonly #lan: Lan = new Lan(MACHINES.length);
+  readonly #nodes: Map<number, SpawnedProcess> = new Map();
+  #disk: SmallDisk | undefined;
+
+  /** Starts the cluster. pc3 is a follower, unless `isLeader` is set. */
+  async form({ isLeader = false, hasSmallDisk = false }: Setup): Promise<void> {
+    if (hasSmallDisk) {
+      this.#disk = await SmallDisk.mount(join(this.#lan.home(3), '.local'), 12);
+      this.#lan.wrappers.set(3, this.#disk.wrap);
+    }
+    for (const at of isLeader ? [3, 1, 2] : MACHINES) this.#nodes.set(at, await this.#lan.serve(at, OPTIONS));
+    await this.untilHealthy();
+    assert.equal(/^Role: +Leader$/m.test((await this.funkctl(3, 'status')).output), isLeader);
+  }
+
+  get disk(): SmallDisk {
+    return this.#disk ?? assert.fail('pc3 has no disk of its own');
+  }
+
+  async funkctl(at: number, ...args: string[]): Promise<Result> {
+    const command = this.#lan.spawn(at, [BUILD.funkctl, ...args]);
+    const { code } = await command.endedOrKilled(TIMEOUT_MS);
+    return { code, output: command.output };
+  }
+
+  /** Runs a command that must succeed. */
+  async run(at: number, command: string): Promise<string> {
+    const { code, output } = await this.funkctl(at, ...command.split(' '));
+    assert.equal(code, 0, `funkctl ${command}: ${output}`);
+    return output;
+  }
+
+  check(at: number, ...args: string[]): Promise<Result> {
+    return this.funkctl(at, ...CHECK, ...args);
+  }
+
+  /** Runs a Node.js program on a machine, and returns its output. */
+  async node(at: number, ...args: string[]): Promise<string> {
+    const program = this.#lan.spawn(at, args);
+    await program.endedOrKilled(TIMEOUT_MS);
+    return program.output;
+  }
+
+  async untilHealthy(): Promise<void> {
+    for (const at of MACHINES)
+      await until(
+        `pc${at} reports a healthy cluster`,
+        async () => {
+          const [check, status] = [await this.check(at), await this.funkctl(at, 'status')];
+          const isHealthy = /^FUNKNODE OK - healthy; 1 of 3 voters can fail/.test(check.output) && status.code === 0;
+          return (isHealthy && !/^(Problem|Notice|Waiting for):/m.test(status.output)) || check.output + status.output;
+        },
+        TIMEOUT_MS,
+      );
+  }
+
+  start(at: number): void {
+    this.#nodes.set(at, this.#lan.start(at, OPTIONS));
+  }
+
+  signal(at: number, signal: NodeJS.Signals): void {
+    this.#nodes.get(at)?.signal(signal);
+  }
+
+  async stop(at: number): Promise<void> {
+    await pressCtrlC(this.#nodes.get(at) ?? assert.fail());
+  }
+
+  async kill(at: number): Promise<void> {
+    this.signal(at, 'SIGKILL');
+    await this.#nodes.get(at)?.endedOrKilled();
+  }
+
+  /** The link goes first, so that the other machines get no reset. */
+  async powerOff(at: number): Promise<void> {
+    this.setLink(at, false);
+    await this.kill(at);
+  }
+
+  powerOn(at: number): void {
+    this.setLink(at, true);
+    this.start(at);
+  }
+
+  /** Connects or disconnects the machine at a switch, so that its own interface stays up. */
+  setLink(at: number, isConnected: boolean): void {
+    const link = ['link', 'set', `port${at}`, 'master', isConnected ? 'left' : 'right'];
+    execFileSync('ip', ['-n', this.#lan.namespaces.middle, ...link]);
+  }
+
+  wipe(at: number): void {
+    rmSync(this.#lan.home(at), { recursive: true });
+  }
+
+  nft(at: number, command: string): void {
+    execFileSync('ip', ['netns', 'exec', namespaceOf(this.#lan.namespaces.prefix, at), 'nft', command]);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(MACHINES.map((at) => this.kill(at)));
+    await this.#disk?.[Symbol.asyncDispose]();
+    await this.#lan[Symbol.asyncDispose]();
+  }
+}

@@ -1,0 +1,44 @@
+/** Tests that a node shows a remote client's queues and schedules in its metrics and its console. */
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { coordination } from '../../../src/recipes.ts';
+import { skipWithout } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
+import { accessibilityFaults, startChromium } from './support/chromium.ts';
+import { E2E_TIMEOUT_MS, freshClusterName, Scratch } from '../support/node-process.ts';
+
+it('reports the backlog, the dead letters and the last errors', { skip: skipWithout('chromium') }, async (t) => {
+  await using scratch = new Scratch();
+  const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args: ['--bootstrap'] });
+  await node.operationalUnder({ owners: 1 });
+  await using shared = coordination(await node.endpoint('ep.client'), { namespace: 'shop', ttlMs: E2E_TIMEOUT_MS });
+  const options = { maxAttempts: 1, onError: () => undefined };
+  const queue = shared.queue('mail', options);
+  await Promise.all(Array.from({ length: 6_004 }, (_, at) => queue.put('x', { delayMs: at < 2 ? 3_600_000 : 0 })));
+  await (await queue.take()).fail(new Error('<b>bounced'));
+  await using _active = await queue.take();
+  shared.schedule('report', '* * * * * *', () => Promise.reject(new Error('no paper')), options);
+
+  const url = `http://${await node.endpoint('ep.http')}`;
+  const expected = [
+    /^funknode_recipes_queue_items\{recipe_namespace="shop",queue="mail",state="waiting"\} 6000$/m,
+    /^funknode_recipes_schedule_failed_runs\{recipe_namespace="shop",schedule="report"\} [1-9]/m,
+  ];
+  const findMissing = async (): Promise<string | true> => {
+    const text = await (await fetch(`${url}/metrics`)).text();
+    return expected.find((pattern) => !pattern.test(text))?.source ?? true;
+  };
+  await until('the metrics show the jobs', findMissing, E2E_TIMEOUT_MS);
+
+  const browser = await startChromium();
+  t.after(() => browser.close());
+  const context = await browser.newContext({ viewport: { width: 1000, height: 700 } });
+  context.setDefaultTimeout(E2E_TIMEOUT_MS);
+  const page = await context.newPage();
+  await page.goto(url);
+  await page.getByRole('link', { name: 'Locks', exact: true }).click();
+  await page.getByRole('row', { name: /^mail in shop 6,000 1 2 1 <b>bounced$/ }).waitFor();
+  await page.getByRole('row', { name: /^report in shop .* no paper$/ }).waitFor();
+  assert.deepEqual(await accessibilityFaults(page), []);
+});

@@ -1,0 +1,176 @@
+/** Restores a backup on spare machines of the same LAN, while the cluster that it came from keeps running. */
+import assert from 'node:assert/strict';
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import type { Build } from '../../compat/build.ts';
+import { releasedBuildOrSkip } from '../../compat/released-build.ts';
+import type { SpawnedProcess } from '../../support/spawned-process.ts';
+import { BUILD, Lan, logs, pressCtrlC } from '../support/lan.ts';
+import { addressOf, skipWithoutNamespaces } from '../support/network-namespaces.ts';
+
+const WRITER = fileURLToPath(new URL('../programs/steady-writer.js', import.meta.url));
+const VOTERS = [1, 2, 3];
+const SPARES = [4, 5, 6];
+const NON_VOTER = 7;
+/** Longer than a client waits before it follows another cluster. */
+const OUTAGE_MS = 40_000;
+const STOPPED = /takes precedence|has stopped:/;
+
+class Site extends Lan {
+  readonly nodes: Map<number, SpawnedProcess> = new Map();
+  readonly #discovery: string;
+  readonly #isSecured: boolean;
+
+  constructor(discovery: '--zeroconf' | '--join', isSecured: boolean) {
+    super(7);
+    this.#discovery = discovery;
+    this.#isSecured = isSecured;
+  }
+
+  /** Each `--join` list has one address that the other cluster has reused. */
+  launch(at: number, extra: readonly string[] = [], build: Build = BUILD): SpawnedProcess {
+    const join = (SPARES.includes(at) ? [...SPARES, 3] : [...VOTERS, 4]).map(addressOf).join();
+    const joining = extra.includes('--bootstrap') ? [] : ['--join', join];
+    const discovery = this.#discovery === '--join' ? joining : ['--zeroconf'];
+    const role = at === NON_VOTER ? ['--role', 'non-voter'] : ['--min-voters', '3'];
+    const common = ['--log-format', 'text', '--data-dir', 'data', '--node-id', `n${at > 3 && at < 7 ? at - 3 : at}`];
+    const node = this.spawn(at, [build.funknode, ...discovery, ...role, ...common, ...extra]);
+    this.nodes.set(at, node);
+    return node;
+  }
+
+  node(at: number): SpawnedProcess {
+    return this.nodes.get(at) as SpawnedProcess;
+  }
+
+  async startProduction(build: Build = BUILD): Promise<void> {
+    await logs(this.launch(1, ['--bootstrap', ...(this.#isSecured ? ['--secure'] : [])], build), /state Operational/);
+    const token = this.#isSecured ? ['--token', ...(await this.expect(1, 'token create', /fnk1-\S+/))] : [];
+    await Promise.all([2, 3, NON_VOTER].map((at) => logs(this.launch(at, token, build), /state Operational/)));
+    await this.expect(1, 'check', /1 of 3 voters can fail/);
+    await this.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
+    await this.run(1, 'funkctl', 'backup', 'backup');
+    await this.run(1, 'funkctl', 'kv', 'put', 'color', 'blue');
+  }
+
+  /** The copy has production's node IDs and certificates, so nothing but the restore tells them apart. */
+  async startCopy(extra: readonly string[] = [], build: Build = BUILD): Promise<void> {
+    const peers = `${this.home(1)}/peers.json`;
+    writeFileSync(peers, '["n1", "n2", "n3"]');
+    for (const at of SPARES) {
+      mkdirSync(`${this.home(at)}/data`, { recursive: true, mode: 0o700 });
+      if (this.#isSecured) cpSync(`${this.home(at - 3)}/data/tls`, `${this.home(at)}/data/tls`, { recursive: true });
+      const args = [`${this.home(1)}/backup`, '--data-dir', 'data', '--node-id', `n${at - 3}`, '--peers', peers];
+      await logs(this.spawn(at, [build.funknode, 'restore', ...args, ...extra]), /of the new cluster/);
+    }
+    await Promise.all(SPARES.map((at) => logs(this.launch(at, [], build), /state Operational/)));
+  }
+
+  async expectColor(at: number, color: RegExp): Promise<void> {
+    await this.expect(1, `--endpoint ${addressOf(at)} kv get color`, color);
+  }
+}
+
+describe('a restore drill', { skip: skipWithoutNamespaces() }, () => {
+  for (const discovery of ['--zeroconf', '--join'] as const)
+    for (const isSecured of [false, true])
+      it(`costs ${isSecured ? 'secured' : 'plain'} production nothing with ${discovery}`, async () => {
+        await using site = new Site(discovery, isSecured);
+        await site.startProduction();
+        const credential = isSecured ? [`${site.home(1)}/.config/funkctl/clusterfunk.json`] : [];
+        const writer = site.spawn(1, [WRITER, [NON_VOTER, ...VOTERS, 4].map(addressOf).join(), ...credential]);
+        const writes = (): Promise<unknown> =>
+          Promise.all([/^written\/kv/m, /^written\/recipe/m].map((line) => logs(writer, line, writer.output.length)));
+        await writes();
+        await site.startCopy();
+        await site.expect(
+          1,
+          'check',
+          /WARNING +progress: The clusters \S+ \(this one\).* \(at 10\.91\.0\.[456].*rejoin/,
+        );
+        await site.expectColor(4, /green/);
+        await site.expectColor(NON_VOTER, /blue/);
+        assert.doesNotMatch(writer.output, /failed/);
+
+        const leader = Number((await site.expect(1, 'members', /^n(\d) +Leader/m))[1]);
+        await site.node(leader)[Symbol.asyncDispose]();
+        await site.expectColor(NON_VOTER, /blue/);
+        await logs(site.launch(leader), /state Operational/);
+
+        await Promise.all(VOTERS.map((at) => site.node(at)[Symbol.asyncDispose]()));
+        await sleep(OUTAGE_MS / 2);
+        await pressCtrlC(site.node(NON_VOTER));
+        site.launch(NON_VOTER);
+        await sleep(OUTAGE_MS / 2);
+        for (const at of VOTERS) site.launch(at);
+        await writes();
+        await site.expect(1, 'shards', /^n7 +2500/m);
+        await site.expectColor(NON_VOTER, /blue/);
+        await site.expectColor(4, /green/);
+
+        await writer[Symbol.asyncDispose]();
+        const stored = (await site.run(1, 'funkctl', 'kv', 'get', 'written/', '--prefix', '--keys-only')).split('\n');
+        assert.deepEqual(
+          writer.output.match(/^written.*/gm)?.filter((key) => !stored.includes(key)),
+          [],
+        );
+        assert.doesNotMatch(writer.output, /now uses the new cluster/);
+        for (const { output } of site.nodes.values()) assert.doesNotMatch(output, STOPPED);
+      });
+
+  for (const older of ['production', 'the copy'])
+    it(`does not stop production if ${older} runs 0.8.0`, async (t) => {
+      const released = releasedBuildOrSkip(t, '0.8.0');
+      if (released === undefined) return;
+      await using site = new Site('--zeroconf', false);
+      await site.startProduction(older === 'production' ? released : BUILD);
+      await site.startCopy([], older === 'production' ? BUILD : released);
+      await sleep(OUTAGE_MS / 2);
+      await site.run(1, 'funkctl', 'kv', 'put', 'color', 'red');
+      await site.expectColor(NON_VOTER, /red/);
+      for (const at of VOTERS) assert.doesNotMatch(site.node(at).output, STOPPED);
+    });
+
+  it('does not stop a single node that runs 0.8.0', async (t) => {
+    const released = releasedBuildOrSkip(t, '0.8.0');
+    if (released === undefined) return;
+    await using lan = new Lan(2);
+    const production = await lan.serve(1, [], released);
+    await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
+    await lan.run(1, 'funkctl', 'backup', 'backup');
+    await lan.run(2, 'funknode', 'restore', `${lan.home(1)}/backup`, '--data-dir', 'data', '--node-id', 'spare');
+    await logs(await lan.serve(2, ['--data-dir', 'data']), /another cluster with the same name/);
+    await sleep(OUTAGE_MS / 2);
+    assert.match(await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'red'), /^Revision/);
+    assert.doesNotMatch(production.output, STOPPED);
+  });
+
+  it('stops production with --replace, and its non-voter follows', async () => {
+    await using site = new Site('--zeroconf', true);
+    await site.startProduction();
+    await site.startCopy(['--replace']);
+    for (const at of VOTERS) await logs(site.node(at), STOPPED);
+    await Promise.all(VOTERS.map((at) => site.node(at)[Symbol.asyncDispose]()));
+    await site.expectColor(NON_VOTER, /green/);
+  });
+
+  it('makes a secured staging cluster with --cluster-name, which has its own CA', async () => {
+    await using site = new Site('--zeroconf', true);
+    await site.startProduction();
+    const staging = ['--cluster-name', 'staging', '--data-dir', 'staging'];
+    const restore = (...args: string[]): Promise<string> =>
+      site.run(4, 'funknode', 'restore', `${site.home(1)}/backup`, ...staging, ...args);
+    assert.match(await restore('--replace'), /another name cannot replace "clusterfunk"/);
+    assert.match(await restore('--cluster-name', 'a b'), /"a b" is not a cluster name/);
+    assert.match(await restore(), /start its nodes with --cluster-name staging/);
+    await site.serve(4, [...staging, '--secure']);
+    await site.run(4, 'funknode', 'recover', 'admin', 'staging');
+    await site.serve(5, [...staging, '--token', ...(await site.expect(4, 'token create', /fnk1-\S+/))]);
+    await site.expect(4, `--cluster-name staging --endpoint ${addressOf(5)} kv get color`, /green/);
+    assert.match(await site.run(1, 'funkctl', '--endpoint', addressOf(4), 'status'), /you have no credential/);
+    await site.expect(1, 'check', /OK +progress/);
+    await site.expectColor(NON_VOTER, /blue/);
+  });
+});

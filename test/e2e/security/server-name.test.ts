@@ -1,0 +1,53 @@
+/** Connects every kind of client to a node whose certificate, from the operator's CA, is only for localhost. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import {
+  type ClusterCredentials,
+  connectKv,
+  connectManagement,
+  openClusterReader,
+  ownShards,
+} from '../../../src/client.ts';
+import { coordination } from '../../../src/recipes.ts';
+import { skipWithout } from '../../peers/peer.ts';
+import { EveryKind } from './support/every-kind.ts';
+
+it("clients verify the server's name if they are given one", { skip: skipWithout('openssl') }, async () => {
+  await using cluster = new EveryKind('an own CA');
+  const node = await cluster.add('n1');
+  const mismatch = /certificate is for IP Address:127\.0\.0\.1, DNS:localhost, not for shop\.example/;
+  const clients: Readonly<Record<string, (credentials: ClusterCredentials) => Promise<unknown>>> = {
+    management: async (credentials) => {
+      using client = await connectManagement(node.management, { credentials });
+      await client.status();
+    },
+    kv: async (credentials) => {
+      await using kv = connectKv(node.management, { credentials });
+      await kv.put('k', 'v');
+    },
+    reader: async (credentials) => {
+      await using reader = openClusterReader(node.management, { credentials });
+      await reader.ready({ signal: AbortSignal.timeout(8_000) });
+    },
+    recipes: async (credentials) => {
+      const source = { endpoints: [`127.0.0.1:${node.clientPort}`], credentials };
+      await using shared = coordination(source, { namespace: 'shop' });
+      await shared.counter('orders').add(1);
+    },
+  };
+  const checks = Object.entries(clients).map(async ([name, use]) => {
+    for (const serverName of [undefined, 'localhost', ['shop.example', '127.0.0.1']])
+      await use({ ...cluster.root, serverName });
+    // A reader keeps retrying, and reports the cause in a warning.
+    const failure = name === 'reader' ? /TimeoutError/ : mismatch;
+    await assert.rejects(use({ ...cluster.root, serverName: 'shop.example' }), failure, name);
+    for (const serverName of ['', [], '.example', 'localhost:7948'])
+      await assert.rejects(use({ ...cluster.root, serverName }), /serverName must be a DNS name/, name);
+  });
+  await Promise.all(checks);
+  const credentials = { ...cluster.root, serverName: 'shop.example' };
+  await assert.rejects(ownShards(node.management, {}, { credentials }), mismatch);
+  const refused = await cluster.tryFunkctl('n1', '--server-name', 'shop.example', 'kv', 'put', 'k', 'other');
+  assert.match(refused.err, mismatch);
+  assert.match(await cluster.funkctl('n1', '--server-name', 'shop.example,localhost', 'kv', 'get', 'k'), /^v$/m);
+});
