@@ -1,7 +1,11 @@
-/** Derives the settings for `core/` from the node's settings. */
+/**
+ * Derives the settings for `core/` from the node's settings. A new field in a core's configuration does not compile
+ * until it is passed here, or listed as one that no option sets.
+ */
 import { getHeapStatistics } from 'node:v8';
-import type { ClusterConfig } from '../core/cluster/config.ts';
-import { DEFAULT_LIVENESS_CONFIG } from '../core/liveness/config.ts';
+import type { Complete } from '../base/complete.ts';
+import type { ClusterConfig, StandaloneEtcdConfig } from '../core/cluster/config.ts';
+import { DEFAULT_LIVENESS_CONFIG, type LivenessConfig } from '../core/liveness/config.ts';
 import type { AbandonedCluster } from '../model/abandoned-cluster.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { KV_REQUEST_BYTES_MAX } from '../wire/kv/limits.ts';
@@ -12,9 +16,10 @@ import { toRaftConfig } from './options/shards.ts';
 import type { ClusterId, NodeId, DataId } from '../model/ids.ts';
 import type { Yielded } from '../model/yielded-cluster.ts';
 import { serfConfig } from '../core/serf/config.ts';
-import { shardingConfig } from '../core/sharding/config.ts';
+import { shardingConfig, type ShardingConfig } from '../core/sharding/config.ts';
 import { declaredSize, declaredVotersMin, foundersOf } from './options/founding.ts';
 import { autoCompactionOf } from './options/client.ts';
+import type { NodeSerfSetting, NodeSwimSetting } from './options/gossip-tuning.ts';
 import { memoryLimit } from '../io/platform/memory-limit.ts';
 import { storeQuota } from './store-quota.ts';
 import { readGossipKeys } from './gossip-keys.ts';
@@ -25,6 +30,39 @@ import { mayRunStandIns } from './stand-in-config.ts';
  * caller.
  */
 const HEAP_BYTES_PER_KEY = 2_048;
+
+/** What the caller finds in the data directory or on the machine, if it has either. */
+type StartupState = 'followed' | 'yielded' | 'dataDir' | 'hostName' | 'locations' | 'lockedAt' | 'exitedBoot';
+
+/** The settings that only tests change. */
+type TestSetting = 'snapshots' | 'reads' | 'sliceWork';
+
+/** The sharding settings that no option sets. They are constant, or follow from the cluster's timing. */
+type InternalShardingSetting =
+  | 'longestLeaseMs'
+  | 'initialLeaseMs'
+  | 'hasTimingChanged'
+  | 'delaysMassFailover'
+  | 'renewIntervalMs'
+  | 'followLagMs'
+  | 'silentAfterMs'
+  | 'predecessorGraceMs'
+  | 'planSpacingMs'
+  | 'mapsPerSecond'
+  | 'appendRetryMs'
+  | 'formationQuietMs'
+  | 'formationMaxMs'
+  | 'ownReleaseRetryMs';
+
+/** The liveness settings that no option sets. */
+type InternalLivenessSetting =
+  | 'deadIntervalMs'
+  | 'deadlineFactor'
+  | 'deadlineMinMs'
+  | 'averageWeight'
+  | 'watchedMax'
+  | 'probesKeptMax'
+  | 'echoesPerSourceMax';
 
 /** @throws {ConfigError} if the keyring file has become unusable. */
 export function toClusterConfig(
@@ -53,6 +91,10 @@ export function toClusterConfig(
   const keys = gossipKeys ?? readGossipKeys(config);
   if (typeof keys === 'string') throw new ConfigError([`keyring-file: ${keys}`]);
   const { quotaBytes, capacityBytes } = storeQuota(config.quotaBackendBytes, memoryLimit());
+  const liveness: Complete<LivenessConfig, InternalLivenessSetting> = {
+    intervalMs: config.livenessIntervalMs,
+    retries: config.livenessRetries,
+  };
   return {
     ...rest,
     nodeId: identity.nodeId,
@@ -62,7 +104,11 @@ export function toClusterConfig(
     kind: config.kind,
     creation: toCreationConfig(config),
     isServiceNode: !config.doors.has('raft'),
-    seekers: { zeroconf: config.zeroconf, join: config.join.length > 0 || remembersPeers, remembersPeers },
+    seekers: {
+      zeroconf: config.zeroconf,
+      join: config.join.length > 0 || remembersPeers,
+      remembersPeers,
+    } satisfies Complete<NonNullable<ClusterConfig['seekers']>>,
     isAutoJoin: config.autoJoin,
     votersWanted: config.voters,
     votersMin: declaredVotersMin(config),
@@ -94,14 +140,16 @@ export function toClusterConfig(
           label: config.label,
           skipInboundLabelCheck: config.skipInboundLabelCheck,
           networksAllowed: config.networksAllowed,
-        },
+        } satisfies Record<NodeSwimSetting, unknown>,
         hasKeyringFile: config.keyringFile !== undefined,
-      },
+      } satisfies Record<NodeSerfSetting, unknown>,
       config.tuning.profile,
     ),
     raft: toRaftConfig(config),
     isTimingAdaptive: config.isTimingAdaptive === true,
-    etcd: config.etcd && { ...config.etcd, where: config.etcd.endpoints.join(', ') },
+    etcd:
+      config.etcd &&
+      ({ ...config.etcd, where: config.etcd.endpoints.join(', ') } satisfies Complete<StandaloneEtcdConfig>),
     shardHash: config.shardHash,
     sharding: shardingConfig({
       shardCount: config.shards,
@@ -113,9 +161,9 @@ export function toClusterConfig(
       flapHoldMs: config.flapHoldMs,
       restartGraceMs: config.restartGraceMs,
       startsLoading,
-    }),
-    liveness: { ...DEFAULT_LIVENESS_CONFIG, intervalMs: config.livenessIntervalMs, retries: config.livenessRetries },
-  };
+    } satisfies Complete<ShardingConfig, InternalShardingSetting>),
+    liveness: { ...DEFAULT_LIVENESS_CONFIG, ...liveness },
+  } satisfies Complete<ClusterConfig, StartupState | TestSetting>;
 }
 
 function toCreationConfig(config: NodeConfig): ClusterConfig['creation'] {
@@ -129,5 +177,5 @@ function toCreationConfig(config: NodeConfig): ClusterConfig['creation'] {
     expect: bootstrapExpect,
     founders: foundersOf(config),
     raisesTokens: config.raiseTokens,
-  };
+  } satisfies Complete<ClusterConfig['creation']>;
 }

@@ -2,6 +2,7 @@
  * Exposes the tuning parameters of memberlist and Serf as options, under their original names (serf-wire.md 11.4).
  * The profile provides the default for each.
  */
+import type { Complete } from '../../base/complete.ts';
 import { serfConfig, type SerfConfig } from '../../core/serf/config.ts';
 import type { SwimConfig, SwimProfile } from '../../core/swim/config.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
@@ -257,15 +258,27 @@ const PACKET_HEADERS_BYTES = 100;
 /** Serf's hard limit on the size of a user event or query. */
 const GOSSIPED_BYTES_MAX = 9_216;
 
-function swim(setting: keyof SwimConfig, unit: Tunable['unit'], low: number, high: number, text: string): Tunable {
+function swim<Setting extends keyof SwimConfig>(
+  setting: Setting,
+  unit: Tunable['unit'],
+  low: number,
+  high: number,
+  text: string,
+): Tunable & { of: 'swim'; setting: Setting } {
   return { of: 'swim', setting, unit, low, high, text };
 }
 
-function serf(setting: keyof SerfConfig, unit: Tunable['unit'], low: number, high: number, text: string): Tunable {
+function serf<Setting extends keyof SerfConfig>(
+  setting: Setting,
+  unit: Tunable['unit'],
+  low: number,
+  high: number,
+  text: string,
+): Tunable & { of: 'serf'; setting: Setting } {
   return { of: 'serf', setting, unit, low, high, text };
 }
 
-const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
+const TUNABLES = {
   probeInterval: swim(
     'probeIntervalMs',
     'ms',
@@ -444,7 +457,37 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     5,
     'Serf protocol version; use 4 if the cluster includes Serf agents older than 0.7',
   ),
-};
+} satisfies Record<GossipTunable, Tunable>;
+
+/** The settings that have a row in `TUNABLES`. */
+type TunedSetting<Of> = Extract<(typeof TUNABLES)[GossipTunable], { of: Of }>['setting'];
+
+/** The settings that `toClusterConfig` passes, because they are not tuning options. */
+export type NodeSwimSetting =
+  | 'name'
+  | 'advertise'
+  | 'keys'
+  | 'verifyIncoming'
+  | 'verifyOutgoing'
+  | 'label'
+  | 'skipInboundLabelCheck'
+  | 'networksAllowed';
+export type NodeSerfSetting = 'swim' | 'hasKeyringFile';
+
+/** The settings that no option sets. */
+type InternalSwimSetting =
+  | 'defaultPort'
+  | 'tombstoneMs'
+  | 'stallMs'
+  | 'membersMax'
+  | 'streamsAcceptedMax'
+  | 'streamBufferedBytesMax';
+type InternalSerfSetting =
+  | 'recentPerTime'
+  | 'userEventBytesMax'
+  | 'tagsHeldBytesMax'
+  | 'recentIntentsMax'
+  | 'membersMax';
 
 const PROFILES: ReadonlyMap<SwimProfile, SerfConfig> = new Map(
   (['lan', 'wan', 'local'] as const).map((profile) => [
@@ -531,13 +574,13 @@ export function gossipTuning(values: GossipTuningValues): GossipTuning {
       ...(broadcastTimeout === undefined ? {} : { leaveTimeoutMs: broadcastTimeout }),
       tcpPing: !values.disableTcpPings,
       compression: values.gossipCompression,
-    },
+    } satisfies Complete<SwimConfig, TunedSetting<'swim'> | 'leaveTimeoutMs' | NodeSwimSetting | InternalSwimSetting>,
     serf: {
       ...set('serf'),
       hasCoordinates: !values.disableCoordinates,
       resolvesNameConflicts: !values.disableNameResolution,
       validatesNames: values.validateNodeNames,
-    },
+    } satisfies Complete<SerfConfig, TunedSetting<'serf'> | NodeSerfSetting | InternalSerfSetting>,
   };
 }
 

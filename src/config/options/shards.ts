@@ -1,4 +1,5 @@
 /** The options that determine how many shards a node gets, and when it gives them up. */
+import type { Complete } from '../../base/complete.ts';
 import { RAFT_PROFILES, type RaftConfig, type RaftProfile } from '../../core/raft/config.ts';
 import { RELEASE_SHARE, type ShardingConfig, shardingConfig } from '../../core/sharding/config.ts';
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shard-settings.ts';
@@ -150,9 +151,27 @@ export function releaseTimeWarning(config: NodeConfig): string | undefined {
   return `ack-timeout is set without release-timeout, so the application has ${releaseMs} ms instead of ${RELEASE_TIMEOUT_MS / 1_000} s to release its shards: set release-timeout (releaseTimeout) as well`;
 }
 
+/** The Raft settings that no option sets. */
+type InternalRaftSetting =
+  | 'silentMs'
+  | 'appendBytesMax'
+  | 'appendEntriesMax'
+  | 'inflightMessagesMax'
+  | 'inflightBytesMax'
+  | 'commandBytesMax'
+  | 'uncommittedBytesMax'
+  | 'uncommittedEntriesMax'
+  | 'unappliedBytesMax'
+  | 'waitingRequestsMax'
+  | 'readRoundsMax'
+  | 'batchesInFlightMax'
+  | 'learnersMax'
+  | 'snapshotTimeoutMs';
+
 export function toRaftConfig({ raftProfile, isTimingAdaptive, clockDrift }: NodeConfig): RaftConfig {
   const { heartbeatMs, electionMs } = isTimingAdaptive === true ? DEFAULT_TIMING : RAFT_PROFILES[raftProfile];
-  return { ...RAFT_PROFILES[raftProfile], heartbeatMs, electionMs, clockDrift };
+  const settings: Complete<RaftConfig, InternalRaftSetting> = { heartbeatMs, electionMs, clockDrift };
+  return { ...RAFT_PROFILES[raftProfile], ...settings };
 }
 
 export function toShardingConfig(config: NodeConfig): ShardingConfig {
