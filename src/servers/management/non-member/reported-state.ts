@@ -25,6 +25,7 @@ import type { ShardHash, ShardMap } from '../../../model/shard-map.ts';
 import type { ShardRule, ShardSettings } from '../../../model/shard-settings.ts';
 import type { TimingCause } from '../../../model/timing.ts';
 import { decodeMap } from '../../../wire/sharding/map-image.ts';
+import type { ClusterField } from './merged-responses.ts';
 
 /** Stands in for the data ID of a Raft member that gossip no longer knows. */
 const UNKNOWN_DATA_ID = '0000000000000000' as DataId;
@@ -95,8 +96,31 @@ function toMemberId(member: Member__Output): MemberId {
   return (member.memberId as MemberId) || memberId(member.name as NodeId, UNKNOWN_DATA_ID);
 }
 
+/**
+ * The cluster's fields in a status that `toViewFields` must copy to the view under the same name. A new one does not
+ * compile until it is copied, or excluded here.
+ */
+type CopiedField = Exclude<
+  ClusterField,
+  // These are copied under another name, or only if they are set.
+  | 'createdMs'
+  | 'leaderId'
+  | 'timing'
+  | 'restartPermit'
+  // These follow from the reported members and shard map.
+  | 'voterCount'
+  | 'learnerCount'
+  | 'votersDown'
+  | 'mapVersion'
+  | 'shardCount'
+  // Only GetStatus sets these, so a watch does not have them.
+  | 'authorityPhase'
+  | 'authorityWaitingFor'
+  | 'problems'
+>;
+
 /** The fields that a status does not have are zero. No message that is built from the view contains them. */
-function toViewFields(status: Status__Output, now: number): Partial<NodeView> {
+function toViewFields(status: Status__Output, now: number): Partial<NodeView> & Record<CopiedField, unknown> {
   const { restartPermit: permit, timing, waiting } = status;
   const leader = isNodeId(status.leaderId) ? status.leaderId : undefined;
   return {
