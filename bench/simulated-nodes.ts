@@ -1,7 +1,7 @@
 /**
- * Simulates a large cluster of whole nodes in one thread (test/sim/world/large-cluster.ts). It reports the time until all of
- * them own shards, the work of each role afterward, and the failover times. Simulated time does not count CPU time.
- * Every node keeps a record of every member, so the memory and the run time grow with the square of `--nodes`.
+ * Simulates a large cluster of whole nodes in one thread (test/sim/world/large-cluster.ts). It reports the time until
+ * all of them own shards, the work of each role afterward, and the failover times. Simulated time does not count CPU
+ * time. Every node keeps a record of every member, so the memory and the run time grow with the square of `--nodes`.
  * `--members` limits the member table of each non-voter to avoid that. The voters always know all members.
  *
  * Usage: `node --max-old-space-size=12000 dist/bench/simulated-nodes.js --nodes 3000 --members 32`

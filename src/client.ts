@@ -36,7 +36,7 @@ export type {
 export type { TimingChange } from './model/cluster/timing.ts';
 export { logIn, type LoginOptions } from './client/login.ts';
 export { type Credential, CredentialFileError, readCredential } from './io/tls/credential-file.ts';
-export { NodeNotReachedError, WrongAuthorityError } from './io/tls/presented-authority.ts';
+export { NodeNotReachedError, WrongAuthorityError } from './io/tls/presented-ca.ts';
 export { connectKv, type ConnectKvOptions } from './client/kv-stream.ts';
 export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv/kv.ts';
 export type {

@@ -34,7 +34,7 @@ import {
 } from '../src/api/handle-errors.ts';
 import { doneOrError } from '../src/api/kv/kv-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../src/api/node-handle.ts';
-import type { RequestAnswer, RequestInput, RequestName } from '../src/api/node-requests.ts';
+import type { RequestResult, RequestInput, RequestName } from '../src/api/node-requests.ts';
 import { zeroStats } from './fake-node-stats.ts';
 import { Ownerships } from '../src/node/ownership/ownerships.ts';
 
@@ -47,7 +47,7 @@ type Answers = {
   [Name in RequestName]: (
     input: RequestInput<Name>,
     options?: CallOptions,
-  ) => RequestAnswer<Name> | Promise<RequestAnswer<Name>>;
+  ) => RequestResult<Name> | Promise<RequestResult<Name>>;
 };
 
 /** Responses that override the fake's defaults. */
@@ -152,7 +152,7 @@ export class FakeNodeHandle extends NodeHandle {
     name: Name,
     input: RequestInput<Name>,
     options?: CallOptions,
-  ): Promise<RequestAnswer<Name>> {
+  ): Promise<RequestResult<Name>> {
     this.calls.push({ name, input });
     const answer = (this.answers[name] ?? this.#ownAnswers[name]) as Answers[Name];
     return await answer(input, options);

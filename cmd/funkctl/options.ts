@@ -1,7 +1,7 @@
 /** The options that all commands share, and parsers for option values. */
 import { InvalidArgumentError } from 'commander';
 import { TIMER_MS_MAX } from '../../src/base/timer-limit.ts';
-import type { ManagementRight } from '../../src/model/security/access.ts';
+import type { ManagementPermission } from '../../src/model/security/access.ts';
 import { parseDuration, SECOND_MS } from '../../src/model/text/durations.ts';
 import { EXIT_USAGE, ExitError } from './exit-codes.ts';
 
@@ -78,9 +78,9 @@ export function parseRequestTimeout(text: string): number {
   return ms;
 }
 
-const PERMISSIONS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
+const PERMISSIONS: readonly ManagementPermission[] = ['read', 'operate', 'admin'];
 
-export function parsePermission(text: string): ManagementRight {
+export function parsePermission(text: string): ManagementPermission {
   const permission = PERMISSIONS.find((one) => one === text);
   if (permission === undefined) throw new InvalidArgumentError(`Expected one of ${PERMISSIONS.join(', ')}.`);
   return permission;

@@ -123,10 +123,10 @@ function refuseDowngrade(at: Endpoint, credentials: readonly StoredCredential[],
   );
 }
 
-function noCredential(at: Endpoint, { hasOwnAuthority }: SecuredCluster, cause?: unknown): NoCredentialError {
+function noCredential(at: Endpoint, { hasOwnCa }: SecuredCluster, cause?: unknown): NoCredentialError {
   const address = formatEndpoint(at);
   const what = `${address} is a node of a secured cluster for which you have no credential`;
-  const advice = hasOwnAuthority
+  const advice = hasOwnCa
     ? "specify --ca-file, --cert-file and --key-file, with a certificate signed by the nodes' CA"
     : `log in with "funkctl --endpoint ${shellWord(address)} login" and a token, which an administrator can create with "funkctl token create NAME"; ${RECOVERY_ADVICE}`;
   return new NoCredentialError(`${what}: ${advice}`, { cause });

@@ -1,6 +1,6 @@
 /** Declares the commands that `funkctl --help` lists under "Security", in that order. */
 import { Argument, type Command, Option } from 'commander';
-import type { ManagementRight } from '../../src/model/security/access.ts';
+import type { ManagementPermission } from '../../src/model/security/access.ts';
 import type { UserFlags } from './commands/users.ts';
 import { parseCount, parseTimeout } from './options.ts';
 import { collectValues, globals, verb, withPermission } from './verbs.ts';
@@ -10,7 +10,7 @@ const SECURE_TIMEOUT_MS = 120_000;
 
 interface TokenVerbFlags {
   readonly nodeRole?: string;
-  readonly permission?: ManagementRight;
+  readonly permission?: ManagementPermission;
   readonly role: readonly string[];
   readonly for?: number;
   readonly once: boolean;
@@ -65,8 +65,8 @@ export function addSecurityVerbs(funkctl: Command): void {
         false,
       )
       .action(async ({ dropOld }: { dropOld: boolean }, command) => {
-        const { rotateAuthority } = await import('./commands/credentials.ts');
-        await rotateAuthority(dropOld, globals(command));
+        const { rotateCa } = await import('./commands/credentials.ts');
+        await rotateCa(dropOld, globals(command));
       });
   verb(
     funkctl,
@@ -157,8 +157,8 @@ function addUserVerbs(funkctl: Command): void {
     ['revoke', 'revoke a permission or role from a user, with immediate effect'],
   ] as const)
     withGrantOptions(verb(user, kind, text)).action(async (name: string, flags: UserFlags, command) => {
-      const { changePermissions: changeRights } = await import('./commands/users.ts');
-      await changeRights(name, kind, flags, globals(command));
+      const { changePermissions } = await import('./commands/users.ts');
+      await changePermissions(name, kind, flags, globals(command));
     });
   verb(user, 'password', "set a user's password from a prompt or stdin; logins with the old password become invalid")
     .argument('<user>')

@@ -5,7 +5,7 @@ import { ConfigError } from '../../src/config/node-config.ts';
 import { errorMessage } from '../../src/model/text/error-text.ts';
 
 export interface ProfileFiles {
-  readonly processor: string | undefined;
+  readonly cpu: string | undefined;
   readonly memory: string | undefined;
 }
 
@@ -17,19 +17,18 @@ export interface Profiles {
  * Starts profiling. Throws {@link ConfigError} if an output file is not writable, rather than failing on exit when it
  * is too late.
  */
-export async function startProfiling({ processor, memory }: ProfileFiles): Promise<Profiles> {
-  for (const path of [processor, memory]) if (path !== undefined) writeProfile(path, '');
+export async function startProfiling({ cpu, memory }: ProfileFiles): Promise<Profiles> {
+  for (const path of [cpu, memory]) if (path !== undefined) writeProfile(path, '');
   const session = new Session();
   session.connect();
-  if (processor !== undefined) {
+  if (cpu !== undefined) {
     await session.post('Profiler.enable');
     await session.post('Profiler.start');
   }
   if (memory !== undefined) await session.post('HeapProfiler.startSampling');
   return {
     write: async () => {
-      if (processor !== undefined)
-        writeProfile(processor, JSON.stringify((await session.post('Profiler.stop')).profile));
+      if (cpu !== undefined) writeProfile(cpu, JSON.stringify((await session.post('Profiler.stop')).profile));
       if (memory !== undefined)
         writeProfile(memory, JSON.stringify((await session.post('HeapProfiler.stopSampling')).profile));
       session.disconnect();

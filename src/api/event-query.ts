@@ -42,7 +42,7 @@ export async function queryEventHistory(
   const records = (await history?.read()) ?? [];
   await whenBudgetAllows();
   // As in the audit log, only administrators may see who made which request.
-  const seesCallers = firstRefusal(access, caller, [{ kind: 'manage', right: 'admin' }]) === undefined;
+  const seesCallers = firstRefusal(access, caller, [{ kind: 'manage', permission: 'admin' }]) === undefined;
   return reportedEvents(records, seesCallers)
     .filter(({ atMs, kind }) => atMs >= from && (kinds.length === 0 || kinds.includes(kind)))
     .slice(-Math.min(limit === 0 ? LIMIT : limit, LIMIT_MAX));

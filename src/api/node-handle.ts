@@ -19,7 +19,7 @@ import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model
 import type { ShardSettings } from '../model/shards/shard-settings.ts';
 import type { NodeStats } from '../model/node/node-stats.ts';
 import type { KvDone } from './kv/kv-errors.ts';
-import type { PermitRequest, RequestAnswer, RequestInput, RequestName } from './node-requests.ts';
+import type { PermitRequest, RequestResult, RequestInput, RequestName } from './node-requests.ts';
 
 export interface CallOptions {
   /** Aborts the call, which then rejects with the signal's reason. The request may still take effect. */
@@ -109,7 +109,7 @@ export abstract class NodeHandle {
     name: Name,
     input: RequestInput<Name>,
     options?: CallOptions,
-  ): Promise<RequestAnswer<Name>>;
+  ): Promise<RequestResult<Name>>;
 
   /**
    * Joins the gossip network by performing a full state sync with each of these addresses. Resolves with the number of

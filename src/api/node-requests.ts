@@ -78,7 +78,7 @@ export interface NodeRequests {
 
 export type RequestName = keyof NodeRequests;
 export type RequestInput<Name extends RequestName> = Parameters<NodeRequests[Name]>[0];
-export type RequestAnswer<Name extends RequestName> = ReturnType<NodeRequests[Name]>;
+export type RequestResult<Name extends RequestName> = ReturnType<NodeRequests[Name]>;
 
 const nodeId: Check = kind(
   'a node id (1 to 64 letters, digits, "-", "." and "_")',

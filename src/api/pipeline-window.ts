@@ -61,25 +61,28 @@ export class PipelineWindow {
     this.#size /= 2;
   }
 
-  /** `carried` is the size of the write and of those that are in flight before it. */
-  #slot(charge: number, carried: number): WindowSlot {
+  /** `inFlightBytes` is the size of the write and of those that are in flight before it. */
+  #slot(charge: number, inFlightBytes: number): WindowSlot {
     const takenAt = this.#now();
     this.#used += charge;
     return {
       release: (isAccepted) => {
-        if (isAccepted) this.#onAccepted(carried, this.#now() - takenAt);
+        if (isAccepted) this.#onAccepted(inFlightBytes, this.#now() - takenAt);
         this.#used -= charge;
         this.#wakeNext();
       },
     };
   }
 
-  #onAccepted(carried: number, tookMs: number): void {
+  #onAccepted(inFlightBytes: number, tookMs: number): void {
     this.roundTripMs = tookMs;
     this.#rejections *= REJECTION_DECAY;
     // The window also recovers while it is not used, so that the next burst is not slow.
     const recovered = Math.min(INITIAL_BYTES, this.#size + WRITE_BYTES);
-    this.#size = Math.min(tookMs < PROMPT_MS ? BYTES_MAX : INITIAL_BYTES, Math.max(this.#size, recovered, 2 * carried));
+    this.#size = Math.min(
+      tookMs < PROMPT_MS ? BYTES_MAX : INITIAL_BYTES,
+      Math.max(this.#size, recovered, 2 * inFlightBytes),
+    );
   }
 
   #wakeNext(): void {

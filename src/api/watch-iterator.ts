@@ -10,7 +10,7 @@ import type { Timer } from '../model/ports/timers.ts';
 import { timersOf } from './timers-of.ts';
 
 /** A source that can be closed. Iterators over it finish when it ends. */
-export interface EndingSource extends ClusterSource {
+export interface ClosableSource extends ClusterSource {
   readonly hasEnded: boolean;
 }
 
@@ -66,7 +66,7 @@ interface PullSource<T> {
  * Yields the current cluster state as soon as there is one, and then every newer state. Finishes when the source ends.
  */
 export function clusterStates(
-  source: EndingSource,
+  source: ClosableSource,
   { signal }: FollowOptions = {},
 ): AsyncGenerator<ClusterState, void, undefined> {
   let lastYielded: ClusterState | undefined;
@@ -82,7 +82,7 @@ export function clusterStates(
 
 /** Yields the result of `read` for each cluster state, skipping consecutive duplicates. */
 export async function* distinctValues<T>(
-  source: EndingSource,
+  source: ClosableSource,
   read: (clusterState: ClusterState) => T,
   options: FollowOptions = {},
 ): AsyncGenerator<T, void, undefined> {
@@ -100,7 +100,7 @@ export async function* distinctValues<T>(
  * reads is not reported.
  */
 export async function* endpointChanges(
-  source: EndingSource,
+  source: ClosableSource,
   { name, signal }: EndpointFollowOptions = {},
 ): AsyncGenerator<EndpointChange, void, undefined> {
   const table = new EndpointTable([]);
@@ -114,7 +114,7 @@ export async function* endpointChanges(
  * synchronously. Returns a function that unsubscribes, which can be called from within the listener.
  */
 export function observeEndpoints(
-  source: EndingSource,
+  source: ClosableSource,
   listener: (change: EndpointChange) => void,
   { name }: { readonly name?: string } = {},
 ): () => void {

@@ -7,12 +7,12 @@ import { X509Certificate } from 'node:crypto';
 import type { IssueCertificateResponse__Output } from '../gen/funk/v1/IssueCertificateResponse.ts';
 import { deadlineIn } from '../io/deadlines.ts';
 import { wasReset } from '../io/grpc-status.ts';
-import { type Authority, BACKDATE_MS, newKeyPair } from '../io/tls/authority.ts';
+import { type CertificateAuthority, BACKDATE_MS, newKeyPair } from '../io/tls/certificate-authority.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
-import { parseAuthority, certificatesIn } from '../io/tls/identity-directory.ts';
+import { parseCa, certificatesIn } from '../io/tls/identity-directory.ts';
 import { SecureConnect } from '../io/tls/secure-connect.ts';
 import type { ClientMaterial } from '../io/tls/secure-options.ts';
-import { NodeNotReachedError, fetchPresentedAuthority } from '../io/tls/presented-authority.ts';
+import { NodeNotReachedError, fetchPresentedCa } from '../io/tls/presented-ca.ts';
 import type { PlainConnections, TlsMaterial } from '../io/tls/tls-identity.ts';
 import { parseToken } from '../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
@@ -51,9 +51,9 @@ export interface CertificateSubject {
 export interface IssuedCertificate {
   readonly material: TlsMaterial;
   /** The CA. Only voters receive it, so that they can issue certificates. */
-  readonly authority: Authority | undefined;
+  readonly authority: CertificateAuthority | undefined;
   /** The next CA, which voters receive during a CA rotation. */
-  readonly nextAuthority: Authority | undefined;
+  readonly nextAuthority: CertificateAuthority | undefined;
   /** The gossip keys, with the primary key first. Only nodes receive them. */
   readonly gossipKeys: readonly Uint8Array[];
   readonly clusterName: string;
@@ -82,7 +82,7 @@ export async function certificateByToken(
   const parts = parseToken(token);
   if (typeof parts === 'string')
     throw new CallRefusedError({ message: `the token ${parts}`, status: 'UNAUTHENTICATED', reason: 'FUNK_BAD_TOKEN' });
-  const { certificate, domain } = await fetchPresentedAuthority(at, {
+  const { certificate, domain } = await fetchPresentedCa(at, {
     fingerprint: parts.fingerprint,
     now,
     ...(signal && { signal }),
@@ -137,8 +137,8 @@ async function callIssueCertificate(
     const issuerChain = certificatesIn(certificate).slice(1).join('');
     return {
       material: { certificate, key: privateKey, authorities, domain: material.domain },
-      authority: parseAuthority(issuerChain + authorityKey),
-      nextAuthority: parseAuthority(nextAuthority),
+      authority: parseCa(issuerChain + authorityKey),
+      nextAuthority: parseCa(nextAuthority),
       gossipKeys: response.gossipKeys.map((key) => new Uint8Array(key)),
       clusterName: response.clusterName,
       plainConnections: parsePlainConnections(response),

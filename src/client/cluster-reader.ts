@@ -7,7 +7,7 @@ import { Listeners } from '../base/listeners.ts';
 import {
   type EndpointFollowOptions,
   endpointChanges,
-  type EndingSource,
+  type ClosableSource,
   type FollowOptions,
   observeEndpoints,
   clusterStates,
@@ -89,7 +89,7 @@ const following: ArgumentChecks = { options: signalOptions };
  * for await (const change of reader.endpointChanges({ name: 'shop' })) console.log(change);
  * ```
  */
-export class ClusterReader implements EndingSource, AsyncDisposable {
+export class ClusterReader implements ClosableSource, AsyncDisposable {
   static {
     checkArguments(ClusterReader, {
       rejecting: { ready: following, waitForEndpoint: { name: endpointName, ...following } },

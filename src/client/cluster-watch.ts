@@ -13,7 +13,7 @@ import { namedEndpoint } from '../io/host-names.ts';
 import { withoutContext } from '../io/no-context.ts';
 import type { ClusterState, ClusterSource } from '../model/node/cluster-source.ts';
 import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
-import { TAG_AUTHORITY } from '../model/gossip/tags.ts';
+import { TAG_CA } from '../model/gossip/tags.ts';
 import { isNodeFull, retryWhileBusy } from './busy-nodes.ts';
 import type { ClusterMember } from './client-messages.ts';
 import type { ClientConnection } from './client-connection.ts';
@@ -132,7 +132,7 @@ export class ClusterWatch implements ClusterSource {
       nodes: () =>
         [this.#watched ?? '', ...options.contacts(), ...this.#known].flatMap((one) => parseEndpoint(one) ?? []),
       mayBeRotating: () =>
-        this.#state?.members.some(({ tags }) => tags.has(TAG_AUTHORITY)) === true || this.#watched === undefined,
+        this.#state?.members.some(({ tags }) => tags.has(TAG_CA)) === true || this.#watched === undefined,
     });
     this.#home = new HomeCluster({
       endpoints: () => options.contacts().flatMap((contact) => parseEndpoint(contact) ?? []),

@@ -1,8 +1,8 @@
 /** Explains why a secured cluster rejects a client's credentials, and what to do about it. */
 import { X509Certificate } from 'node:crypto';
 import { SystemClock } from '../io/system-clock.ts';
-import { signerOf } from '../io/tls/authority-exchange.ts';
-import { clockProblem, fetchPresentedNode } from '../io/tls/presented-authority.ts';
+import { signerOf } from '../io/tls/ca-rotation.ts';
+import { clockProblem, fetchPresentedNode } from '../io/tls/presented-ca.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { CallRefusedError } from './client-errors.ts';
 import type { ClusterCredentials } from './client-options.ts';

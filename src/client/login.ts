@@ -8,8 +8,8 @@ import { address as addressCheck, signalOptions } from '../api/shared-checks.ts'
 import { type Credential, readCredentials, type StoredCredential } from '../io/tls/credential-file.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { identityIn } from '../io/tls/secure-names.ts';
-import { signerOf } from '../io/tls/authority-exchange.ts';
-import { NodeNotReachedError, fetchPresentedNode } from '../io/tls/presented-authority.ts';
+import { signerOf } from '../io/tls/ca-rotation.ts';
+import { NodeNotReachedError, fetchPresentedNode } from '../io/tls/presented-ca.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { certificateByToken, requestRenewedCertificate } from './certificate-request.ts';
 import { managementEndpoint } from './client.ts';
@@ -74,13 +74,13 @@ export type SeenCluster =
   /** `silence` explains why there was no response. It is undefined if the address responded without TLS. */
   | { readonly kind: 'notSecured'; readonly silence: string | undefined }
   /**
-   * `credential` is the user's stored credential for this cluster, if there is one. `hasOwnAuthority` is true if the
+   * `credential` is the user's stored credential for this cluster, if there is one. `hasOwnCa` is true if the
    * cluster uses certificates from the user's own CA.
    */
   | {
       readonly kind: 'secured';
       readonly credential: StoredCredential | undefined;
-      readonly hasOwnAuthority: boolean;
+      readonly hasOwnCa: boolean;
       /**
        * Whether the cluster still trusts the credential's CA. `exchanging` means that a rotation is in progress, so the
        * credential should be renewed. `exchanged` means that the CA is no longer trusted.
@@ -95,7 +95,7 @@ export async function findCredential(endpoint: string | Endpoint, options: Login
     const { credentials } = readCredentials();
     const credential = credentials.find((one) => domain !== undefined && one.domain === domain);
     const authority = credential === undefined ? 'valid' : caStatus(credential, chain);
-    return { kind: 'secured', credential, hasOwnAuthority: domain === undefined, authority };
+    return { kind: 'secured', credential, hasOwnCa: domain === undefined, authority };
   } catch (error) {
     if (error instanceof NodeNotReachedError)
       return { kind: 'notSecured', silence: error.hasAnswered ? undefined : error.message };

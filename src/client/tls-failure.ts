@@ -4,7 +4,7 @@ import { connect, type DetailedPeerCertificate, type TLSSocket } from 'node:tls'
 import { SystemClock } from '../io/system-clock.ts';
 import { buildChain, subjectOf } from '../io/tls/certificate-time.ts';
 import { clusterTls, serverNameError } from '../io/tls/secure-options.ts';
-import { parseAuthorities } from '../io/tls/trust-anchors.ts';
+import { parseCas } from '../io/tls/trust-anchors.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { ClusterCredentials } from './client-options.ts';
 
@@ -48,7 +48,7 @@ function describeFailure(socket: TLSSocket, authorities: readonly string[]): str
   const sent = new Set<Partial<DetailedPeerCertificate> | undefined>([socket.getPeerCertificate(true)]);
   for (const one of sent) sent.add(one?.issuerCertificate);
   const presented = [...sent].flatMap((one) => (one?.raw ? new X509Certificate(one.raw).toString() : []));
-  const chain = buildChain(parseAuthorities(presented), parseAuthorities(authorities));
+  const chain = buildChain(parseCas(presented), parseCas(authorities));
   const cause = /UNABLE_TO_|SELF_SIGNED|SIGNATURE_FAILURE/.test(code)
     ? `was issued by ${issuerOf(chain)}, which the client does not trust: use the nodes' CA file`
     : (validityProblem(chain) ?? 'fails verification');
@@ -57,7 +57,7 @@ function describeFailure(socket: TLSSocket, authorities: readonly string[]): str
 
 /** Explains why a node has treated a client as anonymous, although it has presented this certificate. */
 export function clientCertificateProblem(certificate: string, authorities: readonly string[]): string {
-  const chain = buildChain(parseAuthorities([certificate]), parseAuthorities(authorities));
+  const chain = buildChain(parseCas([certificate]), parseCas(authorities));
   const requirements = "it needs a common name, the clientAuth usage, and a CA that is in the node's --ca-file";
   return `the client's certificate ${validityProblem(chain) ?? `from ${issuerOf(chain)} was rejected: ${requirements}`}`;
 }

@@ -32,7 +32,7 @@ export interface AddressWait {
   /** Writes a line to the log. */
   readonly report: (text: string) => void;
   readonly host?: () => Host;
-  readonly lookEveryMs?: number;
+  readonly pollIntervalMs?: number;
   readonly timeoutMs?: number;
 }
 
@@ -71,7 +71,7 @@ export function requireKnownInterface(config: NodeConfig, host: Host = thisHost(
  * `--interface` does not appear in time.
  */
 export async function withAddress(config: NodeConfig, wait: AddressWait): Promise<NodeConfig> {
-  const { signal, report, host = thisHost, lookEveryMs = POLL_INTERVAL_MS, timeoutMs = ADDRESS_TIMEOUT_MS } = wait;
+  const { signal, report, host = thisHost, pollIntervalMs = POLL_INTERVAL_MS, timeoutMs = ADDRESS_TIMEOUT_MS } = wait;
   const startedAt = performance.now();
   let loggedAt = Number.NEGATIVE_INFINITY;
   for (;;) {
@@ -91,7 +91,7 @@ export async function withAddress(config: NodeConfig, wait: AddressWait): Promis
       report(`${search.lacks}: ${search.plan?.(leftS) ?? 'this node will start as soon as an address is available'}`);
       loggedAt = performance.now();
     }
-    await sleep(lookEveryMs, undefined, { signal }).catch(() => undefined);
+    await sleep(pollIntervalMs, undefined, { signal }).catch(() => undefined);
   }
 }
 

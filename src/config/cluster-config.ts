@@ -11,13 +11,14 @@ import type { Endpoint } from '../model/endpoint.ts';
 import { KV_REQUEST_BYTES_MAX } from '../wire/kv/limits.ts';
 import { effectiveRequestBytesMax } from './options/client.ts';
 import type { NodeConfig } from './node-config.ts';
+import { opensEndpoint } from './options/endpoints.ts';
 import { ConfigError } from './config-error.ts';
 import { toRaftConfig } from './options/shards.ts';
 import type { ClusterId, NodeId, DataId } from '../model/ids.ts';
 import type { Yielded } from '../model/cluster/yielded-cluster.ts';
 import { serfConfig } from '../core/serf/config.ts';
 import { shardingConfig, type ShardingConfig } from '../core/sharding/config.ts';
-import { declaredSize, declaredVotersMin, foundersOf } from './options/founding.ts';
+import { declaredSize, declaredVotersMin, initialNodesOf } from './options/creation.ts';
 import { autoCompactionOf } from './options/client.ts';
 import type { NodeSerfSetting, NodeSwimSetting } from './options/gossip-tuning.ts';
 import { memoryLimit } from '../io/platform/memory-limit.ts';
@@ -103,12 +104,12 @@ export function toClusterConfig(
     clusterName: config.clusterName,
     kind: config.kind,
     creation: toCreationConfig(config),
-    isServiceNode: !config.doors.has('raft'),
-    seekers: {
+    isServiceNode: !opensEndpoint(config, 'raft'),
+    discovery: {
       zeroconf: config.zeroconf,
       join: config.join.length > 0 || remembersPeers,
       remembersPeers,
-    } satisfies Complete<NonNullable<ClusterConfig['seekers']>>,
+    } satisfies Complete<NonNullable<ClusterConfig['discovery']>>,
     isAutoJoin: config.autoJoin,
     votersWanted: config.voters,
     votersMin: declaredVotersMin(config),
@@ -175,7 +176,7 @@ function toCreationConfig(config: NodeConfig): ClusterConfig['creation'] {
     isZeroconf,
     isBootstrap: bootstrap,
     expect: bootstrapExpect,
-    founders: foundersOf(config),
+    initialNodes: initialNodesOf(config),
     raisesTokens: config.raiseTokens,
   } satisfies Complete<ClusterConfig['creation']>;
 }

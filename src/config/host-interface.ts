@@ -49,7 +49,7 @@ export interface Candidate extends HostInterface {
   readonly rank: number;
 }
 
-const RANK = { routed: 0, routed6: 1, card: 2, card6: 3, tunnel: 4, linkLocal: 5, loopback: 6 } as const;
+const RANK = { routed: 0, routed6: 1, physical: 2, physical6: 3, tunnel: 4, linkLocal: 5, loopback: 6 } as const;
 
 /** The flags of an IPv6 address on Linux. */
 const TEMPORARY = 0x01;
@@ -102,7 +102,7 @@ export function candidates(host: Host): readonly Candidate[] {
     const isUnrouted = kind === 'virtual' && routeIndex === -1;
     if (entry.internal || isZoned(entry.address) || isUnrouted) return [];
     const chosenBy = routeIndex === -1 ? 'first address' : 'default route';
-    const [routedRank, physicalRank] = isV6 ? [RANK.routed6, RANK.card6] : [RANK.routed, RANK.card];
+    const [routedRank, physicalRank] = isV6 ? [RANK.routed6, RANK.physical6] : [RANK.routed, RANK.physical];
     let rank: number = routeIndex === -1 ? physicalRank : routedRank;
     if (kind === 'tunnel') rank = RANK.tunnel;
     if (isSelfAssigned(entry.address)) rank = RANK.linkLocal;

@@ -39,11 +39,11 @@ import {
 import { type EtcdConfig, toEtcdConfig, etcdProblems, type EtcdValues } from './options/etcd.ts';
 import {
   bootstrapProblems,
-  founderWarning,
-  foundingProblems,
+  initialClusterWarning,
+  creationProblems,
   impliedAddress,
-  applyFoundingOptions,
-} from './options/founding.ts';
+  applyCreationOptions,
+} from './options/creation.ts';
 import { type GossipTuning, gossipTuning, type GossipTuningValues, tuningProblems } from './options/gossip-tuning.ts';
 import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
 import { exposureWarning, gossipKeyWarning, gossipProblems, securityProblems } from './options/security.ts';
@@ -83,7 +83,7 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   readonly isSeed: boolean;
   /**
    * The endpoints that the node opens, which always include gossip. The property keeps this name for compatibility with
-   * released versions.
+   * released versions. The source tests it with `opensEndpoint`.
    * @internal
    */
   readonly doors: ReadonlySet<EndpointName>;
@@ -157,7 +157,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
     const nearest = nearestName(name, [...known]);
     problems.push(`${name}: there is no such option${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
   }
-  const read = applyFoundingOptions(withoutOwnName(readAll({ ...options }, placeOf, problems), host), options);
+  const read = applyCreationOptions(withoutOwnName(readAll({ ...options }, placeOf, problems), host), options);
   const values = { ...read, interface: read.interface ?? impliedAddress(read) ?? advertisedInterface(read, host) };
   const chosen = firstInterface(values.interface, host, values.cidrsAllowed);
   if (typeof chosen === 'string') {
@@ -191,7 +191,7 @@ export function configWarnings(
   const others = [
     exposed,
     gossipKeyWarning(config),
-    founderWarning(config),
+    initialClusterWarning(config),
     livenessNameWarning(config),
     ownNameWarning(config, isOwnName),
     quotaWarning(config.quotaBackendBytes, memoryLimit()),
@@ -271,7 +271,7 @@ function crossOptionProblems(
     ...compactionProblems(config, placeOf),
     ...bootstrapProblems(config, values, placeOf),
     ...advertiseProblems(config, placeOf),
-    ...foundingProblems(config, values, placeOf),
+    ...creationProblems(config, values, placeOf),
     ...serfRpcProblems(config, values, placeOf),
     ...serviceProblems(config, placeOf),
     ...etcdProblems(config, values, placeOf),

@@ -15,7 +15,7 @@ import { COALESCING_OPTIONS, type CoalescingOptions, type CoalescingValues } fro
 import { ENDPOINT_OPTIONS, type EndpointOptions, type EndpointValues } from './options/endpoints.ts';
 import { ETCD_OPTIONS, type EtcdOptions, type EtcdValues } from './options/etcd.ts';
 import { ETCD_TLS_OPTIONS, type EtcdTlsOptions, type EtcdTlsValues } from './options/etcd-tls.ts';
-import { FOUNDING_OPTIONS, type FoundingOptions, type FoundingValues } from './options/founding.ts';
+import { CREATION_OPTIONS, type CreationOptions, type CreationValues } from './options/creation.ts';
 import { type GossipTuningValues, TUNING_OPTIONS, type TuningOptions } from './options/gossip-tuning.ts';
 import { LIVENESS_OPTIONS, type LivenessOptions, type LivenessValues } from './options/liveness.ts';
 import { MONITORING_OPTIONS, type MonitoringOptions, type MonitoringValues } from './options/monitoring.ts';
@@ -32,7 +32,7 @@ export type { OptionMeta };
 /** The options for a node. Each option also accepts a string in the same format as its command-line flag. */
 export interface NodeOptions
   extends TuningOptions,
-    FoundingOptions,
+    CreationOptions,
     ApplicationOptions,
     ClusterOptions,
     ShardOptions,
@@ -53,7 +53,7 @@ export interface NodeOptions
 /** The values of all options. Durations are in milliseconds. */
 export interface OptionValues
   extends ClusterValues,
-    FoundingValues,
+    CreationValues,
     ShardValues,
     EtcdValues,
     StorageValues,
@@ -77,7 +77,7 @@ export type OptionKey = keyof OptionValues;
 /** Help, `funknode config` and error messages list the options in this order. */
 const TABLE: OptionTable<OptionValues> = {
   ...CLUSTER_OPTIONS,
-  ...FOUNDING_OPTIONS,
+  ...CREATION_OPTIONS,
   ...SHARD_OPTIONS,
   ...ETCD_OPTIONS,
   ...STORAGE_OPTIONS,

@@ -1,7 +1,7 @@
 /** Determines which nodes may run stand-ins (`node/stand-ins.ts`), and derives a stand-in's settings. */
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { TAG_STAND_IN } from '../model/gossip/tags.ts';
-import { declaredVotersMin } from './options/founding.ts';
+import { declaredVotersMin } from './options/creation.ts';
 import type { EndpointConfig, NodeConfig } from './node-config.ts';
 
 /**

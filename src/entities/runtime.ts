@@ -211,7 +211,7 @@ export class EntityRuntime implements EntityService {
     const version = placement.map?.version;
     const view = node.view();
     placement.refresh(view, this.#mapSource?.picture() ?? view);
-    if (this.isHost) this.#seekAdmission(view.leader !== undefined);
+    if (this.isHost) this.#requestAdmission(view.leader !== undefined);
     this.host.dropLost();
     this.links.prune();
     this.caller.advanceAll();
@@ -219,7 +219,7 @@ export class EntityRuntime implements EntityService {
   }
 
   /** On an overloaded node, a view can lack the leader for a moment without any event before or after it. */
-  #seekAdmission(hasLeader: boolean): void {
+  #requestAdmission(hasLeader: boolean): void {
     this.#leaderPoll?.cancel();
     if (hasLeader) return this.admission.join(this.placement.cluster);
     this.#leaderPoll = this.timers.after(LEADER_POLL_MS, () => this.#refresh());

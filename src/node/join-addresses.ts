@@ -20,18 +20,18 @@ import { otherInterfaceText } from '../model/text/waiting-text.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { errorMessage } from '../model/text/error-text.ts';
-import { JoinSeeker } from '../servers/discovery/join-seeker.ts';
+import { JoinRetrier } from '../servers/discovery/join-retrier.ts';
 import { type NameService, type ResolvedJoin, resolveJoin, SYSTEM_NAMES } from '../servers/discovery/resolve-join.ts';
 
 const URL_TEXT = /^https?:\/\/(.+)$/;
 
 /** Keeps reporting the addresses to the node until it has joined. Returns a function that stops this. */
-export function seekJoin(handle: NodeHandle, config: () => NodeConfig, logger: Logger): () => void {
-  const seeker = new JoinSeeker(handle, config().join, logger, async () =>
+export function startJoinRetries(handle: NodeHandle, config: () => NodeConfig, logger: Logger): () => void {
+  const retrier = new JoinRetrier(handle, config().join, logger, async () =>
     withOtherInterface(await resolveAddresses(config()), config(), handle.view()),
   );
-  seeker.start();
-  return () => seeker.stop();
+  retrier.start();
+  return () => retrier.stop();
 }
 
 /**

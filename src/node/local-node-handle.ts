@@ -30,7 +30,7 @@ import {
 } from '../api/handle-errors.ts';
 import { doneOrError, type KvDone } from '../api/kv/kv-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../api/node-handle.ts';
-import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../api/node-requests.ts';
+import { checkedInput, type RequestResult, type RequestInput, type RequestName } from '../api/node-requests.ts';
 import type { NodeLoop } from './node-loop.ts';
 import { Ownerships } from './ownership/ownerships.ts';
 import { RoutingTally } from './routing-tally.ts';
@@ -216,9 +216,9 @@ export class LocalNodeHandle extends NodeHandle {
     name: Name,
     input: RequestInput<Name>,
     options?: CallOptions,
-  ): Promise<RequestAnswer<Name>> {
+  ): Promise<RequestResult<Name>> {
     const message = { ...checkedInput(name, input, options), kind: name } as RequestMessage;
-    return (await this.#dispatch(message, options)) as RequestAnswer<Name>;
+    return (await this.#dispatch(message, options)) as RequestResult<Name>;
   }
 
   #dispatch(message: RequestMessage, options: CallOptions | undefined): Promise<unknown> {

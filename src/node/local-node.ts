@@ -28,7 +28,7 @@ import {
   openRpcProblem,
   ownLogProblem,
 } from '../config/config-error.ts';
-import { withInterface } from '../config/options/endpoints.ts';
+import { opensEndpoint, withInterface } from '../config/options/endpoints.ts';
 import { type HostInterface, thisHost } from '../config/host-interface.ts';
 import { followsPeers, onPeersNetwork } from '../config/peer-network.ts';
 import { idPrefixOf } from '../config/service-node.ts';
@@ -64,7 +64,7 @@ import { ShardHookCalls } from './ownership/shard-hook-calls.ts';
 import { settledWithin } from '../io/with-timeout.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { SystemRandom } from '../io/system-random.ts';
-import { seekJoin } from './join-addresses.ts';
+import { startJoinRetries } from './join-addresses.ts';
 import { managementTls } from './security/management-tls.ts';
 import { openEtcdApi } from './open-etcd-api.ts';
 import { openHttp } from './open-http.ts';
@@ -92,7 +92,7 @@ export interface LocalNodeHooks extends NodeRunnerHooks, StandInHooks {
   readonly onRunning?: (handle: LocalNodeHandle) => void;
   readonly onClosed?: () => void;
   /** Lets tests set the lifetime for certificates that this node renews or issues. */
-  readonly certificateLifeMs?: number;
+  readonly certificateLifetimeMs?: number;
 }
 
 export class LocalNode implements NodeRunner {
@@ -265,11 +265,11 @@ export class LocalNode implements NodeRunner {
     if (loaded !== undefined) cluster.setLoadedSnapshot(loaded);
     storage.log.releaseRecovered();
     const { handle, loop } = this.#run(cluster, clock, sockets);
-    const management = config.doors.has('management') ? await this.#serveManagement(handle) : undefined;
+    const management = opensEndpoint(config, 'management') ? await this.#serveManagement(handle) : undefined;
     if (management !== undefined) listening.add('management', management, () => management.endpoint);
-    const http = config.doors.has('http') ? await this.#serveHttp(handle, management) : undefined;
+    const http = opensEndpoint(config, 'http') ? await this.#serveHttp(handle, management) : undefined;
     if (http !== undefined) listening.add('http', http, () => http.local);
-    const clients = config.doors.has('client') ? await this.#serveClients(handle) : undefined;
+    const clients = opensEndpoint(config, 'client') ? await this.#serveClients(handle) : undefined;
     if (clients !== undefined) listening.add('client', clients, () => clients.local);
     this.#closers.push(() => this.#serfAgent.close());
     await this.#serfAgent.listen(handle, () => void this.stop(), this.#connections.gate('serf_rpc'));
@@ -287,7 +287,7 @@ export class LocalNode implements NodeRunner {
     const named = config.join.length > 0 ? {} : { named: [] };
     if (remembered.length > 0) handle.discovered({ gossip: remembered, searched: false, ...named });
     if (config.join.length > 0) {
-      const end = seekJoin(handle, () => this.#config, this.#logger('discovery'));
+      const end = startJoinRetries(handle, () => this.#config, this.#logger('discovery'));
       this.#closers.push(async () => end());
     }
     await this.#serfAgent.discover(handle, listening.gossip(config), this.#logger('discovery'));
@@ -349,7 +349,7 @@ export class LocalNode implements NodeRunner {
       peers,
       logger: this.#logger('security'),
       now: () => clock.wall(),
-      certificateLifeMs: this.#hooks.certificateLifeMs,
+      certificateLifetimeMs: this.#hooks.certificateLifetimeMs,
       onReloadFailed: this.#onReloadFailed,
       signal: this.#stopRequested.signal,
     });

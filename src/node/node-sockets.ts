@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import { ConfigError } from '../config/config-error.ts';
 import type { EtcdConfig } from '../config/options/etcd.ts';
 import type { NodeConfig } from '../config/node-config.ts';
+import { opensEndpoint } from '../config/options/endpoints.ts';
 import type { ClusterInput } from '../core/cluster/messages.ts';
 import type { EtcdInput } from '../core/etcd-backend/messages.ts';
 import { SecureDatagrams } from '../io/tls/secure-datagrams.ts';
@@ -56,7 +57,8 @@ export interface SocketsHost {
 
 export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
   const { config, post, closers, now, logger, identity, gossipKeys, onSecured } = host;
-  const { endpoints, doors, etcd: etcdConfig } = config();
+  const initial = config();
+  const { endpoints, etcd: etcdConfig } = initial;
   const gossip = await bindGossip(
     endpoints.serf,
     {
@@ -80,7 +82,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
   const secure = identity && new SecureDatagrams(identity, gossipKeys);
   const onProbe = (bytes: Uint8Array, from: Endpoint): void =>
     post({ kind: 'datagram', channel: 'liveness', from, bytes });
-  const liveness = doors.has('liveness')
+  const liveness = opensEndpoint(initial, 'liveness')
     ? await bindAny('liveness-endpoint', endpoints.liveness, (at) => UdpSocket.bind(at, onProbe, secure))
     : undefined;
   closers.push(async () => await liveness?.[Symbol.asyncDispose]());
@@ -100,7 +102,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
     identity,
   );
   closers.push(() => links[Symbol.asyncDispose]());
-  if (doors.has('raft'))
+  if (opensEndpoint(initial, 'raft'))
     await bindAny('raft-endpoint', endpoints.raft, (at) => links.listen(at, host.connections.gate('peer')));
   const etcdOptions = etcdConfig && { ...etcdConfig, onReloadFailed: host.onReloadFailed };
   const etcd = etcdOptions && (await openEtcd(etcdOptions, (response) => post({ kind: 'etcd', response }), logger));

@@ -1,5 +1,5 @@
 /** Aggregates the reports from the application's routers into a bounded number of rows. */
-import { DestinationTroubles } from '../model/workloads/destination-troubles.ts';
+import { DestinationProblems } from '../model/workloads/destination-problems.ts';
 import type { EntityClassStats, EntityCounts } from '../model/workloads/entity-counts.ts';
 import type { RoutingStats } from '../model/node/node-stats.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/workloads/routing-report.ts';
@@ -22,7 +22,7 @@ export class RoutingTally {
   readonly #requests: Map<string, Counted<{ service: string; destination: string; method: string }>> = new Map();
   readonly #refusals: Map<string, Counted<{ service: string; reason: string }>> = new Map();
   readonly #waitCounts: number[] = ROUTING_WAIT_BOUNDS.map(() => 0);
-  readonly #troubles: DestinationTroubles = new DestinationTroubles();
+  readonly #problems: DestinationProblems = new DestinationProblems();
   readonly #entities: Map<string, { counts: EntityCounts; classes: readonly EntityClassStats[]; problem?: string }> =
     new Map();
   readonly #tasks: Map<string, TaskCounts> = new Map();
@@ -50,7 +50,7 @@ export class RoutingTally {
         rowsMax: REFUSALS_MAX,
         count,
       });
-    for (const trouble of report.troubles ?? []) this.#troubles.add(trouble);
+    for (const problem of report.troubles ?? []) this.#problems.add(problem);
     if (report.entities !== undefined && (this.#entities.size < ROWS_MAX || this.#entities.has(service)))
       this.#entities.set(service, {
         counts: report.entities,
@@ -91,7 +91,7 @@ export class RoutingTally {
       below += this.#waitCounts[at] ?? 0;
       return { le, count: below };
     });
-    const troubles = this.#troubles.rows();
+    const troubles = this.#problems.rows();
     const entities = [...this.#entities].map(([service, figures]) => ({ service, ...figures }));
     return {
       requests: [...this.#requests.values()].map((row) => ({ ...row })),

@@ -12,7 +12,7 @@ import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import { KeysOutside } from './keys-outside.ts';
 import { retryDuringOutage } from './store/outage-retry.ts';
-import { entryBytes, isMissingRevision, type ReadAnswer, reading, type StoreWatchOutcome } from './store/store.ts';
+import { entryBytes, isMissingRevision, type ReadResult, reading, type StoreWatchOutcome } from './store/store.ts';
 import { stallReporter } from './stall-reports.ts';
 import { Waiting } from './waiting.ts';
 import { createHash } from 'node:crypto';
@@ -73,7 +73,7 @@ export interface Start {
   readonly reported?: number;
 }
 
-type Read = (query: StoreQuery) => Promise<ReadAnswer | undefined>;
+type Read = (query: StoreQuery) => Promise<ReadResult | undefined>;
 
 /**
  * Yields the changes in batches, each of which leads to a state that existed in the store, until the `Coordination` is

@@ -17,7 +17,7 @@ import {
   isNoSpace,
   reading,
   type Store,
-  type TxnAnswer,
+  type TxnResult,
 } from './store/store.ts';
 import { type Committed, type LaneWrite, type Write, WriteBatches } from './store/write-batches.ts';
 import { WriteGroups } from './store/write-groups.ts';
@@ -32,7 +32,7 @@ const RETRY_MS = 250;
 const WRITE_ATTEMPTS_MAX = 3;
 const NO_LEASE_TEXT = /requested lease not found/;
 
-export interface SessionParts {
+export interface SessionDependencies {
   readonly store: Store;
   readonly clocks: Clocks;
   /** The timers to use. Default: the process's timers. */
@@ -51,7 +51,7 @@ interface Guard {
 
 export class Session {
   readonly lease: LeaseId;
-  readonly #deps: SessionParts;
+  readonly #deps: SessionDependencies;
   readonly #clock: LeaseClock;
   readonly #lost: AbortController = manyListeners(new AbortController());
   readonly #guards: Set<Guard> = new Set();
@@ -69,7 +69,7 @@ export class Session {
   #expiryTimer: Timer | undefined;
 
   /** Opens a session by granting a lease. Rejects if the store is unreachable or rejects the request. */
-  static async open(deps: SessionParts, ttlSeconds: number): Promise<Session> {
+  static async open(deps: SessionDependencies, ttlSeconds: number): Promise<Session> {
     const clock = new LeaseClock(deps.clocks);
     const sentAt = clock.now();
     const granted = await deps.store.grant(deps.lease, ttlSeconds);
@@ -77,7 +77,7 @@ export class Session {
     return withoutContext(() => new Session(deps, clock, granted));
   }
 
-  private constructor(deps: SessionParts, clock: LeaseClock, ttlSeconds: number) {
+  private constructor(deps: SessionDependencies, clock: LeaseClock, ttlSeconds: number) {
     this.#deps = deps;
     this.lease = deps.lease;
     this.#clock = clock;
@@ -243,7 +243,7 @@ export class Session {
    * etcd applies the writes that take it over its quota, and reports them as refused. For such a write, this returns
    * the response that a retry would get.
    */
-  async #findApplied(lane: Lane): Promise<TxnAnswer | undefined> {
+  async #findApplied(lane: Lane): Promise<TxnResult | undefined> {
     const { revision, kvs } = await this.#deps.store.read(reading(lane.key)).catch((cause: unknown) => {
       throw new OutcomeUnknownError('the store is full, and did not report whether it applied the write', { cause });
     });
@@ -251,12 +251,12 @@ export class Session {
     return { revision, succeeded: false, isRepeated: false, results: [{ kind: 'range', kvs, more: false, count: 1 }] };
   }
 
-  #txn(transaction: StoreTransaction, isPipelined = false): Promise<TxnAnswer> {
+  #txn(transaction: StoreTransaction, isPipelined = false): Promise<TxnResult> {
     return this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()), true, isPipelined);
   }
 
   /** Finds out why a write's conditions failed. The result has the lane's current revision. */
-  async #resolveFailure(lane: Lane, { results, isRepeated }: TxnAnswer, createsKey: boolean): Promise<Committed> {
+  async #resolveFailure(lane: Lane, { results, isRepeated }: TxnResult, createsKey: boolean): Promise<Committed> {
     let stored = firstIn(results.at(-1));
     if (isRepeated && (stored?.modRevision ?? 0) === lane.revision) {
       // A delayed copy of the write could still arrive when its conditions hold, so change the lane first.
@@ -283,7 +283,7 @@ export class Session {
     transaction: StoreTransaction,
     { createsKey, isPipelined }: { readonly createsKey: boolean; readonly isPipelined?: boolean },
     doubt?: OutcomeUnknownError,
-  ): Promise<TxnAnswer> {
+  ): Promise<TxnResult> {
     let unknownOutcome = doubt;
     for (let tries = 1; ; tries++) {
       try {

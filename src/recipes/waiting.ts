@@ -9,7 +9,7 @@ import type { KeyRange, KvEvent, Revision, StoreQuery } from '../model/kv/kv.ts'
 import type { Timer } from '../model/ports/timers.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
-import { type Caller, type ReadAnswer, UNREACHABLE_AFTER_MS } from './store/store.ts';
+import { type Caller, type ReadResult, UNREACHABLE_AFTER_MS } from './store/store.ts';
 
 /** After the timeout, a store that is responding gets this long to complete the call's requests. */
 const GRACE_MS = 400;
@@ -56,7 +56,7 @@ export class Waiting {
     };
   }
 
-  read(what: string, query: StoreQuery): Promise<ReadAnswer> {
+  read(what: string, query: StoreQuery): Promise<ReadResult> {
     return this.bound(what, this.#context.store.read(query, undefined, this.caller(what)));
   }
 

@@ -6,6 +6,7 @@ import { assert, present } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
 import { toClusterConfig } from '../config/cluster-config.ts';
 import type { NodeConfig } from '../config/node-config.ts';
+import { opensEndpoint } from '../config/options/endpoints.ts';
 import { Cluster } from '../core/cluster/cluster.ts';
 import { ContainedFailures } from '../model/node/contained-failures.ts';
 import type { Endpoint } from '../model/endpoint.ts';
@@ -50,7 +51,7 @@ export interface ProcessEnvironment {
   /** The hosts of the other nodes. */
   readonly seeds: readonly string[];
   /** If set, this node creates the cluster once it sees this many voters. */
-  readonly founders?: number | undefined;
+  readonly initialVoters?: number | undefined;
   readonly data: NodeData;
   readonly network: Network;
   readonly clusterClock: ClusterClock;
@@ -104,8 +105,8 @@ export class NodeProcess implements NodeRunner {
   async start(): Promise<void> {
     const { host, seeds } = this.#environment;
     const endpoints = new Map<string, Endpoint>([[TAG_EP_SERF, { host, port: PORTS.gossip }]]);
-    if (this.#config.doors.has('raft')) endpoints.set(TAG_EP_RAFT, { host, port: PORTS.raft });
-    if (this.#config.doors.has('liveness')) endpoints.set(TAG_EP_LIVENESS, { host, port: PORTS.liveness });
+    if (opensEndpoint(this.#config, 'raft')) endpoints.set(TAG_EP_RAFT, { host, port: PORTS.raft });
+    if (opensEndpoint(this.#config, 'liveness')) endpoints.set(TAG_EP_LIVENESS, { host, port: PORTS.liveness });
     await this.loop.take({ kind: 'start', tags: ownTags(this.#config, endpoints), endpoints });
     const gossip = seeds.map((seed) => ({ host: seed, port: PORTS.gossip }));
     if (gossip.length > 0) this.handle.discovered({ gossip, searched: false, named: [] });
@@ -178,7 +179,7 @@ function createCore(config: NodeConfig, hooks: NodeRunnerHooks, environment: Pro
     },
   );
   // Unlike the `bootstrapExpect` option, this does not declare a minimum cluster size.
-  const creation = { ...settings.creation, expect: environment.founders ?? 0 };
+  const creation = { ...settings.creation, expect: environment.initialVoters ?? 0 };
   return new Cluster({ ...settings, creation }, data.recover(), data.clusterId, random);
 }
 

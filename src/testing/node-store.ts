@@ -16,7 +16,7 @@ import type {
 } from '../model/kv/store-request.ts';
 import type { NodeLoop } from '../node/node-loop.ts';
 import { StoreRefusedError } from '../recipes/errors.ts';
-import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../recipes/store/store.ts';
+import type { ReadResult, Store, StoreWatchOutcome, TxnResult } from '../recipes/store/store.ts';
 import { responseToEtcdError } from '../servers/etcd-api/store-responses.ts';
 import { STORE_ERRORS } from '../wire/kv/store-errors.ts';
 
@@ -45,13 +45,13 @@ export class NodeStore implements Store {
     this.#timers = timers;
   }
 
-  async read(query: StoreQuery, limitMs?: number): Promise<ReadAnswer> {
+  async read(query: StoreQuery, limitMs?: number): Promise<ReadResult> {
     const request = { kind: 'store', operation: { kind: 'range', ...query }, consistency: 'linearizable' } as const;
     const { revision, result } = await this.#call(request, 'range', limitMs);
     return { revision, kvs: result.kvs, count: result.count };
   }
 
-  async txn(operation: StoreTransaction, limitMs?: number): Promise<TxnAnswer> {
+  async txn(operation: StoreTransaction, limitMs?: number): Promise<TxnResult> {
     const request = { kind: 'store', operation, consistency: 'linearizable' } as const;
     const { revision, result, isRepeated } = await this.#call(request, 'txn', limitMs);
     return { revision, succeeded: result.succeeded, results: result.results, isRepeated };

@@ -245,17 +245,17 @@ export class TestCluster implements AsyncDisposable {
     const configs: NodeConfig[] = [];
     for (let index = 0; index < size; index++) configs.push(this.#resolveConfig(index, undefined, configs));
     const voters = configs.filter((config) => config.kind === 'voter');
-    const [founder] = voters.toSorted((a, b) => ((a.nodeId ?? '') < (b.nodeId ?? '') ? -1 : 1));
-    if (founder === undefined)
+    const [creator] = voters.toSorted((a, b) => ((a.nodeId ?? '') < (b.nodeId ?? '') ? -1 : 1));
+    if (creator === undefined)
       throw new InvalidArgumentError('a test cluster needs at least one node with the voter role');
     if (!configs.some(({ wantsShards }) => wantsShards))
       throw new InvalidArgumentError('a test cluster needs at least one node without noShards');
     // The node with the smallest ID creates the cluster after all voters have joined it, so the first shard map is also
     // the final one.
-    const seeds = [hostAt(configs.indexOf(founder))];
+    const seeds = [hostAt(configs.indexOf(creator))];
     for (const [index, config] of configs.entries())
       this.#nodes.push(
-        this.#createNode(index, config, config === founder ? { seeds: [], founders: voters.length } : { seeds }),
+        this.#createNode(index, config, config === creator ? { seeds: [], initialVoters: voters.length } : { seeds }),
       );
     for (const node of this.#nodes) node.setUp(this.#options.setup);
     await this.#start(this.#nodes);
@@ -295,7 +295,7 @@ export class TestCluster implements AsyncDisposable {
   #createNode(
     index: number,
     config: NodeConfig,
-    start: Pick<ProcessEnvironment, 'seeds' | 'founders'> & { readonly data?: NodeData },
+    start: Pick<ProcessEnvironment, 'seeds' | 'initialVoters'> & { readonly data?: NodeData },
   ): TestNode {
     const environment = {
       id: config.nodeId as NodeId,

@@ -3,7 +3,7 @@ import { after, describe, it } from 'node:test';
 import { CallRefusedError } from '../../src/client/client-errors.ts';
 import { certificateByToken, requestRenewedCertificate } from '../../src/client/certificate-request.ts';
 import { parseCertificateIdentity } from '../../src/io/tls/identity-directory.ts';
-import { NodeNotReachedError, WrongAuthorityError } from '../../src/io/tls/presented-authority.ts';
+import { NodeNotReachedError, WrongAuthorityError } from '../../src/io/tls/presented-ca.ts';
 import type { TlsIdentity } from '../../src/io/tls/tls-identity.ts';
 import { newToken } from '../../src/io/tls/token-text.ts';
 import type { Endpoint } from '../../src/model/endpoint.ts';

@@ -6,7 +6,7 @@ import { after, describe, it } from 'node:test';
 import { CallRefusedError, connectKv, connectManagement, openClusterReader, readCredential } from '../../src/client.ts';
 import { FILE_CHECK_INTERVAL_MS, RenewedCredential } from '../../src/client/renewed-credential.ts';
 import { credentialExpiry } from '../../src/client/login.ts';
-import { signerOf } from '../../src/io/tls/authority-exchange.ts';
+import { signerOf } from '../../src/io/tls/ca-rotation.ts';
 import { writeCredential } from '../../src/io/tls/credential-file.ts';
 import type { TlsMaterial } from '../../src/io/tls/tls-identity.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
@@ -68,7 +68,7 @@ it('a client whose clock is far behind gets an error that says to set the clock'
 
 describe('the credentials of a long-running client', { timeout: 120_000 }, () => {
   it('are renewed while the client is in use', async () => {
-    keep(ours.user('root', { lifeMs: 3_600_000 }).material);
+    keep(ours.user('root', { lifetimeMs: 3_600_000 }).material);
     using client = await connectManagement(node.address, { ...LONG_TIMEOUTS, credentials: readCredential(path) });
     while (credentialExpiry(readCredential(path)).endsAt < Date.now() + 86_400_000) await client.status();
     await client.status();

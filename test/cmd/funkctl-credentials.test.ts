@@ -84,7 +84,7 @@ describe('funkctl with a secured node', () => {
     await funkctl('whoami');
     const held = readCredential(join(home, 'funkctl/shop.json'));
     assert.deepEqual(held.endpoints, [node.address, formatEndpoint(other)], 'the first may be gone next time');
-    writeCredential({ ...held, ...ours.user('root', { lifeMs: 3_600_000 }).material }, held.path);
+    writeCredential({ ...held, ...ours.user('root', { lifetimeMs: 3_600_000 }).material }, held.path);
     assert.equal((await funkctl('status')).code, 0);
     const days = (credentialExpiry(readCredential(held.path)).endsAt - Date.now()) / 86_400_000;
     assert.equal(Math.round(days), 90, 'a certificate is renewed once half of its time is over');

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import { describe, it } from 'node:test';
-import { foundersOf } from '../../src/config/options/founding.ts';
+import { initialNodesOf } from '../../src/config/options/creation.ts';
 import { programOption } from '../../cmd/funknode/settings.ts';
 import { configText } from '../../cmd/funknode/commands/config.ts';
 import { configWarnings, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
@@ -46,7 +46,7 @@ describe('the settings from the Easegress tutorial', () => {
   const byFlags = configOf({ argv: FLAGS, interface: null });
 
   it("define the founders, the Raft endpoints to join through, and the node's own interface", () => {
-    assert.deepEqual(foundersOf(byFlags), ['machine-1', 'machine-2', 'machine-3']);
+    assert.deepEqual(initialNodesOf(byFlags), ['machine-1', 'machine-2', 'machine-3']);
     assert.deepEqual(byFlags.join, [`http://${H1}:2380`, `http://${H3}:2380`]);
     assert.deepEqual([byFlags.interface.address, byFlags.kind, byFlags.nodeId], [H2, 'voter', 'machine-2']);
     assert.deepEqual(byFlags.endpoints.raft.bind, { host: H2, port: 2380 });
@@ -70,7 +70,7 @@ describe('the settings from the Easegress tutorial', () => {
       argv: [...secondary, '--primary-listen-peer-urls', `http://${H1}:2380`],
       interface: null,
     });
-    assert.deepEqual([config.kind, config.join, foundersOf(config)], ['non-voter', [`http://${H1}:2380`], []]);
+    assert.deepEqual([config.kind, config.join, initialNodesOf(config)], ['non-voter', [`http://${H1}:2380`], []]);
     assert.equal(config.interface.address, '127.0.0.1', 'a cluster on loopback is joined from there');
   });
 });

@@ -144,7 +144,7 @@ describe('a node on a machine without an address', () => {
       signal: AbortSignal.timeout(30_000),
       report: (text) => told.push(text),
       host: () => hosts[Math.min(looks++, hosts.length - 1)] as Host,
-      lookEveryMs: 5,
+      pollIntervalMs: 5,
       timeoutMs,
     });
     return { config, told };

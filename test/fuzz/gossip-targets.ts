@@ -160,7 +160,7 @@ export const GOSSIP_TARGETS: readonly FuzzTarget[] = [
     name: 'stream, sealed with our key',
     seeds: streamSeeds,
     wrap: (mutated, random) => guardStream(mutated, { ...SEALED, keys: [KEY] }, 'accepted', random),
-    decode: (bytes, random) => stream(bytes, random, new GuardedStream(SEALED, 'dialled')),
+    decode: (bytes, random) => stream(bytes, random, new GuardedStream(SEALED, 'dialed')),
     weightMax: (input) => weightAllowed(input) + STREAM_RATIO * input.length,
   },
   {

@@ -82,7 +82,7 @@ async function start(id: string, join_: readonly string[]): Promise<void> {
     if (/renewed this node's certificate; it is valid until/.test(String(text))) onRenewed(id);
   };
   const logger: Logger = { log, child: () => logger };
-  const node = new LocalNode(config, { logger, onEvent: () => undefined, certificateLifeMs: LIFETIME_MS });
+  const node = new LocalNode(config, { logger, onEvent: () => undefined, certificateLifetimeMs: LIFETIME_MS });
   nodes.push(node);
   await node.start();
   if (isFirst) await secured.happened;

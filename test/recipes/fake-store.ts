@@ -18,7 +18,7 @@ import type {
 } from '../../src/model/kv/kv.ts';
 import type { WatchRequest } from '../../src/model/kv/store-request.ts';
 import { StoreRefusedError } from '../../src/recipes/errors.ts';
-import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../../src/recipes/store/store.ts';
+import type { ReadResult, Store, StoreWatchOutcome, TxnResult } from '../../src/recipes/store/store.ts';
 import { validateStoreRequest } from '../../src/wire/kv/store-checks.ts';
 
 const RETRY_DELAY_MS = 100;
@@ -255,12 +255,12 @@ export class FakeClient implements Store {
     for (const watch of this.#store.watches) if (watch.client === this) this.#store.reconnect(watch);
   }
 
-  async read(query: StoreQuery, limitMs?: number): Promise<ReadAnswer> {
+  async read(query: StoreQuery, limitMs?: number): Promise<ReadResult> {
     await this.#arrive(limitMs);
     return { revision: this.#store.revision, kvs: this.#store.read(query), count: this.#store.select(query).length };
   }
 
-  async txn(transaction: StoreTransaction, limitMs?: number): Promise<TxnAnswer> {
+  async txn(transaction: StoreTransaction, limitMs?: number): Promise<TxnResult> {
     await this.#arrive(limitMs);
     if (this.refusal !== undefined) throw new StoreRefusedError(this.refusal);
     const { compares, success, failure } = transaction;

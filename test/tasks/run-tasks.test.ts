@@ -1,4 +1,7 @@
-/** Tests `runTasks` in a test cluster. `integration/tasks` uses real threads, and `e2e/applications/task-applications` processes. */
+/**
+ * Tests `runTasks` in a test cluster. `integration/tasks` uses real threads, and `e2e/applications/task-applications`
+ * processes.
+ */
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';

@@ -193,13 +193,13 @@ describe('the stream guard', () => {
 
   it('labels the request but not the response, and encrypts both with the label', () => {
     const random = new SeededRandom(5);
-    const request = guardStream(message, guard, 'dialled', random);
+    const request = guardStream(message, guard, 'dialed', random);
     const answer = guardStream(message, guard, 'accepted', random);
     assert.deepEqual([request[0], answer[0]], [244, 10]);
     assert.equal(new GuardedStream(guard, 'accepted').push(request).kind, 'message');
-    assert.equal(new GuardedStream(guard, 'dialled').push(answer).kind, 'message');
+    assert.equal(new GuardedStream(guard, 'dialed').push(answer).kind, 'message');
     const unlabelled: GossipGuard = { ...guard, label: new Uint8Array(0) };
-    assert.deepEqual(new GuardedStream(unlabelled, 'dialled').push(answer), {
+    assert.deepEqual(new GuardedStream(unlabelled, 'dialed').push(answer), {
       kind: 'failed',
       failure: { reason: 'noKeyFits', detail: 'no installed keys could decrypt the message' },
     });
@@ -208,7 +208,7 @@ describe('the stream guard', () => {
   });
 
   it('distinguishes a receiver that has no key from a sender that did not encrypt', () => {
-    const sealed = guardStream(message, { ...guard, label: NO_GUARD.label }, 'dialled', new SeededRandom(5));
+    const sealed = guardStream(message, { ...guard, label: NO_GUARD.label }, 'dialed', new SeededRandom(5));
     const reason = (bytes: Uint8Array, own: GossipGuard): string => {
       const progress = new GuardedStream(own, 'accepted').push(bytes);
       return progress.kind === 'failed' ? progress.failure.reason : progress.kind;
@@ -238,7 +238,7 @@ describe('the stream guard', () => {
 
   it('never throws for mutated bytes, however they are split', () => {
     const random = new SeededRandom(8);
-    const wire = guardStream(message, guard, 'dialled', random);
+    const wire = guardStream(message, guard, 'dialed', random);
     const mutation = fc.record({
       edits: fc.array(fc.tuple(fc.nat(80), fc.integer({ min: 1, max: 255 })), { minLength: 1, maxLength: 4 }),
       piece: fc.integer({ min: 1, max: 90 }),

@@ -28,7 +28,7 @@ interface TcpVector {
   readonly response_hex: string;
 }
 
-type Side = 'dialled' | 'accepted';
+type Side = 'dialed' | 'accepted';
 
 interface Decoder {
   push(bytes: Uint8Array): StreamProgress;
@@ -157,7 +157,7 @@ describe('streams captured from real peers', () => {
         // A node without the key tries to join, and is rejected with an encrypted response.
         const refusal = vector.id === 'enc2-tcp-2' ? { refusal: 'notEncrypted' } : {};
         checkStream(file, vector.request_hex, { guard, newCodec, ...refusal });
-        checkStream(file, vector.response_hex, { guard, newCodec, side: 'dialled' });
+        checkStream(file, vector.response_hex, { guard, newCodec, side: 'dialed' });
       }
     });
   }

@@ -203,7 +203,7 @@ const NEXT_STEPS: readonly string[] = [
  * `funkctl certificate rotate-ca`: rotates the cluster's CA in phases. Each phase starts when all live nodes are ready.
  * Rotates the CA. Each step opens a new connection, which also renews the current user's credential.
  */
-export async function rotateAuthority(dropOldCa: boolean, options: GlobalOptions): Promise<void> {
+export async function rotateCa(dropOldCa: boolean, options: GlobalOptions): Promise<void> {
   const say = (text: string): void => {
     if (!options.json) printLine(text);
   };

@@ -107,7 +107,7 @@ function statusPairs(status: NodeStatus, facts: ClusterFacts): [string, string][
       ? []
       : ([['Certificate', certificateText(status)]] satisfies [string, string][])),
     ...(status.securing === null ? [] : ([['Secured', securingText(status.securing)]] satisfies [string, string][])),
-    ...(status.authorityPhase === '' ? [] : ([['CA', authorityText(status)]] satisfies [string, string][])),
+    ...(status.authorityPhase === '' ? [] : ([['CA', caText(status)]] satisfies [string, string][])),
     ...(status.pauses.length === 0 ? [] : ([['Moves paused', pausesText(status.pauses)]] satisfies [string, string][])),
     ...(status.restartPermit === null
       ? []
@@ -134,7 +134,7 @@ function securingText({ notReady }: NonNullable<NodeStatus['securing']>): string
   return `not yet: ${printable(notReady.join('; '))}`;
 }
 
-function authorityText({ authorityPhase, authorityWaitingFor: nodes }: NodeStatus): string {
+function caText({ authorityPhase, authorityWaitingFor: nodes }: NodeStatus): string {
   if (nodes.length > 0) return `rotation in progress, waiting for ${nodes.map(printable).join(', ')}`;
   const command = 'funkctl certificate rotate-ca';
   if (authorityPhase !== 'signing') return `rotation in progress; continue it with "${command}"`;

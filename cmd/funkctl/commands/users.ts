@@ -9,7 +9,7 @@ import type {
 } from '../../../src/client.ts';
 import { joinOptions } from '../../../src/config/join-options.ts';
 import { programCommand } from '../../../src/config/program-command.ts';
-import { MANAGEMENT_ROLES, type ManagementRight } from '../../../src/model/security/access.ts';
+import { MANAGEMENT_ROLES, type ManagementPermission } from '../../../src/model/security/access.ts';
 import { TAG_EP_HTTP, TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../../src/model/gossip/tags.ts';
 import { formatDuration, formatExactDuration } from '../../../src/model/text/durations.ts';
 import { shellOperand, shellWord } from '../../../src/model/text/printed-text.ts';
@@ -23,11 +23,11 @@ import { newPassword } from '../secret-input.ts';
 // `funkctl user` and `funkctl role`: manage users, roles and their permissions.
 
 export interface UserFlags {
-  readonly permission?: ManagementRight;
+  readonly permission?: ManagementPermission;
   readonly role: readonly string[];
 }
 
-const PERMISSIONS = ['admin', 'operate', 'read'] as const satisfies readonly ManagementRight[];
+const PERMISSIONS = ['admin', 'operate', 'read'] as const satisfies readonly ManagementPermission[];
 const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
 
 export async function listUsers(options: GlobalOptions): Promise<void> {
@@ -35,7 +35,7 @@ export async function listUsers(options: GlobalOptions): Promise<void> {
   if (options.json) return printJson({ users });
   const rows = users.map(({ name, roles, hasPassword }) => [
     printable(name),
-    PERMISSIONS.find((right) => roles.includes(MANAGEMENT_ROLES[right])) ?? '-',
+    PERMISSIONS.find((permission) => roles.includes(MANAGEMENT_ROLES[permission])) ?? '-',
     roles
       .filter((role) => !RESERVED.includes(role))
       .map(printable)
@@ -121,7 +121,7 @@ function rolesOf({ permission, role }: UserFlags): readonly string[] {
 export interface TokenFlags {
   readonly nodeRole?: string;
   readonly user?: string;
-  readonly permission?: ManagementRight;
+  readonly permission?: ManagementPermission;
   readonly role: readonly string[];
   readonly lastsMs?: number;
   readonly once: boolean;

@@ -127,7 +127,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
       `\nThe data directory can be omitted if there is only one default data directory. To find it:\n${DATA_DIRECTORY_HINT.replace('; ', ';\n')}.`,
     )
     .option('--output <file>', 'write the credential to this file (default: in ~/.config/funkctl)');
-  admin.action(act<AdminOptions, string | undefined>(makeAdminCredential));
+  admin.action(act<AdminOptions, string | undefined>(createAdminCredential));
   const password = recover.command('root-password <data-dir>');
   password.description('generate a new password for the root user; it takes effect when this node restarts');
   password.action(
@@ -259,7 +259,7 @@ function inspectAndPrint(directory: string, asJson: boolean): number {
   return EXIT_DONE;
 }
 
-function makeAdminCredential(directory: string | undefined, { output }: AdminOptions): number {
+function createAdminCredential(directory: string | undefined, { output }: AdminOptions): number {
   const credential = adminCredential(directory ?? onlyVoterDirectory(thisHost().stateHome));
   if (output !== undefined) writeCredential(credential, output);
   const path = output ?? storeCredential(credential);

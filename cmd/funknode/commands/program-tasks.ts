@@ -31,10 +31,10 @@ export async function runWithProgramTasks(
     const { forceOnce } = await import('./forced-start.ts');
     await forceOnce(config, programOption(settings, 'tokenFloor'));
   }
-  const processor = programOption(settings, 'cpuProfileFile');
+  const cpu = programOption(settings, 'cpuProfileFile');
   const memory = programOption(settings, 'memoryProfileFile');
-  const files = { processor, memory };
-  const hasProfile = processor !== undefined || memory !== undefined;
+  const files = { cpu, memory };
+  const hasProfile = cpu !== undefined || memory !== undefined;
   const profiles = hasProfile ? await (await import('../profiles.ts')).startProfiling(files) : undefined;
   const objects = await prepareObjects(settings);
   try {

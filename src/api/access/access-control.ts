@@ -96,7 +96,7 @@ export const OPEN_ACCESS: AccessControl = {
 
 /** Returns true for the `operate` and `admin` permissions. */
 export function isPrivileged(need: AccessRequirement): boolean {
-  return need.kind === 'manage' && need.right !== 'read';
+  return need.kind === 'manage' && need.permission !== 'read';
 }
 
 /** Checks several requirements, and returns the refusal for the first one that is not met. */

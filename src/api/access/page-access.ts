@@ -11,7 +11,7 @@ export interface RefusedPage {
 
 /** The challenge for a 401 response, which makes browsers prompt for a user name and password. */
 export const AUTHENTICATE = 'Basic realm="funknode", charset="UTF-8"';
-const READ: AccessRequirement = { kind: 'manage', right: 'read' };
+const READ: AccessRequirement = { kind: 'manage', permission: 'read' };
 
 /**
  * Returns true if the caller may see the full details of a page that is polled every few seconds. Other callers see a

@@ -63,10 +63,10 @@ export interface KvTryOptions {
  * Sends a request once, without retrying. Rejects with an error that has a `code`. If `timeoutMs` elapses, the error is
  * an OutcomeUnknownError or a TimedOutError.
  */
-export type KvAsk = (request: KvRequest, options: KvTryOptions) => Promise<KvDone>;
+export type KvSend = (request: KvRequest, options: KvTryOptions) => Promise<KvDone>;
 
 /** Returns a function that sends requests to a node in this process. */
-export function sendThroughHandle(handle: () => NodeHandle): KvAsk {
+export function sendThroughHandle(handle: () => NodeHandle): KvSend {
   return async (request, { timeoutMs, leaderWaitMs, signal }) => {
     const node = handle();
     const response = node.ask('kv', { request, leaderWaitMs }, signal && { signal });
@@ -152,7 +152,7 @@ export class KvClient implements AsyncDisposable {
     checkArguments(KvClient, { rejecting: KV_ARGUMENTS, throwing: {} });
   }
 
-  readonly #sendRequest: KvAsk;
+  readonly #sendRequest: KvSend;
   readonly #end: () => void;
   readonly #timers: () => Timers;
   readonly #sessions: Lanes = new Lanes();
@@ -165,7 +165,7 @@ export class KvClient implements AsyncDisposable {
   #completedWrites = 0;
 
   constructor(
-    ask: KvAsk,
+    ask: KvSend,
     end: () => void = () => undefined,
     timers: () => Timers = () => SYSTEM_TIMERS,
     canPipeline: () => boolean = () => false,

@@ -9,7 +9,7 @@ import type { OperationsDefinition } from '../../gen/funk/v1/Operations.ts';
 import type { OwnershipDefinition } from '../../gen/funk/v1/Ownership.ts';
 import type { SecurityDefinition } from '../../gen/funk/v1/Security.ts';
 import type { ClusterManagementDefinition } from '../../gen/managepb/ClusterManagement.ts';
-import type { ManagementRight } from '../../model/security/access.ts';
+import type { ManagementPermission } from '../../model/security/access.ts';
 
 /** The generated type of each service, keyed by the service's full name. */
 export interface Services {
@@ -26,7 +26,7 @@ export interface Services {
  * The permission required to call a method. `known` allows any authenticated user or cluster node, and `anybody` also
  * allows unauthenticated callers.
  */
-export type Permission = 'anybody' | 'known' | ManagementRight;
+export type Permission = 'anybody' | 'known' | ManagementPermission;
 
 export interface MethodPolicy {
   /** Calls that require `operate` or `admin` are written to the audit log. */

@@ -185,9 +185,13 @@ export function ownNameWarning(config: NodeConfig, isOwnName: (host: string) => 
   return `/etc/hosts maps ${at.host} to loopback, so other machines cannot reach ${formatEndpoint(at)}: use an IP address or 0.0.0.0`;
 }
 
-export function livenessNameWarning({ endpoints, doors }: NodeConfig): string | undefined {
-  const { host } = endpoints.liveness.advertise;
-  if (isIP(host) !== 0 || !doors.has('liveness')) return undefined;
+export function opensEndpoint(config: Pick<NodeConfig, 'doors'>, name: EndpointName): boolean {
+  return config.doors.has(name);
+}
+
+export function livenessNameWarning(config: NodeConfig): string | undefined {
+  const { host } = config.endpoints.liveness.advertise;
+  if (isIP(host) !== 0 || !opensEndpoint(config, 'liveness')) return undefined;
   return `the liveness endpoint is advertised as ${host}, but other nodes recognize its responses only by IP address: use an IP address`;
 }
 

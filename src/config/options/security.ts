@@ -12,7 +12,7 @@ import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { choice, gossipKey, matching, networks } from '../option-values.ts';
 import { type Option, option, type OptionAlias, type OptionTable, switchOption } from '../option.ts';
-import type { EndpointName } from './endpoints.ts';
+import { type EndpointName, opensEndpoint } from './endpoints.ts';
 
 type PlainConnections = 'sent' | 'accepted' | 'refused';
 
@@ -273,7 +273,7 @@ export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => 
 export function exposureWarning(config: NodeConfig): string | undefined {
   const open = (Object.keys(config.endpoints) as EndpointName[]).filter(
     (name) =>
-      config.doors.has(name) &&
+      opensEndpoint(config, name) &&
       !isLoopback(config.endpoints[name].bind.host) &&
       !(name === 'serf' && isEncrypted(config)),
   );

@@ -45,7 +45,7 @@ import { contactWith } from './health/peer-contact.ts';
 import { isUnwritten } from './identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterInput, StorageInput } from './messages.ts';
 import { TimerCoalescing } from './timing/timer-coalescing.ts';
-import { makeStats, makeView, shardMapStatus, shownMap } from './view.ts';
+import { buildStats, buildView, shardMapStatus, shownMap } from './view.ts';
 
 export { mintClusterId } from './identity/cluster-creation.ts';
 export { copyOfLog, forcedState, logOfCopy, recoveredState } from './replica/recovered-state.ts';
@@ -234,11 +234,11 @@ export class Cluster {
   // Accessors. Their results are valid only for the current turn.
 
   view(now: MonotonicMs): NodeView {
-    return makeView(this.#context, this.#stateInput(now), now);
+    return buildView(this.#context, this.#stateInput(now), now);
   }
 
   stats(): Pick<NodeStats, 'swim' | 'serf' | 'raft' | 'kv' | 'sharding' | 'liveness'> {
-    return makeStats(this.#context);
+    return buildStats(this.#context);
   }
 
   /**

@@ -53,7 +53,7 @@ export interface ClusterConfig {
   readonly kind: NodeKind;
   readonly creation: CreationMode;
   /** The discovery mechanisms that will run. Default: none. */
-  readonly seekers?: DiscoveryMethods;
+  readonly discovery?: DiscoveryMethods;
   /** Whether the node has no Raft port, like a service node or a seed. It can read only the security state. */
   readonly isServiceNode?: boolean;
   /** Whether nodes are promoted to voters automatically, and spare nodes replace voters that stop. */
@@ -99,8 +99,8 @@ export interface ClusterConfig {
   /** The snapshot policy. Default: a snapshot every 10,000 entries or 32 MiB, with 5,000 entries retained. */
   readonly snapshots?: SnapshotPolicy;
   /**
-   * The highest log feature that this node can read (model/cluster/features.ts). Default: the latest. Tests use a lower value
-   * to simulate an older version.
+   * The highest log feature that this node can read (model/cluster/features.ts). Default: the latest. Tests use a lower
+   * value to simulate an older version.
    */
   readonly reads?: number;
   /**

@@ -5,7 +5,7 @@ import type { ApplicationReport } from '../sharding/messages.ts';
 import type { EntryPoint } from '../../model/node/contained-failures.ts';
 import type { EtcdEffect, EtcdInput } from '../etcd-backend/messages.ts';
 import type { WatchId, WatchOutput } from '../kv/messages.ts';
-import type { AgreedCopy, OpenParts } from '../../model/cluster/backup.ts';
+import type { StateCopy, OpenParts } from '../../model/cluster/backup.ts';
 import type { DraftName, PartRequest } from '../../model/cluster/snapshot-parts.ts';
 import type { AbandonedCluster } from '../../model/cluster/abandoned-cluster.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
@@ -287,7 +287,7 @@ export type ClusterEffect =
 export type ClusterOutcome =
   /** The request succeeded. For `join`, `count` is the number of addresses that responded. */
   | { readonly kind: 'done'; readonly count: number }
-  | { readonly kind: 'copy'; readonly copy: AgreedCopy; readonly parts?: OpenParts }
+  | { readonly kind: 'copy'; readonly copy: StateCopy; readonly parts?: OpenParts }
   | { readonly kind: 'shardPlan'; readonly report: ShardPlanReport }
   /** The settings after the change. */
   | { readonly kind: 'shardSettings'; readonly settings: ShardSettings }

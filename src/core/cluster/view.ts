@@ -10,7 +10,7 @@ import type { NodeStateInput } from './health/node-state.ts';
 import { deriveWaiting } from './health/waiting.ts';
 import type { OwnMember } from './own-member.ts';
 
-export function makeView(context: ClusterContext, input: NodeStateInput, now: MonotonicMs): NodeView {
+export function buildView(context: ClusterContext, input: NodeStateInput, now: MonotonicMs): NodeView {
   const { config, gossip, peers, nodeState, ownMember } = context;
   const { self, replica, shardingDriver, features, supersededBy } = ownMember;
   const { sharding } = shardingDriver;
@@ -36,7 +36,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     leader: supersededBy === undefined ? known.leader : undefined,
     members: gossip.views.list(now),
     configuration,
-    minVoters: ownMember.size.agreedVotersMin,
+    minVoters: ownMember.size.replicatedVotersMin,
     shrunkFrom: ownMember.size.shrunkFrom,
     commitIndex: (replica.isInGroup(self) ? replica.raft?.commitIndex : undefined) ?? replica.state.appliedIndex,
     appliedIndex: replica.state.appliedIndex,
@@ -67,7 +67,7 @@ function withCause(waiting: Waiting | undefined, addressLost: string | undefined
   return waiting === undefined || addressLost === undefined ? waiting : { ...waiting, advice: addressLost };
 }
 
-export function makeStats({
+export function buildStats({
   serf,
   livenessWatch,
   ownMember,

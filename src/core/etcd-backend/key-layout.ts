@@ -45,7 +45,7 @@ export class KeyLayout {
   readonly leader: string;
   readonly end: string;
   /** The range that a node watches, which covers `head` and `log`. */
-  readonly agreed: KeyRange;
+  readonly replicated: KeyRange;
   readonly head: KeyRange;
   readonly #prefix: string;
   readonly #images: string;
@@ -61,7 +61,7 @@ export class KeyLayout {
     this.#log = `${prefix}/log/`;
     this.#pieces = `${prefix}/pieces/`;
     this.head = prefixRange(`${prefix}/head/`);
-    this.agreed = { from: this.head.from, to: prefixRange(this.#log).to };
+    this.replicated = { from: this.head.from, to: prefixRange(this.#log).to };
   }
 
   /** Returns the key that holds a node's gossip address. */

@@ -146,7 +146,7 @@ export class LogTail {
 
   #read(revision: number | undefined, before: readonly EtcdKeyValue[], effects: EtcdLogEffect[]): void {
     const last = before.at(-1)?.key;
-    const { from, to } = this.#layout.agreed;
+    const { from, to } = this.#layout.replicated;
     const range = { from: last === undefined ? from : `${last}\0`, to };
     const limit = this.#keysPerPage;
     const request = {
@@ -228,7 +228,7 @@ export class LogTail {
     this.#polled = undefined;
     // A watch that keeps failing must not postpone the polls, because their responses show that etcd is reachable.
     this.#pollAt = Math.min(this.#pollAt, now + POLL_MS);
-    const range = this.#layout.agreed;
+    const range = this.#layout.replicated;
     effects.push({ kind: 'watchEtcd', watch: this.#watch, range, fromRevision: this.#revision + 1 });
   }
 

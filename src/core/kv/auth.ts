@@ -8,7 +8,7 @@ import { crc32c } from '../../base/crc32c.ts';
 import type {
   AccessToken,
   AuthChange,
-  AuthorityExchange,
+  CaRotation,
   AuthRole,
   AuthUser,
   AuthView,
@@ -62,7 +62,7 @@ export class Auth {
   readonly #roles: Map<string, AuthRole> = new Map();
   readonly #tokens: Map<string, AccessToken> = new Map();
   #loginKeys: LoginKey[] = [];
-  #exchange: AuthorityExchange | undefined;
+  #exchange: CaRotation | undefined;
   #shutOut: readonly ShutOutNode[] = [];
   #view: AuthView | undefined;
   #isEnabled = false;
@@ -215,12 +215,12 @@ export class Auth {
         this.#loginKeys = [...this.#loginKeys.filter(({ endsAt }) => endsAt > change.now), change.key];
         return undefined;
       case 'exchangeAuthority':
-        if (this.#exchange?.phase === 'signing') return AUTH_ERRORS.exchangeUnderWay;
+        if (this.#exchange?.phase === 'signing') return AUTH_ERRORS.rotationInProgress;
         this.#exchange = { phase: 'trusting', former: change.former, next: change.next, gossipKey: change.gossipKey };
         return undefined;
       case 'signByNextAuthority':
       case 'endAuthorityExchange':
-        if (this.#exchange?.next !== change.next) return AUTH_ERRORS.exchangeNotFound;
+        if (this.#exchange?.next !== change.next) return AUTH_ERRORS.rotationNotFound;
         this.#exchange = change.kind === 'endAuthorityExchange' ? undefined : { ...this.#exchange, phase: 'signing' };
         return undefined;
       case 'shutOutNode':

@@ -1,4 +1,6 @@
-/** The types of the key-value state machine. Requests are defined in wire/kv/batch.ts, and replies in model/kv/kv.ts. */
+/**
+ * The types of the key-value state machine. Requests are defined in wire/kv/batch.ts, and replies in model/kv/kv.ts.
+ */
 export type { KvReply, KvResult } from '../../model/kv/kv.ts';
 export type { KvBatch, KvItem } from '../../wire/kv/batch.ts';
 import type { WatchOutcome } from '../../model/kv/store-request.ts';

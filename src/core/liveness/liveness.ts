@@ -21,7 +21,7 @@ import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
 import { formatEndpoint, sameEndpoint, type Endpoint } from '../../model/endpoint.ts';
 import type { LivenessStats } from '../../model/node/node-stats.ts';
-import { echoOf, isFullEcho, makeProbe, SHORT_ECHO_BYTES } from '../../wire/liveness/packet.ts';
+import { echoOf, isFullEcho, createProbe, SHORT_ECHO_BYTES } from '../../wire/liveness/packet.ts';
 import type { LivenessConfig } from './config.ts';
 import type { LivenessEffect, LivenessInput } from './messages.ts';
 import { WatchedPeer, type Verdict } from './watched-peer.ts';
@@ -44,7 +44,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   #sequence = 0;
   /** The last time at which a suspect peer was checked. */
   suspectedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  #forgivenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #discountedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   /** `config` must have passed `validateLivenessConfig`. */
   constructor(config: LivenessConfig, secret: Uint8Array) {
@@ -64,7 +64,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   }
 
   step(input: LivenessInput, now: MonotonicMs, effects: LivenessEffect[]): void {
-    this.#forgivePause(now);
+    this.#discountPause(now);
     switch (input.kind) {
       case 'watch':
         this.#watch(input.id, input.endpoint, now, effects);
@@ -86,7 +86,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   }
 
   tick(now: MonotonicMs, effects: LivenessEffect[]): void {
-    this.#forgivePause(now);
+    this.#discountPause(now);
     for (;;) {
       const id = this.#deadlines.popDue(now);
       if (id === undefined) return;
@@ -205,7 +205,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
 
   #probe(peer: WatchedPeer, now: MonotonicMs, effects: LivenessEffect[]): void {
     this.#sequence += 1;
-    const bytes = makeProbe(this.#secret, peer.id, this.#sequence);
+    const bytes = createProbe(this.#secret, peer.id, this.#sequence);
     peer.probe(bytes, now);
     this.#stats.checksSent += 1;
     effects.push({ kind: 'sendDatagram', to: peer.endpoint, bytes });
@@ -227,12 +227,12 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
    * A deadline that is overdue by more than one interval means that this process was paused, so missed echoes are not
    * counted.
    */
-  #forgivePause(now: MonotonicMs): void {
+  #discountPause(now: MonotonicMs): void {
     // Overdue probes stay overdue until the next tick, so one pass must cover all inputs that arrive together.
-    if (now === this.#forgivenAt || now - this.#deadlines.next() <= this.#config.intervalMs) return;
-    this.#forgivenAt = now;
+    if (now === this.#discountedAt || now - this.#deadlines.next() <= this.#config.intervalMs) return;
+    this.#discountedAt = now;
     for (const peer of this.#peers.values()) {
-      peer.forgivePause(now);
+      peer.discountPause(now);
       this.#deadlines.set(peer.id, peer.wakeAt);
     }
   }

@@ -168,7 +168,7 @@ export class WatchedPeer {
    * Extends the deadlines of outstanding probes by an interval after this process was paused, because their echoes may
    * be queued in the socket.
    */
-  forgivePause(now: MonotonicMs): void {
+  discountPause(now: MonotonicMs): void {
     for (const probe of this.#probes) {
       if (probe.missAt !== Number.POSITIVE_INFINITY) {
         probe.missAt = Math.max(probe.missAt, now + this.#config.intervalMs);

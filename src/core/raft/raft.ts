@@ -553,7 +553,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     const state = this.#state;
     const through = Math.min(state.commitIndex, state.outbox.durableIndex) as LogIndex;
     // The snapshot covers these entries, and the state that they apply to may already have been discarded.
-    if (through <= state.emittedIndex || state.install?.hasBegun === true) return;
+    if (through <= state.emittedIndex || state.install?.hasStarted === true) return;
     const entries = state.log.slice(state.emittedIndex + 1, through);
     state.emittedIndex = through;
     state.effects.push({ kind: 'commit', entries });

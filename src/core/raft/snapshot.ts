@@ -35,7 +35,7 @@ export function onSnapshotReceived(state: RaftState, received: ReceivedSnapshot)
   if (term > state.term) becomeFollower(state, { term, leader: undefined, reason: 'a newer term' });
   // A snapshot that arrives during an installation is dropped, and is sent again later. If the pending installation has
   // not started yet, the new snapshot replaces it.
-  if (!followLeader(state, from) || state.install?.hasBegun === true) return state.drop();
+  if (!followLeader(state, from) || state.install?.hasStarted === true) return state.drop();
   if (meta.lastLog.index <= state.commitIndex) return acknowledge(state, from, state.commitIndex);
   if (state.log.has(meta.lastLog)) {
     // The log already contains everything in the snapshot and possibly more, so only the commit index advances (raft.md
@@ -43,14 +43,14 @@ export function onSnapshotReceived(state: RaftState, received: ReceivedSnapshot)
     state.commitTo(meta.lastLog.index);
     return acknowledge(state, from, meta.lastLog.index);
   }
-  state.install = { meta, hasBegun: false };
+  state.install = { meta, hasStarted: false };
 }
 
 /** Starts the installation once all earlier writes have been passed to storage. */
 export function beginInstall(state: RaftState): void {
   const { install } = state;
-  if (install === undefined || install.hasBegun || state.outbox.hasUnwritten) return;
-  install.hasBegun = true;
+  if (install === undefined || install.hasStarted || state.outbox.hasUnwritten) return;
+  install.hasStarted = true;
   state.effects.push({ kind: 'installSnapshot', meta: install.meta });
 }
 

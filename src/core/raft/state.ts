@@ -116,7 +116,7 @@ export class RaftState {
   appliedIndex: LogIndex;
 
   /** A received snapshot that is waiting to replace the log. */
-  install: { readonly meta: SnapshotMeta; hasBegun: boolean } | undefined;
+  install: { readonly meta: SnapshotMeta; hasStarted: boolean } | undefined;
   /**
    * A transfer that this node started as the leader. It is set after the node steps down, until the new leader is
    * known.

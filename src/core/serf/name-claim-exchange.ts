@@ -1,7 +1,7 @@
 /**
  * Resolves a conflict with another funknode that has this node's name. The two processes exchange name claims over TCP,
- * and both rank the claims in the same way (model/gossip/name-claim.ts). Each process keeps sending the same claim for as long
- * as both are running, so that they reach the same decision.
+ * and both rank the claims in the same way (model/gossip/name-claim.ts). Each process keeps sending the same claim for
+ * as long as both are running, so that they reach the same decision.
  *
  * When gossip delivers a claim to this node's name, the node sends a request to the claimant's address. There are three
  * outcomes:

@@ -31,7 +31,7 @@ const OPEN_QUERIES_MAX = 1_024;
  * The number of responses accepted beyond the member count at the start of the query, to allow for members that join
  * later.
  */
-const LATECOMERS = 16;
+const LATE_MEMBERS = 16;
 /** The maximum number of members to which one query is resent. */
 const RESENDS_MAX = 32;
 /** The exclusive upper bound for query IDs, which are non-negative Go int32 values in Serf. */
@@ -141,7 +141,7 @@ export class PendingQueries {
     const key = this.#nextKey;
     this.#nextKey += 1;
     const alive = this.#memberRecords.withStatus('alive');
-    const responsesMax = alive.length + LATECOMERS;
+    const responsesMax = alive.length + LATE_MEMBERS;
     const expected = ownQuery.expectsAll ? alive.map(({ name }) => name).filter((name) => name !== self.name) : [];
     const { id } = query;
     this.#open.set(key, {

@@ -42,13 +42,13 @@ import { NameConflicts } from './name-conflicts.ts';
 import { QueueWatch } from './queue-watch.ts';
 import { QueryHandler, type SendDirect } from './query-handler.ts';
 import { MessageHandler, type OldEvents } from './message-handler.ts';
-import { type ClusterRelations, StrangerFilter } from './stranger-filter.ts';
+import { type ClusterRelations, SenderFilter } from './sender-filter.ts';
 import { TagStore } from './tag-store.ts';
 import { isFunknode, tagSources } from './tag-sources.ts';
 import { UserEvents } from './user-events.ts';
 
 export type { ClusterRelations, MergeFilter };
-export type { Relation } from './stranger-filter.ts';
+export type { Relation } from './sender-filter.ts';
 
 export interface SerfOptions {
   readonly config: SerfConfig;
@@ -76,7 +76,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
   readonly #swim: Swim;
   readonly #memberRecords: MemberRecords;
   readonly #mergePolicy: MergePolicy;
-  readonly #strangers: StrangerFilter | undefined;
+  readonly #strangers: SenderFilter | undefined;
   readonly #keys: KeyQueryHandler;
   readonly #receivedQueries: QueryHandler;
   readonly #userEvents: UserEvents;
@@ -110,7 +110,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     this.#random = random;
     this.#hasFoundCluster = hasFoundCluster;
     this.#coordinates = config.hasCoordinates ? new Coordinates(config.swim.name, random) : undefined;
-    this.#tags = this.#makeTagStore();
+    this.#tags = this.#createTagStore();
     this.#memberRecords = new MemberRecords(config, this.#tags, (event) => {
       if (event.kind === 'memberReaped') this.#coordinates?.forget(event.member.name);
       this.#notify(event);
@@ -182,10 +182,10 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       leaveStage: () => this.#leaveStages.stage,
       dial: (address, now) => this.#join({ kind: 'reconnect' }, [address], now),
     });
-    this.#messageHandler = this.#makeMessageHandler();
+    this.#messageHandler = this.#createMessageHandler();
     this.#swim = new Swim({ config: config.swim, random, delegate: this.#delegate() });
     const held = (name: string): SwimMember | undefined => this.#swim.member(name);
-    this.#strangers = relations && new StrangerFilter({ relations, records: memberRecords, held });
+    this.#strangers = relations && new SenderFilter({ relations, records: memberRecords, held });
     this.#mergePolicy = new MergePolicy({
       selfName: config.swim.name,
       mergeFilter,
@@ -380,7 +380,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     this.#swim.step(input, now, this.#swimEffects);
   }
 
-  #makeTagStore(): TagStore {
+  #createTagStore(): TagStore {
     const { swim, tagsBytesMax: bytesMax, tagsHeldBytesMax: heldBytesMax } = this.#config;
     return new TagStore({
       selfName: swim.name,
@@ -395,7 +395,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     });
   }
 
-  #makeMessageHandler(): MessageHandler {
+  #createMessageHandler(): MessageHandler {
     return new MessageHandler({
       selfName: this.name,
       memberRecords: this.#memberRecords,

@@ -35,7 +35,7 @@ export interface TagFetcherHost {
   accept(
     node: string,
     digest: TagDigest,
-    carried: ReadonlyMap<string, string>,
+    inlineTags: ReadonlyMap<string, string>,
     set: Uint8Array,
   ): { readonly problem: string; readonly isHostile: boolean } | undefined;
 }
@@ -47,7 +47,7 @@ interface WantedSet {
   /** The parsed digest, or undefined if the set cannot be fetched. */
   readonly digest: TagDigest | undefined;
   /** The node's tags that gossip carries directly. */
-  readonly carried: ReadonlyMap<string, string>;
+  readonly inlineTags: ReadonlyMap<string, string>;
   /** The reason that the set cannot be fetched. It is cleared once it has been reported. */
   unreported: string | undefined;
   attempts: number;
@@ -97,13 +97,13 @@ export class TagFetcher {
     this.#host = host;
   }
 
-  want(node: string, digest: TagDigest, carried: ReadonlyMap<string, string>): void {
-    this.#add({ node, text: digest.text, digest, carried, unreported: undefined, attempts: 0 });
+  want(node: string, digest: TagDigest, inlineTags: ReadonlyMap<string, string>): void {
+    this.#add({ node, text: digest.text, digest, inlineTags, unreported: undefined, attempts: 0 });
   }
 
   /** Records that the set cannot be fetched, and reports the reason. */
   giveUp(node: string, text: string, reason: string): void {
-    this.#add({ node, text, digest: undefined, carried: new Map(), unreported: reason, attempts: 0 });
+    this.#add({ node, text, digest: undefined, inlineTags: new Map(), unreported: reason, attempts: 0 });
   }
 
   forget(node: string): void {
@@ -194,7 +194,7 @@ export class TagFetcher {
     }
     if (response.set === undefined)
       return this.#onFailed(want, 'the contacted node does not have the requested tags', now);
-    const refusal = this.#host.accept(want.node, digest, want.carried, response.set);
+    const refusal = this.#host.accept(want.node, digest, want.inlineTags, response.set);
     if (refusal === undefined) {
       this.fetched += 1;
       this.forget(want.node);

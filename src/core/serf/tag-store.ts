@@ -70,7 +70,7 @@ export class TagStore {
       request: (to, request) => host.request(to, request),
       notify: (event) => host.notify(event),
       mayHold: (node, size) => this.#mayHold(node, size),
-      accept: (node, digest, carried, set) => this.#accept(node, digest, carried, set),
+      accept: (node, digest, inlineTags, set) => this.#accept(node, digest, inlineTags, set),
     });
   }
 
@@ -198,10 +198,10 @@ export class TagStore {
   #accept(
     node: string,
     digest: TagDigest,
-    carried: ReadonlyMap<string, string>,
+    inlineTags: ReadonlyMap<string, string>,
     set: Uint8Array,
   ): { readonly problem: string; readonly isHostile: boolean } | undefined {
-    const tags = verifyTagSet(set, digest, carried);
+    const tags = verifyTagSet(set, digest, inlineTags);
     if (typeof tags === 'string') return { problem: tags, isHostile: true };
     if (!this.#mayHold(node, digest.size)) return { problem: TAG_LIMIT_REACHED, isHostile: false };
     this.#drop(node);

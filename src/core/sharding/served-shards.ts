@@ -34,7 +34,7 @@ import type { ShardingEffect, ShardsToRelease } from './messages.ts';
 import type { Numbering } from './resizing.ts';
 import type { OwnerPair, OwnershipRules } from './rules.ts';
 
-const NOT_MINE = 0;
+const NOT_OWNED = 0;
 const SERVING = 1;
 const DRAINING = 2;
 const DRAINED = 3;
@@ -215,7 +215,7 @@ export class ServedShards {
       const byActive = ownerOf !== undefined && ownerOf[shard] === mine;
       const before = status[shard] as number;
       // Most shards belong to other nodes both before and after the change.
-      if (!byActive && before === NOT_MINE && !mayServeOthers) continue;
+      if (!byActive && before === NOT_OWNED && !mayServeOthers) continue;
       const byPending = pending === undefined ? undefined : pending.ownerOf[shard] === mineNext;
       if (this.#rules.mayServe(byActive, byPending)) {
         const epoch = (byActive ? (active?.epochs[shard] as number) : 0) as LogIndex;
@@ -295,7 +295,7 @@ export class ServedShards {
     const shards: ShardId[] = [];
     for (let slot = 0; slot < this.#status.length; slot++) {
       const status = this.#status[slot];
-      if (status !== NOT_MINE && status !== DRAINED && isOutdated(slot)) shards.push(slot as ShardId);
+      if (status !== NOT_OWNED && status !== DRAINED && isOutdated(slot)) shards.push(slot as ShardId);
     }
     if (shards.length === 0) return;
     const to = shards.map(() => undefined);
@@ -347,7 +347,7 @@ export class ServedShards {
     this.#releasing = undefined;
     for (let shard = 0; shard < this.#status.length; shard++) {
       if (this.#status[shard] === DRAINING) this.#status[shard] = DRAINED;
-      else if (this.#status[shard] === LEFT) this.#status[shard] = NOT_MINE;
+      else if (this.#status[shard] === LEFT) this.#status[shard] = NOT_OWNED;
     }
     // It is too late to acknowledge the release (O-5). The leader will leave this node out of the next map, or has
     // already made a new proposal.
@@ -575,12 +575,12 @@ function afterLoss(before: number, byActive: boolean): number {
     case DRAINING:
       return byActive ? DRAINING : LEFT;
     case DRAINED:
-      return byActive ? DRAINED : NOT_MINE;
+      return byActive ? DRAINED : NOT_OWNED;
     case LEFT:
       return LEFT;
     default:
       // The pending map takes the shard away before this node ever served it, so there is nothing to release.
-      return byActive ? DRAINED : NOT_MINE;
+      return byActive ? DRAINED : NOT_OWNED;
   }
 }
 

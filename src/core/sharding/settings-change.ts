@@ -120,10 +120,10 @@ function resizedSettings(
 ): Partial<ShardSettings> | string {
   if (map === undefined) return 'there is no shard map yet, so the shard count cannot be changed';
   const { shardCount, nextShardCount } = map;
-  const isAgreed = settings.nextShardCount !== 0;
+  const isCommitted = settings.nextShardCount !== 0;
   switch (resize.kind) {
     case 'begin':
-      if (isAgreed || nextShardCount !== undefined)
+      if (isCommitted || nextShardCount !== undefined)
         return (
           `a change to ${nextShardCount ?? settings.nextShardCount} shards is ` +
           'in progress: finish it with --done or --abort'
@@ -144,7 +144,7 @@ function resizedSettings(
         ),
       };
     case 'done':
-      if (!isAgreed) return 'no resize is in progress';
+      if (!isCommitted) return 'no resize is in progress';
       if (nextShardCount !== settings.nextShardCount)
         return 'the new shards have no owners yet: try again in a few seconds';
       // Discard the costs and pins, because they refer to the shards that are being retired.
@@ -156,7 +156,7 @@ function resizedSettings(
         avoided: limitRules(settings.avoided, nextShardCount),
       };
     case 'abort':
-      if (!isAgreed) return 'no resize is in progress';
+      if (!isCommitted) return 'no resize is in progress';
       return { shardCount, nextShardCount: 0, avoided: limitRules(settings.avoided, shardCount) };
   }
 }

@@ -208,8 +208,8 @@ export class MemberUpdates {
   onDead(accusation: Accusation, from: Endpoint | undefined, onSpread?: () => void): void {
     const row = this.#accused(accusation, from);
     if (row === undefined) return;
-    const isFromItself = accusation.from === row.name;
-    const state = isFromItself ? 'left' : 'dead';
+    const isFromSelf = accusation.from === row.name;
+    const state = isFromSelf ? 'left' : 'dead';
     if (!supersedes({ incarnation: accusation.incarnation, state }, row)) return;
     const isSelf = this.#context.isSelf(row.name);
     if (isSelf && !this.#context.isLeaving) {

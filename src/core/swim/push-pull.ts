@@ -17,7 +17,7 @@ import type { SwimContext } from './context.ts';
 import { aliveMessage, type MemberUpdates } from './member-updates.ts';
 import type { Row } from './member-table.ts';
 import type { SwimClaim } from './messages.ts';
-import type { Neighbours } from './neighbours.ts';
+import type { Neighbors } from './neighbors.ts';
 import type { Outbox } from './outbox.ts';
 import { replyAddress } from './ping-responder.ts';
 import type { HeldStream, StreamResponse, Streams } from './streams.ts';
@@ -51,7 +51,7 @@ export interface PushPullsDependencies {
   readonly memberUpdates: MemberUpdates;
   readonly outbox: Outbox;
   readonly streams: Streams;
-  readonly neighbours: Neighbours;
+  readonly neighbors: Neighbors;
 }
 
 export class PushPulls {
@@ -59,16 +59,16 @@ export class PushPulls {
   readonly #memberUpdates: MemberUpdates;
   readonly #outbox: Outbox;
   readonly #streams: Streams;
-  readonly #neighbours: Neighbours;
+  readonly #neighbors: Neighbors;
   readonly #joins: Set<Join> = new Set();
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: SwimContext, { memberUpdates, outbox, streams, neighbours }: PushPullsDependencies) {
+  constructor(context: SwimContext, { memberUpdates, outbox, streams, neighbors }: PushPullsDependencies) {
     this.#context = context;
     this.#memberUpdates = memberUpdates;
     this.#outbox = outbox;
     this.#streams = streams;
-    this.#neighbours = neighbours;
+    this.#neighbors = neighbors;
   }
 
   start(): void {
@@ -97,7 +97,7 @@ export class PushPulls {
           return undefined;
         }
         if (this.#context.delegate.isIgnored?.(replyAddress(message, from)) === true) return undefined;
-        const held = message.isHeld === true ? this.#neighbours.accept(message.sourceNode, id) : undefined;
+        const held = message.isHeld === true ? this.#neighbors.accept(message.sourceNode, id) : undefined;
         if (held !== undefined) return held;
         return {
           bytes: encodeAck({ kind: 'ack', sequence: message.sequence, payload: undefined }),

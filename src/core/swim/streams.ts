@@ -99,9 +99,9 @@ export class Streams {
     const { config, effects, guard, now, stats } = this.#context;
     const id = this.#nextId as StreamId;
     this.#nextId += 2;
-    const bytes = this.#wrap(message, 'dialled');
+    const bytes = this.#wrap(message, 'dialed');
     const request = { bytes, client: options.client, renews: options.renewsDeadline ?? options.deadline === undefined };
-    const decoder = new GuardedStream(guard, 'dialled');
+    const decoder = new GuardedStream(guard, 'dialed');
     const { bytesMax = Number.POSITIVE_INFINITY } = options;
     this.#streams.set(id, { id, peer: to, decoder, request, bytesMax, received: 0, isOpen: false, held: undefined });
     this.#deadlines.set(id, options.deadline ?? now + config.tcpTimeoutMs);
@@ -273,7 +273,7 @@ export class Streams {
    * Compresses the message if that makes it shorter, and then encrypts and labels it. memberlist compresses every
    * stream, but peers accept both forms.
    */
-  #wrap(message: Uint8Array, side: 'dialled' | 'accepted'): Uint8Array {
+  #wrap(message: Uint8Array, side: 'dialed' | 'accepted'): Uint8Array {
     const { config, guard, random } = this.#context;
     return guardStream(config.compression ? compressIfShorter(message) : message, guard, side, random);
   }

@@ -41,7 +41,7 @@ import { MemberUpdates } from './member-updates.ts';
 import type { Accusation } from './member-updates.ts';
 import type { SwimClaim, SwimEffect, SwimInput, SwimMember, SwimRequest } from './messages.ts';
 import { AddressConflicts } from './address-conflicts.ts';
-import { Neighbours } from './neighbours.ts';
+import { Neighbors } from './neighbors.ts';
 import { Outbox } from './outbox.ts';
 import { Prober } from './prober.ts';
 import { PushPulls } from './push-pull.ts';
@@ -65,7 +65,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   readonly #pingResponder: PingResponder;
   readonly #pushPulls: PushPulls;
   readonly #refusals: Refusals;
-  readonly #neighbours: Neighbours;
+  readonly #neighbors: Neighbors;
   #isStarted = false;
   #gossipAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** The pending leave requests, and their deadline. */
@@ -95,12 +95,12 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
       checks: this.#addressConflicts,
       outbox: this.#outbox,
     });
-    this.#neighbours = new Neighbours(this.#context, this.#streams, this.#refusals);
+    this.#neighbors = new Neighbors(this.#context, this.#streams, this.#refusals);
     this.#pushPulls = new PushPulls(this.#context, {
       memberUpdates: this.#memberUpdates,
       outbox: this.#outbox,
       streams: this.#streams,
-      neighbours: this.#neighbours,
+      neighbors: this.#neighbors,
     });
     this.#streams.serve(this.#pushPulls);
     this.#prober = new Prober(this.#context, {
@@ -258,7 +258,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
       default:
         unreachable(input);
     }
-    this.#neighbours.settle();
+    this.#neighbors.settle();
   }
 
   tick(now: MonotonicMs, effects: SwimEffect[]): void {
@@ -279,7 +279,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     // Finish the leave if no other member remains, so that nodes that stop together do not wait for each other.
     if (this.#leaves.length > 0 && this.#context.table.presentCount === 0) this.#endLeave(true);
     if (this.#leaveUntil <= now) this.#endLeave(false);
-    this.#neighbours.settle();
+    this.#neighbors.settle();
   }
 
   /**
@@ -298,7 +298,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     this.#addressConflicts.check();
     this.#tombstones.check();
     this.#refusals.check();
-    this.#neighbours.check();
+    this.#neighbors.check();
     this.#prober.check();
     if (this.#isStarted) this.#memberUpdates.check();
     this.#pushPulls.check();

@@ -97,9 +97,9 @@ export class Tombstones {
       since: row.changedAt,
       silentAt: Number.NEGATIVE_INFINITY,
     });
-    for (const stone of this.#tombstones.values()) {
-      if (this.#tombstones.size <= config.membersMax && now - stone.since <= config.tombstoneMs) break;
-      this.forget(stone.name);
+    for (const tombstone of this.#tombstones.values()) {
+      if (this.#tombstones.size <= config.membersMax && now - tombstone.since <= config.tombstoneMs) break;
+      this.forget(tombstone.name);
     }
   }
 
@@ -112,10 +112,14 @@ export class Tombstones {
   /** Returns true if an alive claim must not be accepted, at least for now, because its member is known to be dead. */
   holdsBack(claim: SwimClaim, from: Endpoint | undefined): boolean {
     const { config, isLeaving, now } = this.#context;
-    const stone = this.#tombstones.get(claim.name);
-    if (stone === undefined || claim.incarnation > stone.incarnation || now - stone.since > config.tombstoneMs)
+    const tombstone = this.#tombstones.get(claim.name);
+    if (
+      tombstone === undefined ||
+      claim.incarnation > tombstone.incarnation ||
+      now - tombstone.since > config.tombstoneMs
+    )
       return false;
-    if (now - stone.silentAt < RECHECK_INTERVAL_MS || isLeaving) return true;
+    if (now - tombstone.silentAt < RECHECK_INTERVAL_MS || isLeaving) return true;
     const pendingCheck = this.#checks.get(claim.name);
     if (pendingCheck === undefined || !sameAddress(pendingCheck.claim, claim)) this.#startCheck(claim, from);
     return true;
@@ -126,9 +130,9 @@ export class Tombstones {
     const check = this.#bySequence.get(sequence);
     if (check === undefined) return false;
     const { claim, from } = check;
-    const stone = present(this.#tombstones.get(claim.name), 'an address check must refer to a tombstone');
+    const tombstone = present(this.#tombstones.get(claim.name), 'an address check must refer to a tombstone');
     this.#end(claim.name);
-    if (stone.hasLeft) return true;
+    if (tombstone.hasLeft) return true;
     this.forget(claim.name);
     this.#dependencies.admit(claim, from);
     return true;
@@ -208,10 +212,10 @@ export class Tombstones {
   #onSilence({ claim, from }: AddressCheck): void {
     const { config, now, queue } = this.#context;
     const { name } = claim;
-    const stone = present(this.#tombstones.get(name), 'an address check must refer to a tombstone');
+    const tombstone = present(this.#tombstones.get(name), 'an address check must refer to a tombstone');
     this.#end(name);
-    stone.silentAt = now;
-    const accusation = { node: name, incarnation: stone.incarnation, from: config.name };
+    tombstone.silentAt = now;
+    const accusation = { node: name, incarnation: tombstone.incarnation, from: config.name };
     queue.add(encodeSuspect({ kind: 'suspect', ...accusation }), { name });
     this.#context.drop('wordOfTheDead', from);
   }

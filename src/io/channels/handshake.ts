@@ -10,7 +10,7 @@ import { observingSockets } from '../tls/grpc-connector.ts';
 /** A longer handshake is put down to a stalled server. */
 const ROUND_TRIP_MS_MAX = 5_000;
 /** How long a slow handshake extends the timeout for pings, because its cause may be a rush of clients. */
-const RUSH_MS = 30_000;
+const BURST_MS = 30_000;
 const SILENCE_CHECK_MS = 250;
 const PING_TIMEOUT = 'grpc.keepalive_timeout_ms';
 
@@ -73,7 +73,7 @@ export class Handshake {
   }
 
   get #pingDelayMs(): number {
-    if (performance.now() - this.steppedAt >= RUSH_MS) return this.roundTripMs;
+    if (performance.now() - this.steppedAt >= BURST_MS) return this.roundTripMs;
     return Math.min(ROUND_TRIP_MS_MAX, this.steppedAt - this.#acceptedAt);
   }
 

@@ -99,9 +99,7 @@ export class EtcdCertificates {
 
 async function load({ caFile, certFile, keyFile }: EtcdCertificateFiles, reading: PemReadOptions): Promise<Loaded> {
   const authorities =
-    caFile === undefined
-      ? await systemAuthorities()
-      : Buffer.from(trustAnchors(readCertificates(caFile, reading)).join(''));
+    caFile === undefined ? await systemCas() : Buffer.from(trustAnchors(readCertificates(caFile, reading)).join(''));
   const certificate = certFile === undefined ? null : Buffer.from(readCertificates(certFile, reading).join(''));
   const key = keyFile === undefined ? null : Buffer.from(readPem(keyFile, reading));
   const subject = certificate === null ? '' : new X509Certificate(certificate).subject;
@@ -135,7 +133,7 @@ interface WithSystemStore {
  * in PEM format. They include the system's certificates (or those in `SSL_CERT_FILE`), those bundled with Node.js, and
  * those in `NODE_EXTRA_CA_CERTS`.
  */
-async function systemAuthorities(env: Readonly<NodeJS.ProcessEnv> = process.env): Promise<Buffer> {
+async function systemCas(env: Readonly<NodeJS.ProcessEnv> = process.env): Promise<Buffer> {
   const named = env['SSL_CERT_FILE'];
   const bundle = named === undefined ? readFirstAvailable(BUNDLES) : readPem(named, { isReload: false });
   const extra = env['NODE_EXTRA_CA_CERTS'];

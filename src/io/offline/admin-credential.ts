@@ -3,7 +3,7 @@
  * voter's files can issue a new credential, even while the node is running.
  */
 import { checkCall, text } from '../../base/arguments.ts';
-import { issueCertificate, newKeyPair } from '../tls/authority.ts';
+import { issueCertificate, newKeyPair } from '../tls/certificate-authority.ts';
 import type { Credential } from '../tls/credential-file.ts';
 import { IdentityDirectory } from '../tls/identity-directory.ts';
 import { StorageError } from '../storage/disk-errors.ts';

@@ -91,7 +91,7 @@ export async function forceNewClusterInEtcd(options: EtcdRecoveryOptions): Promi
   using etcd = await EtcdCalls.open(options);
   if ((await etcd.read(only(layout.end))).length === 0) return undefined;
   await untilLeaderless(etcd, layout, options.ttlSeconds * 1_000 + LEASE_MARGIN_MS);
-  const kvs = await etcd.read(layout.agreed);
+  const kvs = await etcd.read(layout.replicated);
   const end = kvs.find(({ key }) => key === layout.end)?.value;
   if (end === undefined) return undefined;
   const nowMs = Date.now();

@@ -14,7 +14,7 @@ import { present } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { FunkError } from '../../base/errors.ts';
 import { forcedStateInParts, logOfCopy, mintClusterId } from '../../core/cluster/cluster.ts';
-import type { AgreedCopy } from '../../model/cluster/backup.ts';
+import type { StateCopy } from '../../model/cluster/backup.ts';
 import { type ClusterId, type DataId, type LogIndex, memberId, type NodeId, type Term } from '../../model/ids.ts';
 import type { Revision } from '../../model/kv/kv.ts';
 import { EMPTY_CONFIGURATION, type RecoveredLog, type SnapshotMeta } from '../../model/cluster/log.ts';
@@ -121,7 +121,7 @@ export interface OldState {
   readonly uncertain: number;
 }
 
-export function stateOfCopy(copy: Omit<AgreedCopy, 'image'> & { readonly image: Uint8Array | ImageInParts }): OldState {
+export function stateOfCopy(copy: Omit<StateCopy, 'image'> & { readonly image: Uint8Array | ImageInParts }): OldState {
   const { image, meta, uncertain } = copy;
   const isWhole = !('parts' in image);
   const log = logOfCopy({ ...copy, image: isWhole ? image : EMPTY_BYTES });

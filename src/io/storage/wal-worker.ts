@@ -62,7 +62,7 @@ async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
 
 async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRequest): Promise<void> {
   let isQuiet = true;
-  let isMakingSpare = false;
+  let isCreatingSpare = false;
   let spaceCheckAt = 0;
   let yieldAt = 0;
   /** Reads all pending requests first, so that they are written together. */
@@ -84,14 +84,14 @@ async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRe
     } else if (at >= spaceCheckAt) {
       spaceCheckAt = at + SPACE_CHECK_INTERVAL_MS;
       actor.checkFreeSpace();
-      isMakingSpare = true;
+      isCreatingSpare = true;
       isQuiet = false;
-    } else if (isMakingSpare) isMakingSpare = actor.stepSpare();
+    } else if (isCreatingSpare) isCreatingSpare = actor.stepSpare();
     else if (!isQuiet) {
       if (mailbox.wait(SEAL_AFTER_MS)) continue;
       actor.seal();
       isQuiet = true;
-      isMakingSpare = true;
+      isCreatingSpare = true;
     } else if (isLowOnSpace) mailbox.wait(spaceCheckAt - at);
     else if (!mailbox.wait(YIELD_MS)) await mailbox.posted();
   }

@@ -1,19 +1,19 @@
 /** The state that a node needs in order to issue certificates. */
 import type { NodeId } from '../../model/ids.ts';
-import type { Authority } from './authority.ts';
+import type { CertificateAuthority } from './certificate-authority.ts';
 
 export interface CertificateIssuer {
   /** The signing CA, or undefined on a node without the CA key. Only voters have the key. */
-  readonly authority: Authority | undefined;
+  readonly authority: CertificateAuthority | undefined;
   /** The CA that will replace `authority`. */
-  readonly nextAuthority?: Authority | undefined;
+  readonly nextAuthority?: CertificateAuthority | undefined;
   /**
    * Stores a new CA that will replace the current one and, if requested, a new gossip key. Resolves with the value for
    * the rotation's `gossipKey` field.
    */
-  prepareAuthority?(next: Authority, options: { readonly withGossipKey: boolean }): Promise<string>;
+  prepareCa?(next: CertificateAuthority, options: { readonly withGossipKey: boolean }): Promise<string>;
   /** The lifetime of issued certificates. Default: 90 days. */
-  readonly lifeMs?: number | undefined;
+  readonly lifetimeMs?: number | undefined;
   readonly clusterName: string;
   /** The gossip keys that the node currently uses, with the primary key first. */
   readonly gossipKeys: readonly Uint8Array[];

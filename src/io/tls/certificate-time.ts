@@ -1,7 +1,7 @@
 /** Computes how long a node's certificates remain valid, including the CAs that they depend on. */
 import type { X509Certificate } from 'node:crypto';
 import type { TlsMaterial } from './tls-identity.ts';
-import { parseAuthorities } from './trust-anchors.ts';
+import { parseCas } from './trust-anchors.ts';
 
 /** A quarter of a CA's lifetime can be years, which is too early for a warning. */
 const CA_WARNING_MS_MAX: number = 30 * 86_400_000;
@@ -47,10 +47,10 @@ export function certificateTime(material: Material, now: number): CertificateTim
 
 /** Returns the validity of each certificate, sorted by expiry. */
 function readValidities({ certificate, forClients, authorities = [] }: Material): Validity[] {
-  const trusted = parseAuthorities(authorities);
+  const trusted = parseCas(authorities);
   return [certificate, ...(forClients === undefined ? [] : [forClients.certificate])]
     .flatMap((pem) =>
-      buildChain(parseAuthorities([pem]), trusted).map((one, depth) => ({
+      buildChain(parseCas([pem]), trusted).map((one, depth) => ({
         endsAt: Date.parse(one.validTo),
         lifetimeMs: Date.parse(one.validTo) - Date.parse(one.validFrom),
         ca: depth === 0 ? '' : `${subjectOf(one)}, valid until ${one.validTo}`,

@@ -23,7 +23,7 @@ import {
   syncDirectorySync,
   writeDurablySync,
 } from '../storage/durable-files.ts';
-import type { Authority } from './authority.ts';
+import type { CertificateAuthority } from './certificate-authority.ts';
 import type { TlsMaterial } from './tls-identity.ts';
 import { isAccessibleToOthers, renameSync } from '../platform/files.ts';
 
@@ -42,9 +42,9 @@ export interface StoredIdentity {
   readonly identity: Identity;
   readonly material: TlsMaterial;
   /** The signing CA. Only voters have it. */
-  readonly authority: Authority | undefined;
+  readonly authority: CertificateAuthority | undefined;
   /** The CA that will replace `authority`. */
-  readonly nextAuthority?: Authority | undefined;
+  readonly nextAuthority?: CertificateAuthority | undefined;
 }
 
 /** An identity file is missing or damaged, or cannot be read or written. The message names the file. */
@@ -109,7 +109,7 @@ export class IdentityDirectory {
       makeDirectoryDurablySync(draft);
       const write = (name: string, text: string): void => writeDurablySync(join(draft, name), text);
       write(AUTHORITIES, material.authorities.join(''));
-      if (authority !== undefined) write(AUTHORITY, serializeAuthority(authority));
+      if (authority !== undefined) write(AUTHORITY, serializeCa(authority));
       if (gossipKeys.length > 0) write(GOSSIP_KEYS, keyringText(gossipKeys));
       if (isUnfinished) write(UNFINISHED, '');
       // Write this file last, so that its presence proves that the temporary directory is complete.
@@ -140,7 +140,7 @@ export class IdentityDirectory {
    * Replaces the trusted CA certificates.
    * @throws {IdentityFolderError}
    */
-  saveTrustedAuthorities(authorities: readonly string[]): void {
+  saveTrustedCas(authorities: readonly string[]): void {
     this.#replace(AUTHORITIES, authorities.join(''));
   }
 
@@ -156,8 +156,8 @@ export class IdentityDirectory {
    * Saves the CA that this voter uses to sign certificates.
    * @throws {IdentityFolderError}
    */
-  saveAuthority(authority: Authority): void {
-    this.#replace(AUTHORITY, serializeAuthority(authority));
+  saveCa(authority: CertificateAuthority): void {
+    this.#replace(AUTHORITY, serializeCa(authority));
     removeDurablySync(join(this.path, NEXT_AUTHORITY));
   }
 
@@ -165,8 +165,8 @@ export class IdentityDirectory {
    * Saves the CA that will replace the signing CA.
    * @throws {IdentityFolderError}
    */
-  saveNextAuthority(authority: Authority): void {
-    this.#replace(NEXT_AUTHORITY, serializeAuthority(authority));
+  saveNextCa(authority: CertificateAuthority): void {
+    this.#replace(NEXT_AUTHORITY, serializeCa(authority));
   }
 
   /**
@@ -205,9 +205,9 @@ export class IdentityDirectory {
     }
   }
 
-  #authority(name: string): Authority | undefined {
+  #authority(name: string): CertificateAuthority | undefined {
     if (!existsSync(join(this.path, name))) return undefined;
-    const authority = parseAuthority(this.#text(name));
+    const authority = parseCa(this.#text(name));
     if (authority === undefined) throw this.#damaged(name);
     return authority;
   }
@@ -243,12 +243,12 @@ export class IdentityDirectory {
 }
 
 /** Serializes a CA for storage, and for sending it to another voter. */
-export function serializeAuthority({ certificate, bridge = '', key }: Authority): string {
+export function serializeCa({ certificate, bridge = '', key }: CertificateAuthority): string {
   return bridge + certificate + key;
 }
 
 /** Parses a serialized CA. Returns undefined if the text does not contain one. */
-export function parseAuthority(text: string): Authority | undefined {
+export function parseCa(text: string): CertificateAuthority | undefined {
   const certificates = certificatesIn(text);
   const key = KEY.exec(text)?.[0];
   const certificate = certificates.at(-1);

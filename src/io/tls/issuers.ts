@@ -1,14 +1,14 @@
 /** Names the trusted CAs, so that the connections that depend on one can be found without any cryptography. */
 import { X509Certificate } from 'node:crypto';
 import type { PresentedCertificate } from './node-certificates.ts';
-import { parseAuthorities } from './trust-anchors.ts';
+import { parseCas } from './trust-anchors.ts';
 
 export class Issuers {
   /** The CAs by subject and key, which stay the same when a CA's certificate is renewed. */
   readonly #byName: ReadonlyMap<string, X509Certificate>;
 
   constructor(authorities: readonly string[]) {
-    this.#byName = new Map(parseAuthorities(authorities).map((one) => [nameOf(one), one]));
+    this.#byName = new Map(parseCas(authorities).map((one) => [nameOf(one), one]));
   }
 
   has(name: string | undefined): boolean {

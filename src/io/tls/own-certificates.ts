@@ -36,7 +36,7 @@ export interface OwnCertificatesOptions {
   /** The names that nodes' certificates may have. Default: any. */
   readonly names?: Omit<PeerRules, 'issuers'>;
   /** The interval at which the files are polled. Default: 5 s. */
-  readonly lookEveryMs?: number;
+  readonly pollIntervalMs?: number;
   /** Called when the watched files have changed but are rejected. */
   readonly onReloadFailed?: (() => void) | undefined;
 }
@@ -56,7 +56,7 @@ export class OwnCertificates implements Disposable {
     this.#files = files;
     this.#options = options;
     this.identity = new CurrentIdentity(material);
-    const interval = options.lookEveryMs ?? POLL_INTERVAL_MS;
+    const interval = options.pollIntervalMs ?? POLL_INTERVAL_MS;
     for (const path of pathsOf(files)) watchFile(path, { interval, persistent: false }, this.#onTouched);
     // The watcher misses changes that occur between reading the files and its first poll.
     this.#onTouched();
@@ -129,7 +129,7 @@ export class OwnCertificates implements Disposable {
 
   #retryLater(): void {
     clearTimeout(this.#debounceTimer);
-    this.#debounceTimer = setTimeout(this.#onTouched, this.#options.lookEveryMs ?? POLL_INTERVAL_MS).unref();
+    this.#debounceTimer = setTimeout(this.#onTouched, this.#options.pollIntervalMs ?? POLL_INTERVAL_MS).unref();
   }
 }
 

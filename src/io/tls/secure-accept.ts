@@ -27,7 +27,7 @@ const HANDSHAKE_MS = 10_000;
 /** A connection whose handshake could not start for this long is closed, because its client has probably given up. */
 const QUEUED_MS_MAX = 15_000;
 /** The text in the response to a plaintext HTTP request. */
-export const SPEAKS_TLS = 'this port speaks TLS';
+export const TLS_REQUIRED = 'this port speaks TLS';
 /**
  * The delay before a removed node's connection is closed, so that a node that requested its own removal still receives
  * the response. New requests are rejected at once (`Peer.lostAccess`).
@@ -43,7 +43,7 @@ const PLAINTEXT_HTTP_RESPONSE: string = [
   'Content-Type: text/plain; charset=utf-8',
   'Connection: close',
   '',
-  `${SPEAKS_TLS}: use https://\n`,
+  `${TLS_REQUIRED}: use https://\n`,
 ].join('\r\n');
 
 /** How the etcd port differs from the other ports. */

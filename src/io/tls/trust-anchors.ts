@@ -26,7 +26,7 @@ export function trustAnchors(authorities: readonly string[]): string[] {
 }
 
 /** Returns the certificates that TLS can use. */
-export function parseAuthorities(authorities: readonly string[]): X509Certificate[] {
+export function parseCas(authorities: readonly string[]): X509Certificate[] {
   const certificates = authorities.flatMap((text) => text.match(CERTIFICATE) ?? []);
   return certificates.flatMap((one) => parse(one) ?? []).filter(hasReadableKey);
 }

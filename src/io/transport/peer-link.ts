@@ -32,7 +32,7 @@ export class PeerLink {
   readonly #main: PeerConnection;
   readonly #queue: SendQueue;
   #express: PeerConnection | undefined;
-  #expressDialledAt: number = Number.NEGATIVE_INFINITY;
+  #expressDialedAt: number = Number.NEGATIVE_INFINITY;
   #expressUsedAt: number = Number.NEGATIVE_INFINITY;
   #hasExpressFailed = false;
   #usedAt: number;
@@ -135,8 +135,8 @@ export class PeerLink {
 
   #useExpress(now: number): PeerConnection | undefined {
     this.#expressUsedAt = now;
-    if (this.#express !== undefined || now - this.#expressDialledAt < REDIAL_MS) return this.#express;
-    this.#expressDialledAt = now;
+    if (this.#express !== undefined || now - this.#expressDialedAt < REDIAL_MS) return this.#express;
+    this.#expressDialedAt = now;
     this.#express = new PeerConnection(this.endpoint, this.#dialer, {
       message: (bytes) => this.#express?.stream.send(bytes),
       opened: () => this.#pump(),

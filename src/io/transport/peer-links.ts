@@ -92,7 +92,7 @@ export class PeerLinks implements AsyncDisposable {
   #acceptErrors = 0;
   #malformed = 0;
   readonly #links: Map<MemberId, PeerLink> = new Map();
-  readonly #dialled: Map<MemberId, { readonly address: string; readonly at: number }> = new Map();
+  readonly #dialed: Map<MemberId, { readonly address: string; readonly at: number }> = new Map();
   readonly #sendFailures: Map<NodeId, number> = new Map();
   readonly #incoming: Set<Incoming> = new Set();
   readonly #replies: ReplyStreams = new ReplyStreams();
@@ -283,11 +283,11 @@ export class PeerLinks implements AsyncDisposable {
     const address = formatEndpoint(endpoint);
     if (held !== undefined) this.#drop(to, held);
     const now = this.#now();
-    const dialled = this.#dialled.get(to);
-    if (dialled?.address === address && now - dialled.at < REDIAL_MS) return undefined;
+    const dialed = this.#dialed.get(to);
+    if (dialed?.address === address && now - dialed.at < REDIAL_MS) return undefined;
     if (this.#links.size >= LINKS_MAX) return undefined;
-    if (dialled !== undefined) this.#stats.reconnects += 1;
-    this.#dialled.set(to, { address, at: now });
+    if (dialed !== undefined) this.#stats.reconnects += 1;
+    this.#dialed.set(to, { address, at: now });
     const link = this.#dial(to, endpoint);
     this.#links.set(to, link);
     return link;
@@ -328,7 +328,7 @@ export class PeerLinks implements AsyncDisposable {
 
   #dropAll(): void {
     for (const [peer, link] of this.#links) this.#drop(peer, link);
-    this.#dialled.clear();
+    this.#dialed.clear();
   }
 
   #drop(peer: MemberId, link: PeerLink): void {
@@ -357,10 +357,10 @@ export class PeerLinks implements AsyncDisposable {
       if (link.isClosed) this.#links.delete(peer);
       else if (link.isWaiting) this.#sweepIn(SWEEP_MS);
     }
-    for (const [peer, { at }] of this.#dialled)
-      if (now - at > UNUSED_MS && !this.#links.has(peer)) this.#dialled.delete(peer);
+    for (const [peer, { at }] of this.#dialed)
+      if (now - at > UNUSED_MS && !this.#links.has(peer)) this.#dialed.delete(peer);
     for (const incoming of this.#incoming) if (incoming.isEchoPending) this.#echo(incoming, now);
-    if (this.#dialled.size + this.#links.size > 0) this.#sweepIn(IDLE_SWEEP_MS);
+    if (this.#dialed.size + this.#links.size > 0) this.#sweepIn(IDLE_SWEEP_MS);
   }
 
   /** Returns the handler for the frames that come back on an outgoing connection. */

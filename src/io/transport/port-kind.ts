@@ -6,7 +6,7 @@ import type { ClientHttp2Session } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecured } from 'node:tls';
 import { checkCall, fields, text, wholeNumber } from '../../base/arguments.ts';
-import { SPEAKS_TLS } from '../tls/secure-accept.ts';
+import { TLS_REQUIRED } from '../tls/secure-accept.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
 /** The kind of service on a port. `gRPC` and `HTTP` mean that the port belongs to another program. */
@@ -102,7 +102,7 @@ function grpcStatus(session: ClientHttp2Session, path: string): Promise<number |
 async function httpKind(at: Endpoint): Promise<PortKind | undefined> {
   const request = Buffer.from(`GET /readyz HTTP/1.1\r\nHost: ${formatEndpoint(at)}\r\nConnection: close\r\n\r\n`);
   let response = String(await probePort(at, request));
-  if (response.includes(SPEAKS_TLS)) {
+  if (response.includes(TLS_REQUIRED)) {
     const kind = await grpcKind(at, 'https');
     if (kind !== undefined) return kind;
     const secured = connectSecured({ host: at.host, port: at.port, ...UNCHECKED });

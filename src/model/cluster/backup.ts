@@ -5,7 +5,7 @@ import type { LogIndex, NodeId, Term } from '../ids.ts';
 import type { SnapshotMeta } from './log.ts';
 import type { ImageInParts } from './snapshot-parts.ts';
 
-export interface AgreedCopy {
+export interface StateCopy {
   /** The snapshot metadata, which identifies the cluster and the last included entry. */
   readonly meta: SnapshotMeta;
   /** The state after the last included entry has been applied. */
@@ -30,7 +30,7 @@ export interface AgreedCopy {
   readonly mapVersion: LogIndex;
 }
 
-export interface Backup extends AgreedCopy {
+export interface Backup extends StateCopy {
   readonly takenBy: NodeId;
   /** The time at which the backup was taken, in Unix milliseconds according to the source node's clock. */
   readonly takenAt: number;

@@ -9,8 +9,8 @@ export const TAG_ROLE = 'fn.role';
 export const TAG_DATA_ID = 'fn.stamp';
 
 /**
- * The highest log feature that the node supports (model/cluster/features.ts). It is absent in version 0.1.0, which supports
- * none.
+ * The highest log feature that the node supports (model/cluster/features.ts). It is absent in version 0.1.0, which
+ * supports none.
  */
 export const TAG_FEATURES = 'fn.reads';
 
@@ -58,8 +58,8 @@ export const TAG_REMOVED = 'fn.removed';
  */
 export const TAG_DRAINED = 'fn.drained';
 
-/** The node's progress in a CA rotation (io/tls/authority-exchange.ts). It is absent at other times. */
-export const TAG_AUTHORITY = 'fn.authority';
+/** The node's progress in a CA rotation (io/tls/ca-rotation.ts). It is absent at other times. */
+export const TAG_CA = 'fn.authority';
 
 /** The digest of the complete tag set, if gossip carries only some of the node's tags (wire/serf/tag-set.ts). */
 export const TAG_SET = 'fn.tags';
@@ -72,13 +72,7 @@ export const TAG_CERTIFICATE = 'fn.cn';
 export const TAG_CERTIFICATE_ID = 'fn.cert';
 
 /** The tags that decide which certificates other nodes trust. Only the node itself can set or remove them. */
-export const TRUST_TAGS: readonly string[] = [
-  TAG_PLAIN,
-  TAG_CERTIFICATE,
-  TAG_CERTIFICATE_ID,
-  TAG_AUTHORITY,
-  TAG_REMOVED,
-];
+export const TRUST_TAGS: readonly string[] = [TAG_PLAIN, TAG_CERTIFICATE, TAG_CERTIFICATE_ID, TAG_CA, TAG_REMOVED];
 
 /** Set to `low` or `full` while a voter is low on disk space for its log. It is absent otherwise. */
 export const TAG_STORAGE = 'fn.storage';

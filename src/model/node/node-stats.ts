@@ -4,7 +4,7 @@
  */
 import type { EntityClassStats, EntityCounts } from '../workloads/entity-counts.ts';
 import type { TaskCounts } from '../workloads/task-sets.ts';
-import type { DestinationTrouble } from '../workloads/destination-troubles.ts';
+import type { DestinationProblem } from '../workloads/destination-problems.ts';
 import type { KvStats } from '../kv/kv.ts';
 import type { LoadSummary } from '../shards/shard-load.ts';
 
@@ -262,7 +262,7 @@ export interface RoutingStats {
   /** A histogram of wait times, in seconds. */
   readonly waits: RoundTrips;
   /** The waits, retries and rejections, broken down by destination. It is absent if there are none. */
-  readonly troubles?: readonly DestinationTrouble[];
+  readonly troubles?: readonly DestinationProblem[];
 }
 
 export interface NodeStats {

@@ -33,13 +33,13 @@ export interface Caller extends Peer {
 }
 
 /** The management permissions. Each one includes the ones listed before it. None of them grants access to keys. */
-export type ManagementRight = 'read' | 'operate' | 'admin';
+export type ManagementPermission = 'read' | 'operate' | 'admin';
 
 /**
  * The roles that grant the management permissions. Like any other role, they can also have key permissions. The `root`
  * role can be granted to any user without being created first.
  */
-export const MANAGEMENT_ROLES: Readonly<Record<ManagementRight, string>> = {
+export const MANAGEMENT_ROLES: Readonly<Record<ManagementPermission, string>> = {
   read: 'funknode-read',
   operate: 'funknode-operate',
   admin: 'root',
@@ -48,7 +48,7 @@ export const MANAGEMENT_ROLES: Readonly<Record<ManagementRight, string>> = {
 export type AccessRequirement =
   /** The caller may be any user or node in the cluster. */
   | { readonly kind: 'known' }
-  | { readonly kind: 'manage'; readonly right: ManagementRight }
+  | { readonly kind: 'manage'; readonly permission: ManagementPermission }
   | { readonly kind: 'readKeys' | 'writeKeys'; readonly range: KeyRange };
 
 /** The authenticated user or node behind a caller, and its permissions. */
@@ -59,7 +59,7 @@ export interface Principal {
   readonly shown: 'certificate' | 'token' | 'password' | 'none';
   /** The time at which the credential expires, in Unix milliseconds. */
   readonly endsAt: number | undefined;
-  readonly rights: readonly ManagementRight[];
+  readonly rights: readonly ManagementPermission[];
   readonly roles: readonly string[];
   readonly permissions: readonly KeyPermission[];
 }

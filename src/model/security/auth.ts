@@ -71,7 +71,7 @@ export interface LoginKey {
  * certificates. In the second phase, the new CA signs, and every node gets a certificate from it. When the rotation is
  * complete, it is removed from the store, and each node trusts the CA that signed its own certificate.
  */
-export interface AuthorityExchange {
+export interface CaRotation {
   readonly phase: 'trusting' | 'signing';
   /** The certificates of the old and the new CA, in PEM. */
   readonly former: string;
@@ -115,7 +115,7 @@ export type AuthChange =
   /** Adds a login key, and removes those that have expired as of `now`. */
   | { readonly kind: 'addLoginKey'; readonly key: LoginKey; readonly now: number }
   /** Starts a CA rotation, or replaces a rotation whose new CA has not started signing. */
-  | ({ readonly kind: 'exchangeAuthority' } & Omit<AuthorityExchange, 'phase'>)
+  | ({ readonly kind: 'exchangeAuthority' } & Omit<CaRotation, 'phase'>)
   /** `next` identifies the rotation that the change applies to. */
   | { readonly kind: 'signByNextAuthority' | 'endAuthorityExchange'; readonly next: string }
   | { readonly kind: 'shutOutNode'; readonly node: NodeId; readonly by: string }
@@ -135,7 +135,7 @@ export interface AuthView {
   /** The login keys, oldest first. */
   readonly loginKeys: readonly LoginKey[];
   /** The CA rotation in progress, if any. */
-  readonly exchange: AuthorityExchange | undefined;
+  readonly exchange: CaRotation | undefined;
   /** The removed nodes, sorted by ID. */
   readonly shutOut: readonly ShutOutNode[];
 }

@@ -1,5 +1,5 @@
 /** The counters that an application's router has collected since its last report. The node aggregates them. */
-import type { DestinationTrouble } from './destination-troubles.ts';
+import type { DestinationProblem } from './destination-problems.ts';
 import type { EntityClassStats, EntityCounts } from './entity-counts.ts';
 import type { TaskCounts } from './task-sets.ts';
 
@@ -23,7 +23,7 @@ export interface RoutingReport {
    */
   readonly waits: { readonly sum: number; readonly count: number; readonly counts: readonly number[] };
   /** The waits, retries and rejections, broken down by destination. It is absent if there are none. */
-  readonly troubles?: readonly DestinationTrouble[];
+  readonly troubles?: readonly DestinationProblem[];
   /** The current totals, if the service consists of entities. */
   readonly entities?: EntityCounts;
   readonly entityClasses?: readonly EntityClassStats[];

@@ -68,7 +68,7 @@ export class JobMonitor {
   #sweepAt = 0;
   /** By key prefix. */
   #queues: ReadonlyMap<string, QueueState> = new Map();
-  #troubled: readonly FoundJob[] = [];
+  #unhealthy: readonly FoundJob[] = [];
   #pollAt = 0;
 
   constructor(
@@ -103,7 +103,7 @@ export class JobMonitor {
     if (!isCurrent || role !== 'Leader') {
       this.problems = {};
       this.#queues = new Map();
-      this.#troubled = [];
+      this.#unhealthy = [];
       return;
     }
     if (startedAt < this.#pollAt) return;
@@ -133,7 +133,7 @@ export class JobMonitor {
     // The limit on series must not drop a job that has a problem.
     const found = survey.isComplete
       ? survey.jobs
-      : [...this.#troubled, ...survey.jobs, ...(this.#handle.view().role === 'Leader' ? this.#jobs : [])];
+      : [...this.#unhealthy, ...survey.jobs, ...(this.#handle.view().role === 'Leader' ? this.#jobs : [])];
     const distinct = [...new Map(found.map((job) => [job.prefix, job])).values()];
     const jobs = ['queue', 'schedule'].flatMap((kind) =>
       distinct.filter((job) => job.kind === kind).slice(0, JOBS_MAX),
@@ -197,11 +197,11 @@ export class JobMonitor {
       failingSchedules: [],
     };
     const states = new Map<string, QueueState>();
-    const troubled: FoundJob[] = [];
+    const unhealthy: FoundJob[] = [];
     const assessJob = async (job: FoundJob): Promise<void> => {
       const report = (list: JobList): void => {
         problems[list].push(job);
-        troubled.push(job);
+        unhealthy.push(job);
       };
       const wall = this.#wall();
       const { queues, schedules } = await summarizeJobs(this.#range, { jobs: [job] }, wall, false);
@@ -224,7 +224,7 @@ export class JobMonitor {
       await Promise.all(this.#jobs.slice(at, at + BATCH_JOBS).map(assessJob));
     this.problems = problems;
     this.#queues = states;
-    this.#troubled = troubled;
+    this.#unhealthy = unhealthy;
   }
 
   async #readProgress(prefix: string, summary: QueueSummary): Promise<QueueState> {

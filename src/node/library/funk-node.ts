@@ -497,7 +497,7 @@ export class FunkNode implements AsyncDisposable {
       // A node in a test cluster does not use any of this machine's network interfaces.
       if (!(CREATE_RUNNER in this.#hooks)) this.#config = await withAddress(this.#config, wait);
       this.#stopRequested.signal.throwIfAborted();
-      this.#opening = this.#makeRunner();
+      this.#opening = this.#createRunner();
       this.#runner = await this.#opening;
       isStarted = await this.#tryStart(this.#runner);
     }
@@ -546,7 +546,7 @@ export class FunkNode implements AsyncDisposable {
     else logger.child(topic).log(level, topic, { text });
   }
 
-  async #makeRunner(): Promise<NodeRunner> {
+  async #createRunner(): Promise<NodeRunner> {
     // The faults in a test cluster are intended, and it has no real ports.
     const isReal = !(CREATE_RUNNER in this.#hooks);
     const fallback = isReal ? processWarningLogger(this.#stopRequested.signal) : undefined;

@@ -29,7 +29,7 @@ export class LivenessRuntime {
   /** Binds the socket for the host's address family. Rejects with the system error. */
   open(at: Endpoint): Promise<Endpoint> {
     const family = isIPv6(at.host) ? 'udp6' : 'udp4';
-    const socket = this.#makeSocket(family);
+    const socket = this.#openSocket(family);
     return new Promise((resolve, reject) => {
       const failed = (cause: Error): void => {
         this.#sockets.delete(family);
@@ -62,7 +62,7 @@ export class LivenessRuntime {
     return Promise.all(closing).then(() => undefined);
   }
 
-  #makeSocket(family: 'udp4' | 'udp6'): Socket {
+  #openSocket(family: 'udp4' | 'udp6'): Socket {
     const socket = createSocket({ type: family, ipv6Only: family === 'udp6' });
     socket.on('message', (bytes, from) => {
       this.step({ kind: 'datagram', from: { host: from.address, port: from.port }, bytes: plainBytes(bytes) });
@@ -97,7 +97,7 @@ export class LivenessRuntime {
   #send(to: Endpoint, bytes: Uint8Array): void {
     if (to.port === 0 || this.#closed) return;
     const family = isIPv6(to.host) ? 'udp6' : 'udp4';
-    const socket = this.#sockets.get(family) ?? this.#makeSocket(family);
+    const socket = this.#sockets.get(family) ?? this.#openSocket(family);
     socket.send(bytes, to.port, to.host, () => undefined);
   }
 

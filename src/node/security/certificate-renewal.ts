@@ -8,8 +8,8 @@ import { backoffMs } from '../../base/backoff.ts';
 import type { IssuedCertificate } from '../../client/certificate-request.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { CERTIFICATE_LIFE_MS, BACKDATE_MS } from '../../io/tls/authority.ts';
-import { signerOf } from '../../io/tls/authority-exchange.ts';
+import { CERTIFICATE_LIFETIME_MS, BACKDATE_MS } from '../../io/tls/certificate-authority.ts';
+import { signerOf } from '../../io/tls/ca-rotation.ts';
 import { parseCertificateIdentity } from '../../io/tls/identity-directory.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import type { Logger } from '../../model/ports/logger.ts';
@@ -35,7 +35,7 @@ export interface RenewalDependencies {
    * The lifetime for certificates that a voter signs for itself. A certificate with a longer lifetime is renewed as if
    * it had this lifetime.
    */
-  readonly lifeMs?: number | undefined;
+  readonly lifetimeMs?: number | undefined;
 }
 
 export class CertificateRenewal implements Disposable {
@@ -108,7 +108,7 @@ export class CertificateRenewal implements Disposable {
 
   #schedule(): void {
     clearTimeout(this.#timer);
-    const { security, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#deps;
+    const { security, now, lifetimeMs = CERTIFICATE_LIFETIME_MS } = this.#deps;
     const { certificate } = security.identity.material;
     const { validFrom, validTo } = new X509Certificate(certificate);
     const issuedAt = Date.parse(validFrom) + BACKDATE_MS;
@@ -120,7 +120,7 @@ export class CertificateRenewal implements Disposable {
       signing !== undefined &&
       now() < Date.parse(validFrom) &&
       now() >= Date.parse(new X509Certificate(signing.certificate).validFrom);
-    const inMs = isEarly ? 0 : issuedAt + Math.min(endsAt - issuedAt, lifeMs) / 2 - now();
+    const inMs = isEarly ? 0 : issuedAt + Math.min(endsAt - issuedAt, lifetimeMs) / 2 - now();
     // After a failure, retry after a tenth of the remaining time. A node that has been down for a long time tries
     // immediately.
     const laterMs = this.#logged === '' ? 0 : (endsAt - now()) / 10;
@@ -137,12 +137,12 @@ export class CertificateRenewal implements Disposable {
   }
 
   async #obtainCertificate(): Promise<Pick<TlsMaterial, 'certificate' | 'key'>> {
-    const { security, config, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#deps;
+    const { security, config, now, lifetimeMs = CERTIFICATE_LIFETIME_MS } = this.#deps;
     const identity = parseCertificateIdentity(security.identity.material.certificate);
     const authority = security.keys.signing;
     const signer = this.#signer;
     if (authority !== undefined && identity !== undefined)
-      return ownCertificate(authority, identity, { config: config(), now: now(), lifeMs });
+      return ownCertificate(authority, identity, { config: config(), now: now(), lifetimeMs });
     const isWanted = ({ material }: IssuedCertificate): boolean =>
       signer === undefined || signerOf(material.certificate, [signer]) !== undefined;
     const { material } = await requestCertificateFromVoter({ ...this.#deps, signal: this.#stop.signal }, isWanted);

@@ -4,7 +4,7 @@
  * check, gossip would silently drop the packets that it cannot decrypt.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { NodeNotReachedError, fetchPresentedAuthority, WrongAuthorityError } from '../../io/tls/presented-authority.ts';
+import { NodeNotReachedError, fetchPresentedCa, WrongAuthorityError } from '../../io/tls/presented-ca.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { fingerprintOf } from '../../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
@@ -58,7 +58,7 @@ export class ForeignClusters implements Disposable {
     if (signal.aborted || members.some(({ tags }) => tags.get(TAG_EP_SERF) === formatEndpoint(at))) return;
     const [authority = ''] = identity.material.authorities;
     try {
-      await fetchPresentedAuthority(at, { fingerprint: fingerprintOf(authority), now: now(), signal });
+      await fetchPresentedCa(at, { fingerprint: fingerprintOf(authority), now: now(), signal });
     } catch (error) {
       const what = error instanceof WrongAuthorityError ? 'was secured separately' : 'is not secured';
       const isResponse =

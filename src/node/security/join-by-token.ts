@@ -13,7 +13,7 @@ import {
 import { ConfigError } from '../../config/config-error.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import { SystemRandom } from '../../io/system-random.ts';
-import { NodeNotReachedError, WrongAuthorityError } from '../../io/tls/presented-authority.ts';
+import { NodeNotReachedError, WrongAuthorityError } from '../../io/tls/presented-ca.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { browse } from '../../servers/discovery/browse.ts';

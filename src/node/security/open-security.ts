@@ -12,8 +12,14 @@ import { readGossipKeys } from '../../config/gossip-keys.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import { runningProcess } from '../../io/storage/directory-lock.ts';
 import { decideAmongSiblings } from '../../io/storage/sibling-slots.ts';
-import { type Authority, createAuthority, issueCertificate, newDomain, newKeyPair } from '../../io/tls/authority.ts';
-import { AuthorityKeys } from '../../io/tls/authority-keys.ts';
+import {
+  type CertificateAuthority,
+  createCa,
+  issueCertificate,
+  newDomain,
+  newKeyPair,
+} from '../../io/tls/certificate-authority.ts';
+import { CaKeys } from '../../io/tls/ca-keys.ts';
 import { CurrentIdentity } from '../../io/tls/current-identity.ts';
 import { isReadableByAll } from '../../io/platform/files.ts';
 import { IdentityDirectory, parseCertificateIdentity, type StoredIdentity } from '../../io/tls/identity-directory.ts';
@@ -59,7 +65,7 @@ export interface SecurityStart {
   /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
   /** Lets tests set the lifetime of renewed and issued certificates. Default: 90 days. */
-  readonly certificateLifeMs?: number | undefined;
+  readonly certificateLifetimeMs?: number | undefined;
   /** Called when changed certificate files are rejected. */
   readonly onReloadFailed?: () => void;
   /** Aborts the wait to join a cluster. */
@@ -69,7 +75,7 @@ export interface SecurityStart {
 export interface NodeSecurity {
   readonly identity: CurrentIdentity;
   /** The CA keys that a voter uses to sign certificates. */
-  readonly keys: AuthorityKeys;
+  readonly keys: CaKeys;
   /** The identity's directory, or undefined if the identity is kept only in memory. */
   readonly directory: IdentityDirectory | undefined;
   /**
@@ -114,8 +120,7 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     checkWayBack(directory, start);
     await waitUntilValid(directory, kept, start);
     // Either the cluster rotated its CA while this node was down, or the token is for a different cluster.
-    if (token !== undefined && !matchesTrustedAuthority(token, kept))
-      return await rejoin(start, directory, token, kept);
+    if (token !== undefined && !matchesTrustedCa(token, kept)) return await rejoin(start, directory, token, kept);
     const unusableReason = findCertificateProblem(kept, start);
     const usable =
       unusableReason === undefined ? kept : kept.authority && renewed(kept.authority, directory, kept, start);
@@ -277,12 +282,12 @@ export function hostsOf({ endpoints, interface: on }: NodeConfig): readonly stri
 
 /** Issues a certificate for this node using its local CA key. Only voters can do this. */
 export function ownCertificate(
-  authority: Authority,
+  authority: CertificateAuthority,
   identity: Identity,
-  { config, now, lifeMs }: { readonly config: NodeConfig; readonly now: number; readonly lifeMs?: number },
+  { config, now, lifetimeMs }: { readonly config: NodeConfig; readonly now: number; readonly lifetimeMs?: number },
 ): Pick<TlsMaterial, 'certificate' | 'key'> {
   const { privateKey, publicKey } = newKeyPair();
-  const request = { identity, publicKey, hosts: hostsOf(config), now, ...(lifeMs !== undefined && { lifeMs }) };
+  const request = { identity, publicKey, hosts: hostsOf(config), now, ...(lifetimeMs !== undefined && { lifetimeMs }) };
   return { certificate: issueCertificate(authority, request), key: privateKey };
 }
 
@@ -298,7 +303,7 @@ async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<No
     identity.setPlaintextMode(await fetchSecuringRound(start, identity.material));
     const parts = {
       identity,
-      keys: new AuthorityKeys(undefined, undefined),
+      keys: new CaKeys(undefined, undefined),
       directory: undefined,
       // Only a single-member cluster may omit the key. A random one keeps everyone else out of gossip.
       gossipKeys: (encrypt ?? keyringFile) === undefined ? [new Uint8Array(randomBytes(GOSSIP_KEY_BYTES))] : undefined,
@@ -340,7 +345,7 @@ function checkedToken(text: string): string {
   return text.trim();
 }
 
-function matchesTrustedAuthority(token: string, { material }: StoredIdentity): boolean {
+function matchesTrustedCa(token: string, { material }: StoredIdentity): boolean {
   const parts = parseToken(token);
   return typeof parts === 'string' || material.authorities.some((one) => fingerprintOf(one) === parts.fingerprint);
 }
@@ -422,7 +427,7 @@ type ResolvedSecurityStart = SecurityStart & { readonly plain: PlainConnections 
 function createSecuredCluster(start: ResolvedSecurityStart, directory: IdentityDirectory | undefined): NodeSecurity {
   const { config, nodeId, now } = start;
   const domain = newDomain();
-  const authority = createAuthority(domain, now());
+  const authority = createCa(domain, now());
   const identity: Identity = { kind: 'node', domain, role: 'voter', nodeId };
   const material = {
     ...ownCertificate(authority, identity, { config, now: now() }),
@@ -437,7 +442,7 @@ function createSecuredCluster(start: ResolvedSecurityStart, directory: IdentityD
 }
 
 function renewed(
-  authority: Authority,
+  authority: CertificateAuthority,
   directory: IdentityDirectory,
   { identity, material, nextAuthority }: StoredIdentity,
   { config, now }: SecurityStart,
@@ -486,7 +491,7 @@ async function join(
   warnOfClockSkew(logger, clockAheadMs);
   saveRound(start.dataDir, plain);
   directory?.create({ material, authority }, gossipKeys);
-  if (nextAuthority !== undefined) directory?.saveNextAuthority(nextAuthority);
+  if (nextAuthority !== undefined) directory?.saveNextCa(nextAuthority);
   if (directory === undefined) {
     const text = 'this node keeps its certificate only in memory: every start requires an unexpired token';
     logger.log('info', 'security', { text });
@@ -515,7 +520,7 @@ function secured(
   const checks = { gossipVerifyIncoming: verifyIncoming, gossipVerifyOutgoing: verifyOutgoing };
   return {
     identity: new CurrentIdentity(material, plain),
-    keys: new AuthorityKeys(directory, authority, nextAuthority),
+    keys: new CaKeys(directory, authority, nextAuthority),
     directory,
     isUnfinished: directory?.isUnfinished === true,
     gossipChecksForRound: (round) => (hasOwnKeys ? undefined : gossipChecks(round)),

@@ -3,8 +3,8 @@
  * during a CA rotation.
  */
 import { CallRefusedError } from '../../client/client-errors.ts';
-import { signerOf } from '../../io/tls/authority-exchange.ts';
-import { fetchPresentedNode } from '../../io/tls/presented-authority.ts';
+import { signerOf } from '../../io/tls/ca-rotation.ts';
+import { fetchPresentedNode } from '../../io/tls/presented-ca.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { reportsRemoval } from '../../model/cluster/removal.ts';
@@ -28,7 +28,7 @@ export async function findRejectionCause(
     signal.throwIfAborted();
     if (presented === undefined || presented.domain !== material.domain) continue;
     const why =
-      material.domain !== undefined && isFromUnknownAuthority(presented.chain, material)
+      material.domain !== undefined && isFromUnknownCa(presented.chain, material)
         ? rotationMessage(at)
         : await refusalAt(at, material, signal);
     if (why !== undefined) return why;
@@ -36,7 +36,7 @@ export async function findRejectionCause(
   return undefined;
 }
 
-function isFromUnknownAuthority([own, ...others]: readonly string[], { authorities }: TlsMaterial): boolean {
+function isFromUnknownCa([own, ...others]: readonly string[], { authorities }: TlsMaterial): boolean {
   return (
     own !== undefined && signerOf(own, authorities) === undefined && !others.some((one) => authorities.includes(one))
   );

@@ -3,7 +3,7 @@
  * `peer-registry.ts` applies the records to a connection.
  */
 import { RefusedError } from '../../api/handle-errors.ts';
-import { BACKDATE_MS, CERTIFICATE_LIFE_MS } from '../../io/tls/authority.ts';
+import { BACKDATE_MS, CERTIFICATE_LIFETIME_MS } from '../../io/tls/certificate-authority.ts';
 import { nameDigest } from '../../io/tls/node-certificates.ts';
 import { fingerprintOf } from '../../io/tls/token-text.ts';
 import type { AuthChange, AuthView } from '../../model/security/auth.ts';
@@ -255,7 +255,7 @@ export class BuiltInCaPlans implements RevocationPlans {
     const expiringUpTo = previous !== undefined && previous.expiresAt > 0 ? previous.before : 0;
     const expires = (holder?.expiresAt ?? 0) > 0 && this.#recordsOf(node).every(({ before }) => before <= expiringUpTo);
     // The node may have renewed its certificate since its last announcement.
-    const expiresAt = expires && now !== undefined ? now + CERTIFICATE_LIFE_MS : 0;
+    const expiresAt = expires && now !== undefined ? now + CERTIFICATE_LIFETIME_MS : 0;
     const name = caDigest(auth.exchange?.next ?? (authorities.at(-1) as string));
     return replacement({ node, member: '', name, key: '', sharing: 'own', by: '', expiresAt }, previous);
   }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { changeAuth, readAuth } from '../../api/access/auth-store.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
-import { type Authority, issueCertificate, newKeyPair } from '../../io/tls/authority.ts';
+import { type CertificateAuthority, issueCertificate, newKeyPair } from '../../io/tls/certificate-authority.ts';
 import {
   type Credential,
   CredentialFileError,
@@ -122,7 +122,7 @@ async function enforce({ security, store, logger }: SecuredCluster, credential: 
   logger.log('info', 'secured', { text: `the cluster is secured: ${who}`, ...(credential && { credential }) });
 }
 
-function rootCredential(authority: Authority, { security, handle, now }: SecuredCluster): Credential {
+function rootCredential(authority: CertificateAuthority, { security, handle, now }: SecuredCluster): Credential {
   const { authorities, domain = '' } = security.identity.material;
   const { privateKey, publicKey } = newKeyPair();
   const identity = { kind: 'user', domain, user: ROOT } as const;

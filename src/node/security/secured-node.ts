@@ -12,7 +12,7 @@ import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
 import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { AuthorityFollower } from './authority-follower.ts';
+import { CaFollower } from './ca-follower.ts';
 import type { UserAccess } from '../../servers/access/user-access.ts';
 import type { ManagementServerOptions } from '../../servers/management/server.ts';
 import { CertificateRenewal } from './certificate-renewal.ts';
@@ -55,10 +55,10 @@ export class SecuredNode implements AsyncDisposable {
   readonly #revoked: RevocationList;
   readonly #logger: Logger;
   readonly #now: () => number;
-  readonly #lifeMs: number | undefined;
+  readonly #lifetimeMs: number | undefined;
   readonly #peers: readonly Endpoint[];
   #renewal: CertificateRenewal | undefined;
-  #follower: AuthorityFollower | undefined;
+  #follower: CaFollower | undefined;
   #endClockCheck: () => void = () => undefined;
   #endPeerCheck: () => void = () => undefined;
   #foreign: ForeignClusters | undefined;
@@ -68,8 +68,8 @@ export class SecuredNode implements AsyncDisposable {
   #announce: () => void = () => undefined;
 
   private constructor(security: NodeSecurity, start: SecurityStart) {
-    const { logger, now, dataDir, peers, certificateLifeMs } = start;
-    this.#lifeMs = certificateLifeMs;
+    const { logger, now, dataDir, peers, certificateLifetimeMs } = start;
+    this.#lifetimeMs = certificateLifetimeMs;
     this.#peers = peers;
     this.#security = security;
     this.#rounds = new SecureRounds({ identity: security.identity, dataDir, logger });
@@ -167,11 +167,11 @@ export class SecuredNode implements AsyncDisposable {
       get nextAuthority() {
         return keys.next;
       },
-      prepareAuthority: async (next, { withGossipKey }) => {
+      prepareCa: async (next, { withGossipKey }) => {
         keys.prepare(next);
         return withGossipKey ? ((await this.#gossipKeysOf(loop)?.create()) ?? '') : '';
       },
-      lifeMs: this.#lifeMs,
+      lifetimeMs: this.#lifetimeMs,
       clusterName: config.clusterName,
       get gossipKeys() {
         return loop.cluster.gossipKeys;
@@ -228,9 +228,9 @@ export class SecuredNode implements AsyncDisposable {
     this.#foreign = new ForeignClusters({ ...parts, identity });
     const store = new LocalStoreAccess(loop);
     // User-supplied certificates are renewed by another program.
-    if (own === undefined) this.#renewal = new CertificateRenewal({ ...parts, config, lifeMs: this.#lifeMs });
+    if (own === undefined) this.#renewal = new CertificateRenewal({ ...parts, config, lifetimeMs: this.#lifetimeMs });
     else this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
-    this.#follower = new AuthorityFollower({
+    this.#follower = new CaFollower({
       ...parts,
       handle: trusted,
       peers: this.#peers,

@@ -19,7 +19,7 @@ import type { Ownership, ShardState } from '../../model/shards/shard-map.ts';
 import { HANDLE_ARGUMENTS, type ReadingMethods } from '../../api/handle-arguments.ts';
 import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../../api/node-handle.ts';
-import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../../api/node-requests.ts';
+import { checkedInput, type RequestResult, type RequestInput, type RequestName } from '../../api/node-requests.ts';
 import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { Timer } from '../../model/ports/timers.ts';
@@ -174,7 +174,7 @@ export class ThreadNodeHandle extends NodeHandle {
     name: Name,
     input: RequestInput<Name>,
     options?: CallOptions,
-  ): Promise<RequestAnswer<Name>> {
+  ): Promise<RequestResult<Name>> {
     const checked = checkedInput(name, input, options);
     const response = abortable<unknown>(options?.signal, (resolve, reject) => {
       if (this.#isOver) throw stopped();
@@ -189,7 +189,7 @@ export class ThreadNodeHandle extends NodeHandle {
         this.#post({ kind: 'abort', id });
       };
     });
-    return (await response) as RequestAnswer<Name>;
+    return (await response) as RequestResult<Name>;
   }
 
   /** See `NodeRunner.reload`. */

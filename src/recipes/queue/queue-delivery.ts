@@ -150,18 +150,18 @@ export class Delivery {
     if (this.isInterrupted) return this.release();
     const options = { ...(retry !== undefined && { retry }), ...(retryDelayMs !== undefined && { retryDelayMs }) };
     const text = error === undefined ? NOT_DONE : describeError(error) || 'the error has no message';
-    this.#returning ??= this.#giveBack({ kind: 'failed', error: text, ...options });
+    this.#returning ??= this.#returnItem({ kind: 'failed', error: text, ...options });
     return this.#returning;
   }
 
   release(): Promise<void> {
-    this.#returning ??= this.#giveBack({ kind: this.#stop.reason === undefined ? 'released' : 'interrupted' });
+    this.#returning ??= this.#returnItem({ kind: this.#stop.reason === undefined ? 'released' : 'interrupted' });
     return this.#returning;
   }
 
   /** Fails the attempt of a job that is still running, and tells the job to stop. */
   abandon(error: Error): Promise<void> {
-    this.#returning ??= this.#giveBack({ kind: 'failed', error: describeError(error) });
+    this.#returning ??= this.#returnItem({ kind: 'failed', error: describeError(error) });
     this.#stop.abort(error);
     return this.#returning;
   }
@@ -239,7 +239,7 @@ export class Delivery {
   }
 
   /** Returns the item to the queue, or moves it to the list of failed items. Never rejects. */
-  async #giveBack(outcome: Outcome): Promise<void> {
+  async #returnItem(outcome: Outcome): Promise<void> {
     const { session, token } = this.claim;
     // A failed removal is reported to the caller that started it.
     await this.#removing?.catch(() => undefined);

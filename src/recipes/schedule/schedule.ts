@@ -306,9 +306,9 @@ export class Schedule implements AsyncDisposable {
 
   /** Returns the time until the record's run is retried, or Infinity if it will not be. */
   #untilRetry({ at, state, failures }: RunRecord, now: number): number {
-    const mayRepeat = (this.#options.catchUp === true || this.#maxAttempts > 1) && failures < this.#maxAttempts;
+    const mayRetry = (this.#options.catchUp === true || this.#maxAttempts > 1) && failures < this.#maxAttempts;
     const isCurrent = at <= now && this.#times.next(at) > now;
-    if (state === 'done' || !mayRepeat || !isCurrent) return Number.POSITIVE_INFINITY;
+    if (state === 'done' || !mayRetry || !isCurrent) return Number.POSITIVE_INFINITY;
     return delayAfterFailuresMs(failures, this.#options) - this.#arbiter.unchangedMs;
   }
 

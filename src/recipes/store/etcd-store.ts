@@ -20,13 +20,13 @@ import {
   decodeText,
   entryBytes,
   firstKey,
-  type ReadAnswer,
+  type ReadResult,
   requestBytes,
   responseBytes,
   type Silence,
   type Store,
   type StoreWatchOutcome,
-  type TxnAnswer,
+  type TxnResult,
   UNREACHABLE_AFTER_MS,
 } from './store.ts';
 import { TokenRefusals } from './token-refusals.ts';
@@ -70,8 +70,8 @@ export class EtcdStore implements Store {
     });
   }
 
-  read(query: StoreQuery, limitMs: number = UNREACHABLE_AFTER_MS, caller?: Caller): Promise<ReadAnswer> {
-    return this.#inTurn<ReadAnswer>({
+  read(query: StoreQuery, limitMs: number = UNREACHABLE_AFTER_MS, caller?: Caller): Promise<ReadResult> {
+    return this.#inTurn<ReadResult>({
       key: decodeText(query.key),
       bytes: query.key.length,
       limitMs,
@@ -89,10 +89,10 @@ export class EtcdStore implements Store {
     limitMs: number = UNREACHABLE_AFTER_MS,
     isAdmitted = false,
     isPipelined = false,
-  ): Promise<TxnAnswer> {
+  ): Promise<TxnResult> {
     const bytes = requestBytes([transaction]);
     const key = firstKey(transaction.success);
-    const send = async (leftMs: number): Promise<TxnAnswer> => {
+    const send = async (leftMs: number): Promise<TxnResult> => {
       const traffic = bytes > UPLOAD_BYTES_MIN && hasLargeValue(transaction) ? 'upload' : undefined;
       const isWatching = this.#watches.size > 0;
       const callOptions = {

@@ -126,11 +126,11 @@ function resolveAddress(given: StoreAddress): ResolvedSource {
   if (given.endpoints.length === 0) throw new InvalidArgumentError('at least one endpoint is required');
   const { credentials, caFile, certFile } = given;
   const hasFiles = caFile !== undefined || certFile !== undefined;
-  const hasAuthorities = credentials !== undefined && credentials.authorities.length > 0;
-  if (hasFiles && hasAuthorities) throw new InvalidArgumentError('pass credentials or certificate files, not both');
-  const endpoints = given.endpoints.map((endpoint) => toEndpointUrl(endpoint, hasFiles || hasAuthorities));
+  const hasCas = credentials !== undefined && credentials.authorities.length > 0;
+  if (hasFiles && hasCas) throw new InvalidArgumentError('pass credentials or certificate files, not both');
+  const endpoints = given.endpoints.map((endpoint) => toEndpointUrl(endpoint, hasFiles || hasCas));
   const plain = endpoints.find((endpoint) => endpoint.startsWith('http:'));
-  if (hasAuthorities && plain !== undefined)
+  if (hasCas && plain !== undefined)
     throw new InvalidArgumentError(`${plain} does not use TLS, which the credentials require: remove "http://"`);
   return { ...credentials?.login, ...given, endpoints };
 }

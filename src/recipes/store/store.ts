@@ -20,12 +20,12 @@ import { StoreRefusedError } from '../errors.ts';
  */
 export interface Store {
   /** Reads keys. The result includes every write that was acknowledged earlier. */
-  read(query: StoreQuery, limitMs?: number, caller?: Caller): Promise<ReadAnswer>;
+  read(query: StoreQuery, limitMs?: number, caller?: Caller): Promise<ReadResult>;
   /**
    * With `isAdmitted`, the transaction has already passed its session's flow control, and is sent immediately. With
    * `isPipelined`, it takes the same route as the transactions around it, so that they arrive in order.
    */
-  txn(transaction: StoreTransaction, limitMs?: number, isAdmitted?: boolean, isPipelined?: boolean): Promise<TxnAnswer>;
+  txn(transaction: StoreTransaction, limitMs?: number, isAdmitted?: boolean, isPipelined?: boolean): Promise<TxnResult>;
   /** Resolves with the granted TTL in seconds. If the lease already exists, it is renewed. */
   grant(lease: LeaseId, ttlSeconds: number): Promise<number>;
   /** Resolves with the lease's new TTL in seconds, or 0 if there is no such lease. */
@@ -71,7 +71,7 @@ export interface Silence {
  */
 export type StoreWatchOutcome = WatchOutcome | { readonly kind: 'reconnected' };
 
-export interface ReadAnswer {
+export interface ReadResult {
   /** The store's revision at the time of the read. */
   readonly revision: Revision;
   readonly kvs: readonly KeyValue[];
@@ -79,7 +79,7 @@ export interface ReadAnswer {
   readonly count: number;
 }
 
-export interface TxnAnswer {
+export interface TxnResult {
   readonly revision: Revision;
   readonly succeeded: boolean;
   readonly results: readonly KvResult[];

@@ -8,7 +8,7 @@ import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { StoreCompare, StoreTransaction } from '../../model/kv/kv.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { StoreRefusedError } from '../errors.ts';
-import { putting, requestBytes, type TxnAnswer } from './store.ts';
+import { putting, requestBytes, type TxnResult } from './store.ts';
 import { BATCH_PARTS_MAX, type Committed, type LaneWrite } from './write-batches.ts';
 
 /** Groups are small, because their cost grows with the square of their size. */
@@ -39,11 +39,11 @@ interface Group {
 }
 
 export class WriteGroups {
-  readonly #send: (transaction: StoreTransaction) => Promise<TxnAnswer>;
+  readonly #send: (transaction: StoreTransaction) => Promise<TxnResult>;
   readonly #timers: Timers;
   readonly #groups: WeakMap<LaneWrite, Group> = new WeakMap();
 
-  constructor(send: (transaction: StoreTransaction) => Promise<TxnAnswer>, timers: Timers) {
+  constructor(send: (transaction: StoreTransaction) => Promise<TxnResult>, timers: Timers) {
     this.#send = send;
     this.#timers = timers;
   }
@@ -109,7 +109,7 @@ function subjectToQuota(transaction: StoreTransaction): StoreTransaction {
 }
 
 /** Finds the write that a copy has performed. */
-function reportEvaluated(members: readonly Member[], response: TxnAnswer): void {
+function reportEvaluated(members: readonly Member[], response: TxnResult): void {
   let [step] = response.results;
   for (const { resolve } of members) {
     if (step?.kind !== 'txn') return;

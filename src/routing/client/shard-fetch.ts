@@ -77,7 +77,7 @@ interface Failure {
   readonly why: string;
   readonly reason: WaitCause;
   /** Whether the response identified a different owner, in which case the request can be retried immediately. */
-  readonly isNews: boolean;
+  readonly namesNewOwner: boolean;
   readonly mayHaveArrived?: boolean;
 }
 
@@ -137,7 +137,7 @@ export class ShardFetch {
 
   async #fetch(path: string, request: ShardRequest, trace: RequestTrace | undefined): Promise<Response> {
     const { shardOf, isIdempotent, signal } = request;
-    const canRepeat = !isStream(request.body);
+    const canRetry = !isStream(request.body);
     const giveUpAt =
       performance.now() + (this.#options.waitTimeoutMs ?? this.#options.patienceMs ?? OWNER_WAIT_TIMEOUT_MS);
     let redirects = 0;
@@ -147,10 +147,10 @@ export class ShardFetch {
       const target = this.#owners.choose(shardOf);
       const outcome: Response | Failure =
         'why' in target
-          ? { ...target, isNews: false }
+          ? { ...target, namesNewOwner: false }
           : await this.#attempt(target, path, {
               request,
-              canRepeat,
+              canRetry,
               isIdempotent: isIdempotent ?? isIdempotentMethod(request),
               trace,
             });
@@ -158,8 +158,8 @@ export class ShardFetch {
       if (!('why' in outcome)) return outcome;
       if (outcome.mayHaveArrived) caveat = '; an earlier attempt may have taken effect';
       const why = `${outcome.why}${caveat}`;
-      redirects = outcome.isNews ? redirects + 1 : 0;
-      if (outcome.isNews && redirects <= IMMEDIATE_REDIRECTS_MAX) continue;
+      redirects = outcome.namesNewOwner ? redirects + 1 : 0;
+      if (outcome.namesNewOwner && redirects <= IMMEDIATE_REDIRECTS_MAX) continue;
       redirects = 0;
       const leftMs = giveUpAt - performance.now();
       if (leftMs <= 0) throw new NoOwnerError(`no response: ${why}`);
@@ -173,7 +173,7 @@ export class ShardFetch {
     path: string,
     how: {
       readonly request: ShardRequest;
-      readonly canRepeat: boolean;
+      readonly canRetry: boolean;
       readonly isIdempotent: boolean;
       readonly trace: RequestTrace | undefined;
     },
@@ -187,7 +187,7 @@ export class ShardFetch {
     }
     // After a stall, `fetch` could choose a connection that the owner has closed, which only a retry would hide.
     const now = performance.now();
-    if (!(how.canRepeat && how.isIdempotent) && now - this.#polledAfter > SERVER_IDLE_MS_MIN) {
+    if (!(how.canRetry && how.isIdempotent) && now - this.#polledAfter > SERVER_IDLE_MS_MIN) {
       await nextPoll();
       this.#polledAfter = now;
     }
@@ -200,7 +200,7 @@ export class ShardFetch {
       const start = (): Promise<Response> => (custom ?? fetch)(to, options);
       return trace === undefined ? start() : trace.send(start);
     };
-    const stopsAtRedirect = how.canRepeat && followsRedirects(init);
+    const stopsAtRedirect = how.canRetry && followsRedirects(init);
     let isRedirected = false;
     const end = this.#owners.begin(target);
     let response: Response;
@@ -212,7 +212,7 @@ export class ShardFetch {
       init.signal?.throwIfAborted();
       const cause = systemErrorOf(error);
       const isUnsent = isConnectError(cause) && !isRedirected && !init.integrity;
-      if (!how.canRepeat || !(isUnsent || how.isIdempotent)) throw error;
+      if (!how.canRetry || !(isUnsent || how.isIdempotent)) throw error;
       if (!isUnsent && (INVALID.includes(cause.code ?? '') || isInvalid(url, init))) throw error;
       trace?.recordRefusal('unreachable', { owner: target.node });
       return { ...this.#markUnreachable(target), mayHaveArrived: !isUnsent };
@@ -221,27 +221,31 @@ export class ShardFetch {
     }
     this.#listening.onResponse(target.address);
     const reply = readRouteHeaders(response);
-    const isNews = this.#owners.learn(target, reply);
+    const namesNewOwner = this.#owners.learn(target, reply);
     // Ignore the reason header on a successful response. It can appear there only if the application copied it from
     // another response.
     const reason = response.status >= 400 ? reply.reason : undefined;
     // After a redirect, the refusal applies to the second request, and the application has handled the first.
     const mayHaveArrived = reason === 'broken' || response.redirected;
     const isRetryable = isRetryableReason(reason) || reason === 'broken';
-    if (!how.canRepeat || !isRetryable || (mayHaveArrived && !how.isIdempotent)) {
+    if (!how.canRetry || !isRetryable || (mayHaveArrived && !how.isIdempotent)) {
       trace?.recordResponse(reply);
       return response;
     }
     trace?.recordRefusal(reason, { owner: target.node });
     this.#owners.deprioritizeTarget(target);
     await discardBody(response);
-    return { why: `the target node refused the request: ${reason}`, reason, isNews, mayHaveArrived };
+    return { why: `the target node refused the request: ${reason}`, reason, namesNewOwner, mayHaveArrived };
   }
 
   #markUnreachable(target: Target): Failure {
     this.#owners.forget(target);
     this.#owners.deprioritizeTarget(target);
-    return { why: `${target.node} is not responding at ${target.address}`, reason: 'unreachable', isNews: false };
+    return {
+      why: `${target.node} is not responding at ${target.address}`,
+      reason: 'unreachable',
+      namesNewOwner: false,
+    };
   }
 
   #describeRequest(path: string, { method = 'GET' }: ShardRequest): TracedRequest {

@@ -15,7 +15,7 @@ import { statusOfRefusal } from './http-refusal.ts';
 import { declineOffer } from './declined-upgrade.ts';
 import { HttpShutdown, type ShutDownOptions } from './http-shutdown.ts';
 import { OwnerAgents } from './owner-agents.ts';
-import { sendToOwner, type OwnerAnswer, type OwnerRequest } from './owner-exchange.ts';
+import { sendToOwner, type OwnerResponse, type OwnerRequest } from './owner-exchange.ts';
 import { type Away, requireSynchronous } from '../shared/route-decision.ts';
 import { isForAnotherNode, RouteAbandonedError } from '../shared/route-error.ts';
 import {
@@ -34,7 +34,7 @@ import {
   OwnerUnreachableError,
   forRetry,
   retryBackoffMs,
-  type RouteAsk,
+  type RoutingRequest,
   type ShardRouter,
 } from './shard-router.ts';
 import { serveUpgrade } from './upgrade-routing.ts';
@@ -106,7 +106,7 @@ export interface HttpHost {
 export type Brought =
   | Here
   | { readonly kind: 'unrouted' }
-  | { readonly kind: 'answered'; readonly away: Away; readonly answer: OwnerAnswer };
+  | { readonly kind: 'answered'; readonly away: Away; readonly answer: OwnerResponse };
 
 /**
  * Routes HTTP requests to the owners of their shards.
@@ -147,7 +147,7 @@ export class HttpRouting implements Disposable {
 
   /** Whether {@link shutDown} has been called. Fail your load balancer's health check from then on. */
   get isShuttingDown(): boolean {
-    return this.#shutdown.hasBegun;
+    return this.#shutdown.hasStarted;
   }
 
   /** The number of open HTTP connections to shard owners. */
@@ -231,7 +231,7 @@ export class HttpRouting implements Disposable {
    * respond. Rejects with `RouteError` or `RouteAbandonedError`.
    */
   async bring(head: RequestHead): Promise<Brought> {
-    let routeRequest: RouteAsk | undefined;
+    let routeRequest: RoutingRequest | undefined;
     try {
       routeRequest = this.#createRouteRequest(head);
       return await this.#bring(head, routeRequest);
@@ -243,7 +243,7 @@ export class HttpRouting implements Disposable {
     }
   }
 
-  async #bring(head: RequestHead, first: RouteAsk): Promise<Brought> {
+  async #bring(head: RequestHead, first: RoutingRequest): Promise<Brought> {
     const router = this.#router;
     const { trace } = first;
     let routeRequest = first;
@@ -253,7 +253,7 @@ export class HttpRouting implements Disposable {
       if (placed.kind === 'here') return placed;
       trace?.recordAttempt(placed.endpoint, placed);
       try {
-        const send = (): Promise<OwnerAnswer> =>
+        const send = (): Promise<OwnerResponse> =>
           sendToOwner(router, this.#agents, placed, this.#forwarded(head, routeRequest, placed));
         const response = await (trace === undefined ? send() : trace.send(send));
         const { reason, map } = routeResponseOf(response.message);
@@ -280,7 +280,7 @@ export class HttpRouting implements Disposable {
     }
   }
 
-  #createRouteRequest(head: RequestHead): RouteAsk {
+  #createRouteRequest(head: RequestHead): RoutingRequest {
     const { hops, map, wantsRedirect } = readRouteRequest(head.header);
     const method = this.#label(head);
     return {
@@ -311,7 +311,7 @@ export class HttpRouting implements Disposable {
     }
   }
 
-  #forwarded(head: RequestHead, routeRequest: RouteAsk, away: Away): OwnerRequest {
+  #forwarded(head: RequestHead, routeRequest: RoutingRequest, away: Away): OwnerRequest {
     const hops = readRouteRequest(head.header).hops;
     const routing = {
       [HEADER_SHARD]: String(away.shard),
@@ -355,7 +355,7 @@ function countsProxies(app: unknown): boolean {
   return typeof trusted === 'number' && trusted > 0;
 }
 
-function endWith({ kind, message }: OwnerAnswer, trace: RequestTrace): void {
+function endWith({ kind, message }: OwnerResponse, trace: RequestTrace): void {
   const { statusCode = 0 } = message;
   if (kind === 'upgrade') trace.ends(httpEnd(statusCode));
   else message.once('close', () => trace.ends(httpEnd(statusCode, message.complete ? undefined : 'broken')));

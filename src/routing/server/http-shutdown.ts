@@ -54,7 +54,7 @@ export class HttpShutdown {
     this.#closeRouting = closeRouting;
   }
 
-  get hasBegun(): boolean {
+  get hasStarted(): boolean {
     return this.#shutdowns.size > 0;
   }
 

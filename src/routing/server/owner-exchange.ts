@@ -53,7 +53,7 @@ export interface RequestBody {
 }
 
 /** The start of a response, which is either a normal response or a switch to another protocol (`Upgrade`). */
-export type OwnerAnswer =
+export type OwnerResponse =
   | { readonly kind: 'answer'; readonly message: IncomingMessage }
   | {
       readonly kind: 'upgrade';
@@ -79,7 +79,7 @@ export function sendToOwner(
   agents: OwnerAgents,
   away: Away,
   ownerRequest: OwnerRequest,
-): Promise<OwnerAnswer> {
+): Promise<OwnerResponse> {
   return new Promise((resolve, reject) => {
     if (ownerRequest.signal.aborted) throw new RouteAbandonedError('the caller cancelled the request');
     const release = agents.reserve(away.owner);
@@ -98,7 +98,7 @@ export function sendToOwner(
 }
 
 interface Outcome {
-  readonly resolve: (response: OwnerAnswer) => void;
+  readonly resolve: (response: OwnerResponse) => void;
   readonly reject: (error: unknown) => void;
   /** Called once, when the connection is free or closed. */
   readonly release: () => void;
@@ -260,7 +260,7 @@ class OwnerExchange {
     this.#fail(this.#refusal('not-forwardable', `${this.#away.owner} switched protocols, which was not requested`));
   }
 
-  #respond(response: OwnerAnswer): void {
+  #respond(response: OwnerResponse): void {
     this.#isSettled = true;
     clearTimeout(this.#timer);
     this.#outcome.resolve(response);

@@ -40,7 +40,7 @@ export class OwnerSession {
   socket: Socket | undefined;
   readonly session: ClientHttp2Session;
   /** Resolves when the owner's settings have arrived, or rejects with {@link OwnerUnreachableError}. */
-  readonly dialling: Promise<void>;
+  readonly dialing: Promise<void>;
   readonly #now: () => number;
   /** Whether the connection is running out of stream IDs, and must be replaced. */
   isExhausted = false;
@@ -64,7 +64,7 @@ export class OwnerSession {
     session.on('goaway', (_code, lastStreamId) => {
       this.#lastStreamId = lastStreamId;
     });
-    this.dialling = new Promise((resolve, reject) => {
+    this.dialing = new Promise((resolve, reject) => {
       handshakes.watch(session.socket, address, tls !== undefined, () => session.destroy());
       let cause: Error | undefined;
       session.once('connect', (_session, socket) => {
@@ -88,7 +88,7 @@ export class OwnerSession {
       });
     });
     // Avoid an unhandled rejection. Callers that await the promise handle the error themselves.
-    this.dialling.catch(() => undefined);
+    this.dialing.catch(() => undefined);
   }
 
   get isReady(): boolean {

@@ -67,15 +67,15 @@ export class OwnerSessions implements Disposable {
     const pool = this.#pools.get(address) ?? [];
     const free = pool.find((link) => link.hasCapacity);
     if (free !== undefined) return this.#slotOn(address, free);
-    const dialling = pool.find((link) => !link.isReady)?.dialling;
-    if (dialling !== undefined) return dialling as Promise<never>;
+    const dialing = pool.find((link) => !link.isReady)?.dialing;
+    if (dialing !== undefined) return dialing as Promise<never>;
     const retryInMs = (this.#failures.get(address)?.retryAt ?? 0) - this.#router.now();
     if (retryInMs > 0) throw new OwnerUnreachableError(`${address} is not responding`, retryInMs);
     if (pool.length >= SESSIONS_MAX)
       throw new RouteError('queue-full', `all ${SESSIONS_MAX} connections to ${owner} are at capacity`, {
         destination: owner,
       });
-    return this.#dial(address).dialling as Promise<never>;
+    return this.#dial(address).dialing as Promise<never>;
   }
 
   [Symbol.dispose](): void {

@@ -2,7 +2,7 @@
  * A router's counters, which are reported to the node about once a second while they are changing. The node serves the
  * metrics, possibly from another thread, and a scrape must not wait for a busy application.
  */
-import { DestinationTroubles } from '../../model/workloads/destination-troubles.ts';
+import { DestinationProblems } from '../../model/workloads/destination-problems.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../../model/workloads/routing-report.ts';
 import type { RouteReason } from '../shared/route-headers.ts';
 
@@ -25,7 +25,7 @@ export class RouteCounts implements Disposable {
   readonly #sendReport: (report: RoutingReport) => void;
   #rows: Map<string, Row> = new Map();
   #refusals: Map<RouteReason, number> = new Map();
-  #troubles: DestinationTroubles = new DestinationTroubles();
+  #troubles: DestinationProblems = new DestinationProblems();
   #retries = 0;
   #routers = 0;
   #reportedRouters = 0;
@@ -123,7 +123,7 @@ export class RouteCounts implements Disposable {
       waits: this.#waits,
       troubles: this.#troubles.rows(),
     });
-    this.#troubles = new DestinationTroubles();
+    this.#troubles = new DestinationProblems();
     this.#rows = new Map();
     this.#refusals = new Map();
     this.#retries = 0;

@@ -39,7 +39,7 @@ import {
   TRANSIT_HEADERS,
 } from '../shared/route-headers.ts';
 import { RequestTrace } from '../shared/request-trace.ts';
-import { type Here, forRetry, retryBackoffMs, type RouteAsk, type ShardRouter } from './shard-router.ts';
+import { type Here, forRetry, retryBackoffMs, type RoutingRequest, type ShardRouter } from './shard-router.ts';
 import type { Ownership } from '../../model/shards/shard-map.ts';
 
 /** The ownership under which each call is served, keyed by the metadata that its handler receives. */
@@ -264,7 +264,7 @@ export class RoutedCall extends ServerInterceptingCall {
    * Routes the call, and never rejects. If `after` is set, that owner has just rejected the call, so the retry is
    * delayed by a back-off.
    */
-  async #dispatch(routeRequest: RouteAsk, after?: Away, cause?: RouteReason): Promise<void> {
+  async #dispatch(routeRequest: RoutingRequest, after?: Away, cause?: RouteReason): Promise<void> {
     const { router, sessions } = this.#host;
     this.#phase = { kind: 'placing' };
     try {
@@ -281,7 +281,7 @@ export class RoutedCall extends ServerInterceptingCall {
     }
   }
 
-  #createRouteRequest(request: unknown): RouteAsk {
+  #createRouteRequest(request: unknown): RoutingRequest {
     const { route, path } = this.#route;
     const { hops, map, wantsRedirect } = this.#request;
     return {
@@ -326,7 +326,7 @@ export class RoutedCall extends ServerInterceptingCall {
     if (decoded !== undefined) this.#notifyHandler(() => this.#listener?.onReceiveMessage(decoded.request));
   }
 
-  #send(routeRequest: RouteAsk, away: Away, slot: CallSlot): void {
+  #send(routeRequest: RoutingRequest, away: Away, slot: CallSlot): void {
     if (slot.session.closed || slot.session.destroyed) {
       slot.release('closed');
       void this.#dispatch(routeRequest, away);
@@ -359,7 +359,7 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#held = [];
   }
 
-  #callOwner(routeRequest: RouteAsk, away: Away, { session, isRefused, onStream, release }: CallSlot): OwnerCall {
+  #callOwner(routeRequest: RoutingRequest, away: Away, { session, isRefused, onStream, release }: CallSlot): OwnerCall {
     const { router, messageBytesMax } = this.#host;
     this.#trace?.recordAttempt(away.endpoint, away);
     const request = {
@@ -417,7 +417,7 @@ export class RoutedCall extends ServerInterceptingCall {
     }
   }
 
-  #onOwnerEnded(routeRequest: RouteAsk, away: Away, { status, how, isBare }: OwnerCallEnd): void {
+  #onOwnerEnded(routeRequest: RoutingRequest, away: Away, { status, how, isBare }: OwnerCallEnd): void {
     if (this.#phase.kind !== 'away') return;
     const response = readRouteResponse((name) => status.metadata.get(name)[0]?.toString());
     // A status with a fencing token comes from a handler, which may have copied the reason from a nested call.

@@ -21,7 +21,7 @@ import { OverdueRequests } from './overdue-requests.ts';
 import type { OwnerTls } from './owner-connections.ts';
 import type { RequestTrace, TracedOwner, WaitCause } from '../shared/request-trace.ts';
 import { RouteCounts } from './route-counts.ts';
-import { type Away, decideRoute, type RouteFacts, type RouteQuestion } from '../shared/route-decision.ts';
+import { type Away, decideRoute, type RouteFacts, type RouteInput } from '../shared/route-decision.ts';
 import { RouteAbandonedError, RouteError } from '../shared/route-error.ts';
 import { RouteTable } from './route-table.ts';
 import { ROUTER, ROUTER_ARGUMENTS } from './routing-arguments.ts';
@@ -82,7 +82,7 @@ export interface Here {
 }
 
 /** A request to route. */
-export interface RouteAsk extends RouteQuestion {
+export interface RoutingRequest extends RouteInput {
   /** The request's label in metrics. */
   readonly method: string;
   readonly bytes: number;
@@ -297,17 +297,17 @@ export class ShardRouter implements Disposable {
    * Determines where to serve a request. Resolves once this node can serve it, or another node is known to be the
    * owner. Rejects with `RouteError` or `RouteAbandonedError`.
    */
-  async place(ask: RouteAsk): Promise<Here | Away> {
+  async place(routingRequest: RoutingRequest): Promise<Here | Away> {
     const attachment = this.#attachment;
     for (;;) {
       if (this.#isOver) throw stopping();
       if (attachment === undefined) throw new RouteError('no-owner', 'this node has not been started');
-      const decision = decideRoute(attachment.facts, ask);
+      const decision = decideRoute(attachment.facts, routingRequest);
       switch (decision.kind) {
         case 'here':
-          this.counts.onRouted(this.self, ask.method);
+          this.counts.onRouted(this.self, routingRequest.method);
           attachment.load.add(decision.ownership.shard, 1);
-          ask.trace?.recordServedLocally({ ...decision.ownership, owner: this.self });
+          routingRequest.trace?.recordServedLocally({ ...decision.ownership, owner: this.self });
           return this.#serve(decision.ownership, attachment.overdue);
         case 'away':
           return decision;
@@ -320,7 +320,10 @@ export class ShardRouter implements Disposable {
         }
         case 'wait':
           if (this.#isLeaving) throw stopping();
-          await this.#wait(ask, decision.reason === 'moving' ? { ...decision, atMostMs: RECHECK_MS } : decision);
+          await this.#wait(
+            routingRequest,
+            decision.reason === 'moving' ? { ...decision, atMostMs: RECHECK_MS } : decision,
+          );
       }
     }
   }
@@ -331,20 +334,20 @@ export class ShardRouter implements Disposable {
    * a new attempt.
    */
   async bring<Link extends object>(
-    ask: RouteAsk,
+    routingRequest: RoutingRequest,
     reach: (away: Away) => Link | Promise<Link>,
   ): Promise<Here | (Away & { readonly link: Link })> {
     for (;;) {
-      const placed = await this.place(ask);
+      const placed = await this.place(routingRequest);
       if (placed.kind === 'here') return placed;
       try {
         const link = reach(placed);
-        if (!(link instanceof Promise)) return this.#onAway(ask, placed, link);
-        await this.#wait(ask, { ...unreachable(placed), cause: 'connecting', attempt: link });
+        if (!(link instanceof Promise)) return this.#onAway(routingRequest, placed, link);
+        await this.#wait(routingRequest, { ...unreachable(placed), cause: 'connecting', attempt: link });
         // The next iteration checks whether the connection is ready or the shard map has changed.
       } catch (error) {
         if (!(error instanceof OwnerUnreachableError)) throw error;
-        await this.pause(ask, placed, error.retryInMs);
+        await this.pause(routingRequest, placed, error.retryInMs);
       }
     }
   }
@@ -353,24 +356,24 @@ export class ShardRouter implements Disposable {
    * Waits before a retry, after the owner has failed to respond or has rejected the request. `cause` gives the reason.
    * Resolves when the cluster changes or after `ms` milliseconds, and rejects with the same errors as `place`.
    */
-  async pause(ask: RouteAsk, away: Away, ms: number, cause: WaitCause = 'unreachable'): Promise<void> {
-    await this.#wait(ask, { ...unreachable(away), cause, atMostMs: ms });
+  async pause(routingRequest: RoutingRequest, away: Away, ms: number, cause: WaitCause = 'unreachable'): Promise<void> {
+    await this.#wait(routingRequest, { ...unreachable(away), cause, atMostMs: ms });
   }
 
   /**
    * Returns whether a request has time left to wait, and would still be forwarded to the same endpoint.
    * @internal
    */
-  isStillAway(ask: RouteAsk, away: Away): boolean {
-    if (this.#isOver || this.#attachment === undefined || this.now() >= ask.until) return false;
-    const decision = decideRoute(this.#attachment.facts, ask);
+  isStillAway(routingRequest: RoutingRequest, away: Away): boolean {
+    if (this.#isOver || this.#attachment === undefined || this.now() >= routingRequest.until) return false;
+    const decision = decideRoute(this.#attachment.facts, routingRequest);
     return decision.kind === 'away' && formatEndpoint(decision.endpoint) === formatEndpoint(away.endpoint);
   }
 
   /** Counts a forwarded request. `bring` calls this automatically, but callers of `place` must call it themselves. */
-  onAway(ask: RouteAsk, away: Away): void {
+  onAway(routingRequest: RoutingRequest, away: Away): void {
     this.#hasReachedOwner = true;
-    this.counts.onRouted(away.owner, ask.method);
+    this.counts.onRouted(away.owner, routingRequest.method);
   }
 
   /** Calls `listener` when an endpoint is no longer published. Returns a function that unsubscribes. */
@@ -428,8 +431,8 @@ export class ShardRouter implements Disposable {
     return { kind: 'here', ownership, end, endHold, onOverdue };
   }
 
-  #onAway<Link>(ask: RouteAsk, away: Away, link: Link): Away & { readonly link: Link } {
-    this.onAway(ask, away);
+  #onAway<Link>(routingRequest: RoutingRequest, away: Away, link: Link): Away & { readonly link: Link } {
+    this.onAway(routingRequest, away);
     return { ...away, link };
   }
 
@@ -437,13 +440,13 @@ export class ShardRouter implements Disposable {
    * Waits until something changes, `atMostMs` has elapsed, or `attempt` settles. Rejects with `RouteError` or
    * `RouteAbandonedError`.
    */
-  async #wait(ask: RouteAsk, options: Wait): Promise<void> {
+  async #wait(routingRequest: RoutingRequest, options: Wait): Promise<void> {
     const since = this.now();
     const awaited = this.#ownerOf(options.shard);
-    ask.trace?.waits(options.cause ?? options.reason, awaited);
+    routingRequest.trace?.waits(options.cause ?? options.reason, awaited);
     this.counts.onWaiting(1);
     try {
-      await this.#inQueue(ask, options, awaited.owner);
+      await this.#inQueue(routingRequest, options, awaited.owner);
       if (this.#isOver) throw stopping();
     } finally {
       this.counts.onWaiting(-1);
@@ -457,7 +460,7 @@ export class ShardRouter implements Disposable {
     return { shard, owner: map.owners[map.ownerOf[shard] as number]?.node, epoch: map.epochs[shard] };
   }
 
-  #inQueue({ until, signal, bytes }: RouteAsk, wait: Wait, destination: string | undefined): Promise<void> {
+  #inQueue({ until, signal, bytes }: RoutingRequest, wait: Wait, destination: string | undefined): Promise<void> {
     const { attempt, atMostMs } = wait;
     const leftMs = until - this.now();
     return new Promise((resolve, reject) => {
@@ -539,8 +542,8 @@ function abandoned(): RouteAbandonedError {
  * Prepares a request for a retry after an owner rejected it. `map` is the owner's shard map version, which this node
  * must catch up to before it forwards the request again.
  */
-export function forRetry(ask: RouteAsk, map: LogIndex | undefined): RouteAsk {
-  return { ...ask, map: Math.max(ask.map ?? 0, map ?? 0) as LogIndex };
+export function forRetry(routingRequest: RoutingRequest, map: LogIndex | undefined): RoutingRequest {
+  return { ...routingRequest, map: Math.max(routingRequest.map ?? 0, map ?? 0) as LogIndex };
 }
 
 /**

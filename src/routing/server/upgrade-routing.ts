@@ -12,7 +12,7 @@ import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';
 import { incomingHead, removeTransitHeaders } from './incoming-head.ts';
 import { GRACE_MS } from './owner-connections.ts';
-import type { OwnerAnswer } from './owner-exchange.ts';
+import type { OwnerResponse } from './owner-exchange.ts';
 import { RequestTrace } from '../shared/request-trace.ts';
 import { RouteAbandonedError, RouteError } from '../shared/route-error.ts';
 
@@ -104,7 +104,7 @@ export async function serveUpgrade(
 function openTunnel(
   host: UpgradeHost,
   address: string,
-  response: OwnerAnswer & { readonly kind: 'upgrade' },
+  response: OwnerResponse & { readonly kind: 'upgrade' },
   caller: { readonly socket: Duplex; readonly head: Buffer },
 ): void {
   const { socket } = caller;

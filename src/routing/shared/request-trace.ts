@@ -160,8 +160,8 @@ export class RequestTrace {
   }
 
   /** Records that the last attempt failed. The request may be retried. */
-  recordRefusal(reason: string, asked: TracedOwner): void {
-    this.#span?.addEvent('retry', { 'funknode.reason': reason, ...ownerAttributes(asked) });
+  recordRefusal(reason: string, owner: TracedOwner): void {
+    this.#span?.addEvent('retry', { 'funknode.reason': reason, ...ownerAttributes(owner) });
   }
 
   /** Ends the trace. Only the first call has an effect. */

@@ -25,7 +25,7 @@ export interface RouteFacts {
 }
 
 /** The routing information from a request's content and headers. */
-export interface RouteQuestion {
+export interface RouteInput {
   /** Returns the request's shard, from 0 to `shardCount` - 1. If it throws, the request is rejected as `bad-key`. */
   readonly shardOf: (shardCount: number) => number;
   /** The number of routers that the request has passed through. */
@@ -63,7 +63,7 @@ export type RouteDecision =
   | WaitDecision
   | { readonly kind: 'refuse'; readonly error: RouteError };
 
-export function decideRoute(facts: RouteFacts, request: RouteQuestion): RouteDecision {
+export function decideRoute(facts: RouteFacts, request: RouteInput): RouteDecision {
   const { map, self, hopsMax } = facts;
   if (map === undefined) return wait(undefined, 'no-owner', facts.noMapReason ?? NO_MAP_YET);
   const shard = computeShard(request, map.shardCount);
@@ -115,7 +115,7 @@ function wait(shard: ShardId | undefined, reason: WaitReason, message: string): 
   return { kind: 'wait', reason, message, shard };
 }
 
-function computeShard(request: RouteQuestion, shardCount: number): ShardId | RouteError {
+function computeShard(request: RouteInput, shardCount: number): ShardId | RouteError {
   let shard: number;
   try {
     shard = request.shardOf(shardCount);

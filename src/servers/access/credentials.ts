@@ -20,7 +20,7 @@ export type Credential = {
  * A caller that stays authenticated after its token has expired. Before it expires, the token is still checked as
  * usual, because it may have been revoked.
  */
-class LastingCaller implements Caller {
+class LongLivedCaller implements Caller {
   readonly address: string;
   readonly identity: Identity | undefined;
   readonly token: string | undefined;
@@ -71,16 +71,16 @@ export class Credentials {
   }
 
   /** See {@link AccessControl.lasting}. */
-  lasting(caller: Caller, view: AuthView): Caller {
+  longLived(caller: Caller, view: AuthView): Caller {
     const { token } = caller;
-    if (token === undefined || caller instanceof LastingCaller) return caller;
+    if (token === undefined || caller instanceof LongLivedCaller) return caller;
     this.#resolveToken(token, view);
     const known = this.#known.get(token);
     if (known?.kind !== 'user' || known.endsAt === undefined) return caller;
     // An expired access token gets no extension, because its holder could have exchanged it for a certificate before it
     // expired.
     if (known.endsAt <= this.#wall() && isAccessToken(token)) return caller;
-    return new LastingCaller(caller, known);
+    return new LongLivedCaller(caller, known);
   }
 
   /**
@@ -89,7 +89,7 @@ export class Credentials {
    */
   of(caller: Caller, view: AuthView): Credential | undefined {
     const { token, identity } = caller;
-    if (caller instanceof LastingCaller && caller.endsAt <= this.#wall()) return caller.revalidate(view);
+    if (caller instanceof LongLivedCaller && caller.endsAt <= this.#wall()) return caller.revalidate(view);
     if (token !== undefined) return this.#resolveToken(token, view);
     if (identity?.kind === 'node') return { kind: 'node', identity, shown: 'certificate', endsAt: undefined };
     if (identity === undefined) return undefined;

@@ -10,7 +10,7 @@ import {
   MANAGEMENT_ROLES,
   NO_CREDENTIAL,
   type Caller,
-  type ManagementRight,
+  type ManagementPermission,
   type AccessRequirement,
   type Refusal,
   type Principal,
@@ -22,12 +22,12 @@ import type { AuditLog } from './audit-log.ts';
 import { type Credential, Credentials, explainUnusableToken } from './credentials.ts';
 import { TokenSigner } from './login-tokens.ts';
 import { Passwords } from './passwords.ts';
-import { Rights, ROOT } from './rights.ts';
+import { UserPermissions, ROOT } from './user-permissions.ts';
 import { type SecurityStateOptions, SecurityStateTracker } from './security-state.ts';
 
 /** How long a node that does not replicate the store may use its cached users and roles. */
 const AUTH_CACHE_MS = 2_000;
-const ALL_RIGHTS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
+const ALL_PERMISSIONS: readonly ManagementPermission[] = ['read', 'operate', 'admin'];
 
 /**
  * Records whether authentication was enforced, and survives restarts. A node that required authentication before a
@@ -73,7 +73,7 @@ export class UserAccess implements AccessControl, Logins {
   readonly #tracker: SecurityStateTracker;
   /** The view that `#rights` and the cached credentials belong to. */
   #cachedView: AuthView | undefined;
-  #rights: Map<string, Rights> = new Map();
+  #rights: Map<string, UserPermissions> = new Map();
   #signer: TokenSigner | undefined;
   /** Simultaneous logins share one new signer, because each signer adds a key to the store. */
   #findingSigner: Promise<TokenSigner> | undefined;
@@ -122,7 +122,7 @@ export class UserAccess implements AccessControl, Logins {
     if (isTrusted) return undefined;
     // In an unsecured cluster, anyone can get this information through gossip. Nodes that fetch the shard map from
     // other nodes also have no credential to present.
-    if (!this.#options.isSecured && need.kind === 'manage' && need.right === 'read') return undefined;
+    if (!this.#options.isSecured && need.kind === 'manage' && need.permission === 'read') return undefined;
     const credential = this.#credentialOf(caller);
     if (credential !== undefined) return this.#missingPermission(credential, need);
     if (state.kind === 'confirmed') return { kind: 'unknown', reason: describeAuthFailure(caller, state.view) };
@@ -161,7 +161,7 @@ export class UserAccess implements AccessControl, Logins {
       const isOwnKeyAccess = credential.identity.nodeId === this.#options.ownId && need.kind !== 'manage';
       return isOwnKeyAccess && this.#options.followsStore ? undefined : authorizeNode(credential.identity, need);
     }
-    const rights = this.#rightsOf(credential.user);
+    const rights = this.#permissionsOf(credential.user);
     if (rights.may(need)) return undefined;
     return { kind: 'forbidden', reason: `user ${credential.user.name} ${describeMissingPermission(need)}` };
   }
@@ -203,15 +203,15 @@ export class UserAccess implements AccessControl, Logins {
   #resolvePrincipal(caller: Caller): Principal {
     const trusted = this.#trustedUser(caller);
     if (trusted !== undefined)
-      return { ...ANONYMOUS, user: trusted, shown: 'certificate', rights: ALL_RIGHTS, roles: [ROOT] };
+      return { ...ANONYMOUS, user: trusted, shown: 'certificate', rights: ALL_PERMISSIONS, roles: [ROOT] };
     const credential = this.#credentialOf(caller);
     if (credential === undefined) return ANONYMOUS;
     const { shown, endsAt } = credential;
     if (credential.kind === 'node') {
       const { nodeId: node, role } = credential.identity;
-      return { ...ANONYMOUS, node, shown, endsAt, rights: role === 'voter' ? ALL_RIGHTS : ['read'] };
+      return { ...ANONYMOUS, node, shown, endsAt, rights: role === 'voter' ? ALL_PERMISSIONS : ['read'] };
     }
-    const { management: rights, permissions } = this.#rightsOf(credential.user);
+    const { management: rights, permissions } = this.#permissionsOf(credential.user);
     const { name: user, roles } = credential.user;
     return { user, node: undefined, shown, endsAt, rights, roles, permissions };
   }
@@ -227,7 +227,7 @@ export class UserAccess implements AccessControl, Logins {
 
   forStream(caller: Caller): Caller {
     // This grants nothing, because the returned caller is still checked against the confirmed users.
-    return this.#credentials.lasting(caller, this.#view ?? this.#options.store.auth);
+    return this.#credentials.longLived(caller, this.#view ?? this.#options.store.auth);
   }
 
   hash(password: string): Promise<string> {
@@ -267,12 +267,12 @@ export class UserAccess implements AccessControl, Logins {
     return this.#options.followsStore || (!this.#tracker.hasReadFailed && this.#tracker.readAgeMs < AUTH_CACHE_MS);
   }
 
-  #rightsOf(user: AuthUser): Rights {
+  #permissionsOf(user: AuthUser): UserPermissions {
     const view = this.#view;
-    if (view === undefined) return new Rights(user, { roles: [] });
+    if (view === undefined) return new UserPermissions(user, { roles: [] });
     let rights = this.#rights.get(user.name);
     if (rights === undefined) {
-      rights = new Rights(user, view);
+      rights = new UserPermissions(user, view);
       this.#rights.set(user.name, rights);
     }
     return rights;
@@ -333,7 +333,7 @@ function irrevocableCredential(caller: Caller, unconfirmed: AuthView): Credentia
 
 /** Returns true for requests that need neither a permission to change anything, nor access to keys. */
 function isReadOnly(need: AccessRequirement): boolean {
-  return need.kind === 'known' || (need.kind === 'manage' && need.right === 'read');
+  return need.kind === 'known' || (need.kind === 'manage' && need.permission === 'read');
 }
 
 /**
@@ -362,6 +362,6 @@ function describeAuthFailure({ identity, token, removed }: Caller, view: AuthVie
 
 function describeMissingPermission(need: AccessRequirement): string {
   if (need.kind === 'manage')
-    return `lacks the "${need.right}" permission, which role ${MANAGEMENT_ROLES[need.right]} grants`;
+    return `lacks the "${need.permission}" permission, which role ${MANAGEMENT_ROLES[need.permission]} grants`;
   return need.kind === 'writeKeys' ? 'may not write these keys' : 'may not read these keys';
 }

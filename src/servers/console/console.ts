@@ -49,7 +49,7 @@ export interface ConsoleOptions extends VitalsSources {
   readonly reach?: ReachabilityProbe;
 }
 
-const READ: AccessRequirement = { kind: 'manage', right: 'read' };
+const READ: AccessRequirement = { kind: 'manage', permission: 'read' };
 /**
  * The maximum number of open streams. The port accepts 128 connections, and this limit keeps most of them free for
  * scrapers and load balancers.

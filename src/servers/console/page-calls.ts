@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
-import type { ManagementRight, Peer, Principal } from '../../model/security/access.ts';
+import type { ManagementPermission, Peer, Principal } from '../../model/security/access.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import type { LocalCaller, CallManagement } from '../../api/local-calls.ts';
 import { findPolicy } from '../../api/management/methods.ts';
@@ -17,12 +17,12 @@ import { isObject } from '../../base/arguments.ts';
 const REQUEST_BYTES_MAX = 64 * 1024;
 /** The maximum nesting depth of a request. No valid management message is nested this deeply. */
 const REQUEST_DEPTH_MAX = 16;
-const ALL_RIGHTS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
+const ALL_PERMISSIONS: readonly ManagementPermission[] = ['read', 'operate', 'admin'];
 const NO_ACTIONS =
   'Without --secure, the cluster can only be changed from its own machines: ' +
   'open http://127.0.0.1 on one of them, with the same port, or tunnel to it with ssh -L';
 
-const NO_RIGHT = 'you have read-only access to the cluster';
+const NO_PERMISSION = 'you have read-only access to the cluster';
 
 export interface PageResponse {
   readonly status: number;
@@ -34,7 +34,7 @@ export interface PageCaller {
   readonly isEnforced: boolean;
   /** The user name, or an empty string for an anonymous caller. */
   readonly user: string;
-  readonly rights: readonly ManagementRight[];
+  readonly rights: readonly ManagementPermission[];
   /** Explains why this caller's permissions are restricted. It is empty if there is nothing to explain. */
   readonly why: string;
 }
@@ -54,7 +54,7 @@ export class PageCalls {
     const { isEnforced } = this.#access;
     if (isEnforced) return { isEnforced, user, rights, why: '' };
     const mayChange = isLoopbackCaller(request);
-    return { isEnforced, user: '', rights: mayChange ? ALL_RIGHTS : ['read'], why: mayChange ? '' : NO_ACTIONS };
+    return { isEnforced, user: '', rights: mayChange ? ALL_PERMISSIONS : ['read'], why: mayChange ? '' : NO_ACTIONS };
   }
 
   async respond(request: IncomingMessage, peer: Peer): Promise<PageResponse> {
@@ -71,7 +71,7 @@ export class PageCalls {
     if (this.#callManagement === undefined) return problem(503, "this node's management port is disabled");
     if (policy.mutates && !isLoopbackCaller(request)) {
       const { rights } = await this.#resolvePrincipal(request, peer);
-      if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_RIGHT : NO_ACTIONS);
+      if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_PERMISSION : NO_ACTIONS);
     }
     const response = await this.#callManagement({
       method,

@@ -33,7 +33,7 @@ export interface MdnsLink {
   /** A value that changes when the interface is recreated, even with the same name and address. */
   readonly identity: string;
   /** The interface's subnets. */
-  readonly neighbours: BlockList;
+  readonly neighbors: BlockList;
   /**
    * The subnets of all interfaces, if this link also accepts multicast packets from hosts that are in none of them. See
    * {@link isFromOtherSubnet}.
@@ -168,9 +168,9 @@ export function contains(addresses: BlockList, address: string): boolean {
 }
 
 function loopbackLink(address: string): MdnsLink {
-  const neighbours = new BlockList();
-  neighbours.addSubnet('127.0.0.0', 8);
-  return { name: LOOPBACK, family: 'IPv4', interface: address, isOurs: true, identity: address, neighbours };
+  const neighbors = new BlockList();
+  neighbors.addSubnet('127.0.0.0', 8);
+  return { name: LOOPBACK, family: 'IPv4', interface: address, isOurs: true, identity: address, neighbors };
 }
 
 function linkOf(
@@ -182,11 +182,11 @@ function linkOf(
   const entries = all.filter((entry) => entry.family === family);
   const [first] = entries;
   if (first === undefined) return [];
-  const shared = { name, family, isOurs, neighbours: toSubnetList(entries) };
+  const shared = { name, family, isOurs, neighbors: toSubnetList(entries) };
   // A zone is an interface name, or an interface index on Windows.
   if (family === 'IPv6') {
     const index = Math.max(...entries.map((entry) => (entry.family === 'IPv6' ? entry.scopeid : 0)));
-    shared.neighbours.addSubnet('fe80::', 10, 'ipv6');
+    shared.neighbors.addSubnet('fe80::', 10, 'ipv6');
     return [
       { ...shared, interface: `::%${process.platform === 'win32' ? index : name}`, identity: `${index} ${first.mac}` },
     ];
@@ -196,14 +196,14 @@ function linkOf(
 }
 
 function toSubnetList(entries: readonly NetworkInterfaceInfo[]): BlockList {
-  const neighbours = new BlockList();
+  const neighbors = new BlockList();
   for (const { address, cidr, family } of entries) {
     const type = family === 'IPv6' ? 'ipv6' : 'ipv4';
     const bits = Number(cidr?.split('/')[1]);
-    if (Number.isInteger(bits)) neighbours.addSubnet(address, bits, type);
-    else neighbours.addAddress(address, type);
+    if (Number.isInteger(bits)) neighbors.addSubnet(address, bits, type);
+    else neighbors.addAddress(address, type);
   }
-  return neighbours;
+  return neighbors;
 }
 
 /** Formats an IPv6 address in canonical form (RFC 5952). */

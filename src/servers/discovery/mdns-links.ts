@@ -96,7 +96,7 @@ export class MdnsLinks {
   /** Sends a query on all links. `knownOn` returns the answers that were received on a link. */
   query(questions: readonly Question[], knownOn?: (link: MdnsLink) => readonly DnsRecord[], offer?: MoveOffer): void {
     for (const socket of this.#sockets.values()) {
-      const isOffered = offer?.addresses.some((address) => contains(socket.link.neighbours, address)) === true;
+      const isOffered = offer?.addresses.some((address) => contains(socket.link.neighbors, address)) === true;
       const known = knownOn?.(socket.link) ?? [];
       socket.query(isOffered ? [...questions, { name: offerName(offer), type: 'TXT' }] : questions, known);
     }

@@ -354,7 +354,7 @@ export function noDrops(): MdnsDrops {
 function isFrom(link: MdnsLink, address: string): boolean {
   const [bare = '', zone] = address.split('%');
   if (zone !== undefined && link.interface !== `::%${zone}`) return false;
-  return contains(link.neighbours, bare);
+  return contains(link.neighbors, bare);
 }
 
 function nameOf({ name, family, interface: on }: MdnsLink): string {

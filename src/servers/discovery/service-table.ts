@@ -255,8 +255,8 @@ export class ServiceTable {
     if (held.service === undefined) return undefined;
     const { target, port } = held.service;
     const all = [...(this.#hosts.get(target.toLowerCase()) ?? [])].filter(([address]) => this.#usable(address));
-    const lasting = all.filter(([, { until }]) => until - now > GRACE_MS);
-    const addresses = (lasting.length > 0 ? lasting : all).map(([address]) => address);
+    const unexpired = all.filter(([, { until }]) => until - now > GRACE_MS);
+    const addresses = (unexpired.length > 0 ? unexpired : all).map(([address]) => address);
     const ipv4 = addresses.filter((address) => !address.includes(':'));
     const ipv6 = addresses.filter((address) => address.includes(':'));
     // Names outside .local can be resolved through DNS, but .local names need an address record.

@@ -5,7 +5,7 @@
 import type { Methods } from '../../gen/etcd-messages.ts';
 import { type AccessControl, decide } from '../../api/access/access-control.ts';
 import { callerOf } from '../../api/access/forwarded-caller.ts';
-import type { Caller, ManagementRight, AccessRequirement } from '../../model/security/access.ts';
+import type { Caller, ManagementPermission, AccessRequirement } from '../../model/security/access.ts';
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { decodeMessage } from '../../wire/etcd/message-codec.ts';
@@ -22,7 +22,7 @@ import type { CreateService, ServiceContext } from './service.ts';
  * - `user`: any authenticated user.
  * - `self`: the user named in the request, or a user who has the role named in the request.
  */
-type RequiredAccess = 'anybody' | 'user' | 'self' | ManagementRight;
+type RequiredAccess = 'anybody' | 'user' | 'self' | ManagementPermission;
 
 const REQUIRED_ACCESS: Readonly<Record<keyof Methods, RequiredAccess>> = {
   '/etcdserverpb.Auth/AuthEnable': 'admin',
@@ -200,7 +200,7 @@ function createMethods(services: readonly CreateService[], context: ServiceConte
 }
 
 /** Returns whether the method can be called without credentials. */
-export function isOpenToAnybody(path: keyof Methods): boolean {
+export function allowsAnonymous(path: keyof Methods): boolean {
   return REQUIRED_ACCESS[path] === 'anybody';
 }
 
@@ -215,7 +215,7 @@ function requiredPermission(
   if (required === 'anybody') return undefined;
   if (required === 'user' || (required === 'self' && isAboutSelf(path, request, access, caller)))
     return { kind: 'known' };
-  return { kind: 'manage', right: required === 'self' ? 'admin' : required };
+  return { kind: 'manage', permission: required === 'self' ? 'admin' : required };
 }
 
 function isAboutSelf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): boolean {

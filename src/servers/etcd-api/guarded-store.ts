@@ -233,7 +233,7 @@ function requirementsForRequest(request: StoreRequest): readonly AccessRequireme
 }
 
 const KNOWN: readonly AccessRequirement[] = [{ kind: 'known' }];
-const ADMIN: readonly AccessRequirement[] = [{ kind: 'manage', right: 'admin' }];
+const ADMIN: readonly AccessRequirement[] = [{ kind: 'manage', permission: 'admin' }];
 
 /**
  * Returns the name of the gRPC method that issues this request. If several methods issue the same request, one name is

@@ -89,7 +89,7 @@ export class HandlerScripts {
   async #run({ spec, event }: Run): Promise<void> {
     const { handle, logger } = this.#options;
     const startedAt = performance.now();
-    const { output, cut, trouble } = await this.#execute(
+    const { output, cut, failure } = await this.#execute(
       spec.script,
       buildEnvironment(event, handle),
       formatStdin(event),
@@ -99,7 +99,7 @@ export class HandlerScripts {
     if (tookMs > SLOW_MS) this.#warn(`handler ${spec.script} was slow: it took ${formatExactDuration(tookMs)}`);
     if (cut > 0)
       this.#warn(`handler ${spec.script} exceeded the output limit of ${OUTPUT_BYTES_MAX} bytes by ${cut} bytes`);
-    if (trouble !== undefined) this.#warn(`handler ${spec.script} ${trouble}`);
+    if (failure !== undefined) this.#warn(`handler ${spec.script} ${failure}`);
     else if (event.event === 'query' && output.length > 0) {
       const outcome = await handle
         .gossip({ kind: 'respond', token: event.token, payload: output })
@@ -113,10 +113,10 @@ export class HandlerScripts {
     script: string,
     env: Readonly<Record<string, string>>,
     input: string | Uint8Array,
-  ): Promise<{ readonly output: Buffer; readonly cut: number; readonly trouble: string | undefined }> {
+  ): Promise<{ readonly output: Buffer; readonly cut: number; readonly failure: string | undefined }> {
     return new Promise((resolve) => {
       const notRun = ({ message }: Error): void =>
-        resolve({ output: Buffer.alloc(0), cut: 0, trouble: `could not be run: ${message}` });
+        resolve({ output: Buffer.alloc(0), cut: 0, failure: `could not be run: ${message}` });
       const child = startShell(script, env, notRun);
       if (child === undefined) return;
       const tail = new Tail();
@@ -142,8 +142,8 @@ export class HandlerScripts {
           // Further output is read and discarded, because closing the pipe would kill its writer with SIGPIPE.
           for (const stream of outputs) (stream as Socket).off('data', onOutput).resume().unref();
           const failed = code === 0 ? undefined : `exited with code ${code}: ${tail.bytes.toString().trim()}`;
-          const trouble = killed ?? (signal === null ? failed : `was terminated by ${signal}`);
-          resolve({ output: tail.bytes, cut: tail.cut, trouble });
+          const failure = killed ?? (signal === null ? failed : `was terminated by ${signal}`);
+          resolve({ output: tail.bytes, cut: tail.cut, failure });
         });
       });
     });

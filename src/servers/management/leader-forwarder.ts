@@ -26,7 +26,7 @@ import {
 } from '../../api/management/errors.ts';
 import { CHANNEL_OPTIONS } from '../../api/management/grpc-options.ts';
 import { methodTimeoutMs } from '../../api/management/methods.ts';
-import { type HandlerContext, HOPS_KEY, unanswered, type UnaryCall } from './rpc.ts';
+import { type HandlerContext, HOPS_KEY, noResponse, type UnaryCall } from './rpc.ts';
 import { FUNK_CODE_KEY } from '../../api/management/status.ts';
 import { type CallableMethod, type UnaryCallOptions, callUnary } from '../../api/management/unary-call.ts';
 
@@ -98,7 +98,7 @@ export class LeaderForwarder implements Disposable {
     const abandon = new AbortController();
     const onCallerGone = (): void => abandon.abort(call.signal.reason);
     const onReplaced = (): void =>
-      abandon.abort(unanswered(`the leader ${known} was replaced, and did not respond`, method.path));
+      abandon.abort(noResponse(`the leader ${known} was replaced, and did not respond`, method.path));
     let timer: NodeJS.Timeout | undefined;
     const unsubscribe = this.#handle.subscribe((event) => {
       if (event.kind !== 'leaderChanged' || event.leader === undefined) return;
@@ -262,7 +262,7 @@ export function toForwardingError(error: ServiceError, path = ''): Error {
   const funkCode = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
   if (funkCode === '') {
     if (error.code === status.DEADLINE_EXCEEDED || error.code === status.UNAVAILABLE || wasReset(error)) {
-      return unanswered(`the node it was forwarded to did not respond (${error.details})`, path);
+      return noResponse(`the node it was forwarded to did not respond (${error.details})`, path);
     }
     if (error.code === status.CANCELLED) return new CallerGoneError('the caller cancelled the request');
   }

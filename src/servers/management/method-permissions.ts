@@ -30,7 +30,7 @@ export function permissionForMethod(path: string): AccessRequirement | undefined
   // An unknown method requires the highest permission.
   const permission = findPolicy(method)?.permission ?? STANDARD_METHODS.get(method) ?? 'admin';
   if (permission === 'anybody') return undefined;
-  return permission === 'known' ? { kind: 'known' } : { kind: 'manage', right: permission };
+  return permission === 'known' ? { kind: 'known' } : { kind: 'manage', permission };
 }
 
 /** Calls `end` when the caller of a stream loses permission to use it. Returns a function that stops watching. */

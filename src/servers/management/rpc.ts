@@ -96,7 +96,7 @@ export type UnaryResult<Response> =
   | { readonly failure: StatusObject };
 
 /** Returns the error for a call without a response. `method` is a name or a path. A read cannot take effect later. */
-export function unanswered(what: string, method: string): OutcomeUnknownError {
+export function noResponse(what: string, method: string): OutcomeUnknownError {
   const isRead = findPolicy(method.replace(/^\//, ''))?.mutates === false;
   return new OutcomeUnknownError(isRead ? what : `${what}; the request may still take effect`);
 }
@@ -124,7 +124,7 @@ export class CallAborter {
     const result = handler();
     // Most queries respond at once, and need no timer.
     if (!(result instanceof Promise)) return result;
-    const timeout = setTimeout(() => this.abort(unanswered('the call took too long', method)), timeoutMs);
+    const timeout = setTimeout(() => this.abort(noResponse('the call took too long', method)), timeoutMs);
     return new Promise<Response>((resolve, reject) => {
       this.#reject = reject;
       result.then(resolve, reject);

@@ -13,7 +13,7 @@ import type { EventTally } from './event-tally.ts';
 import type {
   DiscoveryReading,
   HttpReading,
-  LabelledCounts,
+  LabeledCounts,
   ManagementReading,
   SerfRpcReading,
 } from './server-stats.ts';
@@ -35,7 +35,7 @@ export interface Reading {
   /** The certificate's validity, if the node is secured. */
   readonly certificate: CertificateTime | undefined;
   /** The expiry time of the token that the scraper has presented, in Unix milliseconds. */
-  readonly tokenEndsAt: number | undefined;
+  readonly tokenExpiresAt: number | undefined;
 }
 
 /** Statistics for the node's servers. */
@@ -44,7 +44,7 @@ export interface ServerReadings {
   readonly discovery: DiscoveryReading | undefined;
   readonly http: HttpReading | undefined;
   readonly serfRpc: SerfRpcReading | undefined;
-  readonly failures: LabelledCounts | undefined;
+  readonly failures: LabeledCounts | undefined;
   readonly reloadFailures: number | undefined;
   readonly listeners: readonly ListenerUsage[] | undefined;
 }
@@ -80,7 +80,7 @@ export class Families {
     labelNames: readonly string[],
     samples: (reading: Reading) => Iterable<Sample>,
   ): void {
-    this.#register(name, help, 'gauge', (reading) => labelled(labelNames, samples(reading)));
+    this.#register(name, help, 'gauge', (reading) => labeled(labelNames, samples(reading)));
   }
 
   /**
@@ -97,7 +97,7 @@ export class Families {
     labelNames: readonly string[],
     samples: (reading: Reading) => Iterable<Sample>,
   ): void {
-    this.#register(name, help, 'counter', (reading) => labelled(labelNames, samples(reading), true));
+    this.#register(name, help, 'counter', (reading) => labeled(labelNames, samples(reading), true));
   }
 
   /**
@@ -108,7 +108,7 @@ export class Families {
   countersSharingGaugeName(...[name, help, labelNames, samples]: Parameters<Families['counters']>): void {
     const contentType: string = this.#registry.contentType;
     const type = contentType === Registry.OPENMETRICS_CONTENT_TYPE ? 'unknown' : 'counter';
-    this.#register(name, help, type, (reading) => labelled(labelNames, samples(reading)));
+    this.#register(name, help, type, (reading) => labeled(labelNames, samples(reading)));
   }
 
   /** Defines an info metric, whose value is always 1 and whose labels carry the information. */
@@ -155,7 +155,7 @@ function single(value: Value): Line[] {
 }
 
 /** A series may appear only once in a scrape, so equal labels add up in a counter, and otherwise the last wins. */
-function labelled(names: readonly string[], samples: Iterable<Sample>, isCounter = false): Line[] {
+function labeled(names: readonly string[], samples: Iterable<Sample>, isCounter = false): Line[] {
   const lines = new Map<string, Line>();
   for (const sample of samples) {
     const value = sample.at(-1);

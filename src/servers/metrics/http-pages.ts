@@ -32,7 +32,7 @@ export interface PageSources {
 }
 
 interface PageCaller {
-  readonly tokenEndsAt?: number | undefined;
+  readonly tokenExpiresAt?: number | undefined;
   readonly usesTls?: boolean;
   /** The request's query string, without the question mark. */
   readonly query?: string;
@@ -60,7 +60,7 @@ export async function renderPage(
   path: HttpPath,
   accept: string,
   sources: PageSources,
-  { tokenEndsAt, usesTls = false, query = '' }: PageCaller = {},
+  { tokenExpiresAt, usesTls = false, query = '' }: PageCaller = {},
 ): Promise<Page> {
   switch (path) {
     case '/':
@@ -69,7 +69,7 @@ export async function renderPage(
       return statusJson(sources.handle);
     case '/metrics':
     case '/metrics/clusterfunk':
-      return metricsPage(path, accept, sources.metrics, tokenEndsAt);
+      return metricsPage(path, accept, sources.metrics, tokenExpiresAt);
     case '/healthz':
       return healthPage(sources);
     case '/readyz':
@@ -100,11 +100,11 @@ async function metricsPage(
   path: HttpPath,
   accept: string,
   metrics: MetricsSource | undefined,
-  tokenEndsAt: number | undefined,
+  tokenExpiresAt: number | undefined,
 ): Promise<Page> {
   if (metrics === undefined) return notFound('metrics are disabled on this node (--metrics none)');
   const rendered =
-    path === '/metrics' ? await metrics.render(formatFor(accept), tokenEndsAt) : await metrics.renderClusterfunk();
+    path === '/metrics' ? await metrics.render(formatFor(accept), tokenExpiresAt) : await metrics.renderClusterfunk();
   return { status: 200, ...rendered };
 }
 

@@ -232,7 +232,7 @@ class RunningServer implements HttpServer {
     const refused = isProbe(path) ? undefined : await checkPageAccess(access, peer, headers, path);
     if (refused !== undefined) return { ...refused, contentType: 'text/plain; charset=utf-8' };
     const query = url.slice(pathnameOf(url).length + 1);
-    const caller = { tokenEndsAt: tokenExpiry(access, peer, headers), usesTls: 'encrypted' in socket, query };
+    const caller = { tokenExpiresAt: tokenExpiry(access, peer, headers), usesTls: 'encrypted' in socket, query };
     return await renderPage(path, headers.accept ?? '', this.#sources, caller);
   }
 

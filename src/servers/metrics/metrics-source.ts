@@ -11,7 +11,7 @@ export interface RenderedMetrics {
 }
 
 export interface MetricsSource {
-  /** `tokenEndsAt` is the expiry time of the scraper's token, in Unix milliseconds. */
-  render(format: MetricsFormat, tokenEndsAt?: number): Promise<RenderedMetrics>;
+  /** `tokenExpiresAt` is the expiry time of the scraper's token, in Unix milliseconds. */
+  render(format: MetricsFormat, tokenExpiresAt?: number): Promise<RenderedMetrics>;
   renderClusterfunk(): Promise<RenderedMetrics>;
 }

@@ -39,8 +39,8 @@ export class NodeMetrics implements MetricsSource {
     this.#tally = new EventTally(options.handle);
   }
 
-  render(format: MetricsFormat, tokenEndsAt?: number): Promise<RenderedMetrics> {
-    return this.#renderPage(format, tokenEndsAt);
+  render(format: MetricsFormat, tokenExpiresAt?: number): Promise<RenderedMetrics> {
+    return this.#renderPage(format, tokenExpiresAt);
   }
 
   renderClusterfunk(): Promise<RenderedMetrics> {
@@ -52,11 +52,11 @@ export class NodeMetrics implements MetricsSource {
     this.#tally.close();
   }
 
-  async #renderPage(page: MetricsFormat | 'clusterfunk', tokenEndsAt?: number): Promise<RenderedMetrics> {
+  async #renderPage(page: MetricsFormat | 'clusterfunk', tokenExpiresAt?: number): Promise<RenderedMetrics> {
     const pages = await this.#loaded();
     const jobs = page === 'clusterfunk' ? undefined : await this.#readJobs();
     await this.#renders.turn(this);
-    this.#takeSnapshot(jobs, tokenEndsAt);
+    this.#takeSnapshot(jobs, tokenExpiresAt);
     return await pages.write(page);
   }
 
@@ -78,7 +78,7 @@ export class NodeMetrics implements MetricsSource {
     return new MetricPages(() => present(this.#reading, "a scrape must start by reading the node's state"));
   }
 
-  #takeSnapshot(jobs: JobSummaries | undefined, tokenEndsAt?: number): void {
+  #takeSnapshot(jobs: JobSummaries | undefined, tokenExpiresAt?: number): void {
     const { handle, version, wall, servers, identity } = this.#options;
     const wallMs = wall();
     this.#reading = {
@@ -89,7 +89,7 @@ export class NodeMetrics implements MetricsSource {
       tally: this.#tally,
       version,
       jobs,
-      tokenEndsAt,
+      tokenExpiresAt,
       certificate: identity && certificateTime(identity.material, wallMs),
       servers: {
         management: servers?.management?.(),

@@ -11,12 +11,12 @@ export interface ServerStats {
   /** Returns statistics for the Serf agent RPC server. */
   readonly serfRpc?: () => SerfRpcReading | undefined;
   /** Returns the number of internal errors per entry point. */
-  readonly failures?: () => LabelledCounts;
+  readonly failures?: () => LabeledCounts;
   readonly reloadFailures?: () => number;
   readonly listeners?: () => readonly ListenerUsage[];
 }
 
-export type LabelledCounts = readonly (readonly [label: string, count: number])[];
+export type LabeledCounts = readonly (readonly [label: string, count: number])[];
 
 export interface ManagementReading {
   readonly requests: readonly { readonly method: string; readonly code: string; readonly count: number }[];

@@ -43,7 +43,7 @@ export function registerServices(families: Families): void {
   families.gauge(
     'funknode_http_token_end_timestamp_seconds',
     'Expiry time of the token that this scrape presented, as a Unix timestamp. Absent without a token.',
-    ({ tokenEndsAt }) => tokenEndsAt && tokenEndsAt / 1_000,
+    ({ tokenExpiresAt }) => tokenExpiresAt && tokenExpiresAt / 1_000,
   );
   families.counters(
     'funknode_http_requests_total',

@@ -7,7 +7,7 @@ import { DecodeError } from '../../base/errors.ts';
 import type {
   AccessToken,
   AuthChange,
-  AuthorityExchange,
+  CaRotation,
   KeyPermission,
   LoginKey,
   ShutOutNode,
@@ -37,7 +37,7 @@ const KINDS: readonly AuthChange['kind'][] = [
   'shutOutNode',
   'letInNode',
 ];
-const PHASES: readonly AuthorityExchange['phase'][] = ['trusting', 'signing'];
+const PHASES: readonly CaRotation['phase'][] = ['trusting', 'signing'];
 const NODE_KINDS: readonly NodeKind[] = ['voter', 'non-voter', 'non-member'];
 const ALLOWED: readonly KeyPermission['allows'][] = ['read', 'write', 'readWrite'];
 
@@ -189,7 +189,7 @@ export function readLoginKey(reader: ByteReader): LoginKey {
   return { publicKey: reader.text(), endsAt: reader.varint() };
 }
 
-export function writeCaRotation(out: ByteWriter, exchange: AuthorityExchange | undefined): void {
+export function writeCaRotation(out: ByteWriter, exchange: CaRotation | undefined): void {
   if (exchange === undefined) out.u8(0);
   else
     out
@@ -199,7 +199,7 @@ export function writeCaRotation(out: ByteWriter, exchange: AuthorityExchange | u
       .text(exchange.gossipKey);
 }
 
-export function readCaRotation(reader: ByteReader): AuthorityExchange | undefined {
+export function readCaRotation(reader: ByteReader): CaRotation | undefined {
   const number = reader.u8();
   if (number === 0) return undefined;
   const phase = PHASES[number - 1];

@@ -16,7 +16,7 @@ export const AUTH_ERRORS = {
   rootIsNeeded: 'etcdserver: invalid auth management',
   tokenExists: 'token ID already exists',
   tokenNotFound: 'token not found: it has expired, or has been used or revoked',
-  exchangeUnderWay: 'a CA rotation is already in progress',
-  exchangeNotFound: 'this CA rotation has finished, or has been replaced by another one',
+  rotationInProgress: 'a CA rotation is already in progress',
+  rotationNotFound: 'this CA rotation has finished, or has been replaced by another one',
   permissionNotGranted: 'etcdserver: permission is not granted to the role',
 } as const;

@@ -22,7 +22,7 @@ const ECHO_MARK: readonly [number, number] = [0xf1, 0x21];
  * Creates probe number `sequence` for the peer `id`. The probe is a keyed digest, so a peer cannot use its own probes
  * to derive those sent to other peers.
  */
-export function makeProbe(secret: Uint8Array, id: string, sequence: number): Uint8Array {
+export function createProbe(secret: Uint8Array, id: string, sequence: number): Uint8Array {
   const digest = createHmac('sha256', secret)
     .update(utf8(`${sequence}/${id}`))
     .digest();

@@ -75,7 +75,7 @@ export function openPacket(bytes: Uint8Array, guard: GossipGuard): Opened {
 export function guardStream(
   message: Uint8Array,
   guard: GossipGuard,
-  side: 'dialled' | 'accepted',
+  side: 'dialed' | 'accepted',
   random: Random,
 ): Uint8Array {
   const key = sealingKey(guard);

@@ -35,7 +35,7 @@ export class GuardedStream {
    * A label is expected only on accepted streams, because the response on a stream that this node opened does not have
    * one.
    */
-  constructor(guard: GossipGuard, side: 'dialled' | 'accepted') {
+  constructor(guard: GossipGuard, side: 'dialed' | 'accepted') {
     this.#guard = guard;
     this.#stage = side === 'accepted' ? 'label' : 'first';
   }

@@ -1,6 +1,6 @@
 /**
- * Encodes the replicated shard settings (model/shards/shard-settings.ts) for log entries and snapshots. Every list is sorted,
- * so each value has exactly one encoding.
+ * Encodes the replicated shard settings (model/shards/shard-settings.ts) for log entries and snapshots. Every list is
+ * sorted, so each value has exactly one encoding.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';

@@ -13,7 +13,7 @@ import type { LogIndex, Term } from '../../../src/model/ids.ts';
 import type { KvReply, KvRequest } from '../../../src/model/kv/kv.ts';
 import { OutcomeUnknownError, StorageShortError } from '../../../src/api/handle-errors.ts';
 import { toKeyRange } from '../../../src/api/kv/kv-arguments.ts';
-import { type KvAsk, KvClient } from '../../../src/api/kv/kv-client.ts';
+import { type KvSend, KvClient } from '../../../src/api/kv/kv-client.ts';
 import {
   BusyError,
   doneOrError,
@@ -189,7 +189,7 @@ for (const last of [2, 3])
   test(`a call that times out in attempt ${last} names the first attempt's failure`, async () => {
     const connect = (): KvClient => {
       let attempts = 0;
-      const ask: KvAsk = async (_request, { timeoutMs }) => {
+      const ask: KvSend = async (_request, { timeoutMs }) => {
         attempts += 1;
         if (attempts === 1) throw new UnreachableError('the certificate is for another name');
         if (attempts === last) await sleep(timeoutMs + 1);

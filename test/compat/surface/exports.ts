@@ -193,6 +193,17 @@ const RENAMED: ReadonlyMap<string, string> = new Map([
   ['BegunCluster', 'RecoveredCluster'],
   ['SharedBeginning', 'JointRecoveryOptions'],
   ['ShardStretch', 'ShardRange'],
+  ['AgreedCopy', 'StateCopy'],
+  ['RouteAsk', 'RoutingRequest'],
+  ['RouteQuestion', 'RouteInput'],
+  ['OwnerAnswer', 'OwnerResponse'],
+  ['ReadAnswer', 'ReadResult'],
+  ['TxnAnswer', 'TxnResult'],
+  ['RequestAnswer', 'RequestResult'],
+  ['EndingSource', 'ClosableSource'],
+  ['DestinationTrouble', 'DestinationProblem'],
+  ['FoundingOptions', 'CreationOptions'],
+  ['FoundingValues', 'CreationValues'],
 ]);
 
 /** Returns whether all words of `before` appear in `after` in the same order. */

@@ -82,7 +82,7 @@ export async function fuzzGossip(target: Target, values: AwkwardValues, rounds: 
       for (let count = 0; count < PACKETS_PER_ROUND; count++)
         await sendDatagram(socket, guardPacket(messages.packet(), guard, values.random), PORTS.gossip, host);
       await sendDatagram(socket, values.bytes(1_025), PORTS.liveness, host);
-      const streams = [0, 1].map(() => guardStream(messages.stream(), guard, 'dialled', values.random));
+      const streams = [0, 1].map(() => guardStream(messages.stream(), guard, 'dialed', values.random));
       await Promise.all(streams.map((bytes) => exchange(connect(PORTS.gossip, host), bytes, 50)));
     }
     // Allow time for gossip to spread and for timers to fire.

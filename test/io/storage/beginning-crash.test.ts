@@ -9,7 +9,7 @@ import { utf8 } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { logOfNewCluster } from '../../../src/core/cluster/identity/cluster-creation.ts';
 import { copyOfLog } from '../../../src/core/cluster/replica/recovered-state.ts';
-import type { AgreedCopy } from '../../../src/model/cluster/backup.ts';
+import type { StateCopy } from '../../../src/model/cluster/backup.ts';
 import { type ClusterId, type LogIndex, memberId, NO_INDEX, type NodeId, type DataId } from '../../../src/model/ids.ts';
 import { finishMovingAside, moveDataAside } from '../../../src/io/storage/quarantine.ts';
 import { readDirectory } from '../../../src/io/storage/data-directory.ts';
@@ -41,7 +41,7 @@ const written: Entry = {
   kind: 'command',
   data: encodeKvCommand(7, [put]),
 };
-const created = copyOfLog({ ...founded, entries: [...founded.entries, written] }, OLD) as AgreedCopy;
+const created = copyOfLog({ ...founded, entries: [...founded.entries, written] }, OLD) as StateCopy;
 
 function begin(disk: SimulatedDisk, clusterId: ClusterId, dataId: DataId, aside: string | undefined): void {
   const names = { clusterId, voters: new Map([[NODE, dataId]]) };

@@ -10,7 +10,7 @@ import { describe, it, mock } from 'node:test';
 import { makeDirectory, prepareDirectory } from '../../../src/io/storage/data-directory.ts';
 import { placeLog } from '../../../src/io/storage/log-directory.ts';
 import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
-import { createAuthority, issueCertificate, newDomain, newKeyPair } from '../../../src/io/tls/authority.ts';
+import { createCa, issueCertificate, newDomain, newKeyPair } from '../../../src/io/tls/certificate-authority.ts';
 import { writeCredential } from '../../../src/io/tls/credential-file.ts';
 import { IdentityDirectory, type StoredIdentity } from '../../../src/io/tls/identity-directory.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
@@ -25,7 +25,7 @@ function newIdentity(): StoredIdentity {
   const domain = newDomain();
   const now = Date.now();
   const { privateKey: key, publicKey } = newKeyPair();
-  const authority = createAuthority(domain, now);
+  const authority = createCa(domain, now);
   const identity = { kind: 'node', domain, role: 'voter', nodeId: 'n1' as NodeId } as const;
   const certificate = issueCertificate(authority, { identity, publicKey, now });
   return { identity, authority, material: { certificate, key, authorities: [authority.certificate], domain } };
@@ -98,11 +98,11 @@ describe('a power failure preserves', () => {
     const base = tempDir('case', root);
     const folder = new IdentityDirectory(base);
     folder.create({ material, authority }, [], { isUnfinished: true });
-    const next = createAuthority(newDomain(), Date.now());
+    const next = createCa(newDomain(), Date.now());
     for (const change of [
       () => folder.renew(newIdentity().material),
-      () => folder.saveNextAuthority(next),
-      () => folder.saveAuthority(next),
+      () => folder.saveNextCa(next),
+      () => folder.saveCa(next),
       () => folder.finish(),
       () => folder.create(newIdentity(), []),
     ])

@@ -12,7 +12,7 @@ const ours = new TestAuthority();
 it('a certificate is overdue when less than a quarter of its validity period is left', () => {
   const now = Date.UTC(2030, 0, 1);
   // The certificate is backdated by one day, so it is valid for 100 days in total.
-  const { material } = ours.node('n1', 'voter', { now, lifeMs: 99 * DAY_MS });
+  const { material } = ours.node('n1', 'voter', { now, lifetimeMs: 99 * DAY_MS });
   assert.deepEqual(certificateTime(material, now), {
     endsAt: now + 99 * DAY_MS,
     leftMs: 99 * DAY_MS,

@@ -16,7 +16,7 @@ const [caFile, certFile, keyFile] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) 
   string,
 ];
 const files = { caFile, certFile, keyFile };
-const options = { logger: new RecordingLogger(), now: Date.now, lookEveryMs: 20 };
+const options = { logger: new RecordingLogger(), now: Date.now, pollIntervalMs: 20 };
 
 function write({ certificate, key }: TlsMaterial): void {
   writeFileSync(caFile, ours.authority.certificate);
@@ -90,7 +90,7 @@ describe('certificates from an external CA', () => {
     );
     write({ ...ours.node('n1').material, key: ours.node('n1').material.key });
     await refused(/the key in .*tls\.key does not match the certificate in .*tls\.crt/);
-    write(ours.node('n1', 'voter', { lifeMs: -1_000 }).material);
+    write(ours.node('n1', 'voter', { lifetimeMs: -1_000 }).material);
     await refused(/tls\.crt expired on/);
     write({ ...ours.node('n1').material, key: 'x' });
     await refused(/tls\.key does not contain an unencrypted PEM private key/);

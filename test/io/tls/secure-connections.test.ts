@@ -69,12 +69,12 @@ describe('a secured port', () => {
   it('treats clients with a foreign, expired or missing certificate as anonymous', async () => {
     const { authorities, domain } = ours.user('root').material;
     const pretending = { ...foreign.user('root').material, authorities };
-    const ended = ours.user('root', { lifeMs: -1_000 }).material;
+    const ended = ours.user('root', { lifetimeMs: -1_000 }).material;
     for (const client of [{ authorities, domain }, pretending, ended]) assert.equal(await seen(n1, client), null);
   });
 
   it('closes a connection when the client’s certificate expires', async () => {
-    const closed = await seen(n1, ours.user('root', { lifeMs: 2_500 }).material, 'quiet');
+    const closed = await seen(n1, ours.user('root', { lifetimeMs: 2_500 }).material, 'quiet');
     assert.equal(closed, '');
   });
 
@@ -196,7 +196,7 @@ describe('a secured port', () => {
   it('receives nothing from a client that does not trust it', async () => {
     const root = ours.user('root').material;
     assert.match(String(await seen(foreign.node('n1'), root)), /certificate/);
-    assert.match(String(await seen(ours.node('n1', 'voter', { lifeMs: -1_000 }), root)), /expired/);
+    assert.match(String(await seen(ours.node('n1', 'voter', { lifetimeMs: -1_000 }), root)), /expired/);
     assert.match(String(await seen(ours.user('n1'), root)), /purpose|not belong to a node/);
   });
 });

@@ -1,11 +1,11 @@
 /** A CA for tests, which issues an identity to a node or a user in a millisecond or two. */
 import {
-  type Authority,
-  createAuthority,
+  type CertificateAuthority,
+  createCa,
   issueCertificate,
   newDomain,
   newKeyPair,
-} from '../../../src/io/tls/authority.ts';
+} from '../../../src/io/tls/certificate-authority.ts';
 import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
 import type { Identity } from '../../../src/model/security/identity.ts';
@@ -19,18 +19,18 @@ export interface TestCertificateOptions {
    */
   readonly now?: number;
   /** The validity period, which defaults to 90 days. Use -1,000 for an expired certificate. */
-  readonly lifeMs?: number;
+  readonly lifetimeMs?: number;
   readonly hosts?: readonly string[];
 }
 
 export class TestAuthority {
   readonly domain: string;
-  readonly authority: Authority;
+  readonly authority: CertificateAuthority;
 
   /** Pass another CA's domain to create a CA that impersonates it. */
-  constructor(domain: string = newDomain(), former?: Authority) {
+  constructor(domain: string = newDomain(), former?: CertificateAuthority) {
     this.domain = domain;
-    this.authority = createAuthority(domain, Date.now(), former);
+    this.authority = createCa(domain, Date.now(), former);
   }
 
   /** Returns the CA that replaces this one in a rotation. */

@@ -51,7 +51,7 @@ describe('links between secured nodes', () => {
 
   it('reject user, foreign-CA and expired certificates', async () => {
     const foreign = new TestAuthority(ours.domain);
-    for (const from of [ours.user('root'), foreign.node('n2'), ours.node('n2', 'voter', { lifeMs: -1_000 })])
+    for (const from of [ours.user('root'), foreign.node('n2'), ours.node('n2', 'voter', { lifetimeMs: -1_000 })])
       assert.equal(await sent(ours.node('n1'), from), 'unreachable');
   });
 
@@ -96,7 +96,7 @@ describe('links between secured nodes', () => {
   });
 
   it('use a renewed certificate for new connections', async () => {
-    const renewed = ours.node('n1', 'voter', { lifeMs: -1_000 });
+    const renewed = ours.node('n1', 'voter', { lifetimeMs: -1_000 });
     assert.equal(await sent(renewed, ours.node('n2')), 'unreachable');
     const whileOpen = (): void => renewed.replace(ours.node('n1').material);
     assert.deepEqual(await sent(renewed, ours.node('n2'), whileOpen), { nodeId: 'n2', role: 'voter' });

@@ -78,7 +78,7 @@ export class Host {
     this.#process = new NodeProcess({ ...config, ...(isAttached && { attachment: 'required' }) }, hooks, {
       ...{ id: this.id, host: addressOf(index), data, clock: this.clock },
       ...{ network: world.network, random: world.random, clusterClock: world.clock },
-      ...(isFounder ? { seeds: [], founders: VOTERS } : { seeds: others.map(addressOf) }),
+      ...(isFounder ? { seeds: [], initialVoters: VOTERS } : { seeds: others.map(addressOf) }),
     });
     const { loop, handle } = this.#process;
     this.handle = handle;

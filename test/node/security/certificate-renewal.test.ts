@@ -32,7 +32,7 @@ describe('a voter’s certificate', () => {
     const { identity } = security;
     const first = identity.material;
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    using renewal = new CertificateRenewal({ security, handle, config: () => config, lifeMs: 1_000, ...clock });
+    using renewal = new CertificateRenewal({ security, handle, config: () => config, lifetimeMs: 1_000, ...clock });
     const patience = setTimeout(() => assert.fail('it was not renewed'), 60_000);
     const renewedTwice = new Promise<void>((resolve) => {
       let count = 0;

@@ -5,7 +5,7 @@ import { resolveNodeConfig } from '../../../src/config/node-config.ts';
 import type { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { AuthorityFollower } from '../../../src/node/security/authority-follower.ts';
+import { CaFollower } from '../../../src/node/security/ca-follower.ts';
 import type { NodeSecurity } from '../../../src/node/security/open-security.ts';
 import { findRejectionCause } from '../../../src/node/security/rejection-cause.ts';
 import { UserAccess } from '../../../src/servers/access/user-access.ts';
@@ -46,7 +46,7 @@ it('a rejected node learns whether it was removed or the CA was rotated while it
  * the diagnosis is in progress.
  */
 async function rejectionsOfExpiredNode(meanwhile: (identity: CurrentIdentity) => void): Promise<string> {
-  const identity = ours.node('n2', 'voter', { lifeMs: -1_000 });
+  const identity = ours.node('n2', 'voter', { lifetimeMs: -1_000 });
   const store: StoreAccess = new FakeAuthStore();
   let reads = 0;
   // The node diagnoses the problem between its second and third failed reads.
@@ -56,7 +56,7 @@ async function rejectionsOfExpiredNode(meanwhile: (identity: CurrentIdentity) =>
     if (reads <= 2) answered({ kind: 'refused', code: 'NO_LEADER', reason: 'no leader' });
   };
   const rejections: (string | undefined)[] = [];
-  using _follower = new AuthorityFollower({
+  using _follower = new CaFollower({
     security: { identity } as NodeSecurity,
     renewal: { renew: () => Promise.resolve(true) },
     handle: new FakeNodeHandle(fakeView({ id: 'n2' })),

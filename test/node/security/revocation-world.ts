@@ -8,12 +8,12 @@ import { UnknownNodeError } from '../../../src/api/handle-errors.ts';
 import type { StoreAccess } from '../../../src/api/store-access.ts';
 import { Auth } from '../../../src/core/kv/auth.ts';
 import {
-  type Authority,
-  createAuthority,
+  type CertificateAuthority,
+  createCa,
   issueCertificate,
   type KeyPair,
   newKeyPair,
-} from '../../../src/io/tls/authority.ts';
+} from '../../../src/io/tls/certificate-authority.ts';
 import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import { type PresentedCertificate, parseCertificate } from '../../../src/io/tls/node-certificates.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
@@ -55,7 +55,7 @@ export class RevocationWorld {
   /** The latest machine with each ID. The first one is the leader. */
   readonly machines: Map<string, Machine> = new Map();
   readonly #domain: string | undefined;
-  #ca: Authority = createAuthority(DOMAIN, this.now);
+  #ca: CertificateAuthority = createCa(DOMAIN, this.now);
   #identity: CurrentIdentity | undefined;
   #serial = 0;
 
@@ -64,7 +64,7 @@ export class RevocationWorld {
   }
 
   rotateCa(): void {
-    this.#ca = createAuthority(DOMAIN, this.now);
+    this.#ca = createCa(DOMAIN, this.now);
     for (const machine of this.machines.values())
       if (!machine.isRemoved) machine.certificate = this.renewed(machine.certificate);
   }

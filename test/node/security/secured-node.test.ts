@@ -182,7 +182,7 @@ describe('a secured node', () => {
       const table: Readonly<Record<string, readonly [ClientMaterial, ...(readonly number[])]>> = {
         nothing: [{ authorities, domain }, 16, 16, 3, 16, 401],
         'a certificate of others': [{ ...foreign.user('root').material, authorities }, 16, 16, 3, 16, 401],
-        'one that has ended': [ours.user('root', { lifeMs: -1_000 }).material, 16, 16, 3, 16, 401],
+        'one that has ended': [ours.user('root', { lifetimeMs: -1_000 }).material, 16, 16, 3, 16, 401],
         'one of an unknown user': [ours.user('ann').material, 16, 16, 16, 16, 401],
         'one of a node without a vote': [ours.node('n2', 'non-voter').material, 0, 0, 0, 0, 200],
         'that of root': [{ authorities, domain, ...root }, 0, 0, 0, 16, 200],

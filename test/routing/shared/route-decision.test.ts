@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
-import { decideRoute, type RouteFacts, type RouteQuestion } from '../../../src/routing/shared/route-decision.ts';
+import { decideRoute, type RouteFacts, type RouteInput } from '../../../src/routing/shared/route-decision.ts';
 import { fakeShardMap } from '../../fake-node-handle.ts';
 
 /** Returns the state of a router on `self` whose map has the given version and assigns the only shard to `owner`. */
@@ -13,7 +13,7 @@ function routerAt(self: string, owner: string, version: number, ports: Readonly<
   return { self: self as NodeId, map, owns: () => undefined, endpointOf, hopsMax: 3 };
 }
 
-function question(hops: number, map?: number): RouteQuestion {
+function question(hops: number, map?: number): RouteInput {
   return { shardOf: () => 0, hops, map: map as LogIndex | undefined, wantsRedirect: false };
 }
 

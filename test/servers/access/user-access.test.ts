@@ -19,7 +19,7 @@ import { UserAccess } from '../../../src/servers/access/user-access.ts';
 import { bearer, certified, Users } from './users.ts';
 
 const READ: AccessRequirement = { kind: 'readKeys', range: { key: utf8('a'), rangeEnd: EMPTY_BYTES } };
-const OPERATE: AccessRequirement = { kind: 'manage', right: 'operate' };
+const OPERATE: AccessRequirement = { kind: 'manage', permission: 'operate' };
 
 async function outcome(access: UserAccess, caller: Caller, need: AccessRequirement = READ): Promise<string> {
   return (await decide(access, caller, [need]))?.kind ?? 'allowed';
@@ -46,7 +46,7 @@ test('permissions are not required until authentication is enabled, which takes 
 test('an anonymous caller can view a cluster only if it does not use certificates', async () => {
   const users = new Users();
   await users.enforce();
-  const look = { kind: 'manage', right: 'read' } as const;
+  const look = { kind: 'manage', permission: 'read' } as const;
   assert.equal(await outcome(users.node(), bearer(undefined), look), 'allowed');
   assert.deepEqual(users.node().principalOf(bearer(undefined)).rights, ['read']);
   const secured = users.node({ isSecured: true });
@@ -60,7 +60,7 @@ test('a newly started node denies access to keys until it has loaded the users f
   const access = users.node();
   assert.equal(access.isEnforced, true);
   assert.equal(access.refusal(bearer(undefined), READ)?.kind, 'unready');
-  assert.equal(access.refusal(bearer(undefined), { kind: 'manage', right: 'read' }), undefined);
+  assert.equal(access.refusal(bearer(undefined), { kind: 'manage', permission: 'read' }), undefined);
   await access.settle(bearer(undefined));
   assert.equal(access.refusal(bearer(undefined), READ), undefined);
 });
@@ -200,7 +200,7 @@ test('a node that is catching up does not bring back a deleted user', async () =
 test('a secured node grants nothing on the basis of its own store', async () => {
   const identity = { kind: 'node', domain: '', role: 'voter', nodeId: 'n2' as NodeId } as const;
   const node: Caller = { ...bearer(undefined), identity };
-  const needs: AccessRequirement[] = [READ, OPERATE, { kind: 'known' }, { kind: 'manage', right: 'read' }];
+  const needs: AccessRequirement[] = [READ, OPERATE, { kind: 'known' }, { kind: 'manage', permission: 'read' }];
   for (const isEnabled of [false, true])
     for (const followsStore of [false, true]) {
       const users = new Users();
@@ -256,7 +256,7 @@ test('a non-member that can no longer read the users allows changes only for roo
     users.loseLeader();
     assert.equal(await outcome(access, certified('ann'), OPERATE), 'unverified');
     assert.equal(await outcome(access, certified('ann'), { kind: 'known' }), isEnabled ? 'allowed' : 'unverified');
-    assert.equal(await outcome(access, certified('ann'), { kind: 'manage', right: 'read' }), 'allowed');
+    assert.equal(await outcome(access, certified('ann'), { kind: 'manage', permission: 'read' }), 'allowed');
     assert.equal(await outcome(access, certified('root'), OPERATE), 'allowed');
   }
 });
@@ -274,8 +274,8 @@ test('a replica that is cut off grants privileged calls only to root, from the f
     users.loseLeader();
     users.now += 300;
     assert.equal(await outcome(access, certified('ann'), OPERATE), 'unverified');
-    assert.equal(await outcome(access, certified('ann'), { kind: 'manage', right: 'admin' }), 'unverified');
-    assert.equal(await outcome(access, certified('ann'), { kind: 'manage', right: 'read' }), 'allowed');
+    assert.equal(await outcome(access, certified('ann'), { kind: 'manage', permission: 'admin' }), 'unverified');
+    assert.equal(await outcome(access, certified('ann'), { kind: 'manage', permission: 'read' }), 'allowed');
     assert.equal(await outcome(access, certified('root'), OPERATE), 'allowed');
     assert.equal(await outcome(access, rootLogin, OPERATE), isSecured ? 'unverified' : 'allowed');
     users.store.submit = submit;
@@ -343,7 +343,7 @@ function nodeCaller(nodeId: string, role: NodeKind): Caller {
 
 test("a voter's certificate allows everything, and another node's only reading and the use of its own store", async () => {
   const users = new Users();
-  const look = { kind: 'manage', right: 'read' } as const;
+  const look = { kind: 'manage', permission: 'read' } as const;
   const allowed = async (caller: Caller, followsStore = true): Promise<unknown[]> => {
     const access = users.node({ isSecured: true, ownId: 'me', followsStore });
     const outcomes: unknown[] = [];
@@ -495,7 +495,7 @@ test('the audit log names the user or the node behind a call', async () => {
 
 test('how old the users may be depends on the request, and on whether the node replicates them', async (t) => {
   t.mock.method(performance, 'now', () => 1_000);
-  const needs = { look: { kind: 'manage', right: 'read' }, keys: READ, operate: OPERATE } as const;
+  const needs = { look: { kind: 'manage', permission: 'read' }, keys: READ, operate: OPERATE } as const;
   const outdated = async (
     followsStore: boolean,
     ageMs: number,

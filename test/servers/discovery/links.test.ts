@@ -124,11 +124,11 @@ describe('mDNS', () => {
     const [v4, v6] = findMdnsLinks({ address: '10.0.0.5', name: 'eth0' }, LAPTOP, 'own interface');
     assert.ok(v4 !== undefined && v6 !== undefined);
     assert.deepEqual(
-      ['10.0.0.200', '10.0.1.5', '172.17.0.3'].map((from) => contains(v4.neighbours, from)),
+      ['10.0.0.200', '10.0.1.5', '172.17.0.3'].map((from) => contains(v4.neighbors, from)),
       [true, false, false],
     );
     assert.deepEqual(
-      ['fe80::77', 'fd00::77', 'fd00:1::77'].map((from) => contains(v6.neighbours, from)),
+      ['fe80::77', 'fd00::77', 'fd00:1::77'].map((from) => contains(v6.neighbors, from)),
       [true, true, false],
     );
   });
@@ -137,7 +137,7 @@ describe('mDNS', () => {
     const interfaces = { ...LAPTOP.interfaces, ppp0: [{ ...entry('10.9.0.2/32'), cidr: null }] };
     const accepted = (address: string, senders: readonly string[]): string[] => {
       const links = findMdnsLinks({ address, name: undefined }, { ...LAPTOP, interfaces }, 'own interface');
-      return senders.filter((from) => links.some(({ neighbours }) => contains(neighbours, from)));
+      return senders.filter((from) => links.some(({ neighbors }) => contains(neighbors, from)));
     };
     assert.deepEqual(accepted('::1', ['126.0.0.1', '127.0.0.1', '127.200.0.1']), ['127.0.0.1', '127.200.0.1']);
     assert.deepEqual(accepted('fd00::5', ['febf::1', 'fec0::1']), ['febf::1']);

@@ -6,7 +6,7 @@ import type { IssueCertificateRequest } from '../../../src/gen/funk/v1/IssueCert
 import type { IssueCertificateResponse__Output } from '../../../src/gen/funk/v1/IssueCertificateResponse.ts';
 import { type AccessControl, OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import { deadlineIn } from '../../../src/io/deadlines.ts';
-import { newKeyPair } from '../../../src/io/tls/authority.ts';
+import { newKeyPair } from '../../../src/io/tls/certificate-authority.ts';
 import { grpcClient } from '../../../src/io/tls/grpc-client.ts';
 import { SecureConnect } from '../../../src/io/tls/secure-connect.ts';
 import { newToken } from '../../../src/io/tls/token-text.ts';
@@ -148,7 +148,7 @@ describe('IssueCertificate', () => {
     const issuer = {
       authority,
       nextAuthority,
-      lifeMs: 3_600_000,
+      lifetimeMs: 3_600_000,
       clusterName: 'shop',
       gossipKeys: [],
       isRemoved: () => false,

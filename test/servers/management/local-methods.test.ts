@@ -19,7 +19,7 @@ describe("management methods called by the node's other servers", () => {
       ...OPEN_ACCESS,
       isEnforced: true,
       refusal: (_: unknown, need: AccessRequirement) =>
-        need.kind === 'manage' && need.right === 'admin'
+        need.kind === 'manage' && need.permission === 'admin'
           ? ({ kind: 'forbidden', reason: 'not for you' } as const)
           : undefined,
       record: (_: unknown, method: string) => void asked.push(method),

@@ -35,7 +35,7 @@ it('allows anonymous callers only WhoAmI and IssueCertificate', () => {
     '/funk.v1.Security/IssueCertificate',
     '/funk.v1.Security/WhoAmI',
   ]);
-  assert.deepEqual(permissionForMethod('/funk.v2.New/Method'), { kind: 'manage', right: 'admin' });
+  assert.deepEqual(permissionForMethod('/funk.v2.New/Method'), { kind: 'manage', permission: 'admin' });
 });
 
 describe('the management API with authentication enabled', () => {

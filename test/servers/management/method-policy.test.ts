@@ -99,7 +99,7 @@ async function observeCall(t: TestContext, method: Definition): Promise<readonly
     ...OPEN_ACCESS,
     isEnforced: true,
     refusal: (_caller, need) => {
-      if (seen.permission === 'anybody') seen.permission = need.kind === 'manage' ? need.right : need.kind;
+      if (seen.permission === 'anybody') seen.permission = need.kind === 'manage' ? need.permission : need.kind;
       return undefined;
     },
     record: () => Object.assign(seen, { audit: 'audit' }),

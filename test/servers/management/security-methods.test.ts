@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
-import type { Authority } from '../../../src/io/tls/authority.ts';
+import type { CertificateAuthority } from '../../../src/io/tls/certificate-authority.ts';
 import { fingerprintOf } from '../../../src/io/tls/token-text.ts';
 import { AuditLog } from '../../../src/servers/access/audit-log.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
@@ -207,11 +207,11 @@ describe('a CA rotation', () => {
     const withGossipKeys: boolean[] = [];
     const issuer = {
       authority: ours.authority,
-      nextAuthority: undefined as Authority | undefined,
+      nextAuthority: undefined as CertificateAuthority | undefined,
       clusterName: 'demo',
       gossipKeys: [],
       isRemoved: (node: string) => node === 'removed',
-      prepareAuthority: async (next: Authority, { withGossipKey }: { withGossipKey: boolean }) => {
+      prepareCa: async (next: CertificateAuthority, { withGossipKey }: { withGossipKey: boolean }) => {
         issuer.nextAuthority = next;
         withGossipKeys.push(withGossipKey);
         return '';

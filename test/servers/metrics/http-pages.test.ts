@@ -65,7 +65,7 @@ describe('/readyz', () => {
 
   it('fails once the certificate has expired, and then gives that advice first', async () => {
     const waiting = { reason: 'shards', nodes: [], since: 59_000, advice: 'wait' } as const;
-    const expired = new TestAuthority().node('n2', 'voter', { now: Date.now() - 2 * HOUR_MS, lifeMs: HOUR_MS });
+    const expired = new TestAuthority().node('n2', 'voter', { now: Date.now() - 2 * HOUR_MS, lifetimeMs: HOUR_MS });
     const { ready, advice } = await readiness({ waiting }, {}, expired);
     assert.equal(ready, false);
     assert.match(String(advice), /^The certificate for n2 has expired/);

@@ -142,8 +142,8 @@ describe('http: pages', () => {
   it('/readyz reports a certificate that is overdue for renewal', async () => {
     const handle = sampleNode();
     const ours = new TestAuthority();
-    const answerWith = async (lifeMs: number): Promise<Record<string, unknown>> => {
-      const sources = { handle, identity: ours.node('n1', 'voter', { lifeMs }) } as unknown as PageSources;
+    const answerWith = async (lifetimeMs: number): Promise<Record<string, unknown>> => {
+      const sources = { handle, identity: ours.node('n1', 'voter', { lifetimeMs }) } as unknown as PageSources;
       const { body } = await renderPage('/readyz', '', sources);
       return JSON.parse(body) as Record<string, unknown>;
     };

@@ -26,7 +26,7 @@ export const PROGRESS_BUGS: readonly PlantedBug[] = [
     ...PROGRESS,
     name: 'section 12: one node can slow the timing by any number of steps',
     file: 'src/core/cluster/timing/adaptation.js',
-    rule: 'observed.onlySufferer === undefined',
+    rule: 'observed.onlyAffectedNode === undefined',
     broken: 'true',
     foundBy: /one flapping link raised the lease/,
     seeds: 100,

@@ -157,7 +157,7 @@ export class LargeNode {
       dataId: this.#data.dataId,
       clusterName: CLUSTER_NAME,
       kind,
-      creation: { isZeroconf: false, isBootstrap: number === 0, expect: 0, founders: [] },
+      creation: { isZeroconf: false, isBootstrap: number === 0, expect: 0, initialNodes: [] },
       isAutoJoin: true,
       isTimingAdaptive: true,
       votersWanted: VOTERS,

@@ -424,10 +424,10 @@ export class Simulation implements ProcessHost {
       clusterName: CLUSTER_NAME,
       kind: machine.kind,
       reads: machine.reads,
-      creation: { isZeroconf: founders === undefined, isBootstrap: false, expect: 0, founders: founders ?? [] },
+      creation: { isZeroconf: founders === undefined, isBootstrap: false, expect: 0, initialNodes: founders ?? [] },
       ...(this.options.hasJoinName && {
         creation: { isZeroconf: false, isBootstrap: false, expect: 3 },
-        seekers: { zeroconf: false, join: true, remembersPeers: machine.directory.peers.length > 0 },
+        discovery: { zeroconf: false, join: true, remembersPeers: machine.directory.peers.length > 0 },
       }),
       isAutoJoin: true,
       votersWanted: this.options.votersWanted,

@@ -88,7 +88,7 @@ describe('mutants', () => {
   });
 
   it('of a server are run against the quick tests in its directory', async () => {
-    const list = generateMutants(built, ['src/servers/access/rights.js']);
+    const list = generateMutants(built, ['src/servers/access/user-permissions.js']);
     const numberOf = (change: string): number => list.mutants.find(({ key }) => key.includes(change))?.number ?? 0;
     const verdicts: Verdict[] = [];
     await new QuickTrials('servers/access', list).run(

@@ -103,7 +103,7 @@ export interface NodeStateInput {
   /** The value of `--bootstrap-expect`, or 0 if it is not set. */
   readonly expect: number;
   /** The nodes in `--initial-cluster`, or an empty list if it is not set. */
-  readonly founders: readonly NodeId[];
+  readonly initialNodes: readonly NodeId[];
   /** Whether the options allow this node to create a cluster. */
   readonly mayCreate: boolean;
   /**
@@ -117,7 +117,7 @@ export interface NodeStateInput {
 }
 
 interface NodeStateContext extends Pick<BaseContext, 'config'> {
-  readonly clusterCreation: Pick<ClusterCreation, 'expect' | 'founders' | 'mayCreate'>;
+  readonly clusterCreation: Pick<ClusterCreation, 'expect' | 'initialNodes' | 'mayCreate'>;
   readonly clusterIdentity: Pick<ClusterIdentity, 'awaited' | 'conflict'>;
   readonly gracefulLeave: Pick<GracefulLeave, 'isDraining' | 'phase'>;
   readonly locations: NodeStateInput['locations'];
@@ -212,7 +212,7 @@ export function buildNodeStateInput(
     stateSince: nodeState.stateSince,
     startedAt: config.startedAt,
     expect: clusterCreation.expect,
-    founders: clusterCreation.founders,
+    initialNodes: clusterCreation.initialNodes,
     mayCreate: clusterCreation.mayCreate,
     awaited: clusterIdentity.awaited,
     unreached: () => peers.unreached(),
@@ -239,7 +239,7 @@ export function deriveNodeState(input: NodeStateInput): NodeState {
   }
   if (input.clusterId === undefined) return 'Joining';
   // This cluster has yielded to another one, so none of its nodes may serve shards.
-  if (input.conflict?.goesOn === 'theirs') return 'Voting';
+  if (input.conflict?.survivor === 'theirs') return 'Voting';
   if (input.leader === undefined) return input.hasMap || input.configuration.voters.length > 0 ? 'Voting' : 'Joining';
   if (!input.hasMap || input.isMapPending) return 'Resharding';
   if (!input.ownsShards) return 'Operational';

@@ -40,7 +40,7 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
       `install version ${input.requiredVersion} or newer on this node`;
     return { reason: 'members', nodes: [], since: input.stateSince, advice };
   }
-  if (input.conflict?.goesOn === 'theirs') return waitingOnConflict(input);
+  if (input.conflict?.survivor === 'theirs') return waitingOnConflict(input);
   if (input.catchUp !== undefined) {
     const waiting = waitingForData(input.catchUp, input.holdsLease, input.now);
     // A new learner does not report its leader until it has received the entry that adds it.
@@ -270,7 +270,7 @@ function waitingForMembers(input: NodeStateInput): Waiting | undefined {
 }
 
 function membersAdvice(input: NodeStateInput): string {
-  const { kind, awaited, expect, founders, mayCreate, unreached } = input;
+  const { kind, awaited, expect, initialNodes, mayCreate, unreached } = input;
   const failures = unreached();
   const misplaced = findOtherInterface(failures);
   if (misplaced !== undefined) return misplaced;
@@ -282,7 +282,7 @@ function membersAdvice(input: NodeStateInput): string {
       `(funknode restore --replace), because --bootstrap creates an empty cluster${also}`
     );
   if (kind === 'voter' && expect > 0) return `${expectedAdvice(input)}${also}`;
-  if (kind === 'voter' && founders.length > 0) return `${foundersAdvice(input)}${also}`;
+  if (kind === 'voter' && initialNodes.length > 0) return `${initialNodesAdvice(input)}${also}`;
   // Do not advise creating a cluster here, because if the address was mistyped, that would create a second cluster.
   if (failures.length > 0) return `no cluster was found through --join${also}`;
   if (kind !== 'voter')
@@ -294,13 +294,13 @@ function membersAdvice(input: NodeStateInput): string {
 }
 
 /** Returns the advice for `--initial-cluster`, listing the initial members that are missing. */
-function foundersAdvice({ self, founders, aliveOthers }: NodeStateInput): string {
+function initialNodesAdvice({ self, initialNodes, aliveOthers }: NodeStateInput): string {
   const here = new Set([nodeIdOf(self), ...aliveOthers().map(({ node }) => node)]);
-  const missing = founders.filter((node) => !here.has(node));
-  const needed = Math.floor(founders.length / 2) + 1;
-  if (founders.length - missing.length >= needed)
+  const missing = initialNodes.filter((node) => !here.has(node));
+  const needed = Math.floor(initialNodes.length / 2) + 1;
+  if (initialNodes.length - missing.length >= needed)
     return 'enough of the nodes in --initial-cluster are present, and one of them will create the cluster';
-  const count = `${needed} of the ${founders.length} nodes in --initial-cluster are needed to create the cluster`;
+  const count = `${needed} of the ${initialNodes.length} nodes in --initial-cluster are needed to create the cluster`;
   return `${count}, and these are missing: ${missing.join(', ')}; start them, or check their --name and --cluster-name`;
 }
 

@@ -64,7 +64,7 @@ type ClusterBoundaryContext = OwnStatusContext & {
 export class ClusterBoundary implements ClusterRelations {
   readonly own: OwnStatus;
   /** The last other cluster in which a node with this node's ID was found. */
-  namesakeCluster: ClusterId | undefined;
+  duplicateIdCluster: ClusterId | undefined;
   readonly #context: ClusterBoundaryContext;
   /** The clusters that were found at a `--join` address, each with those addresses. */
   readonly #introduced: Map<string, readonly string[]> = new Map();
@@ -77,7 +77,7 @@ export class ClusterBoundary implements ClusterRelations {
   #originalSeenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #unreported: Pick<Conflict, 'theirs' | 'node' | 'gossip'> | undefined;
   /** Whether members may have refused this node's name because a process outside the cluster responds to it. */
-  #hasNamesake = false;
+  #hasDuplicateName = false;
   /** Whether any address that this node dialed has responded with a member list. */
   #hasResponse = false;
   #reportAt: MonotonicMs = 0;
@@ -141,8 +141,8 @@ export class ClusterBoundary implements ClusterRelations {
       if (this.own.status.mode === 'creating') gossip.publishUrgently(tags, now, effects);
       else gossip.changeTags(tags, now, effects);
     }
-    this.#hasNamesake &&= nodeState.leader === undefined && nodeState.state !== 'Operational';
-    if (this.#hasNamesake) peers.synchronizeSoon(now);
+    this.#hasDuplicateName &&= nodeState.leader === undefined && nodeState.state !== 'Operational';
+    if (this.#hasDuplicateName) peers.synchronizeSoon(now);
     if (mustReview && ours !== undefined) gossip.step({ kind: 'reviewMembers' }, now, effects);
     const stranger = this.#unreported;
     this.#unreported = undefined;
@@ -216,7 +216,7 @@ export class ClusterBoundary implements ClusterRelations {
 
   onNameClaim(claim: NameClaim): boolean {
     const isRival = this.#isRival(claim);
-    this.#hasNamesake ||= !isRival;
+    this.#hasDuplicateName ||= !isRival;
     return isRival;
   }
 
@@ -230,7 +230,7 @@ export class ClusterBoundary implements ClusterRelations {
     if (ours === undefined)
       return this.#introduced.size > 0 ? this.#introduced.has(theirs) : !this.#isUninvited(theirs);
     if (ours.clusterId === theirs) return true;
-    this.namesakeCluster = theirs;
+    this.duplicateIdCluster = theirs;
     // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
     const status = parseMergeStatus(cluster.status || `:${cluster.origin}`);
     const isRelated = areRelated(this.own.status, status);
@@ -243,7 +243,7 @@ export class ClusterBoundary implements ClusterRelations {
 
   /** Whether this node has no response yet, and looks for its cluster neither by mDNS nor among former members. */
   get #isNew(): boolean {
-    const { zeroconf, remembersPeers } = this.#context.config.seekers ?? {};
+    const { zeroconf, remembersPeers } = this.#context.config.discovery ?? {};
     return !this.#hasResponse && !zeroconf && !remembersPeers;
   }
 
@@ -253,7 +253,7 @@ export class ClusterBoundary implements ClusterRelations {
    */
   #isUninvited(clusterId: string): boolean {
     const { config, peers, clusterIdentity } = this.#context;
-    if (clusterIdentity.isBound || config.creation.isZeroconf || config.seekers?.join !== true) return false;
+    if (clusterIdentity.isBound || config.creation.isZeroconf || config.discovery?.join !== true) return false;
     if (this.#introduced.has(clusterId) || clusterId === config.followed) return false;
     if (clusterIdentity.clusterId !== undefined) return this.#introduced.size > 0;
     return this.#now < this.#startedAt + JOIN_TIMEOUT_MS && (this.#introduced.size > 0 || peers.isFirstJoinPending);

@@ -22,7 +22,7 @@ import type { NewCluster } from '../replica/replicated-state.ts';
 /** The set of nodes without a cluster is considered stable once it has not changed for this long. */
 const STABLE_MS = 500;
 /** How long to wait for missing initial members before creating the cluster without them. */
-const FOUNDERS_TIMEOUT_MS = 1_500;
+const INITIAL_NODES_TIMEOUT_MS = 1_500;
 /**
  * How much longer each node waits than the node with the next smaller ID. A node with a larger ID eventually creates
  * the cluster, because the nodes ahead of it may not be allowed to.
@@ -46,7 +46,7 @@ export interface CreationMode {
   /** The value of `--bootstrap-expect`, or 0 if it is not set. */
   readonly expect: number;
   /** The nodes in `--initial-cluster`. A majority of them must be present to create the cluster. */
-  readonly founders?: readonly NodeId[];
+  readonly initialNodes?: readonly NodeId[];
   /** Set by `--raise-tokens`. */
   readonly raisesTokens?: boolean;
 }
@@ -73,7 +73,7 @@ export class ClusterCreation {
   /** Whether the options allow this node to create a cluster. */
   get mayCreate(): boolean {
     const { isBootstrap, isZeroconf, expect } = this.#mode;
-    return isBootstrap || isZeroconf || expect > 0 || this.founders.length > 0;
+    return isBootstrap || isZeroconf || expect > 0 || this.initialNodes.length > 0;
   }
 
   get isBootstrap(): boolean {
@@ -84,15 +84,15 @@ export class ClusterCreation {
     return this.#mode.expect;
   }
 
-  get founders(): readonly NodeId[] {
-    return this.#mode.founders ?? [];
+  get initialNodes(): readonly NodeId[] {
+    return this.#mode.initialNodes ?? [];
   }
 
   /** Returns true if this node should create the cluster now. */
   evaluate(input: CreationInput, now: MonotonicMs): boolean {
     if (this.#mode.isBootstrap) return true;
-    const { founders } = this;
-    const isEligible = (node: NodeId): boolean => founders.length === 0 || founders.includes(node);
+    const { initialNodes } = this;
+    const isEligible = (node: NodeId): boolean => initialNodes.length === 0 || initialNodes.includes(node);
     const ranked = input.undecided.filter(isEligible).sort();
     const seen = ranked.join(' ');
     if (seen !== this.#seen) {
@@ -100,14 +100,16 @@ export class ClusterCreation {
       this.#stableSince = now;
     }
     const rank = ranked.indexOf(input.self);
-    const isDeclared = founders.length > 0 || this.#mode.expect > 0;
+    const isDeclared = initialNodes.length > 0 || this.#mode.expect > 0;
     const isPreceded = input.eligible?.some((node) => isEligible(node) && node < input.self) === true;
     const delayMs =
       rank * (isDeclared ? DECLARED_DELAY_PER_RANK_MS : DELAY_PER_RANK_MS) + (isPreceded ? SLOW_CREATOR_MS : 0);
-    if (founders.length > 0) {
+    if (initialNodes.length > 0) {
       // Two disjoint groups cannot both be a majority, so a network partition cannot produce a second cluster.
-      if (rank === -1 || ranked.length * 2 <= founders.length) return false;
-      return now - this.#stableSince >= delayMs + (ranked.length === founders.length ? 0 : FOUNDERS_TIMEOUT_MS);
+      if (rank === -1 || ranked.length * 2 <= initialNodes.length) return false;
+      return (
+        now - this.#stableSince >= delayMs + (ranked.length === initialNodes.length ? 0 : INITIAL_NODES_TIMEOUT_MS)
+      );
     }
     // More nodes than expected may be starting, and one of them may already be creating the cluster.
     const { expect } = this.#mode;

@@ -72,7 +72,7 @@ export interface Conflict {
   readonly gossip: Endpoint | undefined;
   readonly since: MonotonicMs;
   /** Which of the two clusters prevails, or undefined while that is undecided. */
-  readonly goesOn: 'ours' | 'theirs' | undefined;
+  readonly survivor: 'ours' | 'theirs' | undefined;
   /** Whether the cluster that has yielded has no data, and is expected to join the other one without an operator. */
   readonly isMerging?: boolean;
   /** Whether the cluster that prevails has a node with this node's ID. */
@@ -86,7 +86,7 @@ interface ClusterIdentityContext extends Pick<BaseContext, 'config'> {
     readonly own: OwnCluster;
     readonly ignored: readonly unknown[];
     readonly isDisplaced: boolean;
-    readonly namesakeCluster: ClusterId | undefined;
+    readonly duplicateIdCluster: ClusterId | undefined;
   };
   readonly clusterCreation: Pick<ClusterCreation, 'evaluate' | 'isBootstrap' | 'mayCreate'>;
   readonly ownMember: {
@@ -219,8 +219,9 @@ export class ClusterIdentity {
       node: yielded.node,
       gossip: yielded.gossip,
       since: now,
-      goesOn: 'theirs',
-      isIdInUse: yielded.node === this.#context.config.nodeId || this.#context.boundary.namesakeCluster === yielded.to,
+      survivor: 'theirs',
+      isIdInUse:
+        yielded.node === this.#context.config.nodeId || this.#context.boundary.duplicateIdCluster === yielded.to,
       isMerging: isEmpty(this.#context.ownMember.claim(now)),
     };
     this.#reportConflictAt = now;
@@ -395,7 +396,8 @@ export class ClusterIdentity {
     if (isLogEmpty && seenMs >= EMPTY_LOG_TIMEOUT_MS) return { kind: 'abandon', into: theirs };
     const isAlone = isOnlyVoter(replica.configuration, self);
     const mayDecide = isReplaced || isAlone || replica.isLeader || seenMs >= FOLLOWER_DELAY_MS;
-    const step = winner !== undefined && mayDecide ? this.#giveWay(winner, { isAlone, seenMs, voters }) : undefined;
+    const step =
+      winner !== undefined && mayDecide ? this.#yieldCluster(winner, { isAlone, seenMs, voters }) : undefined;
     if (step !== undefined) return step;
     const request = this.#requestClaim(foreignPeers, now) ?? (isAlone ? undefined : this.#queryFormer(named, now));
     return request ?? this.#reportConflict(theirs, foreignPeer.node, now);
@@ -405,7 +407,7 @@ export class ClusterIdentity {
    * Yields to the cluster that prevails. This cluster is abandoned if no data would be lost. Otherwise, it stops and
    * keeps its data.
    */
-  #giveWay(
+  #yieldCluster(
     winner: ClusterClaim,
     { isAlone, seenMs, voters }: { isAlone: boolean; seenMs: number; voters: readonly MemberId[] },
   ): ClusterIdentityStep | undefined {
@@ -459,15 +461,15 @@ export class ClusterIdentity {
       const hasStopped = (claim?.yieldsTo ?? reportedSuccessor(theirs, peers.withVoterRole())) !== undefined;
       // Do not report the conflict yet, because the other cluster may still stop or be abandoned.
       if (!hasStopped && now - (this.#conflictSince ?? now) < DECISION_MS) return undefined;
-      const goesOn = hasStopped ? 'ours' : undefined;
-      const before = goesOn === this.#conflict?.goesOn ? this.#conflict : undefined;
-      if (goesOn !== this.#conflict?.goesOn) this.#reportConflictAt = now;
+      const survivor = hasStopped ? 'ours' : undefined;
+      const before = survivor === this.#conflict?.survivor ? this.#conflict : undefined;
+      if (survivor !== this.#conflict?.survivor) this.#reportConflictAt = now;
       const leaderless = [this.#claim, claim].find((one) => one?.isLed === false)?.clusterId;
-      this.#conflict = { theirs, node, gossip, since: before?.since ?? now, goesOn, leaderless };
+      this.#conflict = { theirs, node, gossip, since: before?.since ?? now, survivor, leaderless };
     }
     if (this.#conflict === undefined) return undefined;
-    const { goesOn, since } = this.#conflict;
-    const loser = goesOn && (goesOn === 'ours' ? claim : this.#claim);
+    const { survivor, since } = this.#conflict;
+    const loser = survivor && (survivor === 'ours' ? claim : this.#claim);
     const isMerging = isEmpty(loser) && now - since < MERGE_TIMEOUT_MS;
     this.#conflict = { ...this.#conflict, isMerging, ...(this.#others.yielded?.to === theirs && { node, gossip }) };
     if (now < this.#reportConflictAt || isMerging) return undefined;

@@ -104,9 +104,9 @@ export class ClusterJoin {
         return;
       case 'conflict': {
         const ours = present(ownMember.replica.clusterId, 'a node in a cluster conflict must belong to a cluster');
-        const { theirs, node, goesOn } = step.conflict;
+        const { theirs, node, survivor } = step.conflict;
         const advice = conflictAdvice(step.conflict, { ours, dataDir: config.dataDir, locations });
-        notify({ kind: 'clusterConflict', ours, theirs, node, goesOn, advice }, effects);
+        notify({ kind: 'clusterConflict', ours, theirs, node, goesOn: survivor, advice }, effects);
         return;
       }
       default:

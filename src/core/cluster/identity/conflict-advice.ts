@@ -21,10 +21,10 @@ function saveKeysCommand(endpoint = 'ADDRESS'): string {
 }
 
 export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }: OwnCluster): string {
-  const { theirs, node, gossip, goesOn, isMerging, leaderless } = conflict;
+  const { theirs, node, gossip, survivor, isMerging, leaderless } = conflict;
   const address = gossip && formatEndpoint(gossip);
   const who = `node ${describeNode(node, address, locations.hostNameOf(node, gossip))}`;
-  if (goesOn === 'theirs') {
+  if (survivor === 'theirs') {
     const what = `cluster ${theirs} has the same name and takes precedence (${who}), so this cluster, ${ours}, has stopped`;
     if (isMerging) return `${what}. It has no data, so this node will join the other cluster automatically`;
     const joining = `--join ${address === undefined ? 'and the address of one of its nodes' : shellWord(address)}`;
@@ -42,7 +42,7 @@ export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }:
     );
   }
   const what = `${who} belongs to another cluster with the same name, ${theirs}`;
-  if (goesOn === 'ours') {
+  if (survivor === 'ours') {
     const next = isMerging
       ? 'It has no data, so its nodes will join this cluster automatically'
       : "Change nothing on this node. That node's log says how to save its keys and move it to this cluster";

@@ -1,5 +1,5 @@
 /**
- * Decides what happens when two clusters with the same name meet. The rows are those of the table in duplicates.md.
+ * Decides what happens when two clusters with the same name meet. The rows are those of the table in raft.md 9.8.
  * Both sides decide from each other's tags, so that clusters that both continue never share their gossip.
  */
 import type { ClusterClaim } from '../../../model/cluster/cluster-claim.ts';

@@ -135,8 +135,8 @@ export class StartCheck {
     const { self, replica } = ownMember;
     const isOurs = ({ member, clusterId }: Peer): boolean => member !== self && clusterId === replica.clusterId;
     if (peers.hasJoined && peers.alive().some(isOurs)) return true;
-    if (config.seekers?.zeroconf === true && !peers.isSearchOver) return false;
-    if (config.seekers?.join === true && !peers.areJoinNamesResolved && now < this.#startedAt + RESOLVE_TIMEOUT_MS)
+    if (config.discovery?.zeroconf === true && !peers.isSearchOver) return false;
+    if (config.discovery?.join === true && !peers.areJoinNamesResolved && now < this.#startedAt + RESOLVE_TIMEOUT_MS)
       return false;
     return !peers.isAwaiting(now - CONNECT_TIMEOUT_MS);
   }

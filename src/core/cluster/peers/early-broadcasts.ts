@@ -90,8 +90,8 @@ export class EarlyBroadcasts {
 
   #isSearching(now: MonotonicMs): boolean {
     const { config, peers } = this.#context;
-    if (config.seekers?.zeroconf === true && !peers.isSearchOver) return true;
-    if (config.seekers?.join === true && !peers.areJoinNamesResolved) return true;
+    if (config.discovery?.zeroconf === true && !peers.isSearchOver) return true;
+    if (config.discovery?.join === true && !peers.areJoinNamesResolved) return true;
     return peers.isAwaiting(now - CONNECT_TIMEOUT_MS);
   }
 }

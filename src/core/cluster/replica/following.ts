@@ -23,9 +23,9 @@ const FOLLOWER_EXPIRY_MS = 1_000;
  * A node that has never received a response does not know the voters, so it tries one node after another, about one
  * round trip apart.
  */
-const SEEK_INTERVAL_MS = 30;
+const SEARCH_INTERVAL_MS = 30;
 /** The interval doubles after every two rounds of the possible voters, which may be busy with other newcomers. */
-const SEEK_INTERVAL_MAX_MS = 240;
+const SEARCH_INTERVAL_MAX_MS = 240;
 /** The maximum number of followers per voter. It allows three voters to serve three thousand non-voters. */
 const FOLLOWERS_MAX = 2_048;
 const RECENT_ENTRIES_MAX = 2_000;
@@ -243,7 +243,7 @@ export class FollowClient {
   /** The extra time for the followed voter's first responses. */
   #extraMs = 0;
   /** Whether a voter has responded after this node had given up on it, since the last switch. */
-  #wasHasty = false;
+  #gaveUpEarly = false;
   /** Whether the connection to the followed voter has broken since the last poll. */
   #isCutOff = false;
   #nextPollAt: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -274,17 +274,17 @@ export class FollowClient {
 
   /** Returns false if `from` is not the followed voter. The first voter to respond becomes the followed voter. */
   onHeard(from: MemberId, now: MonotonicMs): boolean {
-    if (this.#isSeeking()) this.#followed = from;
-    this.#wasHasty ||= from !== this.#followed && this.#misses > 0;
+    if (this.#isSearching()) this.#followed = from;
+    this.#gaveUpEarly ||= from !== this.#followed && this.#misses > 0;
     if (from !== this.#followed) return false;
     // The retry is no longer needed. While seeking, the next poll stays due, because it may have to change the voter.
-    if (!this.#isSeeking() && this.#nextPollAt > now)
+    if (!this.#isSearching() && this.#nextPollAt > now)
       this.#nextPollAt = Math.max(this.#nextPollAt, this.#polledAt + this.pace.intervalMs);
     this.#heardAt = now;
     return true;
   }
 
-  #isSeeking(): boolean {
+  #isSearching(): boolean {
     return this.#heardAt === Number.NEGATIVE_INFINITY;
   }
 
@@ -347,16 +347,16 @@ export class FollowClient {
   ): MemberId | undefined {
     if (now < this.#nextPollAt) return undefined;
     const rounds = Math.floor(this.#misses / (2 * Math.max(1, possible.length)));
-    const seekMs = Math.min(SEEK_INTERVAL_MAX_MS, SEEK_INTERVAL_MS * 2 ** rounds);
-    this.#nextPollAt = now + (this.#isSeeking() ? seekMs : this.pace.retryMs);
+    const searchMs = Math.min(SEARCH_INTERVAL_MAX_MS, SEARCH_INTERVAL_MS * 2 ** rounds);
+    this.#nextPollAt = now + (this.#isSearching() ? searchMs : this.pace.retryMs);
     this.#polledAt = now;
-    const hasVoter = this.#followed !== undefined && !this.#isSeeking() && possible.includes(this.#followed);
+    const hasVoter = this.#followed !== undefined && !this.#isSearching() && possible.includes(this.#followed);
     const hasLostContact = !toleratesSilence && (this.#isCutOff || this.#isSilent(respondedAt, now, isReceiving));
     if (!hasVoter || hasLostContact) {
       this.#misses = this.#heardAt > this.#chosenAt ? 0 : this.#misses + 1;
-      if (this.#wasHasty) this.#extraMs = Math.min(EXTRA_MS_MAX, 2 * this.#extraMs + this.pace.retryMs);
+      if (this.#gaveUpEarly) this.#extraMs = Math.min(EXTRA_MS_MAX, 2 * this.#extraMs + this.pace.retryMs);
       if (now - this.#chosenAt > 2 * EXTRA_MS_MAX) this.#extraMs = 0;
-      this.#wasHasty = false;
+      this.#gaveUpEarly = false;
       const wanted = this.#misses <= known.length && known.length > 0 ? known : possible;
       const others = wanted.filter((voter) => voter !== this.#followed);
       const pool = others.length > 0 ? others : wanted;

@@ -1,7 +1,7 @@
 /** Converts between the contents of a key-value store and the replicated state of a cluster. */
 import { DecodeError } from '../../../base/errors.ts';
 import { inOneTurn } from '../../../base/steps.ts';
-import type { AgreedCopy } from '../../../model/cluster/backup.ts';
+import type { StateCopy } from '../../../model/cluster/backup.ts';
 import { type FeatureName, featureNumber } from '../../../model/cluster/features.ts';
 import { type ClusterId, type LogIndex, NO_INDEX, type Term } from '../../../model/ids.ts';
 import type { StoreContents, StoreSummary } from '../../../model/kv/store-contents.ts';
@@ -34,7 +34,7 @@ export function importStore(
   contents: StoreContents,
   clusterId: ClusterId,
   creation: NewCluster,
-): { readonly copy: AgreedCopy; readonly store: StoreSummary } {
+): { readonly copy: StateCopy; readonly store: StoreSummary } {
   const built = buildStore(contents, LIMITS);
   const features: FeatureName[] = built.keys.bytes > KV_BYTES_MAX ? ['store', 'large-store'] : ['store'];
   const commands: Command[] = [

@@ -5,7 +5,7 @@
  */
 import { DecodeError } from '../../../base/errors.ts';
 import { inOneTurn } from '../../../base/steps.ts';
-import type { AgreedCopy, OpenParts } from '../../../model/cluster/backup.ts';
+import type { StateCopy, OpenParts } from '../../../model/cluster/backup.ts';
 import type { ClusterId, LogIndex, MemberId, Term } from '../../../model/ids.ts';
 import { NO_INDEX } from '../../../model/ids.ts';
 import type { Revision } from '../../../model/kv/kv.ts';
@@ -141,7 +141,7 @@ export function raisedLog(log: RecoveredLog, clusterId: ClusterId): RecoveredLog
  * Returns the state in a stopped node's log, including entries that are not known to be committed. Returns undefined if
  * the node never belonged to a cluster.
  */
-export function copyOfLog(log: RecoveredLog, clusterId: ClusterId | undefined): AgreedCopy | undefined {
+export function copyOfLog(log: RecoveredLog, clusterId: ClusterId | undefined): StateCopy | undefined {
   return copyOfReplay(log, clusterId, replay(log), (state, shardImage) => state.image(shardImage));
 }
 
@@ -153,7 +153,7 @@ export function copyOfLogInParts(
   log: RecoveredLog,
   clusterId: ClusterId | undefined,
   snapshot: ImageInParts | undefined,
-): (Omit<AgreedCopy, 'image'> & { readonly image: Uint8Array | OpenParts }) | undefined {
+): (Omit<StateCopy, 'image'> & { readonly image: Uint8Array | OpenParts }) | undefined {
   return copyOfReplay(log, clusterId, replay(log, snapshot), imageInParts);
 }
 
@@ -183,7 +183,7 @@ function copyOfReplay<Image>(
   clusterId: ClusterId | undefined,
   { state, map }: Replayed,
   serialize: (state: ReplicatedState, shardImage: Uint8Array) => Image,
-): (Omit<AgreedCopy, 'image'> & { readonly image: Image }) | undefined {
+): (Omit<StateCopy, 'image'> & { readonly image: Image }) | undefined {
   const { creation, configuration, configurationIndex } = state;
   if (clusterId === undefined || creation === undefined) return undefined;
   const { last, uncertain, shardMapVersion: mapVersion } = summarizeReplay(log, { state, map });
@@ -193,7 +193,7 @@ function copyOfReplay<Image>(
 }
 
 /** Returns a log that contains the copy's state. */
-export function logOfCopy({ meta, image, term, uncertain }: AgreedCopy): RecoveredLog {
+export function logOfCopy({ meta, image, term, uncertain }: StateCopy): RecoveredLog {
   const commitHint = (meta.lastLog.index - uncertain) as LogIndex;
   const snapshot = { meta, bytes: image };
   return { hardState: { term, vote: null }, snapshot, entries: [], commitHint, tornTail: undefined };

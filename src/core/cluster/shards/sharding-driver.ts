@@ -414,7 +414,7 @@ export class ShardingDriver {
       else if (holder !== undefined) this.relay.toHolder(holder, message.bytes, now, effects);
       return;
     }
-    if (!this.#maySpeakFor(lease.node, from, message.relayFor)) return;
+    if (!this.#mayActFor(lease.node, from, message.relayFor)) return;
     if (this.#isExcluded(lease.node)) return;
     const isDirect = message.relayFor === undefined;
     const isFollower = !isDirect || !ownMember.replica.isInGroup(from);
@@ -435,7 +435,7 @@ export class ShardingDriver {
    * A node sends lease messages only on its own behalf, except that members of the Raft group may relay them for others
    * (O-16).
    */
-  #maySpeakFor(holder: NodeId, from: MemberId, relayFor: NodeId | undefined): boolean {
+  #mayActFor(holder: NodeId, from: MemberId, relayFor: NodeId | undefined): boolean {
     if (relayFor === undefined) return nodeIdOf(from) === holder;
     return relayFor === holder && this.#context.ownMember.replica.isInGroup(from);
   }

@@ -44,7 +44,7 @@ export interface Observation {
   /** The length of the current series of incidents. */
   readonly incidents: number;
   /** The node that has suffered all of these incidents, if no other node has suffered any. */
-  readonly onlySufferer?: NodeId | undefined;
+  readonly onlyAffectedNode?: NodeId | undefined;
   /** The longest interval between two renewals of a holder since the last observation. */
   readonly renewalMs: number;
   /** The holder with that interval. */
@@ -104,7 +104,7 @@ export class Adaptation {
     if (isTooFast && (!observed.hasOlderNodes() || hasManyIncidents(observed)))
       return { step: { ...DEFAULT_TIMING, leaseMs: Math.max(timing.leaseMs, DEFAULT_TIMING.leaseMs) }, cause: 'size' };
     const slower = slowerStep(timing);
-    const isUnstable = hasManyIncidents(observed) && observed.onlySufferer === undefined;
+    const isUnstable = hasManyIncidents(observed) && observed.onlyAffectedNode === undefined;
     const isDistant = now - (this.#distantSince ?? now) >= DISTANT_MS;
     this.#recordLate(observed, now);
     const isLossy = this.#late.length >= LATE_TO_SLOW && !isMostlyOneNode(this.#late);
@@ -138,14 +138,14 @@ export class Adaptation {
 
   /** Removes one node's delays from the observation. If another node is delayed too, the stable period starts again. */
   #withoutOneNode(step: Durations, observed: Observation, now: MonotonicMs): Observation {
-    const { onlySufferer, renewalNode, incidents, renewalMs } = observed;
-    const node = onlySufferer ?? (toleratesRenewals(step, observed) ? undefined : renewalNode);
+    const { onlyAffectedNode, renewalNode, incidents, renewalMs } = observed;
+    const node = onlyAffectedNode ?? (toleratesRenewals(step, observed) ? undefined : renewalNode);
     if (node === undefined) return observed;
     if (node !== (this.#excused ?? node)) this.#stableSince = now;
     this.#excused = node;
     return {
       ...observed,
-      incidents: onlySufferer === node ? 0 : incidents,
+      incidents: onlyAffectedNode === node ? 0 : incidents,
       renewalMs: renewalNode === node ? 0 : renewalMs,
     };
   }

@@ -159,12 +159,12 @@ export class TimingChanges {
     // With a standalone etcd, the leader lease is renewed at etcd's pace, and only the shard lease adapts.
     const roundTripMs =
       replica.hasVoters && Number.isFinite(leaseLeftMs) ? leaderLeaseMs(current) - leaseLeftMs : undefined;
-    const isOwnProblem = evidence.onlySufferer === this.#context.config.nodeId;
+    const isOwnProblem = evidence.onlyAffectedNode === this.#context.config.nodeId;
     const successor = isOwnProblem ? this.#successor() : undefined;
     const observed = {
       ...evidence,
       // The incidents of a leader that no other voter can replace are the whole cluster's problem.
-      onlySufferer: isOwnProblem && !this.#isReplaceable() ? undefined : evidence.onlySufferer,
+      onlyAffectedNode: isOwnProblem && !this.#isReplaceable() ? undefined : evidence.onlyAffectedNode,
       hasOlderNodes: () => !features.isSupported('default-timing'),
       cause: record?.cause,
       roundTripMs,

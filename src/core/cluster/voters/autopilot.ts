@@ -51,7 +51,7 @@ type PendingRequest =
 
 type AutopilotContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'serf' | 'wallMs'> &
   SmallNodesContext & {
-    readonly clusterCreation: Pick<ClusterCreation, 'founders'>;
+    readonly clusterCreation: Pick<ClusterCreation, 'initialNodes'>;
     readonly gracefulLeave: Pick<GracefulLeave, 'phase'>;
     readonly ownMember: {
       readonly features: Pick<Features, 'isLockedOut' | 'problemOf' | 'updateRecord'>;
@@ -481,13 +481,13 @@ export class Autopilot {
     const retiring = new Set([...stopping, ...excluded]);
     if (this.#stoppingSince !== undefined) retiring.add(self);
     const isNewCluster = this.#context.wallMs(now) - (replica.state.creation?.createdMs ?? 0) < NEW_CLUSTER_MS;
-    const founders = isNewCluster ? this.#context.clusterCreation.founders : [];
+    const initialNodes = isNewCluster ? this.#context.clusterCreation.initialNodes : [];
     const candidates = peers
       .alive()
       .filter((peer) => peer.kind === 'voter' && (peer.clusterId === undefined || peer.clusterId === clusterId))
       .filter((peer) => !replica.state.isExcluded(peer.member) && !peers.isLeaving(peer.node))
       .filter((peer) => !features.isLockedOut(peer.member) && this.#smallNodes.problemOf(peer) === undefined)
-      .filter((peer) => founders.length === 0 || founders.includes(peer.node))
+      .filter((peer) => initialNodes.length === 0 || initialNodes.includes(peer.node))
       .map((peer) => ({ member: peer.member, aliveSince: this.#aliveSince.get(peer.member) ?? now }))
       .sort((a, b) => a.aliveSince - b.aliveSince || (a.member < b.member ? -1 : 1));
     // Before version 0.6.0, which introduced this feature, a running node lost its lease when it left the group.

@@ -37,7 +37,7 @@ export class ClusterSize {
   }
 
   /** The minimum that is recorded in the log, or 0 if none was declared. */
-  get agreedVotersMin(): number {
+  get replicatedVotersMin(): number {
     return this.#records().read('min-voters');
   }
 
@@ -55,10 +55,10 @@ export class ClusterSize {
   /** Updates the records. Only the leader calls this. */
   updateRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
     const declared = this.#highestDeclared();
-    const agreed = this.agreedVotersMin;
-    if (declared > agreed || (declared < agreed && this.#haveAllVotersDeclared()))
+    const replicated = this.replicatedVotersMin;
+    if (declared > replicated || (declared < replicated && this.#haveAllVotersDeclared()))
       this.#records().write('min-voters', declared, now, effects);
-    const size = this.declaredSize > Math.max(declared, agreed, SCALED_IN_VOTERS_MIN) ? this.declaredSize : 0;
+    const size = this.declaredSize > Math.max(declared, replicated, SCALED_IN_VOTERS_MIN) ? this.declaredSize : 0;
     if (size !== this.#records().read('declared-size')) this.#records().write('declared-size', size, now, effects);
     if (this.shrunkFrom === 0 && this.#records().read('shrunk-from') > 0)
       this.#records().write('shrunk-from', 0, now, effects);

@@ -24,7 +24,7 @@ export interface StrainEvidence {
   /** The length of the current series of incidents. */
   readonly incidents: number;
   /** The node that has suffered all of these incidents, if no other node has suffered any. */
-  readonly onlySufferer: NodeId | undefined;
+  readonly onlyAffectedNode: NodeId | undefined;
   /** The longest interval between two renewals of a holder. */
   readonly renewalMs: number;
   /** The holder with that interval. */
@@ -40,7 +40,7 @@ export class Strain {
   readonly #self: NodeId;
   #count = 0;
   #lastAt = NEVER;
-  #onlySufferer: NodeId | undefined;
+  #onlyAffectedNode: NodeId | undefined;
   #changedAfter = NEVER;
   /** Set after this node has lost the leadership, until the next leader has been notified. */
   #deposed: { readonly incidents: number; readonly at: number } | undefined;
@@ -79,7 +79,7 @@ export class Strain {
     const incidents = this.incidents(now);
     const evidence = {
       incidents,
-      onlySufferer: this.#sufferer(now),
+      onlyAffectedNode: this.#affectedNode(now),
       renewalMs: this.#longestSilenceMs,
       renewalNode: this.#longestSilent,
       roundMs: this.#longestRoundMs,
@@ -106,7 +106,7 @@ export class Strain {
    * is reported as one incident, so a longer one means that several have suffered.
    */
   onDeposed(now: number): void {
-    const earlier = this.#sufferer(now) === this.#self ? 0 : this.incidents(now);
+    const earlier = this.#affectedNode(now) === this.#self ? 0 : this.incidents(now);
     this.#deposed = { incidents: Math.min(INCIDENTS_MAX, earlier + 1), at: now };
   }
 
@@ -193,9 +193,9 @@ export class Strain {
   }
 
   /** A stall that costs a leader its lease costs other voters nothing, but it shows that they suffer too. */
-  #sufferer(now: number): NodeId | undefined {
-    const isShared = this.#onlySufferer === this.#self && now - this.#voterStalledAt <= SERIES_GAP_MS;
-    return this.incidents(now) === 0 || isShared ? undefined : this.#onlySufferer;
+  #affectedNode(now: number): NodeId | undefined {
+    const isShared = this.#onlyAffectedNode === this.#self && now - this.#voterStalledAt <= SERIES_GAP_MS;
+    return this.incidents(now) === 0 || isShared ? undefined : this.#onlyAffectedNode;
   }
 
   /** While the leader itself is stalled or cut off, the silence of a voter says nothing about that voter. */
@@ -205,7 +205,7 @@ export class Strain {
 
   /** `node` is undefined if several nodes have suffered. */
   #attribute(node: NodeId | undefined, now: number): void {
-    this.#onlySufferer = this.incidents(now) === 0 || this.#onlySufferer === node ? node : undefined;
+    this.#onlyAffectedNode = this.incidents(now) === 0 || this.#onlyAffectedNode === node ? node : undefined;
   }
 
   #onIncident(node: NodeId, now: number): void {

@@ -1,7 +1,7 @@
 /** A button that first previews an action, and performs it after confirmation. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ManagementRight } from '../../../model/security/access.ts';
+import type { ManagementPermission } from '../../../model/security/access.ts';
 import type { Action } from '../view/actions.ts';
 import { countText } from '../view/times.ts';
 import { usePolled } from './use-polled.ts';
@@ -9,9 +9,9 @@ import { callNode } from './calls.ts';
 import { useNodeLabels, usePageState, usePageContext } from './hooks.ts';
 
 /** Returns true if the user has the permission and is viewing the live state rather than a past one. */
-export function useHasPermission(right: ManagementRight): boolean {
-  const { caller, lookingAt } = usePageState();
-  return caller?.rights.includes(right) === true && lookingAt === undefined;
+export function useHasPermission(permission: ManagementPermission): boolean {
+  const { caller, viewedAt } = usePageState();
+  return caller?.rights.includes(permission) === true && viewedAt === undefined;
 }
 
 interface ActionButtonProps {
@@ -23,7 +23,7 @@ interface ActionButtonProps {
 export function ActionButton({ action, isDisabled = false }: ActionButtonProps): JSX.Element | null {
   const { store } = usePageContext();
   const { broken } = usePageState();
-  if (!useHasPermission(action.right)) return null;
+  if (!useHasPermission(action.permission)) return null;
   return (
     <button
       type="button"
@@ -38,7 +38,7 @@ export function ActionButton({ action, isDisabled = false }: ActionButtonProps):
 
 /** A table cell with an action button. The column exists only for users who may perform the action. */
 export function ActionCell({ action }: { readonly action: Action | undefined }): JSX.Element | null {
-  const may = useHasPermission(action?.right ?? 'operate');
+  const may = useHasPermission(action?.permission ?? 'operate');
   return may ? <td class="acts">{action !== undefined && <ActionButton action={action} />}</td> : null;
 }
 

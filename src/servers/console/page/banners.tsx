@@ -18,11 +18,11 @@ const INDICATORS = {
 } as const;
 
 function indicatorState(
-  { clusterState, broken, lookingAt }: PageState,
+  { clusterState, broken, viewedAt }: PageState,
   outage: Finding | undefined,
 ): keyof typeof INDICATORS {
   if (broken !== undefined) return 'old';
-  if (lookingAt !== undefined) return 'past';
+  if (viewedAt !== undefined) return 'past';
   if (outage !== undefined) return 'outage';
   return clusterState !== undefined && isGossipOnly(clusterState) ? 'gossip' : 'live';
 }
@@ -55,7 +55,7 @@ export function OutageBanner({ outage }: { readonly outage: Finding }): JSX.Elem
 /** Shows a banner with the age of the data if updates have stopped, or a notice if the user is viewing a past state. */
 export function LinkState(): JSX.Element | null {
   const { store } = usePageContext();
-  const { clusterState, broken, heardAt, lookingAt } = usePageState();
+  const { clusterState, broken, heardAt, viewedAt } = usePageState();
   const age = useElapsedSince(heardAt);
   const labels = useNodeLabels();
   if (broken?.needsLogin === true)
@@ -89,11 +89,11 @@ export function LinkState(): JSX.Element | null {
       </div>
     );
   }
-  if (lookingAt === undefined) return null;
+  if (viewedAt === undefined) return null;
   return (
     <div class="strip past" role="status">
-      You are viewing the cluster as it was at {clockText(lookingAt)}.{' '}
-      <button type="button" onClick={() => store.lookAt(undefined)}>
+      You are viewing the cluster as it was at {clockText(viewedAt)}.{' '}
+      <button type="button" onClick={() => store.viewAt(undefined)}>
         Return to live view
       </button>
     </div>

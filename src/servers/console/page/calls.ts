@@ -1,11 +1,11 @@
 /** Requests data that the node's change stream does not include. */
-import type { ManagementRight } from '../../../model/security/access.ts';
+import type { ManagementPermission } from '../../../model/security/access.ts';
 
 /** The current user, as identified by the node. */
 export interface PageCaller {
   readonly isEnforced: boolean;
   readonly user: string;
-  readonly rights: readonly ManagementRight[];
+  readonly rights: readonly ManagementPermission[];
   /** Explains why actions are unavailable. It is empty if they are available. */
   readonly why: string;
 }

@@ -6,8 +6,8 @@ import type { JSX } from 'preact';
 import { usePageState } from './hooks.ts';
 
 export function CurrentOnlyNotice({ what }: { readonly what: string }): JSX.Element | null {
-  const { lookingAt } = usePageState();
-  if (lookingAt === undefined) return null;
+  const { viewedAt } = usePageState();
+  if (viewedAt === undefined) return null;
   return (
     <p class="present" role="status">
       {what} show the current state, because the console does not record their history.

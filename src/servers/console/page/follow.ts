@@ -16,12 +16,12 @@ export interface Follower {
 /** Follows the node until the signal is aborted. Each stream begins with the whole state. */
 export async function followNode(follower: Follower, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
-    const { hadNews, text, isRefused, needsLogin = false } = await readOnce(follower, signal);
+    const { hadChanges, text, isRefused, needsLogin = false } = await readOnce(follower, signal);
     if (signal.aborted) return;
     follower.onBreak(text, { isRefused, needsLogin });
     // Do not retry until the user logs in again, because the attempts would only fill the audit log.
     if (needsLogin) return;
-    await new Promise((resolve) => setTimeout(resolve, hadNews ? FIRST_RECONNECT_MS : RECONNECT_MS));
+    await new Promise((resolve) => setTimeout(resolve, hadChanges ? FIRST_RECONNECT_MS : RECONNECT_MS));
   }
 }
 
@@ -45,26 +45,26 @@ interface Disconnect {
   readonly text: string;
   readonly isRefused: boolean;
   readonly needsLogin?: boolean;
-  readonly hadNews: boolean;
+  readonly hadChanges: boolean;
 }
 
 async function readOnce(follower: Follower, signal: AbortSignal): Promise<Disconnect> {
   const aborter = new AbortController();
   signal.addEventListener('abort', () => aborter.abort(), { signal: aborter.signal });
-  let hadNews = false;
+  let hadChanges = false;
   let watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
   try {
     const response = await fetch('console/stream', { signal: aborter.signal, cache: 'no-store' });
     if (!response.ok || response.body === null) {
       const needsLogin = response.status === 401 || response.status === 403;
-      return { text: (await response.text()).trim(), isRefused: response.status < 500, needsLogin, hadNews };
+      return { text: (await response.text()).trim(), isRefused: response.status < 500, needsLogin, hadChanges };
     }
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let unread = '';
     for (;;) {
       const { value, done } = await reader.read();
-      if (done) return { text: 'the node closed the connection', isRefused: false, hadNews };
-      hadNews = true;
+      if (done) return { text: 'the node closed the connection', isRefused: false, hadChanges };
+      hadChanges = true;
       clearTimeout(watchdog);
       watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
       const parts = (unread + value).split('\n\n');
@@ -74,7 +74,7 @@ async function readOnce(follower: Follower, signal: AbortSignal): Promise<Discon
     }
   } catch {
     // Browsers do not reveal the cause of a network error.
-    return { text: 'the node is not responding', isRefused: false, hadNews };
+    return { text: 'the node is not responding', isRefused: false, hadChanges };
   } finally {
     clearTimeout(watchdog);
     aborter.abort();

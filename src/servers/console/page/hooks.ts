@@ -7,7 +7,7 @@ import type { PageState, PageStore } from './store.ts';
 
 export interface PageDependencies {
   readonly store: PageStore;
-  readonly colours: OwnerColors;
+  readonly colors: OwnerColors;
 }
 
 export const PageContext: preact.Context<PageDependencies | undefined> = createContext<PageDependencies | undefined>(

@@ -99,7 +99,7 @@ if (place !== null) {
   place.replaceChildren();
   keepFocus(place);
   render(
-    <PageContext.Provider value={{ store, colours: new OwnerColors() }}>
+    <PageContext.Provider value={{ store, colors: new OwnerColors() }}>
       <Page />
     </PageContext.Provider>,
     place,

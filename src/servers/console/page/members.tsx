@@ -94,7 +94,7 @@ export function MembersView(): JSX.Element | null {
         label="Members"
         rows={rows}
         keyOf={({ name }) => name}
-        onSight={setVisibleNames}
+        onVisible={setVisibleNames}
         header={
           <div class="row header" role="row" aria-rowindex={1}>
             {TITLES.map(([name, title]) => (

@@ -85,10 +85,10 @@ function UnknownHealth({ node }: { readonly node: string }): JSX.Element {
  */
 function Recent(): JSX.Element | null {
   const labels = useNodeLabels();
-  const { past, heardAt, clusterState, lookingAt } = usePageState();
+  const { past, heardAt, clusterState, viewedAt } = usePageState();
   const now = (clusterState?.wall ?? 0) + useElapsedSince(heardAt);
   const recent = newestTimelineEvents(past).filter(({ at }) => now - at < RECENT_MS);
-  if (recent.length === 0 || lookingAt !== undefined) return null;
+  if (recent.length === 0 || viewedAt !== undefined) return null;
   return (
     <p class="recent">
       <b>Just now:</b>{' '}

@@ -17,7 +17,7 @@ interface RowsProps<Row> {
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
   /** Called with the keys of the visible rows once scrolling has stopped. */
-  readonly onSight: (keys: readonly string[]) => void;
+  readonly onVisible: (keys: readonly string[]) => void;
   readonly children: (row: Row) => ComponentChildren;
 }
 
@@ -32,7 +32,7 @@ function jump(event: KeyboardEvent): void {
   box.scrollTop = event.key === 'Home' ? 0 : box.scrollHeight;
 }
 
-export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: RowsProps<Row>): JSX.Element {
+export function Rows<Row>({ label, header, rows, keyOf, onVisible, children }: RowsProps<Row>): JSX.Element {
   const box = useRef<HTMLDivElement>(null);
   const [viewportState, setSeen] = useState({ top: 0, height: 800 });
   const measure = (): void => {
@@ -48,7 +48,7 @@ export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: Row
     .slice(viewportState.top, viewportState.top + Math.ceil(viewportState.height / ROW_HEIGHT))
     .map(keyOf);
   useEffect(() => {
-    const timer = setTimeout(() => onSight(visibleKeys), VISIBLE_DEBOUNCE_MS);
+    const timer = setTimeout(() => onVisible(visibleKeys), VISIBLE_DEBOUNCE_MS);
     return () => clearTimeout(timer);
   }, [visibleKeys.join()]);
   useEffect(() => {

@@ -1,6 +1,6 @@
 /** Admin-only lists of users and their permissions, and of voter certificates and their expiry times. */
 import type { ComponentChildren, JSX } from 'preact';
-import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/security/access.ts';
+import { MANAGEMENT_ROLES, type ManagementPermission } from '../../../model/security/access.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
 import { formatExpiry } from '../view/times.ts';
@@ -12,7 +12,7 @@ import { PlainTable } from './plain-table.tsx';
 /** Every admin request is recorded in the audit log, so these lists are fetched once and then only on demand. */
 export const FETCH_ONCE = { inputs: [], everyMs: 0 } as const;
 
-const PERMISSIONS: readonly ManagementRight[] = ['admin', 'operate', 'read'];
+const PERMISSIONS: readonly ManagementPermission[] = ['admin', 'operate', 'read'];
 const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
 
 interface ReloadableListProps {
@@ -57,8 +57,8 @@ interface Users {
   readonly roles: readonly Role[];
 }
 
-function highestPermission({ roles }: User): ManagementRight | undefined {
-  return PERMISSIONS.find((right) => roles.includes(MANAGEMENT_ROLES[right]));
+function highestPermission({ roles }: User): ManagementPermission | undefined {
+  return PERMISSIONS.find((permission) => roles.includes(MANAGEMENT_ROLES[permission]));
 }
 
 export function UserList(): JSX.Element {

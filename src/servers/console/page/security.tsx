@@ -74,7 +74,7 @@ interface Token {
 function revokeAction({ id }: Token): Action {
   return {
     name: 'Revoke',
-    right: 'admin',
+    permission: 'admin',
     text: `Revokes token ${id}, so that it can no longer be used to join or log in. Certificates that were already issued with it remain valid.`,
     command: `funkctl token revoke ${shellOperand(id)}`,
     method: 'funk.v1.Security/RevokeTokens',

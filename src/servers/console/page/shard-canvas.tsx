@@ -17,7 +17,7 @@ interface CanvasProps {
   readonly marked: number | undefined;
   /** The shards that moved recently, which are drawn at half height. */
   readonly moved: readonly number[];
-  readonly colours: OwnerColors;
+  readonly colors: OwnerColors;
 }
 
 const HEIGHT = 300;
@@ -74,7 +74,7 @@ function useWidth(canvas: { readonly current: HTMLCanvasElement | null }): numbe
 function draw(
   canvas: HTMLCanvasElement,
   grid: ShardGrid,
-  { map, groups, grayed, lit, marked, moved, colours }: CanvasProps,
+  { map, groups, grayed, lit, marked, moved, colors }: CanvasProps,
 ): void {
   const { columns, rows, cell, gap } = grid;
   const scale = Math.max(1, Math.round(devicePixelRatio));
@@ -89,7 +89,7 @@ function draw(
   const pixelColors = toPixelColors(
     groups.map((group, owner) => {
       const opacity = lit === undefined || lit === group ? 1 : DIMMED_OPACITY;
-      return grayed[owner] === true ? unservedColor(owner, opacity) : colours.of(group, opacity);
+      return grayed[owner] === true ? unservedColor(owner, opacity) : colors.of(group, opacity);
     }),
   );
   context.scale(scale, scale);

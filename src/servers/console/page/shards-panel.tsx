@@ -23,7 +23,7 @@ type Grouping = (typeof GROUPINGS)[number];
 const MOVED_MS = 10_000;
 
 export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterState }): JSX.Element {
-  const { colours } = usePageContext();
+  const { colors } = usePageContext();
   const [grouping, setGrouping] = useState<Grouping>('owner');
   const [key, setKey] = useState('');
   const [isInteger, setInteger] = useState(false);
@@ -74,7 +74,7 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
         onInput={setKey}
       />
       {grayed.includes(true) && <p class="unserved">{explainGray(clusterState, broken !== undefined)}</p>}
-      <ShardCanvas map={map} groups={groups} grayed={grayed} lit={lit} marked={shard} moved={moved} colours={colours} />
+      <ShardCanvas map={map} groups={groups} grayed={grayed} lit={lit} marked={shard} moved={moved} colors={colors} />
       <ul class="owners" aria-label={`Shards by ${grouping}`}>
         {names.slice(0, OWNERS_MAX).map(([name, count]) => (
           <li key={name}>
@@ -86,7 +86,7 @@ export function ShardsPanel({ clusterState }: { readonly clusterState: ClusterSt
               onFocus={() => setLit(name)}
               onBlur={() => setLit(undefined)}
             >
-              <i style={{ background: colored.has(name) ? colours.of(name) : unservedColor(groups.indexOf(name)) }} />
+              <i style={{ background: colored.has(name) ? colors.of(name) : unservedColor(groups.indexOf(name)) }} />
               <NodeName id={name} label={grouping === 'owner' ? labels.of(name) : name} /> <b>{countText(count)}</b>
             </button>
           </li>

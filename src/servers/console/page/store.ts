@@ -31,7 +31,7 @@ export interface PageState {
   /** The past states, oldest first. */
   readonly past: readonly HistoryEntry[];
   /** The past time that is being viewed, or undefined if the current state is shown. */
-  readonly lookingAt: number | undefined;
+  readonly viewedAt: number | undefined;
   /** The user, or undefined until the node has identified them. */
   readonly caller: PageCaller | undefined;
   /** The action that is awaiting the user's confirmation. */
@@ -48,7 +48,7 @@ const INITIAL_STATE: PageState = {
   heardAt: performance.now(),
   broken: undefined,
   past: [],
-  lookingAt: undefined,
+  viewedAt: undefined,
   caller: undefined,
   action: undefined,
   performed: 0,
@@ -104,7 +104,7 @@ export class PageStore {
     // A hidden tab reads the whole state again and again, which must not push the real changes out of the history.
     const isUnchanged = isHeartbeat || (message.isWhole === true && before !== undefined && events.length === 0);
     const past = isUnchanged ? this.#known.past : this.#withPast({ clusterState, events });
-    const shown = this.#known.lookingAt === undefined ? { clusterState } : {};
+    const shown = this.#known.viewedAt === undefined ? { clusterState } : {};
     this.#change({ ...shown, past, heardAt, broken: undefined });
     // Fetch the user's permissions again when the leader changes, because a node may not know them until it has a
     // leader.
@@ -118,13 +118,13 @@ export class PageStore {
    * Shows the cluster as it was at `at`, in milliseconds since the Unix epoch, or its current state if `at` is
    * undefined.
    */
-  lookAt(at: number | undefined): void {
+  viewAt(at: number | undefined): void {
     const { past } = this.#known;
     const then =
       at === undefined
         ? this.#newest
         : (past.findLast(({ clusterState }) => clusterState.wall <= at) ?? past[0])?.clusterState;
-    this.#change({ lookingAt: at, clusterState: then });
+    this.#change({ viewedAt: at, clusterState: then });
   }
 
   propose(action: Action | undefined): void {

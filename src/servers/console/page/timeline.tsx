@@ -22,7 +22,7 @@ const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, 
 
 export function Timeline(): JSX.Element {
   const { store } = usePageContext();
-  const { past, lookingAt } = usePageState();
+  const { past, viewedAt } = usePageState();
   const labels = useNodeLabels();
   const reported = useHistory(past.at(-1)?.clusterState.wall ?? 0);
   const first = past[0]?.clusterState.wall ?? 0;
@@ -40,11 +40,11 @@ export function Timeline(): JSX.Element {
           event={event}
           text={VERBATIM.includes(event.kind) ? event.text : labels.inText(event.text)}
           isNewDay={place > 0 && !isSameDay(event.atMs, events[place - 1]?.atMs ?? 0)}
-          isPressed={lookingAt === event.atMs}
-          onChoose={event.atMs < first ? undefined : () => store.lookAt(event.atMs)}
+          isPressed={viewedAt === event.atMs}
+          onChoose={event.atMs < first ? undefined : () => store.viewAt(event.atMs)}
         />
       )),
-    [events, lookingAt, first, labels],
+    [events, viewedAt, first, labels],
   );
   return (
     <section class="panel timeline" aria-labelledby="timeline">
@@ -56,24 +56,24 @@ export function Timeline(): JSX.Element {
             type="range"
             min={first}
             max={last}
-            value={lookingAt ?? last}
-            aria-valuetext={lookingAt === undefined ? 'now' : clockText(lookingAt)}
+            value={viewedAt ?? last}
+            aria-valuetext={viewedAt === undefined ? 'now' : clockText(viewedAt)}
             onKeyDown={(event) => {
               // Step from one change to the next, because the slider's default step is only one millisecond.
               const step = STEPS[event.key];
               if (step === undefined) return;
               event.preventDefault();
               const walls = past.map(({ clusterState }) => clusterState.wall);
-              const at = lookingAt ?? last;
+              const at = viewedAt ?? last;
               const to = step < 0 ? (walls.findLast((wall) => wall < at) ?? first) : walls.find((wall) => wall > at);
-              store.lookAt(to === last ? undefined : to);
+              store.viewAt(to === last ? undefined : to);
             }}
             onInput={({ currentTarget }) => {
               const at = Number(currentTarget.value);
-              store.lookAt(at >= last ? undefined : at);
+              store.viewAt(at >= last ? undefined : at);
             }}
           />
-          <output>{lookingAt === undefined ? 'now' : clockText(lookingAt)}</output>
+          <output>{viewedAt === undefined ? 'now' : clockText(viewedAt)}</output>
         </label>
       )}
       {events.length === 0 && <p class="quiet">No events yet.</p>}

@@ -2,14 +2,14 @@
  * The actions that an operator can perform from the console. Each one has a description, a preview and an equivalent
  * `funkctl` command.
  */
-import type { ManagementRight } from '../../../model/security/access.ts';
+import type { ManagementPermission } from '../../../model/security/access.ts';
 import { TAG_DRAINED } from '../../../model/gossip/tags.ts';
 import type { MemberRow } from './member-rows.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 
 export interface Action {
   readonly name: string;
-  readonly right: ManagementRight;
+  readonly permission: ManagementPermission;
   /** A description of the effect, in one or two sentences. */
   readonly text: string;
   readonly command: string;
@@ -41,7 +41,7 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
       ? [
           {
             name: 'Drain',
-            right: 'operate' as const,
+            permission: 'operate' as const,
             text: `Moves all shards from ${name} to other nodes. It receives no shards until you undrain or restart it.`,
             command: `funkctl drain ${operand}`,
             method: 'funk.v1.Node/Drain',
@@ -54,7 +54,7 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
       ? [
           {
             name: 'Undrain',
-            right: 'operate' as const,
+            permission: 'operate' as const,
             text: `Lets ${name} receive its share of the shards again, unless it was started with --no-shards.`,
             command: `funkctl undrain ${operand}`,
             method: 'funk.v1.Node/Undrain',
@@ -67,7 +67,7 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
       ? [
           {
             name: 'Step down',
-            right: 'operate' as const,
+            permission: 'operate' as const,
             text: `Transfers leadership from ${name} to another voter. No shards move.`,
             command: 'funkctl step-down',
             method: 'funk.v1.Node/StepDown',
@@ -80,7 +80,7 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
         ? [
             {
               name: 'Acquire restart permit',
-              right: 'operate' as const,
+              permission: 'operate' as const,
               text: `Reserves the restart permit for ${name} until it has restarted, for at most ${PERMIT_MS / 60_000} minutes. No other node can acquire the permit during that time. The request is denied if the cluster cannot tolerate the loss of this node.`,
               command: `funkctl restart-permit acquire --node ${word} --holder ${word}`,
               method: 'funk.v1.Node/TakeRestartPermit',
@@ -91,7 +91,7 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
       : [
           {
             name: 'Release restart permit',
-            right: 'operate' as const,
+            permission: 'operate' as const,
             text: `Releases the restart permit that ${permit} holds for ${name}, so that another node can be restarted.`,
             command: `funkctl restart-permit release --holder ${shellWord(permit)}`,
             method: 'funk.v1.Node/GiveRestartPermit',
@@ -100,7 +100,7 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
         ]),
     {
       name: 'Remove',
-      right: 'admin' as const,
+      permission: 'admin' as const,
       text: `Permanently removes ${name} from the cluster. It loses its vote and its shards. ${isAlive ? 'The node is still running, so stop it afterwards. To take it out of service temporarily, drain it instead.' : 'Do this only if the node will not return.'}`,
       command: `funkctl node rm ${operand}`,
       method: 'funk.v1.Node/RemoveNode',
@@ -116,7 +116,7 @@ export function weightAction(name: string, weight: number): Action {
   const change = { nodeWeights: [{ nodeId: name, weight }] };
   return {
     name: 'Set weight',
-    right: 'operate',
+    permission: 'operate',
     text: `Gives ${name} ${weight} times as many shards as a node with a weight of 1.`,
     command: `funkctl shards set --weight ${shellWord(`${name}=${weight}`)}`,
     method: 'funk.v1.Node/ConfigureShards',

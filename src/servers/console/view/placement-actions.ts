@@ -30,7 +30,13 @@ function shardsText({ from, to }: ShardSpan): string {
 }
 
 function configureShardsAction(change: object, named: Pick<Action, 'name' | 'text' | 'command'>): Action {
-  return { ...named, right: 'operate', method: 'funk.v1.Node/ConfigureShards', request: { change }, plan: { change } };
+  return {
+    ...named,
+    permission: 'operate',
+    method: 'funk.v1.Node/ConfigureShards',
+    request: { change },
+    plan: { change },
+  };
 }
 
 export function pinAction(span: ShardSpan, node: string): Action {
@@ -113,7 +119,7 @@ export interface PauseParameters {
 export function pauseAction({ holder, reason, time, forMs }: PauseParameters): Action {
   return {
     name: 'Pause moves',
-    right: 'operate',
+    permission: 'operate',
     text: `Pauses voluntary shard moves and voter changes, such as those caused by new nodes or changed settings, for ${time}. Shards still move off nodes that fail or are drained.`,
     command: `funkctl pause --holder ${shellWord(holder)} --reason ${shellWord(reason)} --for ${time}`,
     method: 'funk.v1.Operations/Pause',
@@ -124,7 +130,7 @@ export function pauseAction({ holder, reason, time, forMs }: PauseParameters): A
 export function resumeAction(holder: string): Action {
   return {
     name: 'Resume',
-    right: 'operate',
+    permission: 'operate',
     text: `Ends the pause held by ${holder}. Shard moves and voter changes resume when no pauses remain.`,
     command: `funkctl resume --holder ${shellWord(holder)}`,
     method: 'funk.v1.Operations/Resume',
@@ -137,7 +143,7 @@ export function releaseAction(what: string, { key, token, by }: ReportedWaiter):
   const bytes = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
   return {
     name: 'Release',
-    right: 'operate',
+    permission: 'operate',
     text: `Takes the ${what} away from ${by || 'its holder'}. The next waiter acquires it immediately. The previous holder is not notified until it renews its lease, and may keep working until then. Its writes carry fencing token ${token}, which is lower than the next holder's.`,
     command: `funkctl kv del ${shellOperand(key)}`,
     method: 'funk.v1.Kv/Txn',

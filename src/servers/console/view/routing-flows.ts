@@ -1,5 +1,5 @@
 /** Computes the request and error rates for each destination from two samples of the routing counters. */
-import type { DestinationTrouble } from '../../../model/workloads/destination-troubles.ts';
+import type { DestinationProblem } from '../../../model/workloads/destination-problems.ts';
 import type { RoutingStats } from '../../../model/node/node-stats.ts';
 
 export interface RoutingSample {
@@ -9,7 +9,7 @@ export interface RoutingSample {
 }
 
 /** The totals since the node started. */
-interface Totals extends DestinationTrouble {
+interface Totals extends DestinationProblem {
   readonly count: number;
 }
 

@@ -18,7 +18,7 @@ import type { GrpcMethod, GrpcMethods } from '../../../io/grpc/grpc-call.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 import { type GrpcStatus, INTERNAL_ERROR, STATUS } from '../../../io/grpc/status.ts';
 import { endWithError, EtcdError } from '../etcd-error.ts';
-import { isOpenToAnybody } from '../guarded-methods.ts';
+import { allowsAnonymous } from '../guarded-methods.ts';
 import { AccessError } from '../guarded-store.ts';
 import { HttpCall, type HttpCallOptions } from './http-call.ts';
 import { sendError } from './http-errors.ts';
@@ -137,7 +137,7 @@ function callMethod(url: string, options: GatewayOptions, request: IncomingMessa
   if (request.headers.origin !== undefined) return refuse(request, response, BROWSER_REJECTED);
   const call = new HttpCall(path, request, response, options, options.methods.get(path)?.tally);
   const { requestBytesMax = DEFAULT_LIMITS.requestBytes } = options;
-  const bytesMax = Math.max(OPEN_BODY_BYTES_MAX, isOpenToAnybody(path) ? 0 : BODY_FACTOR * requestBytesMax);
+  const bytesMax = Math.max(OPEN_BODY_BYTES_MAX, allowsAnonymous(path) ? 0 : BODY_FACTOR * requestBytesMax);
   respond(call, options, () => readBody(request, response, bytesMax)).catch((error: unknown) =>
     endWithError(call, error),
   );
@@ -153,7 +153,7 @@ async function respond(
   if (method === undefined)
     return call.end({ code: STATUS.unimplemented, message: `unknown method ${path.slice(path.lastIndexOf('/') + 1)}` });
   const { access = OPEN_ACCESS } = options;
-  if (access.isEnforced && !isOpenToAnybody(path)) await authenticate(call, access, method.kind);
+  if (access.isEnforced && !allowsAnonymous(path)) await authenticate(call, access, method.kind);
   const body = await read();
   if (body === undefined || call.isOver) return;
   const messages = parseBody(path, body, options.requestBytesMax ?? DEFAULT_LIMITS.requestBytes);

@@ -12,15 +12,15 @@ import type { FinishSecuringResponse } from '../../../gen/funk/v1/FinishSecuring
 import type { IssueCertificateRequest__Output } from '../../../gen/funk/v1/IssueCertificateRequest.ts';
 import type { IssueCertificateResponse } from '../../../gen/funk/v1/IssueCertificateResponse.ts';
 import { SystemClock } from '../../../io/system-clock.ts';
-import { exchangeProgress } from '../../../io/tls/authority-exchange.ts';
-import { createAuthority, issueCertificate as sign } from '../../../io/tls/authority.ts';
+import { rotationProgress } from '../../../io/tls/ca-rotation.ts';
+import { createCa, issueCertificate as sign } from '../../../io/tls/certificate-authority.ts';
 import type { CertificateIssuer } from '../../../io/tls/certificate-issuer.ts';
-import { serializeAuthority } from '../../../io/tls/identity-directory.ts';
+import { serializeCa } from '../../../io/tls/identity-directory.ts';
 import { fingerprintOf, parseToken, verifySecret } from '../../../io/tls/token-text.ts';
 import type { Caller } from '../../../model/security/access.ts';
 import {
   type AccessToken,
-  type AuthorityExchange,
+  type CaRotation,
   type AuthUser,
   belongsToUser,
   removalOf,
@@ -86,7 +86,7 @@ async function issue(
     publicKey: new Uint8Array(request.publicKey),
     hosts: request.hosts,
     now: new SystemClock().wall(),
-    ...(issuer.lifeMs !== undefined && { lifeMs: issuer.lifeMs }),
+    ...(issuer.lifetimeMs !== undefined && { lifetimeMs: issuer.lifetimeMs }),
   });
   if (token?.isForOneUse === true) await consumeToken(store, token);
   access.record({ ...call.caller, identity: named }, METHOD, undefined);
@@ -96,7 +96,7 @@ async function issue(
     certificate,
     authorities: [...material.authorities],
     authorityKey: isVoter ? authority.key : '',
-    nextAuthority: isVoter && issuer.nextAuthority !== undefined ? serializeAuthority(issuer.nextAuthority) : '',
+    nextAuthority: isVoter && issuer.nextAuthority !== undefined ? serializeCa(issuer.nextAuthority) : '',
     gossipKeys: isNode ? issuer.gossipKeys.map((key) => Buffer.from(key)) : [],
     clusterName,
     plainConnections: identity.plain,
@@ -243,7 +243,7 @@ interface RotationContext {
 async function step(
   rotation: RotationContext,
   { exchange: wanted, dropsFormer }: ExchangeAuthorityRequest__Output,
-  exchange: AuthorityExchange | undefined,
+  exchange: CaRotation | undefined,
 ): Promise<ExchangeAuthorityResponse> {
   const { store } = rotation;
   if (exchange === undefined) {
@@ -272,7 +272,7 @@ async function step(
  * Returns whether the new CA's key is lost, because the only voter that had it is gone and no other voter has fetched
  * it.
  */
-function isNextKeyLost(rotation: RotationContext, exchange: AuthorityExchange): boolean {
+function isNextKeyLost(rotation: RotationContext, exchange: CaRotation): boolean {
   const { issuer, view } = rotation;
   if (issuer.nextAuthority?.certificate === exchange.next) return false;
   const { waitingFor } = progress(rotation, exchange);
@@ -280,29 +280,29 @@ function isNextKeyLost(rotation: RotationContext, exchange: AuthorityExchange): 
   return voters.every(({ name }) => waitingFor.includes(name));
 }
 
-async function startRotation({ store, issuer, domain, view }: RotationContext): Promise<AuthorityExchange> {
+async function startRotation({ store, issuer, domain, view }: RotationContext): Promise<CaRotation> {
   const { authority: former } = issuer;
-  if (former === undefined || issuer.prepareAuthority === undefined)
+  if (former === undefined || issuer.prepareCa === undefined)
     throw new RefusedError('the leader does not have the CA key');
-  const next = createAuthority(domain, new SystemClock().wall(), former);
+  const next = createCa(domain, new SystemClock().wall(), former);
   // Prepare the new CA before announcing it, because the other nodes will then request its key. The gossip key is not
   // rotated if the cluster includes Serf agents, because they could not obtain the new key.
   const hasAgents = view.members.some(({ status, tags }) => status === 'alive' && !tags.has(TAG_ROLE));
-  const gossipKey = await issuer.prepareAuthority(next, { withGossipKey: !hasAgents });
+  const gossipKey = await issuer.prepareCa(next, { withGossipKey: !hasAgents });
   const exchange = { former: former.certificate, next: next.certificate, gossipKey };
   await changeAuth(store, { kind: 'exchangeAuthority', ...exchange });
   return { phase: 'trusting', ...exchange };
 }
 
-function respond(rotation: RotationContext, exchange: AuthorityExchange): ExchangeAuthorityResponse {
+function respond(rotation: RotationContext, exchange: CaRotation): ExchangeAuthorityResponse {
   return { exchange: fingerprintOf(exchange.next), phase: exchange.phase, ...progress(rotation, exchange) };
 }
 
 function progress(
   { view, issuer }: RotationContext,
-  exchange: AuthorityExchange | undefined,
+  exchange: CaRotation | undefined,
 ): { readonly waitingFor: string[]; readonly away: string[] } {
-  const { waitingFor, away } = exchangeProgress(exchange, view.members, (node) => issuer.isRemoved(node));
+  const { waitingFor, away } = rotationProgress(exchange, view.members, (node) => issuer.isRemoved(node));
   return { waitingFor: [...waitingFor], away: [...away] };
 }
 

@@ -7,7 +7,7 @@ import type { ListMembersRequest__Output } from '../../../gen/funk/v1/ListMember
 import type { ListMembersResponse } from '../../../gen/funk/v1/ListMembersResponse.ts';
 import { packageVersion } from '../../../io/package-version.ts';
 import { SystemClock } from '../../../io/system-clock.ts';
-import { exchangeProgress } from '../../../io/tls/authority-exchange.ts';
+import { rotationProgress } from '../../../io/tls/ca-rotation.ts';
 import { certificateTime } from '../../../io/tls/certificate-time.ts';
 import { memberFactsOf } from '../../../model/health/member-facts.ts';
 import { observedProblems } from '../../../model/health/verdict.ts';
@@ -72,7 +72,7 @@ function ownStatus({ handle, identity, securing, store, issuer }: HandlerContext
   const changeover = notReady && { securing: { notReady: [...notReady] } };
   const exchange = store?.auth.exchange;
   const isRemoved = (node: NodeId): boolean => issuer?.isRemoved(node) === true;
-  const waitingFor = exchange && exchangeProgress(exchange, view.members, isRemoved).waitingFor;
+  const waitingFor = exchange && rotationProgress(exchange, view.members, isRemoved).waitingFor;
   const authority = { authorityPhase: exchange?.phase ?? '', authorityWaitingFor: [...(waitingFor ?? [])] };
   return { ...status, ...certificate, ...changeover, ...authority };
 }

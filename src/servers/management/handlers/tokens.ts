@@ -42,7 +42,7 @@ export async function createToken(
   const now = new SystemClock().wall();
   // Delete expired tokens here, because they are not cleaned up anywhere else.
   for (const token of auth.tokens) if (token.endsAt <= now) await revoke(store, token.id);
-  const { text, ...tokenFields } = newToken(authorityOf(identity));
+  const { text, ...tokenFields } = newToken(caOf(identity));
   const token = { ...tokenFields, use, endsAt: now + lastsMs, isForOneUse: request.isForOneUse };
   await changeAuth(store, { kind: 'addToken', token });
   return { token: text, created: toTokenMessage(token, now) };
@@ -123,7 +123,7 @@ async function revoke(store: StoreAccess, id: string): Promise<void> {
 /**
  * Returns the last certificate in the node's chain, which is where a client that holds a token expects to find the CA.
  */
-function authorityOf({ material }: TlsIdentity): string {
+function caOf({ material }: TlsIdentity): string {
   const chain = material.certificate.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return chain.at(-1) ?? '';
 }

@@ -112,11 +112,11 @@ export async function forwardStream(
   }).finally(() => client.close());
 }
 
-function toError(upstream: Upstream, node: UpstreamNode, error: ServiceError, mayRepeat: boolean): Error {
+function toError(upstream: Upstream, node: UpstreamNode, error: ServiceError, mayRetry: boolean): Error {
   if (error.code === status.UNAVAILABLE || wasReset(error)) upstream.forget(node);
   const converted = toForwardingError(error);
   if (converted instanceof ForwardedRefusal) return converted;
   const why = `it did not respond to the forwarded call (${error.details})`;
-  if (mayRepeat) return new NodeUnreachableError(node.name as NodeId, why);
+  if (mayRetry) return new NodeUnreachableError(node.name as NodeId, why);
   return new OutcomeUnknownError(`node ${node.name}: ${why}; the request may still take effect`);
 }

@@ -51,7 +51,7 @@ function nodeState(changes: Partial<NodeStateInput> = {}): NodeStateInput {
     startedAt: 0,
     stateSince: 0,
     expect: 0,
-    founders: [],
+    initialNodes: [],
     mayCreate: true,
     awaited: undefined,
     unreached: () => [],
@@ -212,8 +212,8 @@ describe('the waiting status', () => {
   });
 
   it('names the missing founders', () => {
-    const founders = ['a', 'c', 'd'] as NodeId[];
-    const waiting = deriveWaiting(nodeState({ clusterId: undefined, leader: undefined, founders }));
+    const initialNodes = ['a', 'c', 'd'] as NodeId[];
+    const waiting = deriveWaiting(nodeState({ clusterId: undefined, leader: undefined, initialNodes }));
     assert.match(waiting?.advice ?? '', /^2 of the 3 nodes in --initial-cluster .* missing: c, d; start them/);
   });
 

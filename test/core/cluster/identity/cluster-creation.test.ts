@@ -77,7 +77,7 @@ describe('a new cluster', () => {
   });
 
   it('requires a majority of the founders, and is created immediately by the smallest ID if all are present', () => {
-    const mode = { ...NEVER, founders: nodes('a', 'b', 'c') };
+    const mode = { ...NEVER, initialNodes: nodes('a', 'b', 'c') };
     const creation = new ClusterCreation(mode);
     const facts = (...undecided: string[]): CreationInput => ({
       self: 'b' as NodeId,

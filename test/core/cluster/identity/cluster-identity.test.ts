@@ -275,7 +275,7 @@ describe('when two clusters with the same name meet', () => {
     const bench = described(SMALLER, 3);
     bench.isUntouched = false;
     assert.equal(kindsOf(bench.look(2_000))[0], 'yield');
-    assert.equal(bench.clusterIdentity.conflict?.goesOn, 'theirs');
+    assert.equal(bench.clusterIdentity.conflict?.survivor, 'theirs');
   });
 
   it('a single voter abandons its cluster only after applying its whole log and finding no keys', () => {
@@ -305,7 +305,7 @@ describe('when two clusters with the same name meet', () => {
     const stopped = { clusterId: SMALLER, isLed: true, voters: 1, learners: 0, hasKeys: true, highestEpoch: 4 };
     bench.clusterIdentity.onClaim({ ...stopped, lowestEpoch: 4, replaces: [], yieldsTo: OURS }, bench.now);
     assert.deepEqual(kindsOf(bench.look(1_000)), ['conflict']);
-    assert.equal(bench.clusterIdentity.conflict?.goesOn, 'ours');
+    assert.equal(bench.clusterIdentity.conflict?.survivor, 'ours');
   });
 
   it('a cluster never yields to one without a leader, and yields immediately to its replacement', () => {
@@ -325,7 +325,7 @@ describe('when two clusters with the same name meet', () => {
     bench.peers = [];
     bench.clusterIdentity.evaluateSoon(bench.now);
     assert.deepEqual(bench.look(20_000), []);
-    assert.equal(bench.clusterIdentity.conflict?.goesOn, 'theirs');
+    assert.equal(bench.clusterIdentity.conflict?.survivor, 'theirs');
   });
 
   it('a node stops if another node of its cluster has, and resumes if both clusters yielded to each other', () => {

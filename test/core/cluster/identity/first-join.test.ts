@@ -14,9 +14,9 @@ const UNDECLARED_VOTER = new Map([
 ]);
 
 /** Returns the boundary of a node that has just started without data, and whose `--join` is still pending. */
-function newNode(seekers: { zeroconf?: boolean; remembersPeers?: boolean } = {}): ClusterBoundary {
+function newNode(discovery: { zeroconf?: boolean; remembersPeers?: boolean } = {}): ClusterBoundary {
   const context = {
-    config: { clusterName: 'shop', creation: {}, seekers: { join: true, ...seekers } },
+    config: { clusterName: 'shop', creation: {}, discovery: { join: true, ...discovery } },
     recovered: { entries: [] },
     clusterIdentity: {},
     ownMember: { replica: {} },

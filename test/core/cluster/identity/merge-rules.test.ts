@@ -1,4 +1,4 @@
-/** Checks the table in duplicates.md against the tags that two clusters publish. */
+/** Checks the table in raft.md 9.8 against the tags that two clusters publish. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { type Party, type Verdict, verdictFor } from '../../../../src/core/cluster/identity/merge-rules.ts';

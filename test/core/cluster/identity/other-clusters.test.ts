@@ -89,7 +89,7 @@ describe('the advice when two clusters meet', () => {
 
   it('is a command that can be pasted into a shell, with the data directory and a join address', () => {
     const advice = conflictAdvice(
-      { ...conflict, goesOn: 'theirs' },
+      { ...conflict, survivor: 'theirs' },
       { ours: A, dataDir: "/srv/Node's data", locations: NO_LOCATIONS },
     );
     assert.match(advice, /`funknode recover rejoin "\/srv\/Node's data" --yes`/);
@@ -98,7 +98,7 @@ describe('the advice when two clusters meet', () => {
 
   it('is simply to restart the node if it keeps its data in memory', () => {
     const advice = conflictAdvice(
-      { ...conflict, gossip: undefined, goesOn: 'theirs' },
+      { ...conflict, gossip: undefined, survivor: 'theirs' },
       { ours: A, dataDir: undefined, locations: NO_LOCATIONS },
     );
     assert.doesNotMatch(advice, /recover rejoin/);

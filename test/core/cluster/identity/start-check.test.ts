@@ -18,7 +18,7 @@ interface Environment {
 }
 
 /** The returned `isOpen` reports whether the log is open at a given time. */
-function bench(seekers: { zeroconf: boolean; join: boolean }): {
+function bench(discovery: { zeroconf: boolean; join: boolean }): {
   around: Environment;
   nodeState: { state: NodeState };
   check: StartCheck;
@@ -42,7 +42,7 @@ function bench(seekers: { zeroconf: boolean; join: boolean }): {
     peers,
     serf: around,
     nodeState,
-    config: { seekers },
+    config: { discovery },
     clusterJoin: { openInitialLog: () => undefined },
   });
   const check = new StartCheck(context);

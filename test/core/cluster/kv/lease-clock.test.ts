@@ -73,8 +73,8 @@ describe('a lease', () => {
         simulation.run(1_500);
         assert.equal(renew(simulation, machine, id), 2);
       }
-      const lifeMs = timeUntilExpiry(simulation, machine, id, 4_000);
-      assert(lifeMs >= 1_900 && lifeMs < 2_600, `it lasted ${lifeMs} ms`);
+      const lifetimeMs = timeUntilExpiry(simulation, machine, id, 4_000);
+      assert(lifetimeMs >= 1_900 && lifetimeMs < 2_600, `it lasted ${lifetimeMs} ms`);
       assert.equal(renew(simulation, machine, id), -1);
       assert.equal(remaining(simulation, machine, id), -1);
       assert.equal(
@@ -123,8 +123,8 @@ describe('a lease', () => {
     const { id } = grant(simulation, leaderOf(simulation), 3);
     simulation.run(2_500);
     const next = kill(simulation, leaderOf(simulation));
-    const lifeMs = timeUntilExpiry(simulation, next, id, 10_000);
-    assert(lifeMs >= 2_900 && lifeMs < 5_000, `it lasted ${lifeMs} ms`);
+    const lifetimeMs = timeUntilExpiry(simulation, next, id, 10_000);
+    assert(lifetimeMs >= 2_900 && lifetimeMs < 5_000, `it lasted ${lifetimeMs} ms`);
   });
 
   it('keeps only its remaining time under a new leader after a long silence, but its full TTL once renewed', () => {

@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { withTimeLimit } from '../../../../src/api/abortable.ts';
 import { OutcomeUnknownError } from '../../../../src/api/handle-errors.ts';
-import { type KvAsk, KvClient } from '../../../../src/api/kv/kv-client.ts';
+import { type KvSend, KvClient } from '../../../../src/api/kv/kv-client.ts';
 import { doneOrError } from '../../../../src/api/kv/kv-errors.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { featureNumber } from '../../../../src/model/cluster/features.ts';
@@ -33,7 +33,7 @@ class Link implements Timers {
 
   constructor(simulation: Simulation, machine: Machine, roundTripMs: number) {
     this.#simulation = simulation;
-    const ask: KvAsk = async (request, { timeoutMs, leaderWaitMs, signal }) => {
+    const ask: KvSend = async (request, { timeoutMs, leaderWaitMs, signal }) => {
       const fate = request.kind === 'mutate' ? this.fates.shift() : undefined;
       if (request.kind === 'mutate') this.writes += 1;
       const bytes = request.kind === 'mutate' && request.mutation.kind === 'put' ? request.mutation.value.length : 0;

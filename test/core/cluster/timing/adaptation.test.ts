@@ -88,7 +88,7 @@ describe('adaptive timing', () => {
 
   it('slows down only if more than one node suffers', () => {
     for (const observed of [
-      { incidents: 5, onlySufferer: A },
+      { incidents: 5, onlyAffectedNode: A },
       { renewalMs: 20_000, renewalNode: A },
     ]) {
       assert.deepEqual(new AdaptiveCluster().observe(600, observed), []);
@@ -105,7 +105,7 @@ describe('adaptive timing', () => {
   });
 
   it('speeds up although one node keeps suffering, but not if two take turns', () => {
-    const suffering = (node: NodeId) => ({ incidents: 1, onlySufferer: node, renewalMs: 5_000, renewalNode: node });
+    const suffering = (node: NodeId) => ({ incidents: 1, onlyAffectedNode: node, renewalMs: 5_000, renewalNode: node });
     const one = new AdaptiveCluster(TIMING_STEPS[2]);
     assert.deepEqual(one.observe(600, suffering(A)), ['120: 6000 recovery', '240: 2700 recovery']);
     const two = new AdaptiveCluster(TIMING_STEPS[2]);
@@ -140,7 +140,7 @@ describe('adaptive timing', () => {
     const cluster = new AdaptiveCluster(TIMING_PROFILES.fast);
     assert.deepEqual(cluster.observe(600, mixed), []);
     assert.deepEqual(cluster.observe(600), ['1: 2700 size']);
-    const suffering = { ...mixed, incidents: 3, onlySufferer: A };
+    const suffering = { ...mixed, incidents: 3, onlyAffectedNode: A };
     assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.fast).observe(600, suffering), ['1: 2700 size']);
   });
 

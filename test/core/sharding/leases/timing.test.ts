@@ -175,7 +175,7 @@ describe('incidents', () => {
 
   it('are attributed to a node for as long as no other node suffers in the same series', () => {
     const rig = leaderOfTwo().hear('b').hear('c');
-    const sufferer = (): unknown => rig.machine.takeObservations(rig.now).onlySufferer;
+    const sufferer = (): unknown => rig.machine.takeObservations(rig.now).onlyAffectedNode;
     rig.pass(3_000).hear('b').pass(3_000).hear('b');
     assert.equal(sufferer(), 'b');
     rig.hear('c', { respondedTerm: rig.term });

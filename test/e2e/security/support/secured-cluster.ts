@@ -11,8 +11,12 @@ import {
 } from '../../../../src/client.ts';
 import { Entity, entities } from '../../../../src/entities.ts';
 import { type Endpoint, FunkNode, formatEndpoint, type Logger, type NodeOptions } from '../../../../src/index.ts';
-import { type Authority, issueCertificate, newKeyPair } from '../../../../src/io/tls/authority.ts';
-import { parseAuthority, parseCertificateIdentity } from '../../../../src/io/tls/identity-directory.ts';
+import {
+  type CertificateAuthority,
+  issueCertificate,
+  newKeyPair,
+} from '../../../../src/io/tls/certificate-authority.ts';
+import { parseCa, parseCertificateIdentity } from '../../../../src/io/tls/identity-directory.ts';
 import type { Identity } from '../../../../src/model/security/identity.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { CA, type Issued, issue, leafFor } from '../../../io/tls/openssl-authority.ts';
@@ -144,17 +148,17 @@ export class SecuredCluster implements AsyncDisposable {
     return { cert, key };
   }
 
-  /** Issues a certificate with the same identity as the node's, which expires after `lifeMs`. */
-  shortLived(node: FunkNode, lifeMs: number): ClientCertificate {
+  /** Issues a certificate with the same identity as the node's, which expires after `lifetimeMs`. */
+  shortLived(node: FunkNode, lifetimeMs: number): ClientCertificate {
     const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
     const authority =
       this.#ca === undefined
-        ? (parseAuthority(read(node.dataDir ?? '', 'tls', 'authority.pem')) as Authority)
+        ? (parseCa(read(node.dataDir ?? '', 'tls', 'authority.pem')) as CertificateAuthority)
         : { certificate: read(this.#ca.certFile), key: read(this.#ca.keyFile) };
     const named: Identity = { kind: 'node', domain: '0'.repeat(16), role: 'voter', nodeId: node.id as NodeId };
     const identity = parseCertificateIdentity(node.tls?.cert ?? '') ?? named;
     const { privateKey: key, publicKey } = newKeyPair();
-    return { key, cert: issueCertificate(authority, { identity, publicKey, now: Date.now(), lifeMs }) };
+    return { key, cert: issueCertificate(authority, { identity, publicKey, now: Date.now(), lifetimeMs }) };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,7 +1,7 @@
 /**
  * Fuzzes the services of a running cluster. Each seed gets a new cluster, which is plain for odd seeds and secured for
- * even ones. The generated messages contain arbitrary addresses, so `test/e2e/failures/fuzzed-services.test.ts` runs this
- * program in a network namespace with no route to the outside.
+ * even ones. The generated messages contain arbitrary addresses, so `test/e2e/failures/fuzzed-services.test.ts` runs
+ * this program in a network namespace with no route to the outside.
  */
 import assert from 'node:assert/strict';
 import { readlinkSync } from 'node:fs';

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { flowsBetween, type RoutingSample } from '../../../../src/servers/console/view/routing-flows.ts';
-import { DestinationTroubles } from '../../../../src/model/workloads/destination-troubles.ts';
+import { DestinationProblems } from '../../../../src/model/workloads/destination-problems.ts';
 import { RoutingTally } from '../../../../src/node/routing-tally.ts';
 
 function sampleOf(at: number, count: number, errors: number): RoutingSample {
-  const troubles = new DestinationTroubles();
+  const troubles = new DestinationProblems();
   troubles.add({ service: 'shop', destination: 'n2', errors });
   const requests = ['GET', 'POST'].map((method) => ({ service: 'shop', destination: 'n1', method, count }));
   return { at, stats: { ...new RoutingTally().stats(), requests, troubles: troubles.rows() } };
@@ -30,7 +30,7 @@ describe('flows of routed requests', () => {
   });
 
   it('are counted in a bounded number of rows, with accurate totals', () => {
-    const troubles = new DestinationTroubles();
+    const troubles = new DestinationProblems();
     for (let at = 0; at < 3_000; at++) troubles.add({ service: 'shop', destination: `n${at}`, errors: 1 });
     assert.deepEqual([troubles.rows().length, troubles.rows().at(-1)?.errors], [1_001, 2_000]);
   });

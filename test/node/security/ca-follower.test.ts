@@ -6,12 +6,12 @@ import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { connectManagement, type ManagementClient } from '../../../src/client.ts';
 import { resolveNodeConfig } from '../../../src/config/node-config.ts';
-import { signerOf } from '../../../src/io/tls/authority-exchange.ts';
-import { AuthorityKeys } from '../../../src/io/tls/authority-keys.ts';
+import { signerOf } from '../../../src/io/tls/ca-rotation.ts';
+import { CaKeys } from '../../../src/io/tls/ca-keys.ts';
 import type { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
 import type { NodeKind } from '../../../src/model/node/node-state.ts';
-import { AuthorityFollower } from '../../../src/node/security/authority-follower.ts';
+import { CaFollower } from '../../../src/node/security/ca-follower.ts';
 import { CertificateRenewal } from '../../../src/node/security/certificate-renewal.ts';
 import { GossipKeys } from '../../../src/node/security/gossip-keys.ts';
 import type { NodeLoop } from '../../../src/node/node-loop.ts';
@@ -28,7 +28,7 @@ const logger = new RecordingLogger();
 
 interface TestNode extends ServedNode {
   readonly identity: CurrentIdentity;
-  readonly keys: AuthorityKeys;
+  readonly keys: CaKeys;
   readonly cluster: { readonly gossipKeys: readonly Uint8Array[] };
   /** Makes the node start taking part in the rotation. */
   follow(): void;
@@ -51,7 +51,7 @@ function gossip(): void {
 
 async function start(id: string, kind: NodeKind): Promise<void> {
   const identity = ours.node(id, kind);
-  const keys = new AuthorityKeys(undefined, kind === 'voter' ? ours.authority : undefined);
+  const keys = new CaKeys(undefined, kind === 'voter' ? ours.authority : undefined);
   const config = { ...resolveNodeConfig({ interface: '127.0.0.1', role: kind }), clusterName: 'demo' };
   const handle = new FakeNodeHandle(fakeView({ id, leader: 'n1' }), {
     setTags: ({ tags: changed }) => {
@@ -73,7 +73,7 @@ async function start(id: string, kind: NodeKind): Promise<void> {
     get nextAuthority() {
       return keys.next;
     },
-    prepareAuthority: async (next: TestAuthority['authority']) => {
+    prepareCa: async (next: TestAuthority['authority']) => {
       keys.prepare(next);
       return await gossipKeys.create();
     },
@@ -96,7 +96,7 @@ async function start(id: string, kind: NodeKind): Promise<void> {
   const parts = { security, handle, store, config: () => config, logger, now: Date.now };
   const follow = (): void => {
     const renewal = new CertificateRenewal(parts);
-    const follower = new AuthorityFollower({ ...parts, peers: [], gossipKeys, renewal });
+    const follower = new CaFollower({ ...parts, peers: [], gossipKeys, renewal });
     open.push(
       () => follower[Symbol.dispose](),
       () => renewal[Symbol.dispose](),

@@ -22,17 +22,17 @@ import type { HeldStream, Streams } from './streams.ts';
  */
 const ACCEPTED_MAX = 32;
 
-interface Neighbour {
+interface Neighbor {
   readonly name: string;
   readonly stream: StreamId;
   readonly since: MonotonicMs;
 }
 
-export class Neighbours {
+export class Neighbors {
   readonly #context: SwimContext;
   readonly #streams: Streams;
   readonly #refusals: Refusals;
-  #next: Neighbour | undefined;
+  #next: Neighbor | undefined;
   /**
    * A member whose stream could not be opened, or was closed soon after it was opened. It is not retried until its
    * state changes.
@@ -113,7 +113,7 @@ export class Neighbours {
     return isAvoided ? undefined : chosen;
   }
 
-  #open(name: string): Neighbour | undefined {
+  #open(name: string): Neighbor | undefined {
     const { config, now, table } = this.#context;
     const row = table.get(name);
     if (row === undefined) return undefined;

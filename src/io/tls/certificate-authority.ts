@@ -33,8 +33,8 @@ import { CLIENT_AUTH, SERVER_AUTH } from './trust-anchors.ts';
 
 const DAY_MS = 86_400_000;
 /** The lifetime of a node or user certificate. */
-export const CERTIFICATE_LIFE_MS: number = 90 * DAY_MS;
-const AUTHORITY_LIFE_MS = 20 * 365 * DAY_MS;
+export const CERTIFICATE_LIFETIME_MS: number = 90 * DAY_MS;
+const CA_LIFETIME_MS = 20 * 365 * DAY_MS;
 /** Certificates are backdated by this amount, so that machines whose clocks are behind accept them immediately. */
 export const BACKDATE_MS: number = DAY_MS;
 /**
@@ -42,7 +42,7 @@ export const BACKDATE_MS: number = DAY_MS;
  * can replace their own certificates once the clock is corrected, but they cannot replace the CA. The value is less
  * than a certificate's lifetime, so that a voter whose clock is behind by this much still issues valid certificates.
  */
-const AUTHORITY_BACKDATE_MS = 60 * DAY_MS;
+const CA_BACKDATE_MS = 60 * DAY_MS;
 const HOSTS_MAX = 64;
 const DNS_NAME = /^(?=.{1,253}$)[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,62})(?:\.[A-Za-z0-9_-]{1,63})*$/;
 /** The hosts that clients on the same machine connect to. */
@@ -60,7 +60,7 @@ const EXTENSION = {
 };
 
 /** A CA's certificate and signing key, in PEM. */
-export interface Authority {
+export interface CertificateAuthority {
   readonly certificate: string;
   readonly key: string;
   /**
@@ -85,7 +85,7 @@ export interface CertificateRequest {
   readonly hosts?: readonly string[];
   /** The current time, in Unix milliseconds. */
   readonly now: number;
-  readonly lifeMs?: number;
+  readonly lifetimeMs?: number;
 }
 
 /** The certificate request contains an invalid key or host, so it is rejected regardless of the caller. */
@@ -108,7 +108,7 @@ export function newDomain(): string {
 }
 
 /** Creates a CA. `former` is the CA that the new one will replace, if any. */
-export function createAuthority(domain: string, now: number, former?: Authority): Authority {
+export function createCa(domain: string, now: number, former?: CertificateAuthority): CertificateAuthority {
   const { privateKey, publicKey } = newKeyPair();
   // During a rotation, both CAs have the same domain. The random suffix lets verifiers find the right one by name.
   const name = commonName(`funknode ${domain} ${randomBytes(4).toString('hex')}`);
@@ -116,8 +116,8 @@ export function createAuthority(domain: string, now: number, former?: Authority)
     issuer: name,
     subject: name,
     publicKey,
-    startsAt: now - AUTHORITY_BACKDATE_MS,
-    endsAt: now + AUTHORITY_LIFE_MS,
+    startsAt: now - CA_BACKDATE_MS,
+    endsAt: now + CA_LIFETIME_MS,
     extensions: [
       // There is no path length constraint, because this CA also signs the next one.
       extension(EXTENSION.basicConstraints, sequence(booleanTrue()), true),
@@ -139,8 +139,8 @@ export function createAuthority(domain: string, now: number, former?: Authority)
  * OpenSSL uses the first issuer that it finds.
  * @throws {BadCertificateRequestError}
  */
-export function issueCertificate(authority: Authority, request: CertificateRequest): string {
-  const { identity, publicKey, now, hosts = [], lifeMs = CERTIFICATE_LIFE_MS } = request;
+export function issueCertificate(authority: CertificateAuthority, request: CertificateRequest): string {
+  const { identity, publicKey, now, hosts = [], lifetimeMs = CERTIFICATE_LIFETIME_MS } = request;
   checkPublicKey(publicKey);
   if (hosts.length > HOSTS_MAX)
     throw new BadCertificateRequestError(
@@ -156,7 +156,7 @@ export function issueCertificate(authority: Authority, request: CertificateReque
     subject: commonName(isNode ? identity.nodeId : identity.user),
     publicKey,
     startsAt: now - BACKDATE_MS,
-    endsAt: now + lifeMs,
+    endsAt: now + lifetimeMs,
     extensions: [
       extension(EXTENSION.basicConstraints, sequence(), true),
       // Bit 0 is digitalSignature.

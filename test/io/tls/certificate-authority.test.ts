@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { describe, it } from 'node:test';
 import { connect, createServer, type TLSSocket } from 'node:tls';
-import { BadCertificateRequestError, issueCertificate, newKeyPair } from '../../../src/io/tls/authority.ts';
+import { BadCertificateRequestError, issueCertificate, newKeyPair } from '../../../src/io/tls/certificate-authority.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
 import { identityUri } from '../../../src/model/security/identity.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
@@ -59,7 +59,7 @@ describe('cluster certificates', () => {
       }),
       /UNABLE|SELF_SIGNED/,
     );
-    assert.equal(await handshake(server, ours.user('root', { lifeMs: -1_000 }).material), 'CERT_HAS_EXPIRED');
+    assert.equal(await handshake(server, ours.user('root', { lifetimeMs: -1_000 }).material), 'CERT_HAS_EXPIRED');
     await assert.rejects(handshake(new TestAuthority().node('n1').material, ours.user('root').material), /certificate/);
   });
 

@@ -58,14 +58,14 @@ export class WrongAuthorityError extends FunkError {
   }
 }
 
-export interface PresentedAuthority {
+export interface PresentedCa {
   /** The CA certificate, in PEM. */
   readonly certificate: string;
   /** The trust domain in the node's identity. */
   readonly domain: string;
 }
 
-export interface ExpectedAuthority {
+export interface ExpectedCa {
   /** The CA fingerprint from a token. */
   readonly fingerprint: string;
   /** The current time, in Unix milliseconds. */
@@ -79,10 +79,10 @@ export interface ExpectedAuthority {
  * Fetches the CA with the given fingerprint from a node. Rejects with {@link NodeNotReachedError},
  * {@link WrongAuthorityError}, or the signal's abort reason.
  */
-export async function fetchPresentedAuthority(
+export async function fetchPresentedCa(
   at: Endpoint,
-  { fingerprint, now, signal, domain }: ExpectedAuthority,
-): Promise<PresentedAuthority> {
+  { fingerprint, now, signal, domain }: ExpectedCa,
+): Promise<PresentedCa> {
   const where = formatEndpoint(at);
   const chain = await fetchPresentedChain(at, signal);
   const authority = issuersIn(chain).find((one) => fingerprintOf(one) === fingerprint);
@@ -132,7 +132,7 @@ export interface PresentedNode {
 
 /**
  * Fetches the identity that a node claims, without verifying it. Rejects with the same errors as
- * {@link fetchPresentedAuthority}.
+ * {@link fetchPresentedCa}.
  */
 export async function fetchPresentedNode(at: Endpoint, signal?: AbortSignal): Promise<PresentedNode> {
   const chain = await fetchPresentedChain(at, signal);

@@ -1,25 +1,25 @@
 /** Computes a user's permissions from its roles. */
 import { unreachable } from '../../base/assert.ts';
 import { compareBytes } from '../../base/bytes.ts';
-import { MANAGEMENT_ROLES, type ManagementRight, type AccessRequirement } from '../../model/security/access.ts';
+import { MANAGEMENT_ROLES, type ManagementPermission, type AccessRequirement } from '../../model/security/access.ts';
 import type { AuthUser, AuthView, KeyPermission } from '../../model/security/auth.ts';
 import type { KeyRange } from '../../model/kv/kv.ts';
 
 /** The role that grants all permissions. */
 export const ROOT = 'root';
 /** The permissions in ascending order. Each one includes those before it. */
-const ORDER: readonly ManagementRight[] = ['read', 'operate', 'admin'];
+const ORDER: readonly ManagementPermission[] = ['read', 'operate', 'admin'];
 
-export class Rights {
+export class UserPermissions {
   readonly isRoot: boolean;
-  /** The management permissions, in the order of {@link ManagementRight}. */
-  readonly management: readonly ManagementRight[];
+  /** The management permissions, in the order of {@link ManagementPermission}. */
+  readonly management: readonly ManagementPermission[];
   readonly permissions: readonly KeyPermission[];
   readonly #read: Coverage;
   readonly #write: Coverage;
 
   constructor({ roles: names }: AuthUser, { roles }: Pick<AuthView, 'roles'>) {
-    const highest = ORDER.findLastIndex((right) => names.includes(MANAGEMENT_ROLES[right]));
+    const highest = ORDER.findLastIndex((permission) => names.includes(MANAGEMENT_ROLES[permission]));
     this.isRoot = names.includes(ROOT);
     this.management = ORDER.slice(0, highest + 1);
     this.permissions = roles.filter(({ name }) => names.includes(name)).flatMap(({ permissions }) => permissions);
@@ -33,7 +33,7 @@ export class Rights {
       case 'known':
         return true;
       case 'manage':
-        return this.management.includes(need.right);
+        return this.management.includes(need.permission);
       case 'readKeys':
         return this.#read.includes(need.range);
       case 'writeKeys':

@@ -1,8 +1,8 @@
 /** Tracks the progress of a CA rotation. Each node advertises the phase that it has completed in a gossip tag. */
 import { X509Certificate } from 'node:crypto';
-import type { AuthorityExchange } from '../../model/security/auth.ts';
+import type { CaRotation } from '../../model/security/auth.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { TAG_AUTHORITY, TAG_ROLE } from '../../model/gossip/tags.ts';
+import { TAG_CA, TAG_ROLE } from '../../model/gossip/tags.ts';
 import { fingerprintOf } from './token-text.ts';
 
 const MARK_FINGERPRINT_LENGTH = 8;
@@ -14,11 +14,11 @@ interface Member {
 }
 
 /** Returns the tag value that a node advertises once it has completed this phase. */
-export function doneMark({ phase, next }: AuthorityExchange): string {
+export function doneMark({ phase, next }: CaRotation): string {
   return `${phase}-${fingerprintOf(next).slice(0, MARK_FINGERPRINT_LENGTH)}`;
 }
 
-export interface ExchangeProgress {
+export interface RotationProgress {
   /** The live nodes that have not completed the phase yet. */
   readonly waitingFor: readonly NodeId[];
   /** The nodes that are down. A node that stays down until the old CA is dropped needs a token to rejoin. */
@@ -29,17 +29,17 @@ export interface ExchangeProgress {
  * Reports which nodes the rotation is waiting for. `exchange` is undefined once the rotation is over, at which point
  * each node removes its tag. Nodes for which `isRemoved` is true are ignored, even if they still gossip.
  */
-export function exchangeProgress(
-  exchange: AuthorityExchange | undefined,
+export function rotationProgress(
+  exchange: CaRotation | undefined,
   members: readonly Member[],
   isRemoved: (node: NodeId) => boolean,
-): ExchangeProgress {
+): RotationProgress {
   const mark = exchange && doneMark(exchange);
   // Serf agents have no certificates.
   const nodes = members.filter(({ name, tags }) => tags.has(TAG_ROLE) && !isRemoved(name as NodeId));
   const idsOf = (some: readonly Member[]): NodeId[] => some.map(({ name }) => name as NodeId).sort();
   return {
-    waitingFor: idsOf(nodes.filter(({ status, tags }) => status === 'alive' && tags.get(TAG_AUTHORITY) !== mark)),
+    waitingFor: idsOf(nodes.filter(({ status, tags }) => status === 'alive' && tags.get(TAG_CA) !== mark)),
     away: idsOf(nodes.filter(({ status }) => status !== 'alive')),
   };
 }

@@ -2,39 +2,43 @@
  * The CA keys that a voter uses to issue certificates. There is normally one key, and a second one during a CA
  * rotation.
  */
-import type { Authority } from './authority.ts';
+import type { CertificateAuthority } from './certificate-authority.ts';
 import type { IdentityDirectory } from './identity-directory.ts';
 
-export class AuthorityKeys {
+export class CaKeys {
   readonly #directory: IdentityDirectory | undefined;
-  #signing: Authority | undefined;
-  #next: Authority | undefined;
+  #signing: CertificateAuthority | undefined;
+  #next: CertificateAuthority | undefined;
 
   /** `directory` is undefined for a node that keeps its identity only in memory. */
-  constructor(directory: IdentityDirectory | undefined, signing: Authority | undefined, next?: Authority) {
+  constructor(
+    directory: IdentityDirectory | undefined,
+    signing: CertificateAuthority | undefined,
+    next?: CertificateAuthority,
+  ) {
     this.#directory = directory;
     this.#signing = signing;
     this.#next = next;
   }
 
   /** The CA that currently signs certificates, or undefined if this node is not a voter. */
-  get signing(): Authority | undefined {
+  get signing(): CertificateAuthority | undefined {
     return this.#signing;
   }
 
-  get next(): Authority | undefined {
+  get next(): CertificateAuthority | undefined {
     return this.#next;
   }
 
   /** Stores the next CA. Throws `IdentityFolderError`. */
-  prepare(next: Authority): void {
-    this.#directory?.saveNextAuthority(next);
+  prepare(next: CertificateAuthority): void {
+    this.#directory?.saveNextCa(next);
     this.#next = next;
   }
 
   /** Makes `authority` the signing CA. Throws `IdentityFolderError`. */
-  setSigningAuthority(authority: Authority): void {
-    this.#directory?.saveAuthority(authority);
+  setSigningCa(authority: CertificateAuthority): void {
+    this.#directory?.saveCa(authority);
     this.#signing = authority;
     this.#next = undefined;
   }
@@ -46,6 +50,6 @@ export class AuthorityKeys {
   dropBridge(): void {
     if (this.#signing?.bridge === undefined) return;
     const { certificate, key } = this.#signing;
-    this.setSigningAuthority({ certificate, key });
+    this.setSigningCa({ certificate, key });
   }
 }

@@ -32,7 +32,7 @@ export interface ClusterRelations {
   onNameClaim(claim: NameClaim): boolean;
 }
 
-interface StrangerFilterDependencies {
+interface SenderFilterDependencies {
   readonly relations: ClusterRelations;
   readonly records: MemberRecords;
   readonly held: (name: string) => SwimMember | undefined;
@@ -42,13 +42,13 @@ const ADDRESSES_MAX = 4_096;
 const NO_TAGS: Tags = new Map();
 const REFUSAL = 'it belongs to another cluster';
 
-export class StrangerFilter {
+export class SenderFilter {
   /** The members that have turned out to belong to another cluster. The owner removes them, and clears the set. */
   readonly evictions: Set<string> = new Set();
-  readonly #dependencies: StrangerFilterDependencies;
+  readonly #dependencies: SenderFilterDependencies;
   readonly #addresses: Set<string> = new Set();
 
-  constructor(dependencies: StrangerFilterDependencies) {
+  constructor(dependencies: SenderFilterDependencies) {
     this.#dependencies = dependencies;
   }
 

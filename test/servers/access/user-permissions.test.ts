@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
 import type { AuthRole, KeyPermission } from '../../../src/model/security/auth.ts';
-import { Rights } from '../../../src/servers/access/rights.ts';
+import { UserPermissions } from '../../../src/servers/access/user-permissions.ts';
 
 const EMPTY = { revision: 1, isEnabled: true, users: [], tokens: [], loginKeys: [], exchange: undefined, shutOut: [] };
 
 /** Builds rights from permissions written as `read a-b`, or as `read a` for a single key. */
-function rightsOf(...texts: readonly string[]): Rights {
+function rightsOf(...texts: readonly string[]): UserPermissions {
   const permissions = texts.map((text): KeyPermission => {
     const [allows, range = ''] = text.split(' ');
     const [key = '', rangeEnd = ''] = range.split('-');
@@ -16,10 +16,10 @@ function rightsOf(...texts: readonly string[]): Rights {
   });
   const roles: AuthRole[] = permissions.map((permission, at) => ({ name: `r${at}`, permissions: [permission] }));
   const names = roles.map(({ name }) => name);
-  return new Rights({ name: 'ann', roles: names, passwordHash: '', since: 2 }, { ...EMPTY, roles });
+  return new UserPermissions({ name: 'ann', roles: names, passwordHash: '', since: 2 }, { ...EMPTY, roles });
 }
 
-function reads(rights: Rights, key: string, rangeEnd = ''): boolean {
+function reads(rights: UserPermissions, key: string, rangeEnd = ''): boolean {
   return rights.may({ kind: 'readKeys', range: { key: utf8(key), rangeEnd: utf8(rangeEnd) } });
 }
 
@@ -41,11 +41,11 @@ test('an open-ended permission extends to the last key', () => {
 
 test('a management permission includes the lower levels, but grants no access to keys', () => {
   const user = { name: 'ann', roles: ['funknode-operate'], passwordHash: '', since: 2 };
-  const rights = new Rights(user, { ...EMPTY, roles: [] });
+  const rights = new UserPermissions(user, { ...EMPTY, roles: [] });
   assert.deepEqual(rights.management, ['read', 'operate']);
-  assert(!rights.may({ kind: 'manage', right: 'admin' }));
+  assert(!rights.may({ kind: 'manage', permission: 'admin' }));
   assert(!reads(rights, 'a'));
-  const root = new Rights({ ...user, roles: ['root'] }, { ...EMPTY, roles: [] });
+  const root = new UserPermissions({ ...user, roles: ['root'] }, { ...EMPTY, roles: [] });
   assert.deepEqual(root.management, ['read', 'operate', 'admin']);
   assert(reads(root, '\0', '\0'));
 });

@@ -8,14 +8,14 @@ import type { NodeConfig } from '../../config/node-config.ts';
 import { readAuth } from '../../api/access/auth-store.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
-import type { Authority } from '../../io/tls/authority.ts';
-import { doneMark, signerOf } from '../../io/tls/authority-exchange.ts';
+import type { CertificateAuthority } from '../../io/tls/certificate-authority.ts';
+import { doneMark, signerOf } from '../../io/tls/ca-rotation.ts';
 import { certificatesIn } from '../../io/tls/identity-directory.ts';
-import type { AuthorityExchange, AuthView } from '../../model/security/auth.ts';
+import type { CaRotation, AuthView } from '../../model/security/auth.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { TAG_AUTHORITY } from '../../model/gossip/tags.ts';
+import { TAG_CA } from '../../model/gossip/tags.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { requestCertificateFromVoter } from './certificate-by-voter.ts';
 import type { CertificateRenewal } from './certificate-renewal.ts';
@@ -53,7 +53,7 @@ export interface FollowerDependencies {
   readonly now: () => number;
 }
 
-export class AuthorityFollower implements Disposable {
+export class CaFollower implements Disposable {
   readonly #deps: FollowerDependencies;
   readonly #stop: AbortController = new AbortController();
   readonly #unsubscribe: () => void;
@@ -170,18 +170,18 @@ export class AuthorityFollower implements Disposable {
     await this.#publishProgress(undefined);
   }
 
-  async #applyRotation(exchange: AuthorityExchange, signer: string): Promise<void> {
+  async #applyRotation(exchange: CaRotation, signer: string): Promise<void> {
     const { security, renewal, config, gossipKeys } = this.#deps;
     this.#gossipKey = exchange.gossipKey;
     const { former, next, phase } = exchange;
     const { keys, identity } = security;
-    const trustedAuthorities = identity.material.authorities;
-    if (trustedAuthorities[0] !== former || trustedAuthorities[1] !== next) this.#trust([former, next]);
+    const trustedCas = identity.material.authorities;
+    if (trustedCas[0] !== former || trustedCas[1] !== next) this.#trust([former, next]);
     const isVoter = config().kind === 'voter';
     const hasKey = !isVoter || keys.signing?.certificate === next || keys.next?.certificate === next;
     if (!hasKey || !this.#hasGossipKey(exchange)) await this.#fetchKeys(exchange, hasKey);
     if (phase === 'signing') {
-      if (isVoter && keys.next?.certificate === next) keys.setSigningAuthority(keys.next);
+      if (isVoter && keys.next?.certificate === next) keys.setSigningCa(keys.next);
       await gossipKeys?.use(exchange.gossipKey);
     }
     // The renewal has already logged why it failed.
@@ -189,38 +189,38 @@ export class AuthorityFollower implements Disposable {
     await this.#publishProgress(doneMark(exchange));
   }
 
-  #hasGossipKey({ gossipKey }: AuthorityExchange): boolean {
+  #hasGossipKey({ gossipKey }: CaRotation): boolean {
     const { gossipKeys } = this.#deps;
     return gossipKeys === undefined || gossipKey === '' || gossipKeys.has(gossipKey);
   }
 
   /** Fetches the new keys from a voter that has them. Voters provide them to any node in the cluster. */
-  async #fetchKeys(exchange: AuthorityExchange, hasAuthorityKey: boolean): Promise<void> {
+  async #fetchKeys(exchange: CaRotation, hasCaKey: boolean): Promise<void> {
     const { security, gossipKeys } = this.#deps;
     const lacksGossipKey = !this.#hasGossipKey(exchange);
-    const authorityIn = ({ authority, nextAuthority }: IssuedCertificate): Authority | undefined =>
+    const caIn = ({ authority, nextAuthority }: IssuedCertificate): CertificateAuthority | undefined =>
       [authority, nextAuthority].find((one) => one?.certificate === exchange.next);
     const issued = await requestCertificateFromVoter(
       { ...this.#deps, signal: this.#stop.signal },
       (one) =>
-        (hasAuthorityKey || authorityIn(one) !== undefined) &&
+        (hasCaKey || caIn(one) !== undefined) &&
         (!lacksGossipKey || findKeyByHash(exchange.gossipKey, one.gossipKeys) !== undefined),
     );
-    const authority = authorityIn(issued);
-    if (!hasAuthorityKey && authority !== undefined) security.keys.prepare(authority);
+    const authority = caIn(issued);
+    if (!hasCaKey && authority !== undefined) security.keys.prepare(authority);
     const key = findKeyByHash(exchange.gossipKey, issued.gossipKeys);
     if (lacksGossipKey && key !== undefined) await gossipKeys?.add(key);
   }
 
   #trust(authorities: readonly string[]): void {
     const { identity, directory } = this.#deps.security;
-    directory?.saveTrustedAuthorities(authorities);
+    directory?.saveTrustedCas(authorities);
     identity.replace({ ...identity.material, authorities });
   }
 
   async #publishProgress(mark: string | undefined): Promise<void> {
     if (mark === this.#mark) return;
-    await this.#deps.handle.setTags(new Map([[TAG_AUTHORITY, mark]]));
+    await this.#deps.handle.setTags(new Map([[TAG_CA, mark]]));
     this.#mark = mark;
   }
 

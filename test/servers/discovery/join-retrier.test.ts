@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { NodeKind } from '../../../src/model/node/node-state.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
-import { JoinSeeker } from '../../../src/servers/discovery/join-seeker.ts';
+import { JoinRetrier } from '../../../src/servers/discovery/join-retrier.ts';
 import { resolveJoin } from '../../../src/servers/discovery/resolve-join.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 
@@ -35,7 +35,7 @@ async function joined(t: TestContext, kind: NodeKind) {
     }
     await nextTurn();
   };
-  const seeker = new JoinSeeker(handle, ['server'], QUIET, (names) =>
+  const seeker = new JoinRetrier(handle, ['server'], QUIET, (names) =>
     resolveJoin(names, { addresses, services: async () => [] }),
   );
   seeker.start();
@@ -70,7 +70,7 @@ describe('the --join names', () => {
       const logger: Logger = { log: (_level, _event, { text }) => void logged.push(text), child: () => logger };
       const lookups: number[] = [];
       let second = 0;
-      const seeker = new JoinSeeker(handle, ['db'], logger, async () => {
+      const seeker = new JoinRetrier(handle, ['db'], logger, async () => {
         lookups.push(second);
         return { endpoints: [], failures, named: [] };
       });

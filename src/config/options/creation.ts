@@ -10,7 +10,7 @@ import type { NodeOptions, OptionKey, OptionValues } from '../option-table.ts';
 import { choice, duration, joinAddresses, namedUrls, integerInRange } from '../option-values.ts';
 import { type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
 
-export interface FoundingValues {
+export interface CreationValues {
   readonly zeroconf: boolean;
   /** The addresses to join, in the format that `resolveJoin` accepts. */
   readonly join: readonly string[];
@@ -25,8 +25,8 @@ export interface FoundingValues {
   readonly raiseTokens: boolean;
 }
 
-/** The library options that correspond to {@link FoundingValues}. */
-export interface FoundingOptions {
+/** The library options that correspond to {@link CreationValues}. */
+export interface CreationOptions {
   /**
    * Whether to discover the cluster by mDNS. If there is no cluster yet, the discovered nodes create one. Default:
    * false.
@@ -86,7 +86,7 @@ const VOTERS_MAX = 7;
 /** The smallest number of voters that can tolerate a failure. */
 const IMPLIED_VOTERS_MIN = 3;
 
-export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
+export const CREATION_OPTIONS: OptionTable<CreationValues> = {
   zeroconf: switchOption(false, {
     group: 'Discovery',
     text: 'discover the cluster through mDNS; if it does not exist yet, create it together with the discovered nodes',
@@ -161,7 +161,7 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
  * Adjusts the other options based on the cluster creation options. `given` holds the options as the user set them,
  * without defaults.
  */
-export function applyFoundingOptions(values: OptionValues, given: NodeOptions): OptionValues {
+export function applyCreationOptions(values: OptionValues, given: NodeOptions): OptionValues {
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
     // With a standalone etcd, every Easegress node is a secondary. Treat them as voters, because funknode needs one
     // node to be the leader, and a non-voter cannot lead.
@@ -175,7 +175,7 @@ export function applyFoundingOptions(values: OptionValues, given: NodeOptions): 
   if (initialCluster.size === 0) return values;
   const others = [...initialCluster].flatMap(([id, url]) => (id === nodeId ? [] : [url]));
   const voters =
-    given.voters === undefined ? Math.max(values.voters, votersForFounders(initialCluster.size)) : values.voters;
+    given.voters === undefined ? Math.max(values.voters, votersForInitialNodes(initialCluster.size)) : values.voters;
   return { ...values, join: [...new Set([...values.join, ...others])], voters };
 }
 
@@ -183,8 +183,8 @@ export function applyFoundingOptions(values: OptionValues, given: NodeOptions): 
  * Returns the number of initial members that can vote, which is the largest odd number that does not exceed their count
  * or the voter limit.
  */
-function votersForFounders(founders: number): number {
-  return Math.min(founders % 2 === 1 ? founders : founders - 1, VOTERS_MAX);
+function votersForInitialNodes(initialNodes: number): number {
+  return Math.min(initialNodes % 2 === 1 ? initialNodes : initialNodes - 1, VOTERS_MAX);
 }
 
 /**
@@ -209,7 +209,7 @@ function urlEndpoint(address: string): Endpoint | undefined {
  * Returns the nodes that may create the cluster. The list is empty if none are specified, or if this node may only join
  * an existing cluster.
  */
-export function foundersOf({ initialCluster, initialClusterState }: FoundingValues): readonly NodeId[] {
+export function initialNodesOf({ initialCluster, initialClusterState }: CreationValues): readonly NodeId[] {
   return initialClusterState === 'existing' ? [] : ([...initialCluster.keys()] as NodeId[]);
 }
 
@@ -246,13 +246,13 @@ export function bootstrapProblems(
   return problems;
 }
 
-export function foundingProblems(
+export function creationProblems(
   config: NodeConfig,
   values: OptionValues,
   placeOf: (key: OptionKey) => string,
 ): string[] {
   const problems: string[] = [];
-  const founders = placeOf('initialCluster');
+  const initialNodes = placeOf('initialCluster');
   const state = placeOf('initialClusterState');
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
     problems.push(`${placeOf('useStandaloneEtcd')}: requires the etcd URLs: set ${placeOf('etcdEndpoints')}`);
@@ -271,24 +271,24 @@ export function foundingProblems(
         `${placeOf(key)} creates a cluster, but ${state} is "existing", which only allows joining one: use one or the other`,
       );
     else if (config.initialCluster.size > 0)
-      problems.push(`${placeOf(key)} and ${founders}: use one or the other, not both`);
+      problems.push(`${placeOf(key)} and ${initialNodes}: use one or the other, not both`);
   }
   if (config.initialCluster.size === 0 || config.etcd !== undefined) return problems;
   if (config.secure)
     problems.push(
-      `${placeOf('secure')} and ${founders} cannot be used together: the first node creates a secured cluster alone, and the others join it with ${placeOf('token')}`,
+      `${placeOf('secure')} and ${initialNodes} cannot be used together: the first node creates a secured cluster alone, and the others join it with ${placeOf('token')}`,
     );
-  if (config.nodeId === undefined && config.kind === 'voter' && foundersOf(config).length > 0)
+  if (config.nodeId === undefined && config.kind === 'voter' && initialNodesOf(config).length > 0)
     problems.push(
-      `${founders} lists nodes by ID, but this node has none: set one of those IDs with ${placeOf('nodeId')}`,
+      `${initialNodes} lists nodes by ID, but this node has none: set one of those IDs with ${placeOf('nodeId')}`,
     );
   return problems;
 }
 
 /** Returns a warning if this voter is missing from the list of initial members, which may be unintended. */
-export function founderWarning(config: NodeConfig): string | undefined {
-  const founders = foundersOf(config);
-  if (founders.length === 0 || config.kind !== 'voter' || config.nodeId === undefined) return undefined;
-  if (founders.includes(config.nodeId)) return undefined;
-  return `initial-cluster lists ${founders.join(', ')} but not this node, ${config.nodeId}: this node will join their cluster and will never create one`;
+export function initialClusterWarning(config: NodeConfig): string | undefined {
+  const initialNodes = initialNodesOf(config);
+  if (initialNodes.length === 0 || config.kind !== 'voter' || config.nodeId === undefined) return undefined;
+  if (initialNodes.includes(config.nodeId)) return undefined;
+  return `initial-cluster lists ${initialNodes.join(', ')} but not this node, ${config.nodeId}: this node will join their cluster and will never create one`;
 }

@@ -14,7 +14,7 @@ const RETRY_MAX_MS = 15_000;
 /** Events that may indicate that the node has lost contact with its cluster. */
 const CONTACT_LOSS_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set(['memberLeft', 'memberFailed', 'leaderLost']);
 
-export class JoinSeeker {
+export class JoinRetrier {
   readonly #handle: NodeHandle;
   readonly #names: readonly string[];
   readonly #logger: Logger;
@@ -47,7 +47,7 @@ export class JoinSeeker {
     this.#unsubscribe = this.#handle.subscribe(({ kind }) => {
       if (CONTACT_LOSS_EVENTS.has(kind)) this.#onLoss();
     });
-    void this.#seek();
+    void this.#attempt();
   }
 
   stop(): void {
@@ -68,11 +68,11 @@ export class JoinSeeker {
     const retryMs = backoffMs(retries, RETRY_MIN_MS, RETRY_MAX_MS);
     this.#timer = setTimeout(() => {
       this.#timer = undefined;
-      if (this.#isLost() || this.#logged !== '') void this.#seek();
+      if (this.#isLost() || this.#logged !== '') void this.#attempt();
     }, retryMs);
   }
 
-  async #seek(): Promise<void> {
+  async #attempt(): Promise<void> {
     this.#isResolving = true;
     const { endpoints, failures, named } = await this.#resolve(this.#names);
     this.#isResolving = false;

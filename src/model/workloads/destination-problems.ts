@@ -3,7 +3,7 @@
  * and the node aggregates their reports.
  */
 
-export interface DestinationTrouble {
+export interface DestinationProblem {
   readonly service: string;
   /** The destination node. It is empty for requests whose owner was unknown. */
   readonly destination: string;
@@ -21,10 +21,10 @@ export interface DestinationTrouble {
 const ROWS_MAX = 1_000;
 const OTHER = 'other';
 
-export class DestinationTroubles {
-  readonly #rows: Map<string, DestinationTrouble> = new Map();
+export class DestinationProblems {
+  readonly #rows: Map<string, DestinationProblem> = new Map();
 
-  add(more: Pick<DestinationTrouble, 'service' | 'destination'> & Partial<DestinationTrouble>): void {
+  add(more: Pick<DestinationProblem, 'service' | 'destination'> & Partial<DestinationProblem>): void {
     const fits = this.#rows.size < ROWS_MAX || this.#rows.has(`${more.service} ${more.destination}`);
     const { service, destination } = fits ? more : { service: OTHER, destination: OTHER };
     const { waits = 0, waitedMs = 0, retries = 0, errors = 0, lastError = '' } = more;
@@ -41,7 +41,7 @@ export class DestinationTroubles {
     });
   }
 
-  rows(): readonly DestinationTrouble[] {
+  rows(): readonly DestinationProblem[] {
     return [...this.#rows.values()];
   }
 }
