@@ -28,7 +28,7 @@ const MARKS: Readonly<Record<Severity, string>> = {
   fault: colors.red(colors.bold('Critical')),
   warning: colors.yellow(colors.bold('Warning')),
   notice: colors.cyan(colors.bold('Note')),
-  well: colors.green(colors.bold('Healthy')),
+  healthy: colors.green(colors.bold('Healthy')),
 };
 
 /** The state of the cluster as reported by the watched node. */

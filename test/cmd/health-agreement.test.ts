@@ -26,7 +26,7 @@ const DEFAULTS: Thresholds = {
   loopDelay: { warning: 100, critical: 1_000 },
   certificate: { warning: 20 * DAY_MS, critical: 7 * DAY_MS },
 };
-const GRADES = { fault: 'critical', warning: 'warning', notice: 'ok', well: 'ok' } as const;
+const GRADES = { fault: 'critical', warning: 'warning', notice: 'ok', healthy: 'ok' } as const;
 
 type Case = readonly [string, Finding['severity'], Omit<FakeMember, 'name'>, owners?: string[]];
 
@@ -70,7 +70,7 @@ function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[], more: re
 
 describe('check, top and the console', () => {
   const cases: readonly Case[] = [
-    ['a healthy cluster', 'well', {}],
+    ['a healthy cluster', 'healthy', {}],
     ['a drained node', 'notice', { tags: { 'fn.drained': 'yes' } }],
     ['a nearly full disk', 'warning', { tags: { 'fn.storage': 'low' } }],
     ['a full disk', 'warning', { tags: { 'fn.storage': 'full' } }],
@@ -92,12 +92,12 @@ describe('check, top and the console', () => {
     ['voters in one zone', 'warning', { tags: { zone: 'a', 'fn.health': 'sameZone=n3' } }],
     ['unmet avoid rules', 'warning', { tags: { 'fn.health': 'noOwner=0-9:_tag.ZGlzayE9U1NE noStandby=10-19:n1' } }],
     ['unmet pins', 'warning', { tags: { 'fn.health': 'pinAbsent=0-9:n9 pinAvoided=10-10:n1' } }],
-    ['malformed rules', 'well', { tags: { 'fn.health': 'noOwner=0-9:,x,-1:n1,0-9:a/b' } }],
-    ['a malformed report', 'well', { tags: { 'fn.health': 'store=x raft=n2,:1,n2:x future=n2 = stalled' } }],
+    ['malformed rules', 'healthy', { tags: { 'fn.health': 'noOwner=0-9:,x,-1:n1,0-9:a/b' } }],
+    ['a malformed report', 'healthy', { tags: { 'fn.health': 'store=x raft=n2,:1,n2:x future=n2 = stalled' } }],
     ['the stale report of a failed voter', 'warning', { status: 'failed', tags: { 'fn.health': 'store=full' } }],
     ['an owner whose application is failing', 'fault', { tags: { 'fn.app': 'down' } }, ['n3']],
     ['a store that is full of history', 'fault', { tags: { 'fn.health': 'store=full history=1' } }],
-    ['malformed jobs', 'well', { tags: { 'fn.health': 'deadLetters=%/x,y' } }],
+    ['malformed jobs', 'healthy', { tags: { 'fn.health': 'deadLetters=%/x,y' } }],
     ...JOB_LISTS.map((field): Case => [field, 'warning', { tags: { 'fn.health': `${field}=a%2Fb/c%20d` } }]),
     ...NODE_PROBLEMS.map(
       ({ field, problem }): Case => [problem, PROBLEMS[problem].severity, { tags: { 'fn.health': `${field}=n2` } }],
@@ -146,7 +146,7 @@ describe('check, top, the console and the targets for alerts', () => {
         top.some(({ text }) => /^n4 .*is not responding/.test(text)),
         isNeeded,
       );
-      assert.equal(top[0].severity === 'well', !isNeeded);
+      assert.equal(top[0].severity === 'healthy', !isNeeded);
       assert.equal(worstGrade(check) === 'ok', !isNeeded);
       const down = top.find(({ problem }) => problem === 'MemberDown');
       assert.deepEqual(

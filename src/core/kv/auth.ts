@@ -62,7 +62,7 @@ export class Auth {
   readonly #roles: Map<string, AuthRole> = new Map();
   readonly #tokens: Map<string, AccessToken> = new Map();
   #loginKeys: LoginKey[] = [];
-  #exchange: CaRotation | undefined;
+  #caRotation: CaRotation | undefined;
   #shutOut: readonly ShutOutNode[] = [];
   #view: AuthView | undefined;
   #isEnabled = false;
@@ -89,7 +89,7 @@ export class Auth {
       roles: byName(this.#roles),
       tokens: this.#tokensById(),
       loginKeys: this.#loginKeys,
-      exchange: this.#exchange,
+      caRotation: this.#caRotation,
       shutOut: this.#shutOut,
     };
     return this.#view;
@@ -141,7 +141,7 @@ export class Auth {
     for (const token of this.#tokensById()) writeToken(out, token);
     out.varint(this.#loginKeys.length);
     for (const key of this.#loginKeys) writeLoginKey(out, key);
-    writeCaRotation(out, this.#exchange);
+    writeCaRotation(out, this.#caRotation);
     out.varint(this.#shutOut.length);
     for (const node of this.#shutOut) writeRevokedNode(out, node);
   }
@@ -165,7 +165,7 @@ export class Auth {
     }
     for (const token of readList(reader, () => readToken(reader))) auth.#tokens.set(token.id, token);
     auth.#loginKeys = readList(reader, () => readLoginKey(reader));
-    auth.#exchange = readCaRotation(reader);
+    auth.#caRotation = readCaRotation(reader);
     auth.#shutOut = readList(reader, () => readRevokedNode(reader));
     reader.end();
     auth.#measure();
@@ -215,13 +215,14 @@ export class Auth {
         this.#loginKeys = [...this.#loginKeys.filter(({ endsAt }) => endsAt > change.now), change.key];
         return undefined;
       case 'exchangeAuthority':
-        if (this.#exchange?.phase === 'signing') return AUTH_ERRORS.rotationInProgress;
-        this.#exchange = { phase: 'trusting', former: change.former, next: change.next, gossipKey: change.gossipKey };
+        if (this.#caRotation?.phase === 'signing') return AUTH_ERRORS.rotationInProgress;
+        this.#caRotation = { phase: 'trusting', former: change.former, next: change.next, gossipKey: change.gossipKey };
         return undefined;
       case 'signByNextAuthority':
       case 'endAuthorityExchange':
-        if (this.#exchange?.next !== change.next) return AUTH_ERRORS.rotationNotFound;
-        this.#exchange = change.kind === 'endAuthorityExchange' ? undefined : { ...this.#exchange, phase: 'signing' };
+        if (this.#caRotation?.next !== change.next) return AUTH_ERRORS.rotationNotFound;
+        this.#caRotation =
+          change.kind === 'endAuthorityExchange' ? undefined : { ...this.#caRotation, phase: 'signing' };
         return undefined;
       case 'shutOutNode':
       case 'letInNode':

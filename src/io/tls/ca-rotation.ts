@@ -30,11 +30,11 @@ export interface RotationProgress {
  * each node removes its tag. Nodes for which `isRemoved` is true are ignored, even if they still gossip.
  */
 export function rotationProgress(
-  exchange: CaRotation | undefined,
+  caRotation: CaRotation | undefined,
   members: readonly Member[],
   isRemoved: (node: NodeId) => boolean,
 ): RotationProgress {
-  const mark = exchange && doneMark(exchange);
+  const mark = caRotation && doneMark(caRotation);
   // Serf agents have no certificates.
   const nodes = members.filter(({ name, tags }) => tags.has(TAG_ROLE) && !isRemoved(name as NodeId));
   const idsOf = (some: readonly Member[]): NodeId[] => some.map(({ name }) => name as NodeId).sort();

@@ -5,7 +5,7 @@ import { type ProblemName, PROBLEMS } from './problems.ts';
 import { NodeNames } from '../text/node-names.ts';
 import { shellOperand } from '../text/printed-text.ts';
 
-const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'well'];
+const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'healthy'];
 
 /**
  * The causes that count for people, besides the catalog's `localCauses`. The alerts report both problems, because each

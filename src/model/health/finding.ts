@@ -7,7 +7,7 @@ import { type ProblemName, PROBLEMS, withSubject } from './problems.ts';
  * The severity of a finding. `fault` means that something is not being served, and `warning` means that this may happen
  * soon. A `notice` is informational and does not require action.
  */
-export type Severity = 'fault' | 'warning' | 'notice' | 'well';
+export type Severity = 'fault' | 'warning' | 'notice' | 'healthy';
 
 export interface Finding {
   readonly severity: Severity;

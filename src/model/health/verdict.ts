@@ -400,13 +400,13 @@ function healthyFinding(facts: ClusterFacts): Finding {
   const voters = members.filter(({ isVoter }) => isVoter).length;
   const spare = spareVoters(facts);
   const shards = shardCount === 0 ? 'there are no shards yet' : 'every shard is served';
-  if (voters === 0) return { severity: 'well', text: `Operational: ${shards}.`, advice: '' };
+  if (voters === 0) return { severity: 'healthy', text: `Operational: ${shards}.`, advice: '' };
   if (spare === 0) {
     const advice = 'With three voters, the cluster can tolerate one failure.';
-    return { severity: 'well', text: `Operational: ${shards}. ${noToleranceText(voters)}`, advice };
+    return { severity: 'healthy', text: `Operational: ${shards}. ${noToleranceText(voters)}`, advice };
   }
   const tolerance = `The cluster can tolerate ${spare} voter ${spare === 1 ? 'failure' : 'failures'}.`;
-  return { severity: 'well', text: `Operational: ${shards}. ${tolerance}`, advice: '' };
+  return { severity: 'healthy', text: `Operational: ${shards}. ${tolerance}`, advice: '' };
 }
 
 export function noToleranceText(voters: number): string {

@@ -135,7 +135,7 @@ export interface AuthView {
   /** The login keys, oldest first. */
   readonly loginKeys: readonly LoginKey[];
   /** The CA rotation in progress, if any. */
-  readonly exchange: CaRotation | undefined;
+  readonly caRotation: CaRotation | undefined;
   /** The removed nodes, sorted by ID. */
   readonly shutOut: readonly ShutOutNode[];
 }

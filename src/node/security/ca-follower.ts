@@ -58,7 +58,7 @@ export class CaFollower implements Disposable {
   readonly #stop: AbortController = new AbortController();
   readonly #unsubscribe: () => void;
   readonly #leaderCheck: NodeJS.Timeout;
-  #seen: Pick<AuthView, 'exchange' | 'shutOut'>;
+  #seen: Pick<AuthView, 'caRotation' | 'shutOut'>;
   #isWorking = false;
   #needsRecheck = false;
   #retries = 0;
@@ -74,9 +74,9 @@ export class CaFollower implements Disposable {
     const { store } = deps;
     this.#seen = store.auth;
     this.#unsubscribe = store.onAuthChange(() => {
-      const { exchange, shutOut } = store.auth;
-      const hasChanged = exchange !== this.#seen.exchange || shutOut !== this.#seen.shutOut;
-      this.#seen = { exchange, shutOut };
+      const { caRotation, shutOut } = store.auth;
+      const hasChanged = caRotation !== this.#seen.caRotation || shutOut !== this.#seen.shutOut;
+      this.#seen = { caRotation, shutOut };
       if (hasChanged) this.#check();
     });
     // A node that is removed while it is unreachable never receives the removal entry. It only notices that it has no
@@ -140,12 +140,12 @@ export class CaFollower implements Disposable {
     onRead?.(auth);
     if (renewal === undefined) return;
     const { identity } = security;
-    const { exchange } = auth;
+    const { caRotation } = auth;
     const { certificate, authorities } = identity.material;
-    const signer = signerOf(certificate, exchange === undefined ? authorities : [exchange.former, exchange.next]);
+    const signer = signerOf(certificate, caRotation === undefined ? authorities : [caRotation.former, caRotation.next]);
     // The store may have been restored from a backup of a cluster with different CAs.
-    if (exchange === undefined || signer === undefined) await this.#settle(signer);
-    else await this.#applyRotation(exchange, signer);
+    if (caRotation === undefined || signer === undefined) await this.#settle(signer);
+    else await this.#applyRotation(caRotation, signer);
   }
 
   /**
@@ -170,23 +170,23 @@ export class CaFollower implements Disposable {
     await this.#publishProgress(undefined);
   }
 
-  async #applyRotation(exchange: CaRotation, signer: string): Promise<void> {
+  async #applyRotation(caRotation: CaRotation, signer: string): Promise<void> {
     const { security, renewal, config, gossipKeys } = this.#deps;
-    this.#gossipKey = exchange.gossipKey;
-    const { former, next, phase } = exchange;
+    this.#gossipKey = caRotation.gossipKey;
+    const { former, next, phase } = caRotation;
     const { keys, identity } = security;
     const trustedCas = identity.material.authorities;
     if (trustedCas[0] !== former || trustedCas[1] !== next) this.#trust([former, next]);
     const isVoter = config().kind === 'voter';
     const hasKey = !isVoter || keys.signing?.certificate === next || keys.next?.certificate === next;
-    if (!hasKey || !this.#hasGossipKey(exchange)) await this.#fetchKeys(exchange, hasKey);
+    if (!hasKey || !this.#hasGossipKey(caRotation)) await this.#fetchKeys(caRotation, hasKey);
     if (phase === 'signing') {
       if (isVoter && keys.next?.certificate === next) keys.setSigningCa(keys.next);
-      await gossipKeys?.use(exchange.gossipKey);
+      await gossipKeys?.use(caRotation.gossipKey);
     }
     // The renewal has already logged why it failed.
     if (phase === 'signing' && signer !== next && !(await renewal?.renew(next))) throw new RenewalRefusedError();
-    await this.#publishProgress(doneMark(exchange));
+    await this.#publishProgress(doneMark(caRotation));
   }
 
   #hasGossipKey({ gossipKey }: CaRotation): boolean {
@@ -195,20 +195,20 @@ export class CaFollower implements Disposable {
   }
 
   /** Fetches the new keys from a voter that has them. Voters provide them to any node in the cluster. */
-  async #fetchKeys(exchange: CaRotation, hasCaKey: boolean): Promise<void> {
+  async #fetchKeys(caRotation: CaRotation, hasCaKey: boolean): Promise<void> {
     const { security, gossipKeys } = this.#deps;
-    const lacksGossipKey = !this.#hasGossipKey(exchange);
+    const lacksGossipKey = !this.#hasGossipKey(caRotation);
     const caIn = ({ authority, nextAuthority }: IssuedCertificate): CertificateAuthority | undefined =>
-      [authority, nextAuthority].find((one) => one?.certificate === exchange.next);
+      [authority, nextAuthority].find((one) => one?.certificate === caRotation.next);
     const issued = await requestCertificateFromVoter(
       { ...this.#deps, signal: this.#stop.signal },
       (one) =>
         (hasCaKey || caIn(one) !== undefined) &&
-        (!lacksGossipKey || findKeyByHash(exchange.gossipKey, one.gossipKeys) !== undefined),
+        (!lacksGossipKey || findKeyByHash(caRotation.gossipKey, one.gossipKeys) !== undefined),
     );
     const authority = caIn(issued);
     if (!hasCaKey && authority !== undefined) security.keys.prepare(authority);
-    const key = findKeyByHash(exchange.gossipKey, issued.gossipKeys);
+    const key = findKeyByHash(caRotation.gossipKey, issued.gossipKeys);
     if (lacksGossipKey && key !== undefined) await gossipKeys?.add(key);
   }
 
@@ -249,7 +249,7 @@ export class CaFollower implements Disposable {
     const { renewal, security, logger } = this.#deps;
     // A rotation that has ended in the store continues on this node until it has dropped the previous CA.
     const trustsPreviousCa = renewal !== undefined && security.identity.material.authorities.length > 1;
-    const isRotating = this.#seen.exchange !== undefined || trustsPreviousCa;
+    const isRotating = this.#seen.caRotation !== undefined || trustsPreviousCa;
     if (text !== this.#logged && isRotating) logger.log('warn', 'security', { text });
     this.#logged = text;
   }

@@ -51,7 +51,7 @@ export interface RevocationPlans {
 
 export interface RevocationState {
   readonly holders: readonly Holder[];
-  readonly auth: Pick<AuthView, 'shutOut' | 'exchange'>;
+  readonly auth: Pick<AuthView, 'shutOut' | 'caRotation'>;
   /** The trusted CAs, oldest first. */
   readonly authorities: readonly string[];
   /** The current time in Unix milliseconds, or undefined if this node's clock may be wrong. */
@@ -228,7 +228,7 @@ export class BuiltInCaPlans implements RevocationPlans {
   maintain(): Step[] {
     const { auth, authorities, holders } = this.#state;
     // During a rotation, this node may not know the new CA yet.
-    if (auth.exchange !== undefined) return [];
+    if (auth.caRotation !== undefined) return [];
     const trusted = authorities.map(caDigest);
     return this.#records.flatMap((expiry) => {
       const { node, name, key } = expiry;
@@ -256,7 +256,7 @@ export class BuiltInCaPlans implements RevocationPlans {
     const expires = (holder?.expiresAt ?? 0) > 0 && this.#recordsOf(node).every(({ before }) => before <= expiringUpTo);
     // The node may have renewed its certificate since its last announcement.
     const expiresAt = expires && now !== undefined ? now + CERTIFICATE_LIFETIME_MS : 0;
-    const name = caDigest(auth.exchange?.next ?? (authorities.at(-1) as string));
+    const name = caDigest(auth.caRotation?.next ?? (authorities.at(-1) as string));
     return replacement({ node, member: '', name, key: '', sharing: 'own', by: '', expiresAt }, previous);
   }
 }

@@ -189,14 +189,14 @@ export function readLoginKey(reader: ByteReader): LoginKey {
   return { publicKey: reader.text(), endsAt: reader.varint() };
 }
 
-export function writeCaRotation(out: ByteWriter, exchange: CaRotation | undefined): void {
-  if (exchange === undefined) out.u8(0);
+export function writeCaRotation(out: ByteWriter, caRotation: CaRotation | undefined): void {
+  if (caRotation === undefined) out.u8(0);
   else
     out
-      .u8(1 + PHASES.indexOf(exchange.phase))
-      .text(exchange.former)
-      .text(exchange.next)
-      .text(exchange.gossipKey);
+      .u8(1 + PHASES.indexOf(caRotation.phase))
+      .text(caRotation.former)
+      .text(caRotation.next)
+      .text(caRotation.gossipKey);
 }
 
 export function readCaRotation(reader: ByteReader): CaRotation | undefined {

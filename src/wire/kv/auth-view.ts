@@ -22,7 +22,7 @@ const COUNT_MAX = 1_000_000;
 
 export function writeAuthView(
   out: ByteWriter,
-  { revision, isEnabled, users, roles, tokens, loginKeys, exchange, shutOut }: AuthView,
+  { revision, isEnabled, users, roles, tokens, loginKeys, caRotation, shutOut }: AuthView,
 ): void {
   out
     .varint(revision)
@@ -41,7 +41,7 @@ export function writeAuthView(
   for (const token of tokens) writeToken(out, token);
   out.varint(loginKeys.length);
   for (const key of loginKeys) writeLoginKey(out, key);
-  writeCaRotation(out, exchange);
+  writeCaRotation(out, caRotation);
   out.varint(shutOut.length);
   for (const node of shutOut) writeRevokedNode(out, node);
 }
@@ -61,9 +61,9 @@ export function readAuthView(reader: ByteReader): AuthView {
   });
   const tokens = readList(reader, () => readToken(reader));
   const loginKeys = readList(reader, () => readLoginKey(reader));
-  const exchange = readCaRotation(reader);
+  const caRotation = readCaRotation(reader);
   const shutOut = readList(reader, () => readRevokedNode(reader));
-  return { revision, isEnabled, users, roles, tokens, loginKeys, exchange, shutOut };
+  return { revision, isEnabled, users, roles, tokens, loginKeys, caRotation, shutOut };
 }
 
 /** Reads a count, followed by that many items. */

@@ -169,9 +169,9 @@ test('a CA rotation advances through its phases, and only one can be in progress
   assert.equal(change(store, { kind: 'signByNextAuthority', next: 'b' }), 'done');
   assert.match(begin('c'), /rotation is already in progress/);
   store.restart();
-  assert.deepEqual(store.kv.auth.exchange, { phase: 'signing', former: 'a', next: 'b', gossipKey: 'k' });
+  assert.deepEqual(store.kv.auth.caRotation, { phase: 'signing', former: 'a', next: 'b', gossipKey: 'k' });
   assert.equal(change(store, { kind: 'endAuthorityExchange', next: 'b' }), 'done');
-  assert.equal(store.kv.auth.exchange, undefined);
+  assert.equal(store.kv.auth.caRotation, undefined);
 });
 
 test('the existing certificates of a removed node are invalid, but those issued later are valid', () => {

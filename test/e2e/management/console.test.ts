@@ -56,7 +56,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
 
   it('reports a healthy cluster, and finds the owner of a key using the keyboard', async () => {
     page = await open('n1');
-    await page.locator('.verdict.well:has-text("1 voter failure")').waitFor();
+    await page.locator('.verdict.healthy:has-text("1 voter failure")').waitFor();
     await page.getByLabel('Find the owner of a key').focus();
     await page.keyboard.type('cart-17');
     const found = page.getByText(/^Shard \d+, owned by n[123], epoch \d+, no standby \(crc64, text key\)$/);
@@ -224,7 +224,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     const leader = (await (await (nodes.get('n1') as NodeProcess).client()).status()).status.leaderId;
     const [own = '', last = ''] = [...nodes.keys()].filter((id) => id !== leader);
     await page.goto(`http://${await (nodes.get(own) as NodeProcess).endpoint('ep.http')}/`);
-    await page.locator('.verdict.well').waitFor();
+    await page.locator('.verdict.healthy').waitFor();
     nodes.get(leader)?.signal('SIGKILL');
     // Only the last three events are shown, so the loss of the old leader may already be gone.
     await page.locator(`.recent:text-matches("(${own}|${last}) was elected leader")`).waitFor();

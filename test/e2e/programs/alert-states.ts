@@ -21,7 +21,7 @@ import { CELLS, type Phase, replay } from '../../servers/metrics/replay.ts';
 const [prefix = '', mode = '', speedup = ''] = process.argv.slice(2);
 const SELECTED = new RegExp(process.env['FUNK_TEST_STATES'] ?? '');
 const EXIT_CODES = { ok: 0, warning: 1, critical: 2 } as const;
-const GRADES = { fault: 'critical', warning: 'warning', notice: 'ok', well: 'ok' } as const;
+const GRADES = { fault: 'critical', warning: 'warning', notice: 'ok', healthy: 'ok' } as const;
 /** Each step lasts longer than nodes need to notice a problem. */
 const HOLD_MS = 15_000;
 const TIMEOUT_MS = 120_000 + 150_000 / Number(speedup);
@@ -158,7 +158,7 @@ async function verifyReports(
   const verifyFindings = (findings: readonly Finding[]): void => {
     const relevant = findings.filter(({ text }) => !text.startsWith('An overloaded machine'));
     const text = relevant.map((finding) => finding.text).join(' ');
-    assert.equal(GRADES[relevant[0]?.severity ?? 'well'], grade, text);
+    assert.equal(GRADES[relevant[0]?.severity ?? 'healthy'], grade, text);
     assert.match(text, says);
   };
   verifyFindings(await consoleFindings(cluster, at));

@@ -39,14 +39,17 @@ const worst = (given: Partial<ClusterFacts>): string => {
 
 describe('the cluster health verdict', () => {
   it('reports how many voters can fail when the cluster is healthy', () => {
-    assert.equal(worst({}), 'well: Operational: every shard is served. The cluster can tolerate 2 voter failures.');
-    assert.match(worst({ members: [member('n1')] }), /^well: .*The loss of the only voter would stop the cluster/);
-    assert.equal(worst({ members: [member('n1', { isVoter: false })] }), 'well: Operational: every shard is served.');
+    assert.equal(worst({}), 'healthy: Operational: every shard is served. The cluster can tolerate 2 voter failures.');
+    assert.match(worst({ members: [member('n1')] }), /^healthy: .*The loss of the only voter would stop the cluster/);
+    assert.equal(
+      worst({ members: [member('n1', { isVoter: false })] }),
+      'healthy: Operational: every shard is served.',
+    );
   });
 
   it('reports a healthy cluster, and who has paused moves', () => {
     const [first, second] = diagnoseCluster(facts({ pauses: [{ holder: 'ann', reason: 'new switch' }] }));
-    assert.equal(first.severity, 'well');
+    assert.equal(first.severity, 'healthy');
     assert.equal(second?.text, 'ann has paused voluntary shard moves and voter changes: new switch.');
   });
 

@@ -150,7 +150,7 @@ describe('a CA rotation', { timeout: 120_000 }, () => {
 
     n3.follow();
     await advance(client, 'signing', { exchange });
-    const next = store.auth.exchange?.next ?? assert.fail();
+    const next = store.auth.caRotation?.next ?? assert.fail();
     for (const { identity } of nodes.values()) {
       assert.equal(signerOf(identity.material.certificate, [next]), next);
       assert.deepEqual(identity.material.authorities, [ours.authority.certificate, next]);

@@ -39,7 +39,7 @@ const SEVERITY_LABELS: Readonly<Record<Finding['severity'], string>> = {
   fault: 'Critical',
   warning: 'Warning',
   notice: 'Notice',
-  well: 'Healthy',
+  healthy: 'Healthy',
 };
 
 function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {

@@ -228,8 +228,8 @@ export function exchangeAuthority(
         'on all nodes, then replace their certificates, then remove the old CA',
     );
   return atLeader(context, call, protos.security.ExchangeAuthority, async () => {
-    const { exchange } = await readAuth(store);
-    return await step({ store, issuer, domain, view: handle.view() }, call.request, exchange);
+    const { caRotation } = await readAuth(store);
+    return await step({ store, issuer, domain, view: handle.view() }, call.request, caRotation);
   });
 }
 
@@ -243,25 +243,25 @@ interface RotationContext {
 async function step(
   rotation: RotationContext,
   { exchange: wanted, dropsFormer }: ExchangeAuthorityRequest__Output,
-  exchange: CaRotation | undefined,
+  caRotation: CaRotation | undefined,
 ): Promise<ExchangeAuthorityResponse> {
   const { store } = rotation;
-  if (exchange === undefined) {
+  if (caRotation === undefined) {
     if (wanted === '') return respond(rotation, await startRotation(rotation));
     // Revoke the tokens here too, in case the leader changed between the two store updates.
     await revokeTokensOfOtherCAs(store, wanted);
     return { exchange: wanted, phase: 'ended', ...progress(rotation, undefined) };
   }
-  const { phase, next } = exchange;
+  const { phase, next } = caRotation;
   if (wanted !== '' && wanted !== fingerprintOf(next))
     throw new RefusedError('another CA rotation has started in the meantime: run the command again to continue it');
-  const { waitingFor } = progress(rotation, exchange);
-  if (phase === 'trusting' && isNextKeyLost(rotation, exchange))
+  const { waitingFor } = progress(rotation, caRotation);
+  if (phase === 'trusting' && isNextKeyLost(rotation, caRotation))
     return respond(rotation, await startRotation(rotation));
-  if (waitingFor.length > 0 || (phase === 'signing' && !dropsFormer)) return respond(rotation, exchange);
+  if (waitingFor.length > 0 || (phase === 'signing' && !dropsFormer)) return respond(rotation, caRotation);
   if (phase === 'trusting') {
     await changeAuth(store, { kind: 'signByNextAuthority', next });
-    return respond(rotation, { ...exchange, phase: 'signing' });
+    return respond(rotation, { ...caRotation, phase: 'signing' });
   }
   await changeAuth(store, { kind: 'endAuthorityExchange', next });
   await revokeTokensOfOtherCAs(store, fingerprintOf(next));
@@ -272,10 +272,10 @@ async function step(
  * Returns whether the new CA's key is lost, because the only voter that had it is gone and no other voter has fetched
  * it.
  */
-function isNextKeyLost(rotation: RotationContext, exchange: CaRotation): boolean {
+function isNextKeyLost(rotation: RotationContext, caRotation: CaRotation): boolean {
   const { issuer, view } = rotation;
-  if (issuer.nextAuthority?.certificate === exchange.next) return false;
-  const { waitingFor } = progress(rotation, exchange);
+  if (issuer.nextAuthority?.certificate === caRotation.next) return false;
+  const { waitingFor } = progress(rotation, caRotation);
   const voters = view.members.filter(({ status, tags }) => status === 'alive' && tags.get(TAG_ROLE) === 'voter');
   return voters.every(({ name }) => waitingFor.includes(name));
 }
@@ -289,20 +289,20 @@ async function startRotation({ store, issuer, domain, view }: RotationContext): 
   // rotated if the cluster includes Serf agents, because they could not obtain the new key.
   const hasAgents = view.members.some(({ status, tags }) => status === 'alive' && !tags.has(TAG_ROLE));
   const gossipKey = await issuer.prepareCa(next, { withGossipKey: !hasAgents });
-  const exchange = { former: former.certificate, next: next.certificate, gossipKey };
-  await changeAuth(store, { kind: 'exchangeAuthority', ...exchange });
-  return { phase: 'trusting', ...exchange };
+  const caRotation = { former: former.certificate, next: next.certificate, gossipKey };
+  await changeAuth(store, { kind: 'exchangeAuthority', ...caRotation });
+  return { phase: 'trusting', ...caRotation };
 }
 
-function respond(rotation: RotationContext, exchange: CaRotation): ExchangeAuthorityResponse {
-  return { exchange: fingerprintOf(exchange.next), phase: exchange.phase, ...progress(rotation, exchange) };
+function respond(rotation: RotationContext, caRotation: CaRotation): ExchangeAuthorityResponse {
+  return { exchange: fingerprintOf(caRotation.next), phase: caRotation.phase, ...progress(rotation, caRotation) };
 }
 
 function progress(
   { view, issuer }: RotationContext,
-  exchange: CaRotation | undefined,
+  caRotation: CaRotation | undefined,
 ): { readonly waitingFor: string[]; readonly away: string[] } {
-  const { waitingFor, away } = rotationProgress(exchange, view.members, (node) => issuer.isRemoved(node));
+  const { waitingFor, away } = rotationProgress(caRotation, view.members, (node) => issuer.isRemoved(node));
   return { waitingFor: [...waitingFor], away: [...away] };
 }
 

@@ -70,10 +70,10 @@ function ownStatus({ handle, identity, securing, store, issuer }: HandlerContext
   };
   const notReady = securing?.notReady;
   const changeover = notReady && { securing: { notReady: [...notReady] } };
-  const exchange = store?.auth.exchange;
+  const caRotation = store?.auth.caRotation;
   const isRemoved = (node: NodeId): boolean => issuer?.isRemoved(node) === true;
-  const waitingFor = exchange && rotationProgress(exchange, view.members, isRemoved).waitingFor;
-  const authority = { authorityPhase: exchange?.phase ?? '', authorityWaitingFor: [...(waitingFor ?? [])] };
+  const waitingFor = caRotation && rotationProgress(caRotation, view.members, isRemoved).waitingFor;
+  const authority = { authorityPhase: caRotation?.phase ?? '', authorityWaitingFor: [...(waitingFor ?? [])] };
   return { ...status, ...certificate, ...changeover, ...authority };
 }
 
