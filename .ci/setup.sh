@@ -28,7 +28,7 @@ install_peers() (
 # Installs the real programs that the gate's tests interact with.
 install_gate_peers() {
   install_peers serf etcd-server etcd-client prometheus postgresql nftables iproute2 util-linux openssl gcc libc6-dev \
-    busybox curl nginx python3-aiohttp python3-grpcio python3-protobuf protobuf-compiler
+    busybox curl nginx python3-aiohttp python3-grpcio python3-protobuf protobuf-compiler zsh
 }
 
 install_packages() {
