@@ -76,7 +76,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
   readonly #swim: Swim;
   readonly #memberRecords: MemberRecords;
   readonly #mergePolicy: MergePolicy;
-  readonly #strangers: SenderFilter | undefined;
+  readonly #senderFilter: SenderFilter | undefined;
   readonly #keys: KeyQueryHandler;
   readonly #receivedQueries: QueryHandler;
   readonly #userEvents: UserEvents;
@@ -185,7 +185,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     this.#messageHandler = this.#createMessageHandler();
     this.#swim = new Swim({ config: config.swim, random, delegate: this.#delegate() });
     const held = (name: string): SwimMember | undefined => this.#swim.member(name);
-    this.#strangers = relations && new SenderFilter({ relations, records: memberRecords, held });
+    this.#senderFilter = relations && new SenderFilter({ relations, records: memberRecords, held });
     this.#mergePolicy = new MergePolicy({
       selfName: config.swim.name,
       mergeFilter,
@@ -346,7 +346,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
         this.#leaveStages.leave(input.requestId, now);
         break;
       case 'reviewMembers':
-        this.#strangers?.review();
+        this.#senderFilter?.review();
         break;
       case 'keyringSaved':
         this.#keys.onSaved(input.save, input.error);
@@ -434,9 +434,9 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
         if (this.#memberRecords.get(node) !== undefined) this.#coordinates?.onAck(node, payload, roundTripMs);
       },
       refuseMerge: (claims) => this.#mergePolicy.refuseMerge(claims),
-      refuseAlive: (claim) => this.#strangers?.refuseAlive(claim) ?? this.#mergePolicy.refuseAlive(claim),
-      filterState: (claims, dialed) => this.#strangers?.filterState(claims, dialed) ?? claims,
-      isIgnored: (address) => this.#strangers?.isIgnored(address) === true,
+      refuseAlive: (claim) => this.#senderFilter?.refuseAlive(claim) ?? this.#mergePolicy.refuseAlive(claim),
+      filterState: (claims, dialed) => this.#senderFilter?.filterState(claims, dialed) ?? claims,
+      isIgnored: (address) => this.#senderFilter?.isIgnored(address) === true,
       mayReclaim: (held, claim) => this.#mergePolicy.mayReclaim(held, claim),
       mayReplaceSilent: (held, claim) => mayTakeOverName(held.meta, claim.meta),
       isFunknode: (name) => isFunknode(this.#memberRecords.get(name)),
@@ -451,7 +451,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
 
   /** Forwards SWIM's effects and handles its replies, which may produce further effects. */
   #handleSwimEffects(now: MonotonicMs): void {
-    if (this.#strangers?.evictions.size) this.#evict(this.#strangers.evictions, now);
+    if (this.#senderFilter?.evictions.size) this.#evict(this.#senderFilter.evictions, now);
     for (;;) {
       this.#leaveStages.settle(now);
       if (this.#leaveStages.stage !== 'gone') this.#tags.pump(now);

@@ -9,7 +9,7 @@ import { observingSockets } from '../tls/grpc-connector.ts';
 
 /** A longer handshake is put down to a stalled server. */
 const ROUND_TRIP_MS_MAX = 5_000;
-/** How long a slow handshake extends the timeout for pings, because its cause may be a rush of clients. */
+/** How long a slow handshake extends the timeout for pings, because its cause may be a burst of clients. */
 const BURST_MS = 30_000;
 const SILENCE_CHECK_MS = 250;
 const PING_TIMEOUT = 'grpc.keepalive_timeout_ms';

@@ -25,7 +25,7 @@ export interface EtcdTarget {
 }
 
 /** Returns the `host:port` of a URL. */
-export function caOf(url: string): string {
+export function hostAndPortOf(url: string): string {
   return url.replace(/^https?:\/\//, '');
 }
 
@@ -39,7 +39,7 @@ export class EtcdConnection extends grpc.Client {
     pingTimeoutMs: number = PING_TIMEOUT_MS,
   ) {
     const sockets = new Set<Socket>();
-    const target = `dns:///${caOf(url)}`;
+    const target = `dns:///${hostAndPortOf(url)}`;
     const plain = withoutIpServerName(credentials);
     const options = { ...CHANNEL, 'grpc.keepalive_timeout_ms': pingTimeoutMs };
     // grpc-js itself reports only complete messages.

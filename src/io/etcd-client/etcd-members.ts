@@ -14,7 +14,7 @@ import { handshakeOf } from '../channels/channel.ts';
 import { HomeCluster, type HomeClusterOptions } from '../channels/home-cluster.ts';
 import { lookUpAddresses, namedEndpoint } from '../host-names.ts';
 import { settledWithin } from '../with-timeout.ts';
-import { caOf, EtcdConnection, type EtcdTarget } from './etcd-connection.ts';
+import { hostAndPortOf, EtcdConnection, type EtcdTarget } from './etcd-connection.ts';
 import type { EtcdFailure } from './etcd-failures.ts';
 import { identifyEtcd } from './etcd-identity.ts';
 import type { CallResult, EtcdPath } from './etcd-rpc.ts';
@@ -180,11 +180,11 @@ export class EtcdMembers {
     credentials: grpc.ChannelCredentials,
     { logger, onMoved, ...options }: EtcdMembersOptions,
   ) {
-    const endpoints = (): Endpoint[] => urls.flatMap((url) => parseEndpoint(caOf(url)) ?? []);
+    const endpoints = (): Endpoint[] => urls.flatMap((url) => parseEndpoint(hostAndPortOf(url)) ?? []);
     this.home = new HomeCluster({ endpoints, identify: identifyEtcd, refusesTie: true, ...options });
     this.#endpoints = shuffled(urls).map((url) => ({
       url,
-      name: namedEndpoint(caOf(url)),
+      name: namedEndpoint(hostAndPortOf(url)),
       members: new Map([['', new EtcdMember({ url, home: this.home }, credentials)]]),
       lookUpAt: 0,
     }));

@@ -29,9 +29,9 @@ import { isAccessibleToOthers, renameSync } from '../platform/files.ts';
 
 const DIRECTORY = 'tls';
 const NODE = 'node.pem';
-const AUTHORITIES = 'authorities.pem';
-const AUTHORITY = 'authority.pem';
-const NEXT_AUTHORITY = 'next-authority.pem';
+const TRUSTED_CAS_FILE = 'authorities.pem';
+const CA_FILE = 'authority.pem';
+const NEXT_CA_FILE = 'next-authority.pem';
 const GOSSIP_KEYS = 'gossip-keys.json';
 const UNFINISHED = 'UNFINISHED';
 const FILE_MODE = 0o600;
@@ -77,11 +77,11 @@ export class IdentityDirectory {
     const certificate = node.match(CERTIFICATE)?.join('') ?? '';
     const identity = parseCertificateIdentity(certificate);
     if (key === undefined || identity === undefined) throw this.#damaged(NODE);
-    const authorities = this.#text(AUTHORITIES).match(CERTIFICATE);
-    if (authorities === null) throw this.#damaged(AUTHORITIES);
+    const authorities = this.#text(TRUSTED_CAS_FILE).match(CERTIFICATE);
+    if (authorities === null) throw this.#damaged(TRUSTED_CAS_FILE);
     const { domain } = identity;
-    const authority = this.#authority(AUTHORITY);
-    const nextAuthority = this.#authority(NEXT_AUTHORITY);
+    const authority = this.#readCa(CA_FILE);
+    const nextAuthority = this.#readCa(NEXT_CA_FILE);
     return { identity, material: { certificate, key, authorities, domain }, authority, nextAuthority };
   }
 
@@ -108,8 +108,8 @@ export class IdentityDirectory {
       removeDurablySync(draft);
       makeDirectoryDurablySync(draft);
       const write = (name: string, text: string): void => writeDurablySync(join(draft, name), text);
-      write(AUTHORITIES, material.authorities.join(''));
-      if (authority !== undefined) write(AUTHORITY, serializeCa(authority));
+      write(TRUSTED_CAS_FILE, material.authorities.join(''));
+      if (authority !== undefined) write(CA_FILE, serializeCa(authority));
       if (gossipKeys.length > 0) write(GOSSIP_KEYS, keyringText(gossipKeys));
       if (isUnfinished) write(UNFINISHED, '');
       // Write this file last, so that its presence proves that the temporary directory is complete.
@@ -141,7 +141,7 @@ export class IdentityDirectory {
    * @throws {IdentityFolderError}
    */
   saveTrustedCas(authorities: readonly string[]): void {
-    this.#replace(AUTHORITIES, authorities.join(''));
+    this.#replace(TRUSTED_CAS_FILE, authorities.join(''));
   }
 
   /**
@@ -157,8 +157,8 @@ export class IdentityDirectory {
    * @throws {IdentityFolderError}
    */
   saveCa(authority: CertificateAuthority): void {
-    this.#replace(AUTHORITY, serializeCa(authority));
-    removeDurablySync(join(this.path, NEXT_AUTHORITY));
+    this.#replace(CA_FILE, serializeCa(authority));
+    removeDurablySync(join(this.path, NEXT_CA_FILE));
   }
 
   /**
@@ -166,7 +166,7 @@ export class IdentityDirectory {
    * @throws {IdentityFolderError}
    */
   saveNextCa(authority: CertificateAuthority): void {
-    this.#replace(NEXT_AUTHORITY, serializeCa(authority));
+    this.#replace(NEXT_CA_FILE, serializeCa(authority));
   }
 
   /**
@@ -174,7 +174,7 @@ export class IdentityDirectory {
    * to them.
    */
   restrictPermissions(): string[] {
-    return [NODE, AUTHORITY, NEXT_AUTHORITY, GOSSIP_KEYS].flatMap((name) => {
+    return [NODE, CA_FILE, NEXT_CA_FILE, GOSSIP_KEYS].flatMap((name) => {
       const path = join(this.path, name);
       if (!existsSync(path) || !isAccessibleToOthers(path)) return [];
       const was = `${path} contains secrets, and other users of this machine could read or write it`;
@@ -205,7 +205,7 @@ export class IdentityDirectory {
     }
   }
 
-  #authority(name: string): CertificateAuthority | undefined {
+  #readCa(name: string): CertificateAuthority | undefined {
     if (!existsSync(join(this.path, name))) return undefined;
     const authority = parseCa(this.#text(name));
     if (authority === undefined) throw this.#damaged(name);

@@ -10,7 +10,7 @@ import { OutcomeUnknownError } from '../../api/handle-errors.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import { fetchPresentedNode } from '../../io/tls/presented-ca.ts';
 import { PORT_NAMES, portKindAt } from '../../io/transport/port-kind.ts';
-import { caOf, type EtcdConnection } from '../../io/etcd-client/etcd-connection.ts';
+import { hostAndPortOf, type EtcdConnection } from '../../io/etcd-client/etcd-connection.ts';
 import { type EtcdMember, EtcdMembers } from '../../io/etcd-client/etcd-members.ts';
 import { type EtcdFailure, OLD_TOKEN } from '../../io/etcd-client/etcd-failures.ts';
 import { identifyEtcd } from '../../io/etcd-client/etcd-identity.ts';
@@ -422,10 +422,10 @@ async function adviseTls({ endpoints }: ResolvedSource): Promise<string> {
 
 /** Returns the start of the error message for endpoints that do not serve the etcd API. */
 async function advisePort({ endpoints: [url = ''] }: ResolvedSource): Promise<string> {
-  const at = parseEndpoint(caOf(url));
+  const at = parseEndpoint(hostAndPortOf(url));
   const kind = at && (await portKindAt(at));
   if (kind === undefined || kind === 'etcd') return '';
-  return `${caOf(url)} is ${PORT_NAMES[kind]}, but the recipes need a client port (2379 by default): `;
+  return `${hostAndPortOf(url)} is ${PORT_NAMES[kind]}, but the recipes need a client port (2379 by default): `;
 }
 
 const EARNED_PER_RESPONSE = 0.1;

@@ -2,7 +2,7 @@
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import type { ClusterCredentials } from '../../client/client-options.ts';
 import { deadlineIn } from '../../io/deadlines.ts';
-import { caOf, EtcdConnection } from '../../io/etcd-client/etcd-connection.ts';
+import { hostAndPortOf, EtcdConnection } from '../../io/etcd-client/etcd-connection.ts';
 import { callEtcd } from '../../io/etcd-client/etcd-rpc.ts';
 import { gossipAddressAt } from '../../io/transport/gossip-address.ts';
 import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
@@ -32,7 +32,7 @@ export async function* renewalNodes(
 }
 
 function toEndpoints(urls: readonly string[]): Endpoint[] {
-  return urls.flatMap((url) => parseEndpoint(caOf(url)) ?? []);
+  return urls.flatMap((url) => parseEndpoint(hostAndPortOf(url)) ?? []);
 }
 
 function listPeerUrls(url: string, credentials: ChannelCredentials): Promise<readonly string[]> {

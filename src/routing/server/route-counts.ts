@@ -25,7 +25,7 @@ export class RouteCounts implements Disposable {
   readonly #sendReport: (report: RoutingReport) => void;
   #rows: Map<string, Row> = new Map();
   #refusals: Map<RouteReason, number> = new Map();
-  #troubles: DestinationProblems = new DestinationProblems();
+  #problems: DestinationProblems = new DestinationProblems();
   #retries = 0;
   #routers = 0;
   #reportedRouters = 0;
@@ -64,13 +64,13 @@ export class RouteCounts implements Disposable {
   /** Counts a rejected request. Here and in the following methods, `destination` is empty if the owner is unknown. */
   onRefused(reason: RouteReason, destination: string = ''): void {
     // `moved` is not an error, because the caller asked for a redirect.
-    if (reason !== 'moved') this.#troubles.add({ service: this.#service, destination, errors: 1, lastError: reason });
+    if (reason !== 'moved') this.#problems.add({ service: this.#service, destination, errors: 1, lastError: reason });
     this.#refusals.set(reason, (this.#refusals.get(reason) ?? 0) + 1);
     this.#reportSoon();
   }
 
   onRetried(destination: string = ''): void {
-    this.#troubles.add({ service: this.#service, destination, retries: 1 });
+    this.#problems.add({ service: this.#service, destination, retries: 1 });
     this.#retries += 1;
     this.#reportSoon();
   }
@@ -81,7 +81,7 @@ export class RouteCounts implements Disposable {
   }
 
   onWaited(ms: number, destination: string = ''): void {
-    this.#troubles.add({ service: this.#service, destination, waits: 1, waitedMs: ms });
+    this.#problems.add({ service: this.#service, destination, waits: 1, waitedMs: ms });
     const seconds = ms / 1_000;
     this.#waits.sum += seconds;
     this.#waits.count += 1;
@@ -121,9 +121,9 @@ export class RouteCounts implements Disposable {
       waiting: this.#waiting - this.#reportedWaiting,
       connections: this.#connections - this.#reportedConnections,
       waits: this.#waits,
-      troubles: this.#troubles.rows(),
+      troubles: this.#problems.rows(),
     });
-    this.#troubles = new DestinationProblems();
+    this.#problems = new DestinationProblems();
     this.#rows = new Map();
     this.#refusals = new Map();
     this.#retries = 0;

@@ -297,17 +297,17 @@ export class ShardRouter implements Disposable {
    * Determines where to serve a request. Resolves once this node can serve it, or another node is known to be the
    * owner. Rejects with `RouteError` or `RouteAbandonedError`.
    */
-  async place(routingRequest: RoutingRequest): Promise<Here | Away> {
+  async place(ask: RoutingRequest): Promise<Here | Away> {
     const attachment = this.#attachment;
     for (;;) {
       if (this.#isOver) throw stopping();
       if (attachment === undefined) throw new RouteError('no-owner', 'this node has not been started');
-      const decision = decideRoute(attachment.facts, routingRequest);
+      const decision = decideRoute(attachment.facts, ask);
       switch (decision.kind) {
         case 'here':
-          this.counts.onRouted(this.self, routingRequest.method);
+          this.counts.onRouted(this.self, ask.method);
           attachment.load.add(decision.ownership.shard, 1);
-          routingRequest.trace?.recordServedLocally({ ...decision.ownership, owner: this.self });
+          ask.trace?.recordServedLocally({ ...decision.ownership, owner: this.self });
           return this.#serve(decision.ownership, attachment.overdue);
         case 'away':
           return decision;
@@ -320,10 +320,7 @@ export class ShardRouter implements Disposable {
         }
         case 'wait':
           if (this.#isLeaving) throw stopping();
-          await this.#wait(
-            routingRequest,
-            decision.reason === 'moving' ? { ...decision, atMostMs: RECHECK_MS } : decision,
-          );
+          await this.#wait(ask, decision.reason === 'moving' ? { ...decision, atMostMs: RECHECK_MS } : decision);
       }
     }
   }
@@ -334,20 +331,20 @@ export class ShardRouter implements Disposable {
    * a new attempt.
    */
   async bring<Link extends object>(
-    routingRequest: RoutingRequest,
+    ask: RoutingRequest,
     reach: (away: Away) => Link | Promise<Link>,
   ): Promise<Here | (Away & { readonly link: Link })> {
     for (;;) {
-      const placed = await this.place(routingRequest);
+      const placed = await this.place(ask);
       if (placed.kind === 'here') return placed;
       try {
         const link = reach(placed);
-        if (!(link instanceof Promise)) return this.#onAway(routingRequest, placed, link);
-        await this.#wait(routingRequest, { ...unreachable(placed), cause: 'connecting', attempt: link });
+        if (!(link instanceof Promise)) return this.#onAway(ask, placed, link);
+        await this.#wait(ask, { ...unreachable(placed), cause: 'connecting', attempt: link });
         // The next iteration checks whether the connection is ready or the shard map has changed.
       } catch (error) {
         if (!(error instanceof OwnerUnreachableError)) throw error;
-        await this.pause(routingRequest, placed, error.retryInMs);
+        await this.pause(ask, placed, error.retryInMs);
       }
     }
   }
@@ -356,24 +353,24 @@ export class ShardRouter implements Disposable {
    * Waits before a retry, after the owner has failed to respond or has rejected the request. `cause` gives the reason.
    * Resolves when the cluster changes or after `ms` milliseconds, and rejects with the same errors as `place`.
    */
-  async pause(routingRequest: RoutingRequest, away: Away, ms: number, cause: WaitCause = 'unreachable'): Promise<void> {
-    await this.#wait(routingRequest, { ...unreachable(away), cause, atMostMs: ms });
+  async pause(ask: RoutingRequest, away: Away, ms: number, cause: WaitCause = 'unreachable'): Promise<void> {
+    await this.#wait(ask, { ...unreachable(away), cause, atMostMs: ms });
   }
 
   /**
    * Returns whether a request has time left to wait, and would still be forwarded to the same endpoint.
    * @internal
    */
-  isStillAway(routingRequest: RoutingRequest, away: Away): boolean {
-    if (this.#isOver || this.#attachment === undefined || this.now() >= routingRequest.until) return false;
-    const decision = decideRoute(this.#attachment.facts, routingRequest);
+  isStillAway(ask: RoutingRequest, away: Away): boolean {
+    if (this.#isOver || this.#attachment === undefined || this.now() >= ask.until) return false;
+    const decision = decideRoute(this.#attachment.facts, ask);
     return decision.kind === 'away' && formatEndpoint(decision.endpoint) === formatEndpoint(away.endpoint);
   }
 
   /** Counts a forwarded request. `bring` calls this automatically, but callers of `place` must call it themselves. */
-  onAway(routingRequest: RoutingRequest, away: Away): void {
+  onAway(ask: RoutingRequest, away: Away): void {
     this.#hasReachedOwner = true;
-    this.counts.onRouted(away.owner, routingRequest.method);
+    this.counts.onRouted(away.owner, ask.method);
   }
 
   /** Calls `listener` when an endpoint is no longer published. Returns a function that unsubscribes. */

@@ -71,9 +71,9 @@ export class UserAccess implements AccessControl, Logins {
   readonly #credentials: Credentials;
   readonly #listeners: Set<() => void> = new Set();
   readonly #tracker: SecurityStateTracker;
-  /** The view that `#rights` and the cached credentials belong to. */
+  /** The view that `#permissions` and the cached credentials belong to. */
   #cachedView: AuthView | undefined;
-  #rights: Map<string, UserPermissions> = new Map();
+  #permissions: Map<string, UserPermissions> = new Map();
   #signer: TokenSigner | undefined;
   /** Simultaneous logins share one new signer, because each signer adds a key to the store. */
   #findingSigner: Promise<TokenSigner> | undefined;
@@ -270,10 +270,10 @@ export class UserAccess implements AccessControl, Logins {
   #permissionsOf(user: AuthUser): UserPermissions {
     const view = this.#view;
     if (view === undefined) return new UserPermissions(user, { roles: [] });
-    let rights = this.#rights.get(user.name);
+    let rights = this.#permissions.get(user.name);
     if (rights === undefined) {
       rights = new UserPermissions(user, view);
-      this.#rights.set(user.name, rights);
+      this.#permissions.set(user.name, rights);
     }
     return rights;
   }
@@ -287,7 +287,7 @@ export class UserAccess implements AccessControl, Logins {
     if (isEnabled !== this.#wasEnforced) memory?.remember(isEnabled);
     this.#wasEnforced = isEnabled;
     this.#cachedView = view;
-    this.#rights = new Map();
+    this.#permissions = new Map();
     this.#credentials.forget();
     for (const listener of this.#listeners) listener();
   }

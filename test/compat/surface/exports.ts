@@ -204,6 +204,7 @@ const RENAMED: ReadonlyMap<string, string> = new Map([
   ['DestinationTrouble', 'DestinationProblem'],
   ['FoundingOptions', 'CreationOptions'],
   ['FoundingValues', 'CreationValues'],
+  ['SessionParts', 'SessionDependencies'],
 ]);
 
 /** Returns whether all words of `before` appear in `after` in the same order. */

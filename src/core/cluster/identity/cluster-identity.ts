@@ -1,8 +1,8 @@
 /**
  * Tracks which cluster this node belongs to. The node either has no cluster yet, follows one that it learned about
  * through gossip, or has a data directory that is bound to one. This class decides when to create, join and leave a
- * cluster, and what happens when two clusters with the same name discover each other. See raft.md 9.5, and "Two
- * clusters with the same name" in duplicates.md.
+ * cluster, and what happens when two clusters with the same name discover each other. See raft.md 9.5
+ * and 9.8.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type AbandonedCluster, ABANDONED_MAX } from '../../../model/cluster/abandoned-cluster.ts';
