@@ -151,7 +151,7 @@ describe('the cluster health verdict', () => {
     );
     assert.match(worst({ certificate: { leftMs: 3 * 86_400_000, isOverdue: true } }), /^warning: .*expires in 3d/);
     assert.match(worst({ certificate: { leftMs: -1, isOverdue: true } }), /^fault: .*has expired/);
-    assert.match(worst({ certificate: { leftMs: 9e9, isOverdue: false } }), /^well/);
+    assert.match(worst({ certificate: { leftMs: 9e9, isOverdue: false } }), /^healthy/);
   });
 
   it('does not report a full disk as a stalling one too', () => {
