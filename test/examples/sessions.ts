@@ -384,6 +384,16 @@ export const SESSIONS: readonly Session[] = [
           ${awaitOutput('promtool query instant http://127.0.0.1:9090 shop_connections', 'cluster="shop".*=> 1 ')}
           background stop tenants`,
       },
+      {
+        // A lone non-voter never has a quorum, so the signal arrives while the program waits for the tenants.
+        page: TASKS,
+        block: "'tenants'",
+        replace: { 'zeroconf: true': "zeroconf: true, role: 'non-voter'" },
+        saveAs: 'tenants.mjs',
+        after: `background start tenants
+          ${awaitOutput('curl -s "127.0.0.1:7950/sd?endpoint=app"', 'targets')}
+          background stop tenants`,
+      },
     ],
   },
   ...(['--zeroconf', '--join'] as const).map(
