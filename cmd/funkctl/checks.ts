@@ -117,12 +117,17 @@ export function memberFacts({ members, nodes, nodeId = '' }: Omit<ClusterReading
   return buildMemberFacts(listed, { node: nodeId, leader, clusterId });
 }
 
-/** Returns the status of the leader or, if there is none, of the node that reports the most voters as down. */
+/**
+ * Returns the status of the leader or, if there is none, of the node that reports the most voters as down. In a tie, a
+ * node that is waiting for a quorum is preferred, because another may still name the old leader.
+ */
 function chooseWitness(nodes: readonly NodeReading[]): NodeStatus | undefined {
+  const leads = ({ role }: NodeStatus): number => Number(role === 'Leader');
+  const lacksQuorum = ({ waiting }: NodeStatus): number => Number(waiting?.reason === 'quorum');
   return nodes
     .map(({ status }) => status)
     .filter(({ voterCount }) => voterCount > 0)
-    .sort((a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown)[0];
+    .sort((a, b) => leads(b) - leads(a) || b.votersDown - a.votersDown || lacksQuorum(b) - lacksQuorum(a))[0];
 }
 
 /** Returns the leader, or an empty string. If funkctl cannot reach it, a lease that it granted proves that it works. */
