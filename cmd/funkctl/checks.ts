@@ -118,16 +118,17 @@ export function memberFacts({ members, nodes, nodeId = '' }: Omit<ClusterReading
 }
 
 /**
- * Returns the status of the leader or, if there is none, of the node that reports the most voters as down. In a tie, a
- * node that is waiting for a quorum is preferred, because another may still name the old leader.
+ * Returns the status of the leader or, if there is none, of the node that reports the most voters as down. Nodes that
+ * are waiting for a leader come first, because the others may still name the old one.
  */
 function chooseWitness(nodes: readonly NodeReading[]): NodeStatus | undefined {
   const leads = ({ role }: NodeStatus): number => Number(role === 'Leader');
-  const lacksQuorum = ({ waiting }: NodeStatus): number => Number(waiting?.reason === 'quorum');
+  const waits = ({ waiting }: NodeStatus): number =>
+    Number(waiting?.reason === 'quorum' || waiting?.reason === 'leader');
   return nodes
     .map(({ status }) => status)
     .filter(({ voterCount }) => voterCount > 0)
-    .sort((a, b) => leads(b) - leads(a) || b.votersDown - a.votersDown || lacksQuorum(b) - lacksQuorum(a))[0];
+    .sort((a, b) => leads(b) - leads(a) || waits(b) - waits(a) || b.votersDown - a.votersDown)[0];
 }
 
 /** Returns the leader, or an empty string. If funkctl cannot reach it, a lease that it granted proves that it works. */
