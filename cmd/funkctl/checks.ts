@@ -117,18 +117,12 @@ export function memberFacts({ members, nodes, nodeId = '' }: Omit<ClusterReading
   return buildMemberFacts(listed, { node: nodeId, leader, clusterId });
 }
 
-/**
- * Returns the status of the leader or, if there is none, of the node that reports the most voters as down. Nodes that
- * are waiting for a leader come first, because the others may still name the old one.
- */
+/** Returns the status of the leader or, if there is none, of the node that reports the most voters as down. */
 function chooseWitness(nodes: readonly NodeReading[]): NodeStatus | undefined {
-  const leads = ({ role }: NodeStatus): number => Number(role === 'Leader');
-  const waits = ({ waiting }: NodeStatus): number =>
-    Number(waiting?.reason === 'quorum' || waiting?.reason === 'leader');
   return nodes
     .map(({ status }) => status)
     .filter(({ voterCount }) => voterCount > 0)
-    .sort((a, b) => leads(b) - leads(a) || waits(b) - waits(a) || b.votersDown - a.votersDown)[0];
+    .sort((a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown)[0];
 }
 
 /** Returns the leader, or an empty string. If funkctl cannot reach it, a lease that it granted proves that it works. */

@@ -18,7 +18,13 @@ import type { ClusterId, NodeId, DataId } from '../model/ids.ts';
 import type { Yielded } from '../model/cluster/yielded-cluster.ts';
 import { serfConfig } from '../core/serf/config.ts';
 import { shardingConfig, type ShardingConfig } from '../core/sharding/config.ts';
-import { declaredSize, declaredVotersMin, initialNodesOf } from './options/creation.ts';
+import {
+  declaredSize,
+  declaredVotersMin,
+  expectedNodes,
+  initialNodesOf,
+  isVotersMinProvisional,
+} from './options/creation.ts';
 import { autoCompactionOf } from './options/client.ts';
 import type { NodeSerfSetting, NodeSwimSetting } from './options/gossip-tuning.ts';
 import { memoryLimit } from '../io/platform/memory-limit.ts';
@@ -113,6 +119,7 @@ export function toClusterConfig(
     isAutoJoin: config.autoJoin,
     votersWanted: config.voters,
     votersMin: declaredVotersMin(config),
+    isVotersMinProvisional: isVotersMinProvisional(config),
     declaredSize: declaredSize(config),
     replacementTimeoutMs: config.replacementTimeout,
     leaderPriority: config.leaderPriority,
@@ -168,14 +175,14 @@ export function toClusterConfig(
 }
 
 function toCreationConfig(config: NodeConfig): ClusterConfig['creation'] {
-  const { initialClusterState, initialCluster, zeroconf, bootstrap, bootstrapExpect = 0 } = config;
+  const { initialClusterState, initialCluster, zeroconf, bootstrap } = config;
   if (initialClusterState === 'existing') return { isZeroconf: false, isBootstrap: false, expect: 0 };
   // If the initial members are listed, a node that is not among them never creates a cluster.
   const isZeroconf = zeroconf && initialCluster.size === 0;
   return {
     isZeroconf,
     isBootstrap: bootstrap,
-    expect: bootstrapExpect,
+    expect: expectedNodes(config),
     initialNodes: initialNodesOf(config),
     raisesTokens: config.raiseTokens,
   } satisfies Complete<ClusterConfig['creation']>;

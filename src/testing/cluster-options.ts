@@ -51,7 +51,7 @@ const SUPPORTED = [
 
 /**
  * The options that a node in a test cluster supports. Three defaults differ from production: `nodeId` is `node-0`,
- * `node-1` and so on, `flapHold` is 0, and `raftProfile` is `fast`.
+ * `node-1` and so on, `flapHold` is 0, and `raftProfile` is `fast`. Fencing tokens and revisions always start at 1.
  */
 export type TestNodeOptions = Pick<NodeOptions, (typeof SUPPORTED)[number]>;
 
@@ -124,9 +124,10 @@ const LOOPBACK = {
 const HOST: Host = { interfaces: { lo: [LOOPBACK] }, routes: '', stateHome: '' };
 
 /**
- * Options that cannot be overridden. Compression is disabled because it would only waste time on a simulated network.
+ * Options that cannot be overridden. Compression would only waste time on a simulated network, and tokens cannot be
+ * derived from a fake clock that starts in 1970.
  */
-const FIXED = { interface: '127.0.0.1', thread: 'caller', gossipCompression: false } as const;
+const FIXED = { interface: '127.0.0.1', thread: 'caller', gossipCompression: false, raiseTokens: false } as const;
 
 export function resolveTestNodeConfig(options: TestNodeOptions, index: number): NodeConfig {
   const { nodeId = `node-${index}`, flapHold = 0, raftProfile = 'fast' } = options;

@@ -100,21 +100,6 @@ describe('the cluster check', () => {
     assert.deepEqual(grades({ n1: { role: 'Follower' } }), { all: 'critical', voters: 'critical' });
   });
 
-  it('takes the cause of an outage from a node that has noticed it, whichever node responds first', () => {
-    const unaware = { role: 'NonVoter', votersDown: 2, holdsLease: false } as const;
-    const outages = [
-      { reason: 'quorum', votersDown: 2, expected: /^No quorum: n\d cannot reach n4, n5/ },
-      { reason: 'leader', votersDown: 0, expected: /^No leader; waiting for n4, n5/ },
-    ];
-    for (const { reason, votersDown, expected } of outages)
-      for (const voter of ['n1', 'n2', 'n3']) {
-        const waiting = { reason, nodes: ['n4', 'n5'], forMs: 20_000, advice: 'start n4 or n5 with its data' };
-        const aware = { ...unaware, role: 'Follower', leaderId: '', votersDown, waiting } as Partial<NodeStatus>;
-        const { causes } = check({ n1: unaware, n2: unaware, n3: unaware, [voter]: aware });
-        assert.match(causes[0]?.text ?? '', expected);
-      }
-  });
-
   it('finds shards whose owner does not serve them', () => {
     assert.deepEqual(grades({ n2: { holdsLease: false } }), { all: 'critical', shards: 'critical' });
     assert.deepEqual(grades({ n2: { boot: 8 } })['shards'], 'critical');

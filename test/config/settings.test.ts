@@ -152,7 +152,7 @@ describe('funknode config', () => {
       tooWide.map((line) => line.split(/ +/)),
       [['data-dir', path, '--data-dir']],
     );
-    assert.match(text, /^min-voters .* default(?:\n .*)+minimum\)$/m);
+    assert.match(text, /^min-voters .* default(?:\n .*)+.*many\)$/m);
   });
 });
 

@@ -6,7 +6,6 @@ import type { AddressInfo } from 'node:net';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode, type FunkNodeHooks, formatEndpoint, type Logger, type NodeOptions } from '../../src/index.ts';
-import { TAG_CLUSTER_ID } from '../../src/model/gossip/tags.ts';
 import { coordination } from '../../src/recipes.ts';
 import { HttpRouting, ShardRouter } from '../../src/routing.ts';
 import { runTasks, type TaskContext } from '../../src/tasks.ts';
@@ -45,8 +44,6 @@ async function startPair(
   setup(n2, 'n2');
   await n2.start();
   await n2.ready();
-  // Until gossip has delivered this tag, n1 refuses to drain.
-  await until(() => n1.view().members.some(({ name, tags }) => name === 'n2' && tags.has(TAG_CLUSTER_ID)));
   return [n1, n2];
 }
 

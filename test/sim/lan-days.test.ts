@@ -12,7 +12,7 @@ import { budget, TEST_SEED } from '../budget.ts';
 import { machineStatusLines, missing } from './checkers/health.ts';
 import { quietOptions } from './runs/options.ts';
 import { form, leaderOf } from './stories/scenarios.ts';
-import { hostOf, type Machine, Simulation } from './world/simulation.ts';
+import { type Machine, Simulation } from './world/simulation.ts';
 import { mustBecome } from './runs/swarm.ts';
 import { Trace } from './world/trace.ts';
 
@@ -86,22 +86,13 @@ function play(simulation: Simulation, { stops, starts }: Day): void {
     simulation.start(at === NEW ? simulation.addMachine('voter') : (old[at] as Machine));
     simulation.run(BETWEEN_MACHINES_MS);
   }
-  const absent = old.find(({ process }) => process === undefined);
-  if (absent !== undefined && simulation.runUntil(() => !missing(simulation), 30_000, 250) === undefined) {
-    const expected = `start ${absent.nodeId} on pc-${absent.number} (${hostOf(absent)}:7946) with its data`;
-    for (const machine of simulation.running()) {
-      const advice = simulation.view(machine)?.waiting?.advice;
-      assert.ok(advice?.includes(expected), `${machine.nodeId} should say "${expected}", but says: ${advice}`);
-    }
-    simulation.start(absent);
-  }
   mustBecome(simulation, 'one cluster', () => missing(simulation), 60_000);
   for (const machine of simulation.running()) assert.ok(hasKey(simulation, machine), `${machine.nodeId} has the key`);
 }
 
 describe('a LAN cluster on the next morning', () => {
   for (const newMachines of [0, 1, 2])
-    it(`has its key, or names the machine to start, with ${newMachines} new machines`, () => {
+    it(`has its key with any two of its machines, and with ${newMachines} new machines`, () => {
       const failures: string[] = [];
       for (const [seed, day] of allDays(newMachines).entries()) {
         if ((seed + TEST_SEED) % STRIDE !== 0) continue;
@@ -116,7 +107,7 @@ describe('a LAN cluster on the next morning', () => {
     });
 });
 
-it('a LAN cluster that is stopped gracefully and started again loses no lease, and warns only about its size', () => {
+it('a LAN cluster that is stopped gracefully warns only that the last node has lost the others', () => {
   for (const [seed, day] of allDays(0).entries()) {
     if (day.stops.some(({ isGraceful }) => !isGraceful) || day.starts.length < 3 || (seed + TEST_SEED) % 5 !== 0)
       continue;
@@ -125,10 +116,9 @@ it('a LAN cluster that is stopped gracefully and started again loses no lease, a
     simulation.watchers.push(({ machine }, event) => {
       const isOwnRelease = event.kind === 'leaseLost' && simulation.machines[machine]?.hasLeft;
       const line = isOwnRelease ? undefined : toLogLine(event);
-      if (line !== undefined && line.level !== 'info') warnings.push(line.text);
+      if (line !== undefined && line.level !== 'info' && simulation.running().length > 1) warnings.push(line.text);
     });
     play(simulation, day);
-    const last = warnings.filter((text) => !text.startsWith('the cluster shrank'));
-    assert.match(last.join('\n'), /^this node is the only voter, .* start \S+ on pc-\d .*$/, `day ${seed}: ${last}`);
+    assert.deepEqual(warnings, [], `day ${seed}`);
   }
 });

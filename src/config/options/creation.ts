@@ -55,8 +55,8 @@ export interface CreationOptions {
   readonly useStandaloneEtcd?: boolean | undefined;
   /**
    * The minimum number of voters. Graceful stops never shrink the cluster below this size, but explicitly removing a
-   * node can. Default: 3 if `bootstrapExpect` or `initialCluster` is set (or the number of nodes that they specify, if
-   * smaller), and otherwise no minimum.
+   * node can. With `zeroconf`, a cluster is created only when this many new nodes have found each other. Default: 3 once
+   * the cluster has had three voters on several machines, or if `bootstrapExpect` or `initialCluster` specifies as many.
    */
   readonly minVoters?: number | undefined;
   /**
@@ -75,8 +75,8 @@ export interface CreationOptions {
    */
   readonly bootstrapExpect?: number | undefined;
   /**
-   * Whether a new cluster derives its first fencing tokens from the current time instead of starting at 1, so that they
-   * exceed those of a cluster that it replaces. Set it on every voter. Default: false.
+   * Whether a new cluster derives its first fencing tokens and revision from the current time, so that they exceed those
+   * of a cluster that it replaces. With false, they start at 1. Default: true.
    */
   readonly raiseTokens?: boolean | undefined;
 }
@@ -119,11 +119,11 @@ export const CREATION_OPTIONS: OptionTable<CreationValues> = {
   }),
   minVoters: option(integerInRange(1, VOTERS_MAX).optional(), {
     group: 'Cluster',
-    text: 'minimum number of voters. Shutting down nodes never reduces the voter count below this minimum; only `funkctl node rm` can do that. The cluster uses the highest value set on any voter and stores it in the Raft log. To lower the minimum, set the lower value on every voter',
+    text: 'minimum number of voters. Shutting down nodes never reduces the voter count below this minimum; only `funkctl node rm` can do that. With --zeroconf, a cluster is created only when this many new nodes have found each other. The cluster uses the highest value set on any voter. To lower the minimum, set the lower value on every voter',
     expected: `a whole number from 1 to ${VOTERS_MAX}`,
     valueName: 'count',
     fallback:
-      '3 with --bootstrap-expect or --initial-cluster (or the initial number of nodes, if that is smaller); otherwise no minimum',
+      '3 once there have been three voters on several machines, or if --bootstrap-expect or --initial-cluster specifies as many',
   }),
   replacementTimeout: option(duration(5_000, 3_600_000).optional(), {
     group: 'Cluster',
@@ -150,9 +150,9 @@ export const CREATION_OPTIONS: OptionTable<CreationValues> = {
     valueName: 'count',
     fallback: 'not set',
   }),
-  raiseTokens: switchOption(false, {
+  raiseTokens: switchOption(true, {
     group: 'Discovery',
-    text: "derive a new cluster's first fencing tokens from the current time instead of starting at 1, so that they keep rising if the cluster loses all data and is created again. Set it on every voter",
+    text: "derive a new cluster's first fencing tokens and revision from the current time, so that they keep rising if the cluster is created again. With false, they start at 1, as a machine without a correct clock or a 32-bit token column requires",
     isAdvanced: true,
   }),
 };
@@ -223,6 +223,19 @@ export function declaredVotersMin(config: NodeConfig): number | undefined {
   return config.minVoters ?? (size === undefined ? undefined : Math.min(IMPLIED_VOTERS_MIN, size));
 }
 
+/** Returns true if the minimum follows only from an initial size that is below the default minimum. */
+export function isVotersMinProvisional(config: NodeConfig): boolean {
+  return config.minVoters === undefined && (declaredSize(config) ?? IMPLIED_VOTERS_MIN) < IMPLIED_VOTERS_MIN;
+}
+
+/**
+ * Returns how many new nodes must find each other before one of them creates the cluster, or 0 if the options do not
+ * say. Without that condition, each node on a network that blocks multicast would create a cluster of its own.
+ */
+export function expectedNodes({ bootstrapExpect, zeroconf, initialCluster, minVoters = 1 }: NodeConfig): number {
+  return bootstrapExpect ?? (zeroconf && initialCluster.size === 0 && minVoters > 1 ? minVoters : 0);
+}
+
 /** Returns the number of voters that the options create the cluster with, or undefined if they do not specify it. */
 export function declaredSize({ bootstrapExpect, initialCluster, voters }: NodeConfig): number | undefined {
   const size = bootstrapExpect ?? initialCluster.size;
@@ -256,10 +269,6 @@ export function creationProblems(
   const state = placeOf('initialClusterState');
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
     problems.push(`${placeOf('useStandaloneEtcd')}: requires the etcd URLs: set ${placeOf('etcdEndpoints')}`);
-  if (values.raiseTokens && values.zeroconf)
-    problems.push(
-      `${placeOf('raiseTokens')} and ${placeOf('zeroconf')} cannot be used together, because clusters that form separately could not merge their tokens: use ${placeOf('join')}`,
-    );
   if ((values.minVoters ?? 0) > values.voters)
     problems.push(
       `${placeOf('minVoters')}: ${values.minVoters} is more than ${placeOf('voters')}, which is ${values.voters}`,

@@ -111,7 +111,7 @@ export function etcdProblems(
     );
     return etcdOnlyOptions.map((key) => `${placeOf(key)}: requires ${endpoints}`);
   }
-  const problems = (['bootstrap', 'bootstrapExpect', 'raiseTokens', 'minVoters', 'leaseReads'] as const)
+  const problems = (['bootstrap', 'bootstrapExpect', 'minVoters', 'leaseReads'] as const)
     .filter((key) => values[key])
     .map(
       (key) =>

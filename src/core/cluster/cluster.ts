@@ -532,10 +532,9 @@ export class Cluster {
         );
         return;
       case 'snapshotInstalled':
-        if (!clusterJoin.finishCreation(now, effects)) replica.onSnapshotInstalled(input.meta, now, effects);
+        replica.onSnapshotInstalled(input.meta, now, effects);
         return;
       case 'installRefused':
-        if (clusterJoin.isCreating) return this.#onStorage({ ...input, kind: 'persistFailed' }, now, effects);
         replica.onInstallRefused(now, effects);
         warn(
           `failed to write the leader's snapshot to ${directory} (${input.reason}): this node lags behind until ` +

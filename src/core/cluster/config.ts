@@ -62,6 +62,11 @@ export interface ClusterConfig {
   readonly votersWanted: number;
   /** The minimum number of voters according to this node's options, or undefined if they do not specify one. */
   readonly votersMin?: number | undefined;
+  /**
+   * Whether `votersMin` is only an initial size below three. It is not published, because the cluster's default minimum
+   * must still apply once it has grown.
+   */
+  readonly isVotersMinProvisional?: boolean | undefined;
   /** The number of voters that this node's options declare the cluster with, or undefined if they do not. */
   readonly declaredSize?: number | undefined;
   /** How long a stopping voter waits for a spare node if the quorum depends on it (raft.md 9.6). */

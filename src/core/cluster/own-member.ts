@@ -20,6 +20,7 @@ import {
 import { REJOIN_ADVICE } from '../../model/text/recovery-advice.ts';
 import type { RaftEvent, RaftOutcome } from '../raft/messages.ts';
 import { Sharding } from '../sharding/sharding.ts';
+import { nextEpoch } from '../sharding/sharding.ts';
 import type { ClusterContext } from './context.ts';
 import { warn } from './effects.ts';
 import { KvService } from './kv/kv-service.ts';
@@ -121,13 +122,14 @@ export class OwnMember {
   /** Returns the tags that identify this member and its cluster to other nodes. */
   tags(): ReadonlyMap<string, string | undefined> {
     const { reads } = this.features;
+    const { votersMin, isVotersMinProvisional } = this.#context.config;
     return new Map<string, string | undefined>([
       [TAG_DATA_ID, dataIdOf(this.self)],
       [TAG_CLUSTER_ID, this.replica.clusterId],
       [TAG_YIELDS, this.replica.yieldsTo],
       [TAG_REMOVED, this.replica.state.hasRemoved(this.self) ? 'yes' : undefined],
       [TAG_FEATURES, reads === 0 ? undefined : String(reads)],
-      [TAG_MIN_VOTERS, this.#context.config.votersMin?.toString()],
+      [TAG_MIN_VOTERS, isVotersMinProvisional === true ? undefined : votersMin?.toString()],
       [TAG_CAPACITY, this.#context.config.capacityBytes?.toString()],
     ]);
   }
@@ -150,9 +152,13 @@ export class OwnMember {
       // Entries that have not been applied yet may contain keys.
       hasKeys: lastIndex > state.appliedIndex || !state.isStoreUnused || sharding.settings.version > 0,
       contents: this.#context.boundary.own.contents,
+      mapIndex: map?.version ?? 0,
       highestEpoch: map?.committedAt ?? 0,
+      revision: state.isStoreUnused ? 0 : state.kv.revision,
       // If there is no map yet, the first one will be committed after the current end of the log.
-      lowestEpoch: map?.epochs.reduce((least, epoch) => Math.min(least, epoch), map.committedAt) ?? lastIndex + 1,
+      lowestEpoch:
+        map?.epochs.reduce((least, epoch) => Math.min(least, epoch), map.committedAt) ??
+        nextEpoch(map, lastIndex + 1, state.epochFloor),
       replaces: state.replaces,
       yieldsTo,
     };

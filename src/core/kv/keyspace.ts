@@ -32,7 +32,7 @@ import type { ResultBudget } from './result-budget.ts';
 import { StoredEvent } from './stored-event.ts';
 import { COST } from './work-costs.ts';
 
-/** The revision of an empty store, as in etcd. */
+/** The lowest revision. It is the revision of an empty store in etcd, and in a cluster without raised tokens. */
 export const FIRST_REVISION = 1;
 export { KEY_OVERHEAD_BYTES };
 
@@ -44,6 +44,8 @@ export class Keyspace {
   readonly #index: KeyIndex = new KeyIndex(this.#records);
   readonly #events: EventLog = new EventLog(this.#records);
   readonly reader: RangeReader = new RangeReader(this.#index, this.#records);
+  /** The revision that the store had while it was empty. The earlier ones have no keys and no events. */
+  firstRevision: Revision = FIRST_REVISION;
   #revision: Revision;
   #compacted: Revision;
   /** The first revision whose events are all retained. */
@@ -265,10 +267,9 @@ export class Keyspace {
     }
   }
 
-  /** Advances to a higher revision, and compacts everything below it. */
-  jumpTo(revision: Revision): void {
-    this.#revision = revision;
-    this.compact(revision);
+  /** Advances to `revision` if it is higher. The skipped revisions have no events. */
+  skipTo(revision: Revision): void {
+    this.#revision = Math.max(this.#revision, revision);
   }
 
   /** Marks the history before `revision` as compacted, so that reads at earlier revisions fail. */

@@ -169,7 +169,14 @@ export class Kv {
   /** The figures that determine when the history is compacted. */
   get position(): Pick<
     Keyspace,
-    'revision' | 'compacted' | 'eventsFrom' | 'bytes' | 'historyBytes' | 'uncompactedBytes' | 'supersededBytes'
+    | 'revision'
+    | 'firstRevision'
+    | 'compacted'
+    | 'eventsFrom'
+    | 'bytes'
+    | 'historyBytes'
+    | 'uncompactedBytes'
+    | 'supersededBytes'
   > {
     return this.#keys;
   }
@@ -181,7 +188,7 @@ export class Kv {
 
   /** Whether the store is still in its initial state, with no requests applied. */
   get isUntouched(): boolean {
-    return this.isUntouchedAt(FIRST_REVISION);
+    return this.isUntouchedAt(this.#keys.firstRevision);
   }
 
   /** The same for a store that started at `revision`. */
@@ -404,8 +411,9 @@ export class Kv {
 
   /** Discards the keys, to free their memory for an image that is about to replace the state. */
   unloadKeys(): void {
-    const { revision } = this.#keys;
+    const { revision, firstRevision } = this.#keys;
     this.#keys = new Keyspace(revision, revision, revision + 1);
+    this.#keys.firstRevision = firstRevision;
     this.watchers.onUnloaded();
   }
 
@@ -423,7 +431,11 @@ export class Kv {
    * Replaces the whole state with the result of {@link readKv}. The store takes ownership of that object, so it must
    * not be reused.
    */
-  replaceBy({ alarms = [], auth, keys, timeMs, sessions, trace, retention }: RestoredKv): void {
+  replaceBy(
+    { alarms = [], auth, keys, timeMs, sessions, trace, retention }: RestoredKv,
+    firstRevision: Revision = FIRST_REVISION,
+  ): void {
+    keys.firstRevision = firstRevision;
     this.#alarms = alarms;
     this.#auth = auth;
     this.#keys = keys;
@@ -433,10 +445,12 @@ export class Kv {
     this.watchers.onReplaced();
   }
 
-  clear(): void {
+  /** Replaces the state with an empty store, in which reads and watches can start at any revision from 1. */
+  clear(firstRevision: Revision = FIRST_REVISION): void {
     this.#alarms = [];
     this.#auth = new Auth();
-    this.#keys = new Keyspace();
+    this.#keys = new Keyspace(firstRevision, FIRST_REVISION);
+    this.#keys.firstRevision = firstRevision;
     this.#retention = new Retention();
     this.#sessions.reset([], 0);
     this.#timeMs = 0;
@@ -450,7 +464,8 @@ export class Kv {
    */
   jump(by: number, authRevision = 0): void {
     this.#auth.raiseRevision(authRevision);
-    this.#keys.jumpTo(this.#keys.revision + by);
+    this.#keys.skipTo(this.#keys.revision + by);
+    this.#keys.compact(this.#keys.revision);
     this.watchers.onReplaced();
     this.#sessions.reset([], 0);
   }
@@ -479,6 +494,9 @@ export class Kv {
         if (item.revision <= keys.compacted) return invalid(STORE_ERRORS.compacted);
         if (item.revision > keys.revision) return invalid(STORE_ERRORS.futureRevision);
         keys.compact(item.revision);
+        return EMPTY_RESULT;
+      case 'raiseRevision':
+        keys.skipTo(item.revision);
         return EMPTY_RESULT;
       case 'keepHistory':
         // A snapshot omits the limits while history is disabled, so they must be reset in that case.
@@ -513,14 +531,16 @@ export class Kv {
 
   /** Compacts the history that exceeds the retention limits, or all of it if history is disabled. */
   #limitHistory(): void {
-    const { revision, written } = this.#keys;
+    const { revision, firstRevision, written } = this.#keys;
     const now = { revision, timeMs: this.#timeMs, written };
-    this.#keys.compact(this.#retention.isOn ? this.#retention.next(now) : revision);
+    const oldest = this.#retention.isOn ? this.#retention.next(now) : revision;
+    // Compacting the skipped revisions would free nothing, and would only fail a watch from revision 1.
+    if (oldest > firstRevision) this.#keys.compact(oldest);
   }
 
   /** Whether the state contains anything that older versions do not support. */
   #isExtended(): boolean {
-    return this.#retention.isOn || this.#keys.leases.size > 0;
+    return this.#retention.isOn || this.#keys.leases.size > 0 || this.#keys.firstRevision > FIRST_REVISION;
   }
 
   *#revoke(item: Extract<KvItem, { kind: 'revokeLease' }>, term: Term, work: Work): Steps<KvResult | Refused> {

@@ -5,7 +5,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { LogIndex, Term } from '../../model/ids.ts';
+import { type LogIndex, NO_INDEX, type Term } from '../../model/ids.ts';
 import { type Owner, type ShardMap, sharedShards, slotCount } from '../../model/shards/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shards/shard-settings.ts';
 import type { ShardCommand, ShardConfigure, ShardPropose } from '../../wire/sharding/map-entry.ts';
@@ -84,9 +84,9 @@ export class MapState {
 
   /**
    * Applies a command from the entry with this `index` and `term`. A command from a different term was delayed until
-   * after its proposer lost leadership, and is ignored (raft.md 6.5).
+   * after its proposer lost leadership, and is ignored (raft.md 6.5). `epochFloor` is the cluster's floor as of that entry.
    */
-  apply(index: LogIndex, term: Term, command: ShardCommand): MapChange {
+  apply(index: LogIndex, term: Term, command: ShardCommand, epochFloor: LogIndex = NO_INDEX): MapChange {
     if (command.term !== term) return 'ignored';
     this.#image = undefined;
     switch (command.kind) {
@@ -99,7 +99,7 @@ export class MapState {
       case 'shardCommit': {
         const pending = this.#pending;
         if (pending === undefined || pending.version !== command.version) return 'ignored';
-        this.#activate(index, pending, command.renewsEpochs === true);
+        this.#activate(nextEpoch(this.#active, index, epochFloor), pending, command.renewsEpochs === true);
         return 'committed';
       }
     }
@@ -168,12 +168,12 @@ export class MapState {
     return 'configured';
   }
 
-  #activate(index: LogIndex, pending: PendingMap, renewsEpochs: boolean): void {
+  #activate(epoch: LogIndex, pending: PendingMap, renewsEpochs: boolean): void {
     const before = this.#active;
     const { version, term: _, ...columns } = pending;
     const { owners, ownerOf } = columns;
     const slots = slotCount(columns);
-    const epochs = new Float64Array(slots).fill(index);
+    const epochs = new Float64Array(slots).fill(epoch);
     this.#moved = slots;
     if (before !== undefined) {
       const sameAs = owners.map((owner) => indexOfOwner(before.owners, owner));
@@ -187,7 +187,7 @@ export class MapState {
       }
       this.#updateQuarantine(before.owners, owners);
     }
-    this.#active = { version, committedAt: index, ...columns, epochs };
+    this.#active = { version, committedAt: epoch, ...columns, epochs };
     this.#pending = undefined;
   }
 
@@ -200,6 +200,11 @@ export class MapState {
       if (indexOfOwner(after, owner) < 0) this.#quarantined.set(owner.workerId, this.#logTimeMs);
     for (const owner of after) this.#quarantined.delete(owner.workerId);
   }
+}
+
+/** Returns the epoch that a commit at `index` assigns. It is the index, unless the cluster's tokens have been raised. */
+export function nextEpoch(active: ShardMap | undefined, index: number, floor: LogIndex): LogIndex {
+  return Math.max(index, floor, (active?.committedAt ?? 0) + 1) as LogIndex;
 }
 
 /** Returns the index of the owner that is the same process, or -1. The owners must be sorted by node ID. */

@@ -76,7 +76,13 @@ export type ShardingInput =
    */
   | { readonly kind: 'logSettled'; readonly settled: boolean }
   /** A shard command at `index` was applied. */
-  | { readonly kind: 'applied'; readonly index: LogIndex; readonly term: Term; readonly command: ShardCommand }
+  | {
+      readonly kind: 'applied';
+      readonly index: LogIndex;
+      readonly term: Term;
+      readonly command: ShardCommand;
+      readonly epochFloor?: LogIndex;
+    }
   /** The state machine has applied all entries of any kind up to `index`. This input follows `applied`. */
   | { readonly kind: 'appliedTo'; readonly index: LogIndex }
   /** A snapshot has replaced the map state with this image (O-7, C-20). */

@@ -76,6 +76,7 @@ const NODES_PER_BATCH_MS = 50;
 
 /** The replicated shard state is also exported separately, for tools that read a log. */
 export { MapState };
+export { nextEpoch } from './map-state.ts';
 
 export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** All components share this object, so the cluster's timing settings take effect in all of them at once. */
@@ -510,7 +511,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   #onApplied(input: Extract<ShardingInput, { kind: 'applied' }>, now: number, effects: ShardingEffect[]): void {
     const voided = this.#maps.pending?.version;
     const before = this.#maps.active;
-    const change = this.#maps.apply(input.index, input.term, input.command);
+    const change = this.#maps.apply(input.index, input.term, input.command, input.epochFloor);
     this.#appliedIndex = input.index;
     if (change === 'proposed' && voided !== undefined) this.#voided(voided, effects);
     this.#followMaps({ change, before }, now, effects);

@@ -20,6 +20,7 @@ import type { NodeId } from '../ids.ts';
  * `pipelining` covers forwarded writes that name earlier writes (raft.md 6.4). It adds nothing to the log, so it is
  * never enabled.
  * `default-timing` is never enabled either. A leader without it would make an adaptive cluster faster than the default.
+ * `token-floor` covers the entries that raise the fencing tokens: when a cluster is created, or another yields to it.
  */
 export type FeatureName =
   | 'store'
@@ -33,7 +34,8 @@ export type FeatureName =
   | 'long-selectors'
   | 'resize'
   | 'pipelining'
-  | 'default-timing';
+  | 'default-timing'
+  | 'token-floor';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -55,6 +57,7 @@ export const FEATURES: readonly Feature[] = [
   { name: 'resize', number: 10, since: '0.6.0' },
   { name: 'pipelining', number: 11, since: '0.7.0' },
   { name: 'default-timing', number: 12, since: '0.8.0' },
+  { name: 'token-floor', number: 13, since: '0.11.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */

@@ -44,7 +44,7 @@ export interface NodeView {
   readonly members: readonly MemberView[];
   /** The latest Raft configuration known to this node. It is empty if the node has not received one. */
   readonly configuration: Configuration;
-  /** The cluster's minimum number of voters. It is absent or 0 if no cluster size was declared. */
+  /** The cluster's minimum number of voters. It is absent or 0 if there is none. */
   readonly minVoters?: number;
   /**
    * The number of voters before graceful stops shrank the cluster. It is absent or 0 if the cluster has not shrunk, or

@@ -26,7 +26,7 @@ export const NO_STANDBY = 0xffff;
 export interface ShardMap {
   /** The log index of the `ShardPropose` entry that proposed this map. */
   readonly version: LogIndex;
-  /** The log index of the `ShardCommit` entry that activated this map, or 0 while it is only proposed. */
+  /** The epoch that this map's commit assigned, or 0 while it is only proposed. It rises with every map. */
   readonly committedAt: LogIndex;
   readonly shardCount: number;
   /**
@@ -41,7 +41,7 @@ export interface ShardMap {
   /** For each shard, an index into `owners`. The length is `shardCount` plus `nextShardCount`. */
   readonly ownerOf: Uint16Array;
   /**
-   * The fencing token for each shard, which is the log index of the commit that assigned the shard to its owner. The
+   * The fencing token for each shard, which is the `committedAt` of the map that assigned the shard to its owner. The
    * array has the same length as `ownerOf`.
    */
   readonly epochs: Float64Array;

@@ -32,7 +32,7 @@ export function registerSharding(families: Families): void {
   );
   families.gauge(
     'funknode_sharding_map_committed_index',
-    'Log index at which the active map was committed.',
+    'Epoch that the commit of the active map assigned.',
     ({ stats }) => stats.sharding.mapCommittedAt,
   );
   families.gauge(

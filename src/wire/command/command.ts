@@ -55,6 +55,14 @@ const PAUSE_SINCE = '0.2.0';
 const CREATE_MURMUR3 = 68;
 const CREATE_MURMUR3_SINCE = '0.6.0';
 /**
+ * Creates a cluster whose fencing tokens start at the floors for its creation time, and enables the feature
+ * `token-floor`. The version is followed by one of the other commands that create a cluster.
+ */
+const CREATE_RAISED = 69;
+/** This command requires the feature `token-floor`. */
+const RAISE_EPOCHS = 70;
+const TOKEN_FLOOR_SINCE = '0.11.0';
+/**
  * Commands with this type number or higher are safe to skip. They do not change the replicated state, so a member that
  * cannot read one ignores it. Members running version 0.1.0 halt at such a command instead, so it may be written only
  * after a feature has been enabled.
@@ -80,7 +88,10 @@ export type Command =
       readonly shardCount: number;
       readonly timing?: Timing;
       readonly shardHash?: ShardHash | undefined;
+      readonly raisesTokens?: boolean | undefined;
     }
+  /** Makes `floor` the lowest epoch that later shard maps can assign. */
+  | { readonly kind: 'raiseEpochs'; readonly floor: LogIndex }
   | { readonly kind: 'shard'; readonly bytes: Uint8Array }
   | { readonly kind: 'kv'; readonly bytes: Uint8Array }
   /** Records that an operator has removed this member, so that it is not added again automatically. */
@@ -125,12 +136,15 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'create': {
       const { clusterName, createdMs, shardCount, timing } = command;
       const out = new ByteWriter(64);
+      if (command.raisesTokens === true) out.u8(CREATE_RAISED).text(TOKEN_FLOOR_SINCE);
       if (command.shardHash === 'murmur3') out.u8(CREATE_MURMUR3).text(CREATE_MURMUR3_SINCE);
       out.u8(timing === undefined ? CREATE : CREATE_TIMED);
       out.text(clusterName).u64(createdMs).varint(shardCount);
       if (timing !== undefined) writeTiming(out, timing);
       return out.finish();
     }
+    case 'raiseEpochs':
+      return new ByteWriter(32).u8(RAISE_EPOCHS).text(TOKEN_FLOOR_SINCE).varint(command.floor).finish();
     case 'shard':
       return concatBytes([Uint8Array.of(SHARD), command.bytes]);
     case 'kv':
@@ -191,10 +205,14 @@ export function decodeCommand(bytes: Uint8Array): Command {
   switch (type) {
     case CREATE:
     case CREATE_TIMED:
-      return readCreate(reader, type);
     case CREATE_MURMUR3:
+      return readCreate(reader, type);
+    case CREATE_RAISED:
       readVersion(reader);
-      return { ...readCreate(reader, reader.u8()), shardHash: 'murmur3' };
+      return { ...readCreate(reader, reader.u8()), raisesTokens: true };
+    case RAISE_EPOCHS:
+      readVersion(reader);
+      return { kind: 'raiseEpochs', floor: reader.varint() as LogIndex };
     case SHARD:
       return { kind: 'shard', bytes: reader.raw(reader.left) };
     case KV:
@@ -240,6 +258,12 @@ export function decodeCommand(bytes: Uint8Array): Command {
 }
 
 function readCreate(reader: ByteReader, type: number): Extract<Command, { kind: 'create' }> {
+  if (type !== CREATE_MURMUR3) return readCreationRecord(reader, type);
+  readVersion(reader);
+  return { ...readCreationRecord(reader, reader.u8()), shardHash: 'murmur3' };
+}
+
+function readCreationRecord(reader: ByteReader, type: number): Extract<Command, { kind: 'create' }> {
   if (type !== CREATE && type !== CREATE_TIMED) throw new DecodeError(`command type ${type} does not create a cluster`);
   const fields = { clusterName: reader.text(256), createdMs: reader.u64(), shardCount: reader.varint() };
   return { kind: 'create', ...fields, ...(type === CREATE_TIMED && { timing: readTiming(reader) }) };

@@ -52,6 +52,8 @@ const CHECKPOINT_LEASES = 12;
 const AUTH = 13;
 /** This type requires the `etcd-3.5` feature. */
 const ALARM = 14;
+/** This type requires the `token-floor` feature. */
+const RAISE_REVISION = 15;
 
 export type KvItem =
   | { readonly kind: 'mutate'; readonly mutation: KvMutation; readonly session: SessionMark | undefined }
@@ -65,6 +67,8 @@ export type KvItem =
   /** A request from an etcd client. */
   | { readonly kind: 'store'; readonly operation: StoreOperation }
   | { readonly kind: 'compact'; readonly revision: Revision }
+  /** Skips to `revision` if the store is below it, and keeps the history. Only the leader writes this item. */
+  | { readonly kind: 'raiseRevision'; readonly revision: Revision }
   /** Sets how much history is kept from now on. A new store does not keep any. */
   | { readonly kind: 'keepHistory'; readonly limits: HistoryLimits }
   | { readonly kind: 'grantLease'; readonly id: LeaseId; readonly ttlSeconds: number }
@@ -116,6 +120,9 @@ export function encodeKvItem(item: KvItem, pool?: BytePool): Uint8Array {
       break;
     case 'compact':
       out.u8(COMPACT).varint(item.revision);
+      break;
+    case 'raiseRevision':
+      out.u8(RAISE_REVISION).varint(item.revision);
       break;
     case 'keepHistory':
       writeLimits(out.u8(KEEP_HISTORY), item.limits);
@@ -245,6 +252,8 @@ function readItem(reader: ByteReader): KvItem {
       return { kind: 'store', operation: readStoreOperation(reader) };
     case COMPACT:
       return { kind: 'compact', revision: reader.varint() };
+    case RAISE_REVISION:
+      return { kind: 'raiseRevision', revision: reader.varint() };
     case KEEP_HISTORY:
       return { kind: 'keepHistory', limits: readLimits(reader) };
     case GRANT_LEASE:

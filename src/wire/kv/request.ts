@@ -176,6 +176,7 @@ function isAllowedFromPeer(item: KvItem): boolean {
       return item.term === undefined;
     case 'expireSessions':
     case 'checkpointLeases':
+    case 'raiseRevision':
       return false;
     default:
       return unreachable(item);

@@ -8,14 +8,17 @@ import { CLUSTER_CONTENTS, type ClusterClaim, REPLACED_MAX } from '../../model/c
 import { isClusterId } from '../../model/ids.ts';
 import { readId, readOptionalId } from '../decoded.ts';
 
+const NO_CONTENTS = 0xff;
+
 export function writeClaim(out: ByteWriter, claim: ClusterClaim): void {
   out.text(claim.clusterId).bool(claim.isLed).varint(claim.voters).varint(claim.learners).bool(claim.hasKeys);
-  out.varint(claim.highestEpoch).varint(claim.lowestEpoch);
+  out.varint(claim.mapIndex).varint(claim.lowestEpoch);
   const replaces = claim.replaces.slice(-REPLACED_MAX);
   out.varint(replaces.length);
   for (const clusterId of replaces) out.text(clusterId);
   out.text(claim.yieldsTo ?? '');
-  if (claim.contents !== undefined) out.u8(CLUSTER_CONTENTS.indexOf(claim.contents));
+  out.u8(claim.contents === undefined ? NO_CONTENTS : CLUSTER_CONTENTS.indexOf(claim.contents));
+  out.varint(claim.highestEpoch).varint(claim.revision);
 }
 
 /** Reads a claim. Throws {@link DecodeError} if the data is malformed. */
@@ -25,13 +28,18 @@ export function readClaim(reader: ByteReader): ClusterClaim {
   const voters = reader.varint();
   const learners = reader.varint();
   const hasKeys = reader.bool();
-  const highestEpoch = reader.varint();
+  const mapIndex = reader.varint();
   const lowestEpoch = reader.varint();
   const count = reader.varint();
   if (count > REPLACED_MAX) throw new DecodeError(`a cluster claim lists too many replaced clusters: ${count}`);
   const replaces = Array.from({ length: count }, () => readId(reader, isClusterId));
   const yieldsTo = readOptionalId(reader, isClusterId);
-  const claim = { clusterId, isLed, voters, learners, hasKeys, highestEpoch, lowestEpoch, replaces, yieldsTo };
   const contents = reader.left === 0 ? undefined : CLUSTER_CONTENTS[reader.u8()];
+  // In 0.10.0, the claim ends here, and epochs are log indexes.
+  const tokens =
+    reader.left === 0
+      ? { highestEpoch: mapIndex, revision: 0 }
+      : { highestEpoch: reader.varint(), revision: reader.varint() };
+  const claim = { clusterId, isLed, voters, learners, hasKeys, mapIndex, ...tokens, lowestEpoch, replaces, yieldsTo };
   return contents === undefined ? claim : { ...claim, contents };
 }

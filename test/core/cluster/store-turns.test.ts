@@ -52,7 +52,7 @@ class DrivenNode {
 
 /** Returns the voters, starting with the leader. */
 function formed(voters: number): [DrivenNode, ...DrivenNode[]] {
-  const simulation = new Simulation(quietOptions(1, { voters }), new Trace());
+  const simulation = new Simulation(quietOptions(1, { voters, isOneMachine: true }), new Trace());
   for (let i = 0; i < voters; i++) simulation.addMachine('voter');
   form(simulation);
   simulation.run(3_000);

@@ -41,10 +41,23 @@ export class StoreModel {
     }
   }
 
+  /** Skips to a later revision without a write. */
+  skipTo(revision: number): void {
+    if (revision <= this.revision) return;
+    this.#states.set(revision, this.#stateAt(this.revision));
+    this.revision = revision;
+  }
+
+  /** A skipped revision has the keys of the last one before it. */
+  #stateAt(revision: number): Keys {
+    return this.#states.get(revision) ?? ([...this.#states].findLast(([at]) => at < revision)?.[1] as Keys);
+  }
+
   /** Returns the result that a read would have had at `revision`, or undefined if the store never had that revision. */
   readAt(revision: number, query: StoreQuery): KvResult | undefined {
-    const keys = this.#states.get(query.revision === undefined || query.revision === 0 ? revision : query.revision);
-    return keys && this.#range(keys, { ...query, revision: 0 });
+    const at = query.revision || revision;
+    if (!this.#states.has(revision) || at > this.revision) return undefined;
+    return this.#range(this.#stateAt(at), { ...query, revision: 0 });
   }
 
   /** Returns all events that a watch should receive if it is never canceled. */
@@ -182,16 +195,17 @@ export class StoreModel {
     const { revision = 0, limit, order, target = 'key' } = query;
     if (revision > this.revision) throw new Refusal(STORE_ERRORS.futureRevision);
     if (revision > 0 && revision < this.compacted) throw new Refusal(STORE_ERRORS.compacted);
-    const found = within(revision === 0 ? newest : (this.#states.get(revision) as Keys), query);
+    const found = within(revision === 0 ? newest : this.#stateAt(revision), query);
     const count = found.length;
     if (query.countOnly) return { kind: 'range', kvs: [], more: false, count };
     const { minModRevision = 0, maxModRevision = 0, minCreateRevision = 0, maxCreateRevision = 0 } = query;
     const hasFilter = minModRevision + maxModRevision + minCreateRevision + maxCreateRevision > 0;
     const isCutFirst = limit > 0 && order === undefined && !hasFilter;
     const kvs = (isCutFirst ? found.slice(0, limit + 1) : found)
-      .filter(({ modRevision }) => modRevision >= minModRevision && modRevision <= (maxModRevision || 1e9))
+      .filter(({ modRevision }) => modRevision >= minModRevision && modRevision <= (maxModRevision || Infinity))
       .filter(
-        ({ createRevision }) => createRevision >= minCreateRevision && createRevision <= (maxCreateRevision || 1e9),
+        ({ createRevision }) =>
+          createRevision >= minCreateRevision && createRevision <= (maxCreateRevision || Infinity),
       )
       .sort((a, b) => (order === 'descend' ? -1 : 1) * compared(a, b, target));
     const more = limit > 0 && kvs.length > limit;

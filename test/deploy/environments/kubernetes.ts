@@ -318,10 +318,8 @@ application('scaling to five and back fails no request', (t) =>
 );
 
 application('a new cluster replaces one that has lost its majority', async () => {
-  const [survivor, ...lost] = (await sh('kubectl get pods --selector app=shop -o name')).trim().split('\n');
-  await sh(`kubectl delete --grace-period 1 ${lost.join(' ')}`);
-  // A replacement that has joined just before the loss can stay ready (docs/reference/known-issues.md).
-  await succeeds(`kubectl get ${survivor} | grep '0/1 *Running'`);
+  await sh('kubectl delete --grace-period 1 $(kubectl get pods --selector app=shop -o name | head -n 2)');
+  await succeeds(`test "$(kubectl get pods --selector app=shop | grep -c '0/1 *Running')" = 3`);
   await sh(`${code('shop --replicas 0')}
     kubectl wait --for=delete --timeout=120s pods --selector app=shop
     kubectl scale deployment shop --replicas 3`);

@@ -1,11 +1,11 @@
 /**
  * Checks I-35: a graceful stop is never less safe than a crash. A leader reduces the number of voters only at an
  * operator's request, to make the number odd, after a scale-in, or when a stop would lose the quorum. It goes below a
- * declared minimum only at an operator's request.
+ * declared or implied minimum only at an operator's request.
  */
 import { type MemberId, nodeIdOf } from '../../../src/model/ids.ts';
 import type { Checker } from './checkers.ts';
-import type { FaultFamily } from '../runs/options.ts';
+import { expectedVotersMin, type FaultFamily } from '../runs/options.ts';
 import type { SimulatedProcess } from '../world/process.ts';
 import type { Machine, Simulation } from '../world/simulation.ts';
 import { Violation } from './violation.ts';
@@ -60,7 +60,9 @@ export class KeptVotes implements Checker {
     const isStopping = (voter: MemberId): boolean => wasLately(this.#stoppingAt, voter);
     // A sole voter hands over its vote through an intermediate configuration with two voters.
     if (before.length === 2 && removed.every(isStopping)) return undefined;
-    if (before.length - removed.length < options.votersMin) return `${options.votersMin} are declared`;
+    const haveAllDeclared = machines.every(({ kind, votersMin }) => kind !== 'voter' || votersMin > 0);
+    const votersMin = haveAllDeclared ? options.votersMin : expectedVotersMin(options, before.length);
+    if (before.length - removed.length < votersMin) return `${votersMin} are declared or implied`;
     if (before.length % 2 === 0) return undefined;
     const isScaledIn = (voter: MemberId): boolean => wasLately(this.#scaledInAt, voter);
     if (before.length > 3 && removed.every(isScaledIn)) return undefined;

@@ -54,8 +54,13 @@ export function logOf(simulation: Simulation, clusterId: ClusterId | undefined):
   const committed = simulation.checkers.find((checker) => checker instanceof CommittedLog);
   const entries = committed?.entriesOf(clusterId);
   if (entries === undefined) return undefined;
-  return entries.flatMap(({ index, term, kind, data }) => {
+  return entries.flatMap(({ index, term, kind, data }): KvEntry[] => {
     const command = kind === 'command' ? decodeCommand(data) : undefined;
+    if (command?.kind === 'create' && command.raisesTokens === true) {
+      // The first revision is the number of microseconds since 2025 (fencing-tokens.md).
+      const revision = (command.createdMs - Date.UTC(2025, 0)) * 1_000;
+      return [{ index, term, batch: { timeMs: 0, items: [{ kind: 'raiseRevision', revision }] } }];
+    }
     return command?.kind === 'kv' ? [{ index, term, batch: decodeKvBatch(command.bytes) }] : [];
   });
 }

@@ -40,7 +40,12 @@ export class KvStoreModel {
       const reply = known ?? this.#do(item, index * KV_BATCH_ITEMS_MAX + at, term);
       if (item.kind === 'mutate' && known === undefined && item.session !== undefined)
         this.#sessions.get(item.session.session)?.replies.set(item.session.seq, reply);
-      return { item, reply, isFirst: known === undefined, hasChanged: this.revision > before };
+      return {
+        item,
+        reply,
+        isFirst: known === undefined,
+        hasChanged: this.revision > before && item.kind !== 'raiseRevision',
+      };
     });
   }
 
@@ -87,6 +92,9 @@ export class KvStoreModel {
         return this.#store.apply(item);
       case 'revokeLease':
         if (item.term === undefined || item.term === term) return this.#store.apply(item);
+        break;
+      case 'raiseRevision':
+        this.#store.skipTo(item.revision);
         break;
       case 'keepHistory':
       case 'checkpointLeases':

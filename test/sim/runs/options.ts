@@ -82,6 +82,8 @@ export interface SimulationOptions {
   readonly votersWanted: number;
   /** The `--min-voters` of all machines, or 0 for an undeclared cluster. */
   readonly votersMin: number;
+  /** Whether the nodes have loopback addresses, so that the cluster has no default minimum number of voters. */
+  readonly isOneMachine: boolean;
   /** The size that `--bootstrap-expect` declares on all machines, as far as it affects a scale-in. */
   readonly declaredSize?: number;
   /** The `--leader-priority` of each machine, in order. Machines beyond the end of the list have priority 0. */
@@ -125,6 +127,8 @@ export interface SimulationOptions {
   readonly snapshots: { readonly entries: number; readonly trailing: number } | undefined;
   /** Whether the faults become permanent instead of ending, and progress is checked (progress.ts). */
   readonly checksProgress: boolean;
+  /** Whether new clusters derive their tokens from the time. Nodes of older versions cannot join such a cluster. */
+  readonly raisesTokens: boolean;
   /** The maximum delay of a loop turn. */
   readonly turnDelayMs: number;
   /** The numbers of the seed's faults to omit, which is used to shrink a failing seed (shrink.ts). */
@@ -151,6 +155,7 @@ export function quietOptions(seed: number, overrides: Partial<SimulationOptions>
     shards: 48,
     votersWanted: 5,
     votersMin: 0,
+    isOneMachine: false,
     priorities: [],
     leaseMs: 900,
     isTimingAdaptive: false,
@@ -171,6 +176,7 @@ export function quietOptions(seed: number, overrides: Partial<SimulationOptions>
     isCreationDisturbed: false,
     snapshots: undefined,
     checksProgress: false,
+    raisesTokens: false,
     turnDelayMs: 0.3,
     faultsLeftOut: [],
     schedule: undefined,
@@ -241,11 +247,18 @@ export function drawOptions(seed: number): SimulationOptions {
     faultEveryMs: chance.isHit(0.5) ? chance.between(300, 1_500) : chance.between(1_500, 6_000),
     faultsForMs: chance.between(10_000, 25_000),
     isCreationDisturbed,
+    isOneMachine: new Chance(seed, 'machines').isHit(0.5),
+    raisesTokens: new Chance(seed, 'tokens').isHit(0.7),
     snapshots: chance.isHit(0.4) ? { entries: 3 + chance.below(20), trailing: chance.below(8) } : undefined,
     turnDelayMs: chance.isHit(0.8) ? 0.3 : chance.between(0.3, 15),
   });
   const isDeclared = !hasEtcd && new Chance(seed, 'declared size').isHit(0.4);
   return { ...options, votersMin: isDeclared ? Math.min(3, options.voters, options.votersWanted) : 0 };
+}
+
+/** Returns the number of voters below which stops must not take a cluster that has `voters` of them. */
+export function expectedVotersMin({ votersMin, isOneMachine }: SimulationOptions, voters: number): number {
+  return votersMin === 0 && !isOneMachine && voters >= 3 ? 3 : votersMin;
 }
 
 /** Gives every 25th seed a single voter, so that every hundred seeds include enough such clusters (strata.test.ts). */

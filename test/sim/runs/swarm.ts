@@ -10,7 +10,7 @@ import { type ClientStats, Clients } from '../clients/clients.ts';
 import { missing, missingVoters, machineStatusLines, votersOnDisk } from '../checkers/health.ts';
 import { type LogClientStats, LogClients, NO_LOG_CLIENTS } from '../clients/log-clients.ts';
 import { type FaultDone, Nemesis } from '../faults/nemesis.ts';
-import { drawOptions, type PlannedFault, type SimulationOptions } from './options.ts';
+import { drawOptions, expectedVotersMin, type PlannedFault, type SimulationOptions } from './options.ts';
 import { ProgressCheck } from './progress.ts';
 import { progressOptions } from './progress-plan.ts';
 import { type Machine, Simulation } from '../world/simulation.ts';
@@ -203,13 +203,18 @@ function stillAway(simulation: Simulation): string | undefined {
 }
 
 /**
- * Stops all nodes one by one. An undeclared cluster must then run on the last node alone, and a declared cluster on any
- * majority of its voters.
+ * Stops all nodes one by one. A cluster without a minimum must then run on the last node alone, and any other cluster on
+ * any majority of its voters.
  */
 export function stopAndStart(simulation: Simulation): void {
   const clusterId = simulation.running()[0]?.process?.cluster.clusterId;
   const aloneMs = ALONE_MS + massFailureMs(simulation);
   const order = simulation.chance.shuffled(simulation.running());
+  const leader = simulation.leader();
+  const votersMin = expectedVotersMin(
+    simulation.options,
+    (leader && simulation.view(leader))?.configuration.voters.length ?? 0,
+  );
   // The last node must be a voter, because a non-voter cannot run alone.
   const sorted = [...order.filter(({ kind }) => kind !== 'voter'), ...order.filter(({ kind }) => kind === 'voter')];
   for (const machine of sorted) leaveGracefully(simulation, machine);
@@ -222,7 +227,7 @@ export function stopAndStart(simulation: Simulation): void {
     throw new Violation(`${rival.nodeId} left before ${last.nodeId}, but its disk lists it as the only voter`);
   simulation.run(1_000);
   const declared = simulation.chance.shuffled(sorted.filter(({ nodeId }) => voters.includes(nodeId)));
-  const { votersMin, hasEtcd } = simulation.options;
+  const { hasEtcd } = simulation.options;
   const first = votersMin > 1 && !hasEtcd ? declared.slice(0, Math.floor(voters.length / 2) + 1) : [last];
   for (const machine of first) simulation.start(machine);
   mustBecome(

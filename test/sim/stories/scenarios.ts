@@ -351,6 +351,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: "all of 3 leave one at a time, and only the last one's disk allows it to run alone",
     options: {
       voters: 3,
+      isOneMachine: true,
       network: { delayMinMs: 0.1, delayMeanMs: 0.3, loss: 0.05, duplication: 0, lateness: 0, replay: 0 },
     },
     play: (simulation) => {

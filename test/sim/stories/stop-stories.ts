@@ -216,8 +216,8 @@ export const STOP_STORIES: readonly Scenario[] = [
     assert.equal(simulation.view(order[4] as Machine)?.configuration.voters.length, 3);
   }),
   story(
-    'an undeclared cluster of 5 shrinks below 3 only when a stop would cost the quorum, reports it, and grows back',
-    { voters: 5 },
+    'an undeclared cluster of 5 on one machine shrinks below 3 only when a stop would cost the quorum, and grows back',
+    { voters: 5, isOneMachine: true },
     (simulation) => {
       const warnings = collectShrinkWarnings(simulation);
       const order = simulation.chance.shuffled(simulation.machines);
@@ -325,21 +325,29 @@ export const STOP_STORIES: readonly Scenario[] = [
       assert.ok(voterNames(simulation).includes(spare.nodeId));
     },
   ),
-  story('an undeclared cluster of 3 survives two nodes that stop at once', { voters: 3 }, (simulation) => {
-    leaveTogether(simulation, simulation.chance.shuffled(simulation.machines).slice(1));
-    serves(simulation, 'the last one');
-  }),
-  story('an undeclared cluster of 3 does not shrink because a voter is slow', { voters: 3 }, (simulation) => {
-    const stopping = followerOf(simulation);
-    const slow = simulation.machines.find((one) => one !== stopping && one !== leaderOf(simulation)) as Machine;
-    simulation.request(stopping, { kind: 'drain' });
-    simulation.run(2_000);
-    slow.process?.pause(1_200, 'stopped');
-    simulation.run(500);
-    leaveTogether(simulation, [stopping]);
-    serves(simulation, 'the other two');
-    assert.deepEqual(voterNames(simulation), names(simulation.machines), 'all three still vote');
-  }),
+  story(
+    'an undeclared cluster of 3 survives two nodes that stop at once on its machine',
+    { voters: 3, isOneMachine: true },
+    (simulation) => {
+      leaveTogether(simulation, simulation.chance.shuffled(simulation.machines).slice(1));
+      serves(simulation, 'the last one');
+    },
+  ),
+  story(
+    'an undeclared cluster of 3 does not shrink because a voter is slow',
+    { voters: 3, isOneMachine: true },
+    (simulation) => {
+      const stopping = followerOf(simulation);
+      const slow = simulation.machines.find((one) => one !== stopping && one !== leaderOf(simulation)) as Machine;
+      simulation.request(stopping, { kind: 'drain' });
+      simulation.run(2_000);
+      slow.process?.pause(1_200, 'stopped');
+      simulation.run(500);
+      leaveTogether(simulation, [stopping]);
+      serves(simulation, 'the other two');
+      assert.deepEqual(voterNames(simulation), names(simulation.machines), 'all three still vote');
+    },
+  ),
   story(
     'a spare node takes over the vote of a stopping voter',
     { voters: 4, votersWanted: 3, votersMin: 3 },

@@ -66,6 +66,8 @@ export interface Machine {
   readonly rate: number;
   /** The number that determines the ports that the machine binds. Changing it changes the address. */
   address: number;
+  /** The first two bytes of its address. */
+  readonly subnet: string;
   /** An IP address that replaces the one derived from `address`. */
   host?: string;
   /** Whether the machine belongs to a second cluster on the same network (neighbor-cluster.ts). */
@@ -175,6 +177,7 @@ export class Simulation implements ProcessHost {
       kind,
       rate: 1 + chance.between(-this.options.clockDrift, this.options.clockDrift),
       address: 0,
+      subnet: this.options.isOneMachine ? '127.0' : '10.0',
       boots: 0,
       process: undefined,
       hasLeft: false,
@@ -402,7 +405,7 @@ export class Simulation implements ProcessHost {
   }
 
   #configOf(machine: Machine, gossip: Endpoint, clock: SimulatedClock): ClusterConfig {
-    const { snapshots, founders } = this.options;
+    const { snapshots, founders, raisesTokens } = this.options;
     return {
       // Every second cluster compacts its log constantly, and all clusters compare their states frequently.
       snapshots: {
@@ -424,9 +427,15 @@ export class Simulation implements ProcessHost {
       clusterName: CLUSTER_NAME,
       kind: machine.kind,
       reads: machine.reads,
-      creation: { isZeroconf: founders === undefined, isBootstrap: false, expect: 0, initialNodes: founders ?? [] },
+      creation: {
+        isZeroconf: founders === undefined,
+        isBootstrap: false,
+        expect: 0,
+        initialNodes: founders ?? [],
+        raisesTokens,
+      },
       ...(this.options.hasJoinName && {
-        creation: { isZeroconf: false, isBootstrap: false, expect: 3 },
+        creation: { isZeroconf: false, isBootstrap: false, expect: 3, raisesTokens },
         discovery: { zeroconf: false, join: true, remembersPeers: machine.directory.peers.length > 0 },
       }),
       isAutoJoin: true,
@@ -465,7 +474,7 @@ export function calm(network: NetworkOptions): NetworkOptions {
 }
 
 export function hostOf(machine: Machine): string {
-  return machine.host ?? `10.0.${machine.address}.${machine.number + 1}`;
+  return machine.host ?? `${machine.subnet}.${machine.address}.${machine.number + 1}`;
 }
 
 function endpointsOf(machine: Machine): ReadonlyMap<PortName, Endpoint> {

@@ -18,6 +18,7 @@ import type { Replica } from '../replica/replica.ts';
 import type { ShardHold, ShardHolds } from '../shards/shard-holds.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
 import type { ClusterTiming } from '../timing/cluster-timing.ts';
+import type { ClusterSize } from '../voters/cluster-size.ts';
 import type { GracefulLeave } from '../voters/graceful-leave.ts';
 import type { LeavePhase } from '../voters/leave-steps.ts';
 import type { Pauses } from '../voters/pauses.ts';
@@ -100,8 +101,9 @@ export interface NodeStateInput {
   readonly syncMs?: number | undefined;
   readonly startedAt: MonotonicMs;
   readonly stateSince: MonotonicMs;
-  /** The value of `--bootstrap-expect`, or 0 if it is not set. */
+  /** The number of new nodes that must find each other, or 0 if the options do not specify it. */
   readonly expect: number;
+  readonly isZeroconf?: boolean;
   /** The nodes in `--initial-cluster`, or an empty list if it is not set. */
   readonly initialNodes: readonly NodeId[];
   /** Whether the options allow this node to create a cluster. */
@@ -124,6 +126,7 @@ interface NodeStateContext extends Pick<BaseContext, 'config'> {
   readonly nodeState: Pick<NodeStateTracker, 'hasSeenLeader' | 'leader' | 'leaderChangedAt' | 'stateSince'>;
   readonly ownMember: {
     readonly supersededBy: ClusterId | undefined;
+    readonly size: Pick<ClusterSize, 'votersMin'>;
     readonly features: Pick<Features, 'requiredUpgrade'>;
     readonly pauses: Pick<Pauses, 'active'>;
     readonly replica: Pick<
@@ -205,13 +208,14 @@ export function buildNodeStateInput(
     conflict: clusterIdentity.conflict,
     dataDir: config.dataDir,
     locations,
-    mayHaveShrunk: !nodeState.hasSeenLeader && (config.votersMin ?? 0) < replica.configuration.voters.length,
+    mayHaveShrunk: !nodeState.hasSeenLeader && ownMember.size.votersMin < replica.configuration.voters.length,
     leaderLostAt: nodeState.leaderChangedAt,
     electionMs: ownMember.timing.current.electionMs,
     syncMs: replica.raft?.latestSyncMs,
     stateSince: nodeState.stateSince,
     startedAt: config.startedAt,
     expect: clusterCreation.expect,
+    isZeroconf: config.creation.isZeroconf,
     initialNodes: clusterCreation.initialNodes,
     mayCreate: clusterCreation.mayCreate,
     awaited: clusterIdentity.awaited,

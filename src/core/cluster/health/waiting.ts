@@ -304,12 +304,17 @@ function initialNodesAdvice({ self, initialNodes, aliveOthers }: NodeStateInput)
   return `${count}, and these are missing: ${missing.join(', ')}; start them, or check their --name and --cluster-name`;
 }
 
-/** Returns the advice for `--bootstrap-expect`, stating how many nodes are missing and which are present. */
-function expectedAdvice({ self, expect, aliveOthers }: NodeStateInput): string {
+/** Returns the advice for a declared size, stating how many nodes are missing and which are present. */
+function expectedAdvice({ self, expect, isZeroconf, aliveOthers }: NodeStateInput): string {
   const here = [nodeIdOf(self), ...aliveOthers().map(({ node }) => node)].sort();
   const missing = expect - here.length;
   const present = `${here.length} of ${expect} expected nodes are present (${here.join(', ')})`;
   if (missing <= 0) return `${present}, and one of them will create the cluster`;
   const more = missing === 1 ? 'one more node is needed' : `${missing} more nodes are needed`;
-  return `${more}: ${present}; start the others, or check their --join and --cluster-name`;
+  if (!isZeroconf) return `${more}: ${present}; start the others, or check their --join and --cluster-name`;
+  const found = here.length === 1 ? `this node has found no other, and ${expect} are expected` : present;
+  return (
+    `${more}: ${found}; start the others with the same --cluster-name. If they are running, the network may block ` +
+    'multicast (mDNS, UDP port 5353): list their addresses with --join'
+  );
 }

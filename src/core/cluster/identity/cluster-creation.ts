@@ -43,11 +43,11 @@ export interface CreationMode {
   readonly isZeroconf: boolean;
   /** Set by `--bootstrap`, which creates the cluster immediately. */
   readonly isBootstrap: boolean;
-  /** The value of `--bootstrap-expect`, or 0 if it is not set. */
+  /** The value of `--bootstrap-expect`, or of `--min-voters` with `--zeroconf`, or 0 if neither is set. */
   readonly expect: number;
   /** The nodes in `--initial-cluster`. A majority of them must be present to create the cluster. */
   readonly initialNodes?: readonly NodeId[];
-  /** Set by `--raise-tokens`. */
+  /** Whether the new cluster's fencing tokens start at a floor that is derived from the time. */
   readonly raisesTokens?: boolean;
 }
 
@@ -111,10 +111,11 @@ export class ClusterCreation {
         now - this.#stableSince >= delayMs + (ranked.length === initialNodes.length ? 0 : INITIAL_NODES_TIMEOUT_MS)
       );
     }
+    const { expect, isZeroconf } = this.#mode;
+    if (isZeroconf && !input.hasSearchResponse) return false;
     // More nodes than expected may be starting, and one of them may already be creating the cluster.
-    const { expect } = this.#mode;
     if (expect > 0) return ranked.length >= expect && now - this.#stableSince >= delayMs + (expect > 1 ? STABLE_MS : 0);
-    return this.#mode.isZeroconf && input.hasSearchResponse && now - this.#stableSince >= STABLE_MS + delayMs;
+    return isZeroconf && now - this.#stableSince >= STABLE_MS + delayMs;
   }
 }
 

@@ -6,7 +6,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type AbandonedCluster, ABANDONED_MAX } from '../../../model/cluster/abandoned-cluster.ts';
-import type { ClusterClaim } from '../../../model/cluster/cluster-claim.ts';
+import type { ClusterClaim, IssuedTokens } from '../../../model/cluster/cluster-claim.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
@@ -146,12 +146,9 @@ export class ClusterIdentity {
     return this.#isBound ? this.#others.successorOf(this.#clusterId) : this.#reportedSuccessor;
   }
 
-  /**
-   * The highest fencing token issued by the clusters that have yielded to this one, or 0 if there are none. This
-   * cluster's tokens must be higher.
-   */
-  get yieldedEpoch(): number {
-    return this.#clusterId === undefined ? 0 : this.#others.epochOfYielded(this.#clusterId);
+  /** The highest fencing tokens of the clusters that have yielded to this one. This cluster's must be higher. */
+  get yieldedTokens(): IssuedTokens {
+    return this.#others.tokensOfYielded(this.#clusterId);
   }
 
   get isBound(): boolean {

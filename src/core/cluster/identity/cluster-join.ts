@@ -23,10 +23,9 @@ import { OwnMember } from '../own-member.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Peer } from '../peers/peers.ts';
 import type { ConsensusEffect } from '../replica/consensus.ts';
-import { EpochLift } from '../replica/epoch-lift.ts';
-import { raisedLog } from '../replica/recovered-state.ts';
 import type { NewCluster } from '../replica/replicated-state.ts';
-import { FLOOR_TIME_MAX_MS, floorsAt } from '../replica/token-floor.ts';
+import { isPlausibleTime } from '../replica/token-floor.ts';
+import { TokenLift } from '../replica/token-lift.ts';
 import { logOfNewCluster, mintBoot, mintClusterId } from './cluster-creation.ts';
 import { isOnlyVoter } from './cluster-identity.ts';
 import { conflictAdvice } from './conflict-advice.ts';
@@ -40,7 +39,7 @@ export class ClusterJoin {
   /** The creation time in the last creation record that this process has written, if it has written one. */
   createdMs: number | undefined;
   readonly #context: ClusterContext;
-  readonly #epochLift: EpochLift;
+  readonly #tokenLift: TokenLift;
   /** The cluster whose ID is being written to disk. `log` is set if this node is creating the cluster. */
   #pending: { readonly clusterId: ClusterId; readonly log: RecoveredLog | undefined } | undefined;
   #isResetting = false;
@@ -50,7 +49,7 @@ export class ClusterJoin {
 
   constructor(context: ClusterContext) {
     this.#context = context;
-    this.#epochLift = new EpochLift(context);
+    this.#tokenLift = new TokenLift(context);
   }
 
   /**
@@ -69,7 +68,7 @@ export class ClusterJoin {
 
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#pending !== undefined || this.#isResetting) return;
-    this.#epochLift.evaluate(now, effects);
+    this.#tokenLift.evaluate(now, effects);
     const { config, clusterIdentity, locations, ownMember, router } = this.#context;
     const { voters, learners } = ownMember.replica.configuration;
     // A node that has always been alone has no cluster to wait for once its data is gone.
@@ -208,11 +207,7 @@ export class ClusterJoin {
       notify({ kind: 'clusterJoined', clusterId }, effects);
       return;
     }
-    const { hardState, entries, snapshot } = pending.log;
-    if (snapshot !== undefined) {
-      effects.push({ kind: 'installSnapshot', meta: snapshot.meta, bytes: snapshot.bytes.slice() });
-      return;
-    }
+    const { hardState, entries } = pending.log;
     effects.push({
       kind: 'persist',
       batch: { batchSeq: CREATION_BATCH, underTerm: hardState.term, hardState, entries },
@@ -223,13 +218,8 @@ export class ClusterJoin {
    * Returns true if the batch held the first entries of a new cluster, in which case Raft did not request the write.
    */
   onPersisted(batchSeq: number, now: MonotonicMs, effects: ClusterEffect[]): boolean {
-    return batchSeq === CREATION_BATCH && this.finishCreation(now, effects);
-  }
-
-  /** Opens the new cluster's log, which has become durable. Returns false if this node is not creating a cluster. */
-  finishCreation(now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const pending = this.#pending;
-    if (pending?.log === undefined) return false;
+    if (batchSeq !== CREATION_BATCH || pending?.log === undefined) return false;
     this.#pending = undefined;
     notify({ kind: 'clusterFounded', clusterId: pending.clusterId }, effects);
     this.#context.ownMember.hash.onCreated(effects);
@@ -272,6 +262,7 @@ export class ClusterJoin {
   #openShared(etcd: StandaloneEtcdConfig, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, peers, random, ownMember } = this.#context;
     const { self, replica } = ownMember;
+    if (config.kind === 'voter' && this.#stopForWrongClock(now, effects)) return;
     const newCluster = (): ReturnType<EtcdLogConfig['newCluster']> => ({
       clusterId: mintClusterId(random),
       command: encodeCommand({ kind: 'create', ...this.#creationRecord(now) }),
@@ -307,21 +298,32 @@ export class ClusterJoin {
     const { clusterName, sharding, shardHash } = config;
     const createdMs = Math.round(this.#context.wallMs(now));
     this.createdMs = createdMs;
-    return { clusterName, createdMs, shardCount: sharding.shardCount, shardHash, timing: ownTiming(config) };
+    const { raisesTokens } = config.creation;
+    return {
+      clusterName,
+      createdMs,
+      shardCount: sharding.shardCount,
+      shardHash,
+      raisesTokens,
+      timing: ownTiming(config),
+    };
+  }
+
+  /** Returns true if the node stops, because the tokens of a cluster that it creates could be lower than earlier ones. */
+  #stopForWrongClock(now: MonotonicMs, effects: ClusterEffect[]): boolean {
+    if (this.#context.config.creation.raisesTokens !== true || isPlausibleTime(this.#context.wallMs(now))) return false;
+    const reason =
+      "a new cluster derives its fencing tokens from the current time, but this machine's clock is wrong: set the " +
+      'clock and start again, or pass --raise-tokens=false to start the tokens at 1';
+    effects.push({ kind: 'stop', reason, exitCode: 78 });
+    return true;
   }
 
   #create(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { raisesTokens = false } = this.#context.config.creation;
-    const creation = this.#creationRecord(now);
-    if (raisesTokens && (floorsAt(creation.createdMs).term === 0 || creation.createdMs > FLOOR_TIME_MAX_MS)) {
-      const reason =
-        "--raise-tokens needs the current time, but this machine's clock is wrong: set it, and start again";
-      effects.push({ kind: 'stop', reason, exitCode: 78 });
-      return;
-    }
-    const log = logOfNewCluster(this.#context.ownMember.self, creation);
+    if (this.#stopForWrongClock(now, effects)) return;
+    const log = logOfNewCluster(this.#context.ownMember.self, this.#creationRecord(now));
     const clusterId = mintClusterId(this.#context.random);
-    this.#pending = { clusterId, log: raisesTokens ? raisedLog(log, clusterId) : log };
+    this.#pending = { clusterId, log };
     effects.push({ kind: 'identify', clusterId });
   }
 

@@ -21,7 +21,7 @@ export type Verdict = 'ignore' | 'yield' | 'prevail' | 'compare';
 /** What a node knows about its own cluster, apart from its claim. */
 export interface OwnCluster {
   readonly status: MergeStatus;
-  /** The end of the log. A restore raises it far above the original's fencing tokens. */
+  /** The end of the log. A restore raises it far above the original's. */
   readonly lastIndex: number;
 }
 
@@ -51,7 +51,7 @@ export function mustYield(own: OwnCluster, ours: ClusterClaim, status: MergeStat
   const verdict = verdictFor(we, they);
   if (verdict !== 'yield' && !(verdict === 'compare' && prevails(theirs, ours))) return false;
   if (areCopyAndOriginal(we, they))
-    return isRestoredCopy(we) && ours.voters === 1 && theirs.voters > 1 && own.lastIndex > theirs.highestEpoch;
+    return isRestoredCopy(we) && ours.voters === 1 && theirs.voters > 1 && own.lastIndex > theirs.mapIndex;
   // An older version does not publish its hash and shard count, which may differ.
   return we.profile?.contents !== 'shards' || we.profile.layout === they.profile?.layout;
 }
@@ -65,7 +65,7 @@ export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
   if (one.voters !== other.voters) return one.voters > other.voters;
   if (one.learners !== other.learners) return one.learners > other.learners;
   if (one.hasKeys !== other.hasKeys) return one.hasKeys;
-  if (one.highestEpoch !== other.highestEpoch) return one.highestEpoch > other.highestEpoch;
+  if (one.mapIndex !== other.mapIndex) return one.mapIndex > other.mapIndex;
   return one.clusterId < other.clusterId;
 }
 

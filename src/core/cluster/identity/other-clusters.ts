@@ -4,7 +4,7 @@
  * happens to its voters or the network. duplicates.md explains how to move its nodes to the other cluster.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { ClusterClaim } from '../../../model/cluster/cluster-claim.ts';
+import { type ClusterClaim, higherTokens, type IssuedTokens, NO_TOKENS } from '../../../model/cluster/cluster-claim.ts';
 import type { ClusterId, MemberId } from '../../../model/ids.ts';
 import { parseMergeStatus } from '../../../model/cluster/merge-status.ts';
 import type { Yielded } from '../../../model/cluster/yielded-cluster.ts';
@@ -106,26 +106,28 @@ export class OtherClusters {
     // A cluster that runs an older version yields only if it has a single voter and no keys, and only to another such
     // cluster with a smaller ID.
     const isSameKind = isEmpty && voters <= 1 && !ours.hasKeys && ours.voters <= 1;
-    const epoch = isSameKind ? ours.highestEpoch : Number.MAX_SAFE_INTEGER;
+    const mapIndex = isSameKind ? ours.mapIndex : Number.MAX_SAFE_INTEGER;
     other.claim = {
       clusterId,
       isLed: true,
       voters,
       learners: ours.learners,
       hasKeys: !isEmpty,
-      highestEpoch: epoch,
+      mapIndex,
+      highestEpoch: 0,
+      revision: 0,
       lowestEpoch: Number.MAX_SAFE_INTEGER,
       replaces: [],
       yieldsTo: undefined,
     };
   }
 
-  /** Returns the highest fencing token of all clusters that have yielded to this one, or 0 if there are none. */
-  epochOfYielded(ours: ClusterId): number {
-    let highest = 0;
+  /** Returns the highest fencing tokens of all clusters that have yielded to this one, or 0 if there are none. */
+  tokensOfYielded(ours: ClusterId | undefined): IssuedTokens {
+    let tokens = NO_TOKENS;
     for (const { claim } of this.#others.values())
-      if (claim?.yieldsTo === ours) highest = Math.max(highest, claim.highestEpoch);
-    return highest;
+      if (ours !== undefined && claim?.yieldsTo === ours) tokens = higherTokens(tokens, claim);
+    return tokens;
   }
 
   claimOf(clusterId: ClusterId): ClusterClaim | undefined {

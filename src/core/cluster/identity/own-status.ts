@@ -42,7 +42,7 @@ export interface OwnStatusContext extends Pick<BaseContext, 'config' | 'recovere
     readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'raft' | 'state' | 'yieldsTo'>;
     readonly self: MemberId;
     readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
-    readonly size: Pick<ClusterSize, 'votersMin'>;
+    readonly size: Pick<ClusterSize, 'declaredVotersMin'>;
   };
   readonly peers: Pick<Peers, 'hasOtherCluster' | 'peer' | 'withVoterRole'>;
   readonly startCheck: Pick<StartCheck, 'isOver' | 'isReplaying'>;
@@ -168,7 +168,7 @@ export class OwnStatus implements OwnCluster {
     const { config, ownMember, startCheck } = this.#context;
     const { replica, size } = ownMember;
     if (!startCheck.isOver) return 'ranked';
-    const { votersMin } = size;
+    const votersMin = size.declaredVotersMin;
     // A first start can split. With mDNS, all nodes on the network that share a name are meant to be one cluster.
     const mayBeSplit = config.creation.isZeroconf || replica.configuration.voters.length < Math.max(2, votersMin);
     if (mayBeSplit && !this.#hasKeysOnDisk && !this.#hasAppliedData())

@@ -46,6 +46,8 @@ export function fallbackLimits(quotaBytes: number): HistoryLimits {
 /** The figures of the store that the schedule needs. */
 export interface StorePosition {
   readonly revision: Revision;
+  /** The revision of the empty store. There is nothing to compact up to it. */
+  readonly firstRevision: Revision;
   readonly compacted: Revision;
   /** The first revision whose events are still in memory. */
   readonly eventsFrom: Revision;
@@ -109,12 +111,12 @@ export class CompactionSchedule {
     // The size of the history is known only once the previous compaction has freed its memory.
     if (this.#setting === undefined && excess > 0 && store.eventsFrom >= store.compacted) {
       const revision = this.#revisionFreeing(store, excess + SPARE_BYTES);
-      if (revision > store.compacted) return { revision, isEarly: revision > this.#revisionAt(now - AGE_MIN_MS) };
+      if (revision > oldestRevision(store)) return { revision, isEarly: revision > this.#revisionAt(now - AGE_MIN_MS) };
     }
     if (this.#dueAt === undefined || now < this.#dueAt) return undefined;
     this.#dueAt = now + this.#intervalMs;
     const revision = this.#scheduledRevision(store, now);
-    return revision > store.compacted ? { revision, isEarly: false } : undefined;
+    return revision > oldestRevision(store) ? { revision, isEarly: false } : undefined;
   }
 
   #scheduledRevision(store: StorePosition, now: MonotonicMs): Revision {
@@ -135,7 +137,7 @@ export class CompactionSchedule {
 
   /** Estimates the revision to compact to in order to free `bytes`, by interpolating between the marks. */
   #revisionFreeing(store: StorePosition, bytes: number): Revision {
-    let low = { revision: store.compacted, supersededBytes: store.supersededBytes - store.historyBytes };
+    let low = { revision: oldestRevision(store), supersededBytes: store.supersededBytes - store.historyBytes };
     const wanted = low.supersededBytes + bytes;
     for (const high of [...this.#marks, store]) {
       if (high.revision <= low.revision) continue;
@@ -147,4 +149,8 @@ export class CompactionSchedule {
     }
     return store.revision;
   }
+}
+
+function oldestRevision({ compacted, firstRevision }: StorePosition): Revision {
+  return Math.max(compacted, firstRevision);
 }

@@ -10,7 +10,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
 import type { ClusterId, LogIndex, MemberId, RequestId } from '../../../model/ids.ts';
 import type { Reader } from '../../../model/kv/item-list.ts';
-import type { KvReply, KvRequest } from '../../../model/kv/kv.ts';
+import type { KvReply, KvRequest, Revision } from '../../../model/kv/kv.ts';
 import type { Entry } from '../../../model/cluster/log.ts';
 import type { NodeKind } from '../../../model/node/node-state.ts';
 import type { KvServiceStats } from '../../../model/node/node-stats.ts';
@@ -234,6 +234,11 @@ export class KvService {
   beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
     const request: ForwardedKvRequest = { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits: HISTORY }) };
     this.#accept({ kind: 'nobody' }, request, { hops: 0, until: now + this.#leaderTimeoutMs }, now, effects);
+  }
+
+  /** On the leader, makes the store skip to `revision`. The feature `token-floor` must be enabled. */
+  raiseRevision(revision: Revision, now: MonotonicMs): void {
+    this.#proposals.space.propose({ kind: 'raiseRevision', revision }, now);
   }
 
   #readStoreRequest(request: Exclude<StoreRequest, { kind: 'hash' }>): ForwardedStoreRequest | string {

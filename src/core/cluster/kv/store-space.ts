@@ -114,7 +114,7 @@ export class StoreSpace {
     if (compaction === undefined) return;
     const { revision, isEarly } = compaction;
     this.#proposed = { revision, retryAt: now + RETRY_MS };
-    this.#add({ kind: 'compact', revision }, now);
+    this.propose({ kind: 'compact', revision }, now);
     if (!isEarly || now < this.#warnAt) return;
     this.#warnAt = now + WARNING_INTERVAL_MS;
     warn(
@@ -140,14 +140,15 @@ export class StoreSpace {
     const upgraded = canDowngrade ? fallbackLimits(this.#quotaBytes) : UNLIMITED_HISTORY;
     const limits = isUpgraded ? upgraded : HISTORY;
     const { revisions, bytes } = kv.historyLimits;
-    if (revisions !== limits.revisions || bytes !== limits.bytes) this.#add({ kind: 'keepHistory', limits }, now);
+    if (revisions !== limits.revisions || bytes !== limits.bytes) this.propose({ kind: 'keepHistory', limits }, now);
     // The feature prevents a downgrade, so it is enabled only when the store is about to need it.
     const neededFrom = KV_BYTES_MAX * (this.#quotaBytes > KV_BYTES_MAX ? 1 / 2 : 7 / 8);
     if (this.#quotaBytes + reserveBytes(this.#quotaBytes) > KV_BYTES_MAX && kv.position.bytes > neededFrom)
       features.enable('large-store', now, effects);
   }
 
-  #add(item: KvItem, now: MonotonicMs): void {
+  /** Proposes an item that only the leader writes. */
+  propose(item: KvItem, now: MonotonicMs): void {
     this.#pending.open += 1;
     const request = { kind: 'item', item: encodeKvItem(item) } as const;
     this.#propose({ caller: { kind: 'nobody' }, request, hops: 0, deadline: now });

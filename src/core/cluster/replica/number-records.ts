@@ -14,6 +14,7 @@ import type { ReplicatedState } from './replicated-state.ts';
  * The name of a record:
  *
  * - `min-voters`: the declared minimum number of voters.
+ * - `several-machines`: 1 if the cluster has had three voters on several machines, which implies a minimum of three.
  * - `declared-size`: the number of voters that the cluster was declared with, if it is above the minimum and above 3.
  * - `shrunk-from`: the number of voters before graceful stops reduced it.
  * - `all-read`: the highest feature supported by all members of the Raft group, according to their last known tags.
@@ -22,6 +23,7 @@ import type { ReplicatedState } from './replicated-state.ts';
  */
 export type RecordName =
   | 'min-voters'
+  | 'several-machines'
   | 'declared-size'
   | 'shrunk-from'
   | 'all-read'
@@ -33,6 +35,7 @@ const VALUE_MAX = 15;
 
 const MEMBERS: Readonly<Record<RecordName, readonly MemberId[]>> = {
   'min-voters': listMembers('min-voters'),
+  'several-machines': listMembers('several-machines').slice(0, 1),
   'declared-size': listMembers('declared-size'),
   'shrunk-from': listMembers('shrunk-from'),
   'all-read': listMembers('all-read'),

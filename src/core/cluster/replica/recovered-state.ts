@@ -96,7 +96,8 @@ function force(
   const found = summarizeReplay(log, { state, map });
   const { voters, votersOutgoing, learners } = found.configuration;
   const floors = floorsAt(floorMs ?? 0);
-  const floorNeededMs = firstTimeAbove(found.last.index, keepsRevision ? 0 : state.kv.revision);
+  const highestEpoch = Math.max(found.last.index, map.active?.committedAt ?? 0, state.epochFloor) as LogIndex;
+  const floorNeededMs = firstTimeAbove(highestEpoch, keepsRevision ? 0 : state.kv.revision);
   const base = {
     term: Math.max(floors.term, log.hardState.term + 1) as Term,
     index: Math.max(floors.index, found.last.index + (floorMs === undefined ? 1 : 2)) as LogIndex,
@@ -125,16 +126,6 @@ function force(
   if (clusterName !== undefined) state.rename(clusterName);
   if (!keepsRevision) state.kv.jump(Math.max(floors.revision - state.kv.revision, 1), base.index);
   return { ...found, base, revision: state.kv.revision, floorNeededMs };
-}
-
-/** Turns a new cluster's first entries into a snapshot whose counters start at the floors for its creation time. */
-export function raisedLog(log: RecoveredLog, clusterId: ClusterId): RecoveredLog {
-  const { state, map } = replay(log);
-  const { index, term, revision } = floorsAt(state.creation?.createdMs ?? 0);
-  state.kv.jump(revision - state.kv.revision, index);
-  const meta = { clusterId, lastLog: { index, term }, configuration: state.configuration, configurationIndex: index };
-  const snapshot = { meta, bytes: state.image(map.image()) };
-  return { ...log, hardState: { term, vote: null }, snapshot, entries: [], commitHint: index };
 }
 
 /**
@@ -216,7 +207,7 @@ function replay({ snapshot, entries }: RecoveredLog, inParts?: ImageInParts): Re
     const applied = state.apply(entry);
     if (applied.kind !== 'shard') continue;
     const command = decodeShardCommand(applied.bytes, map.active);
-    if (!(command instanceof DecodeError)) map.apply(entry.index, entry.term, command);
+    if (!(command instanceof DecodeError)) map.apply(entry.index, entry.term, command, state.epochFloor);
   }
   return { state, map };
 }

@@ -249,7 +249,7 @@ export class Replica {
     this.#client.startWith(leader, now);
   }
 
-  /** The time of the last Raft message from a leader. */
+  /** The time of the last entries or heartbeat from a leader. */
   get leaderHeardAt(): MonotonicMs {
     return this.#leaderHeardAt;
   }
@@ -426,7 +426,7 @@ export class Replica {
 
   /** Responds to a follower's poll. Without a leader, not responding makes the follower switch to another voter. */
   respondToPoll(to: MemberId, when: 'routine' | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.raftLeader !== undefined) this.#sendEntries(to, when, now, effects);
+    if (this.#hasLiveLeaderAt(now)) this.#sendEntries(to, when, now, effects);
   }
 
   check(): void {
@@ -442,7 +442,7 @@ export class Replica {
       case 'follow':
         // Without a leader, this node's entries may be stale. Not responding makes the follower switch to another
         // voter.
-        if (this.raftLeader === undefined || !features.mayFollow(from, message.reads, effects)) return;
+        if (!this.#hasLiveLeaderAt(now) || !features.mayFollow(from, message.reads, effects)) return;
         if (this.#followers.onFollow(from, message.appliedIndex, now, this.links.has(from)))
           this.#onPoll(from, now, effects);
         return;
@@ -519,9 +519,10 @@ export class Replica {
     this.step({ kind: 'message', from, message }, now, effects);
     // Check the sender after the step, so that the first message from a new leader also updates the time.
     if (from !== this.#consensus.leader) return;
+    // A leader that has lost its quorum still asks for votes and rejects reads, which must not count as leading.
+    if (message.kind !== 'appendReq' && message.kind !== 'heartbeat') return;
     this.#leaderHeardAt = now;
-    if (message.kind === 'appendReq' || message.kind === 'heartbeat')
-      this.catchUp.onCommitIndex(from, message.commit, now);
+    this.catchUp.onCommitIndex(from, message.commit, now);
   }
 
   #perform(out: readonly ConsensusEffect[], now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -664,7 +665,7 @@ export class Replica {
     if (entries === undefined) this.snapshots.send(to, false, now, effects);
     const message = {
       kind: 'followEntries',
-      leader: leader && nodeIdOf(leader),
+      leader: leader !== undefined && this.#hasLiveLeaderAt(now) ? nodeIdOf(leader) : undefined,
       term,
       commitIndex,
       entries: entries ?? [],

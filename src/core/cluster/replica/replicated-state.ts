@@ -13,7 +13,7 @@ import { type CapturedKv, type EntryFacts, Kv, readKv, type RestoredKv, type Wan
 import { featureNumber } from '../../../model/cluster/features.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from '../../../model/ids.ts';
 import { isClusterId, isMemberId, isNodeId, memberId, nodeIdOf, NO_INDEX, NO_TERM } from '../../../model/ids.ts';
-import type { KvReply } from '../../../model/kv/kv.ts';
+import type { KvReply, Revision } from '../../../model/kv/kv.ts';
 import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../model/cluster/log.ts';
 import { EMPTY_CONFIGURATION } from '../../../model/cluster/log.ts';
 import type { Pause } from '../../../model/cluster/pause.ts';
@@ -46,6 +46,8 @@ const SECTION_FEATURES = 11;
 const SECTION_PAUSES = 12;
 /** Present only if the `timing` feature is enabled. */
 const SECTION_TIMING = 13;
+/** Present only if the `token-floor` feature is enabled. */
+const SECTION_FLOORS = 14;
 /** The number of keys, or KiB of values, per step when serializing a whole image, and when only measuring one. */
 const WRITE_STEP_MAX = 500;
 const MEASURE_STEP_MAX = 16_384;
@@ -68,6 +70,16 @@ export interface CreationRecord {
 /** The settings of a new cluster. The state keeps the hash as a feature, which locks out older versions. */
 export interface NewCluster extends CreationRecord {
   readonly shardHash?: ShardHash | undefined;
+  /** Whether the fencing tokens start at the floors for `createdMs` (token-floor.ts), instead of at 1. */
+  readonly raisesTokens?: boolean | undefined;
+}
+
+/** The lower bounds of the fencing tokens. */
+interface TokenFloors {
+  /** The lowest epoch that a shard map can assign. */
+  readonly epoch: LogIndex;
+  /** The revision of the empty store. */
+  readonly revision: Revision;
 }
 
 /** The result of applying an entry, which is passed to the affected components. */
@@ -109,6 +121,7 @@ export class ReplicatedState {
   #permit: RestartPermit | undefined;
   #pauses: readonly Pause[] = [];
   #timing: AppliedTiming | undefined;
+  #floors: TokenFloors | undefined;
   readonly #features: Set<number> = new Set();
   #highestFeature = 0;
   #isLoading = false;
@@ -144,9 +157,17 @@ export class ReplicatedState {
     this.#baseDigest = undefined;
   }
 
-  /** Whether the store is as it was when the cluster was created, with or without `--raise-tokens`. */
+  /**
+   * Whether the store is as it was when the cluster was created. Before 0.11.0, `--raise-tokens` raised the revision
+   * without recording a floor.
+   */
   get isStoreUnused(): boolean {
     return this.kv.isUntouched || this.kv.isUntouchedAt(floorsAt(this.#creation?.createdMs ?? 0).revision);
+  }
+
+  /** The lowest epoch that a shard map can assign, or 0 if the log index alone determines it. */
+  get epochFloor(): LogIndex {
+    return this.#floors?.epoch ?? NO_INDEX;
   }
 
   /** The cluster's hash. It is valid once {@link creation} is defined. */
@@ -313,6 +334,9 @@ export class ReplicatedState {
     const timing = this.#timing;
     if (timing !== undefined)
       out.u8(SECTION_TIMING).section((section) => writeTimingRecord(section.varint(timing.index), timing));
+    const floors = this.#floors;
+    if (floors !== undefined)
+      out.u8(SECTION_FLOORS).section((section) => section.varint(floors.epoch).varint(floors.revision));
     const permit = this.#permit;
     if (permit === undefined) return;
     out.u8(SECTION_PERMIT).section((section) => {
@@ -336,19 +360,20 @@ export class ReplicatedState {
    */
   replaceBy(
     meta: SnapshotMeta,
-    { creation, excluded, shardImage, kv, permit, pauses, timing, features }: ReadImage,
+    { creation, excluded, shardImage, kv, permit, pauses, timing, floors, features }: ReadImage,
   ): Uint8Array {
     this.#baseDigest = undefined;
     this.#isLoading = false;
     this.#permit = permit;
     this.#pauses = pauses;
     this.#timing = timing;
+    this.#floors = floors;
     this.#features.clear();
     for (const feature of features) this.#features.add(feature);
     this.#highestFeature = Math.max(0, ...features);
     this.kv.isLarge = this.#features.has(featureNumber('large-store'));
-    if (kv === undefined) this.kv.clear();
-    else this.kv.replaceBy(kv);
+    if (kv === undefined) this.kv.clear(floors?.revision);
+    else this.kv.replaceBy(kv, floors?.revision);
     this.#appliedIndex = meta.lastLog.index;
     this.#appliedTerm = meta.lastLog.term;
     this.#configuration = meta.configuration;
@@ -375,9 +400,13 @@ export class ReplicatedState {
     switch (command.kind) {
       case 'create':
         // Ignore any later creation record, because nodes already rely on the first one.
-        if (this.#creation === undefined && command.shardHash === 'murmur3') this.#enable(featureNumber('murmur3'));
-        this.#creation ??= toCreationRecord(command);
+        if (this.#creation === undefined) this.#create(command);
         return { kind: 'created' };
+      case 'raiseEpochs': {
+        const epoch = Math.max(this.epochFloor, command.floor) as LogIndex;
+        this.#floors = { epoch, revision: this.kv.position.firstRevision };
+        return { kind: 'nothing' };
+      }
       case 'shard':
         return { kind: 'shard', bytes: command.bytes };
       case 'kv': {
@@ -421,6 +450,16 @@ export class ReplicatedState {
       case 'harmless':
         return { kind: 'nothing' };
     }
+  }
+
+  #create(command: Extract<Command, { kind: 'create' }>): void {
+    this.#creation = toCreationRecord(command);
+    if (command.shardHash === 'murmur3') this.#enable(featureNumber('murmur3'));
+    if (command.raisesTokens !== true) return;
+    this.#enable(featureNumber('token-floor'));
+    const { index, revision } = floorsAt(command.createdMs);
+    this.#floors = { epoch: index, revision: Math.max(revision, this.kv.revision) };
+    this.kv.clear(this.#floors.revision);
   }
 
   #enable(feature: number): void {
@@ -493,6 +532,7 @@ export interface ReadImage {
   readonly permit: RestartPermit | undefined;
   readonly pauses: readonly Pause[];
   readonly timing: AppliedTiming | undefined;
+  readonly floors: TokenFloors | undefined;
   readonly features: readonly number[];
 }
 
@@ -519,6 +559,7 @@ function* decodeImage(input: IncomingBytes, keepsKeys: boolean): Steps<ReadImage
   let permit: RestartPermit | undefined;
   let pauses: Pause[] = [];
   let timing: AppliedTiming | undefined;
+  let floors: TokenFloors | undefined;
   let features: number[] = [];
   while (version === IMAGE_WITH_SECTIONS && input.at < input.size) {
     const section = yield* input.read((reader) => reader.u8());
@@ -528,12 +569,13 @@ function* decodeImage(input: IncomingBytes, keepsKeys: boolean): Steps<ReadImage
     } else if (section === SECTION_PERMIT) permit = readPermit(yield* readSection());
     else if (section === SECTION_PAUSES) pauses = readPauses(yield* readSection());
     else if (section === SECTION_TIMING) timing = readAppliedTiming(yield* readSection());
+    else if (section === SECTION_FLOORS) floors = readFloors(yield* readSection());
     else if (section === SECTION_FEATURES) features = readFeatures(yield* readSection());
     // A section from another version cannot be skipped, because this replica's state would diverge from the others.
     else throw new DecodeError(`unknown section ${section} in a state image`);
   }
   if (input.at < input.size) throw new DecodeError(`${input.size - input.at} bytes are left over`);
-  return { creation, excluded, shardImage, kv, permit, pauses, timing, features };
+  return { creation, excluded, shardImage, kv, permit, pauses, timing, floors, features };
 }
 
 function writeFeatures(out: ByteWriter, features: ReadonlySet<number>): void {
@@ -555,6 +597,13 @@ function readAppliedTiming(bytes: Uint8Array): AppliedTiming {
   const record = readTimingRecord(reader);
   reader.end();
   return { ...record, index };
+}
+
+function readFloors(bytes: Uint8Array): TokenFloors {
+  const reader = new ByteReader(bytes);
+  const floors = { epoch: reader.varint() as LogIndex, revision: reader.varint() };
+  reader.end();
+  return floors;
 }
 
 function readPermit(bytes: Uint8Array): RestartPermit {

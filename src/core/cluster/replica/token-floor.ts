@@ -1,6 +1,6 @@
 /**
- * Computes the initial counters of a restored or forcibly recovered cluster. A backup does not show how far the lost
- * cluster had advanced, so the counters start at a floor that is derived from the current time and grows faster than
+ * Computes the initial counters of a new, restored or forcibly recovered cluster. Nothing shows how far the cluster that
+ * it replaces had advanced, so the counters start at a floor that is derived from the current time and grows faster than
  * any cluster's counters. See fencing-tokens.md.
  *
  * Never change the origin or the rates in a way that lowers a floor, because clusters restored by earlier releases
@@ -22,7 +22,7 @@ const ENTRIES_PER_MS = 40;
 const MS_PER_TERM = 100;
 
 export interface Counters {
-  /** The log index, which is also the source of shard epochs and map versions. */
+  /** The lowest shard epoch. In a restored cluster, it is also the log index, and so the source of map versions. */
   readonly index: LogIndex;
   /** The store revision, which is also the source of lock tokens. */
   readonly revision: Revision;
@@ -37,6 +37,11 @@ export function floorsAt(timeMs: number): Counters {
     revision: elapsedMs * REVISIONS_PER_MS,
     term: Math.floor(elapsedMs / MS_PER_TERM) as Term,
   };
+}
+
+/** Returns false for a time that only a clock that has never been set, or is broken, would show. */
+export function isPlausibleTime(timeMs: number): boolean {
+  return timeMs > FLOOR_TIME_MIN_MS && timeMs <= FLOOR_TIME_MAX_MS;
 }
 
 /** Returns the earliest time, in Unix milliseconds, at which the floors exceed the given index and revision. */

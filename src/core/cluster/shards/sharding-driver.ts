@@ -272,7 +272,8 @@ export class ShardingDriver {
     }
     // Ignore a command that was proposed by the leader of a different term (raft.md 6.5).
     if (command.term !== entry.term) return;
-    this.step({ kind: 'applied', index: entry.index, term: entry.term, command }, now, effects);
+    const { epochFloor } = this.#context.ownMember.replica.state;
+    this.step({ kind: 'applied', index: entry.index, term: entry.term, command, epochFloor }, now, effects);
   }
 
   onApplied(index: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {

@@ -54,9 +54,7 @@ export interface AutopilotInput extends Zones {
   readonly now: MonotonicMs;
   readonly configuration: Configuration;
   readonly votersWanted: number;
-  /**
-   * The declared minimum number of voters, or 0 if none was declared. Only an operator can shrink the group below it.
-   */
+  /** The minimum number of voters, or 0 if there is none. Only an operator can shrink the group below it. */
   readonly votersMin: number;
   /** The size that the cluster was declared with, or 0. Stopped voters within this size are expected to return. */
   readonly declaredSize: number;
@@ -437,7 +435,7 @@ function dropLearners(input: AutopilotInput): MembershipChange | undefined {
 
 /**
  * Keeps enough spare nodes up to date to form a new majority, so that they can take over as soon as voters stop. A
- * cluster without a declared size can shrink instead.
+ * cluster without a minimum can shrink instead.
  */
 function prepareSpares(input: AutopilotInput): MembershipChange | undefined {
   const { voters, learners } = input.configuration;

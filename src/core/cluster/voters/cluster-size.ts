@@ -1,12 +1,13 @@
 /**
- * Tracks the declared size and minimum number of voters, and the number that the cluster had before graceful stops
+ * Tracks the declared size, the declared or implied minimum number of voters, and the number that the cluster had before graceful stops
  * shrank it. The leader records them in the log, and every node warns when the cluster has shrunk (raft.md 9.6).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { isLoopback } from '../../../model/endpoint.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peers } from '../peers/peers.ts';
+import type { Peer, Peers } from '../peers/peers.ts';
 import type { NumberRecords } from '../replica/number-records.ts';
 import type { Replica } from '../replica/replica.ts';
 import { SCALED_IN_VOTERS_MIN } from './autopilot-plan.ts';
@@ -29,16 +30,23 @@ export class ClusterSize {
   }
 
   /**
-   * The declared minimum number of voters, or 0 if none was declared. Only an operator can shrink the group below it. A
-   * declared minimum takes effect even before it is committed.
+   * The minimum number of voters, or 0 if there is none. Only an operator can shrink the group below it. It takes effect
+   * even before it is committed.
    */
   get votersMin(): number {
+    const isSpread = this.#records().read('several-machines') > 0 || this.#areVotersSpread();
+    return Math.max(this.declaredVotersMin, this.#impliedVotersMin(isSpread));
+  }
+
+  /** The same, but only as far as the nodes' options declare it. */
+  get declaredVotersMin(): number {
     return Math.max(this.#records().read('min-voters'), this.#highestDeclared());
   }
 
-  /** The minimum that is recorded in the log, or 0 if none was declared. */
+  /** The minimum that is recorded in the log, or 0 if there is none. */
   get replicatedVotersMin(): number {
-    return this.#records().read('min-voters');
+    const isSpread = this.#records().read('several-machines') > 0;
+    return Math.max(this.#records().read('min-voters'), this.#impliedVotersMin(isSpread));
   }
 
   /** The size that this node's options declare, or else the one that an earlier leader has recorded, or else 0. */
@@ -55,13 +63,17 @@ export class ClusterSize {
   /** Updates the records. Only the leader calls this. */
   updateRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
     const declared = this.#highestDeclared();
-    const replicated = this.replicatedVotersMin;
+    const replicated = this.#records().read('min-voters');
     if (declared > replicated || (declared < replicated && this.#haveAllVotersDeclared()))
       this.#records().write('min-voters', declared, now, effects);
     const size = this.declaredSize > Math.max(declared, replicated, SCALED_IN_VOTERS_MIN) ? this.declaredSize : 0;
     if (size !== this.#records().read('declared-size')) this.#records().write('declared-size', size, now, effects);
     if (this.shrunkFrom === 0 && this.#records().read('shrunk-from') > 0)
       this.#records().write('shrunk-from', 0, now, effects);
+    if (this.#records().read('several-machines') === 0) {
+      if (this.#areVotersSpread()) this.#records().write('several-machines', 1, now, effects);
+    } else if (this.#haveAllVotersDeclared() || this.#isOnOneMachine())
+      this.#records().write('several-machines', 0, now, effects);
   }
 
   /** Records the current size. The leader calls this before it removes a voter to preserve the quorum. */
@@ -72,11 +84,11 @@ export class ClusterSize {
   }
 
   /**
-   * Rewrites the declared numbers, or they could be evicted. The leader calls this before it excludes a member,
+   * Rewrites the lasting records, or they could be evicted. The leader calls this before it excludes a member,
    * because the list of exclusions is bounded and drops its oldest entry.
    */
   refreshRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
-    for (const name of ['min-voters', 'declared-size'] as const) {
+    for (const name of ['min-voters', 'declared-size', 'several-machines'] as const) {
       const value = this.#records().read(name);
       if (value > 0) this.#records().write(name, value, now, effects);
     }
@@ -96,6 +108,35 @@ export class ClusterSize {
       `the cluster shrank from ${shrunkFrom} voters to ${count} to keep its quorum while nodes were stopped${risk}. It will grow again when the nodes return; set --min-voters to prevent this`,
       effects,
     );
+  }
+
+  /**
+   * A cluster on several machines that shrank to one voter could not restart without that machine. Once an operator has
+   * removed the third voter, there is no redundancy left to keep.
+   */
+  #impliedVotersMin(isSpread: boolean): number {
+    const { voters } = this.#context.ownMember.replica.configuration;
+    return isSpread && voters.length >= SCALED_IN_VOTERS_MIN ? SCALED_IN_VOTERS_MIN : 0;
+  }
+
+  /**
+   * Returns true if there are three or more voters on several machines, and one of them leaves the minimum to the
+   * default. Only live voters count, because the machine's address may have changed since another one stopped.
+   */
+  #areVotersSpread(): boolean {
+    const { peers, ownMember } = this.#context;
+    const { voters } = ownMember.replica.configuration;
+    if (voters.length < SCALED_IN_VOTERS_MIN) return false;
+    const alive = voters.map((voter) => peers.peer(voter)).filter((peer): peer is Peer => peer?.isAlive === true);
+    return alive.some(({ votersMin }) => votersMin === 0) && countMachines(alive) > 1;
+  }
+
+  /** The nodes on a laptop have different addresses for a moment when it changes networks. This corrects the record. */
+  #isOnOneMachine(): boolean {
+    const { peers, ownMember } = this.#context;
+    const { configuration, state } = ownMember.replica;
+    if (!configuration.voters.every((voter) => peers.peer(voter)?.isAlive === true)) return false;
+    return countMachines(peers.withVoterRole().filter(({ member }) => !state.isExcluded(member))) === 1;
   }
 
   #highestDeclared(): number {
@@ -123,4 +164,8 @@ export class ClusterSize {
   #records(): Pick<NumberRecords, 'read' | 'write'> {
     return this.#context.ownMember.records;
   }
+}
+
+function countMachines(peers: readonly Peer[]): number {
+  return new Set(peers.map(({ raft: { host } }) => (isLoopback(host) ? 'loopback' : host))).size;
 }

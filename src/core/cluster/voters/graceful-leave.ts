@@ -359,10 +359,14 @@ export class GracefulLeave {
     if (this.#removedAt !== undefined) return !this.#keepsVote;
     if (!replica.isInGroup(self)) return false;
     if (replica.isLeader) return !autopilot.isLast(now) && !this.#hasQuorumLeft();
-    if (!config.isAutoJoin || this.#keepsVote || this.#mustKeepVote()) return false;
     const { voters } = replica.configuration;
-    const alive = voters.filter((voter) => peers.peer(voter)?.isAlive === true);
-    return alive.length > voters.length / 2 || replica.knownLeader(self, now).leader !== undefined;
+    const mayElect = voters.filter((voter) => peers.peer(voter)?.isAlive === true).length > voters.length / 2;
+    const hasLeader = replica.knownLeader(self, now).leader !== undefined;
+    // A leader that has just stepped down must send its lease release to the successor, or that would move its shards
+    // despite the restart grace period.
+    if (!config.isAutoJoin || this.#keepsVote || this.#mustKeepVote())
+      return config.sharding.restartGraceMs > 0 && mayElect && !hasLeader;
+    return mayElect || hasLeader;
   }
 
   /**
@@ -488,12 +492,20 @@ export class GracefulLeave {
     return peers.alive().every(({ kind, raft }) => kind !== 'voter' || raft.host === host);
   }
 
-  /** Returns true if this cluster has other live nodes that can own shards. */
+  /**
+   * Returns true if this cluster has other live nodes that can own shards. A node without a cluster ID counts, because it
+   * is joining, and can own shards before gossip has delivered its tag.
+   */
   #hasOthers(): boolean {
     const { replica, self } = this.#context.ownMember;
     return this.#context.peers
       .alive()
-      .some((peer) => peer.member !== self && peer.kind !== 'non-member' && peer.clusterId === replica.clusterId);
+      .some(
+        (peer) =>
+          peer.member !== self &&
+          peer.kind !== 'non-member' &&
+          (peer.clusterId ?? replica.clusterId) === replica.clusterId,
+      );
   }
 
   #respondToDrains(effects: ClusterEffect[]): void {

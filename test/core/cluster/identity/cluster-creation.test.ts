@@ -33,6 +33,15 @@ describe('a new cluster', () => {
     assert.equal(second.evaluate({ self: 'b' as NodeId, undecided, hasSearchResponse: true }, 1_000), false);
   });
 
+  it('needs the declared number of nodes and a finished search with --zeroconf', () => {
+    const creation = new ClusterCreation({ ...ZEROCONF, expect: 3 });
+    const decide = (undecided: NodeId[], hasSearchResponse: boolean, now: number): boolean =>
+      creation.evaluate({ self: 'a' as NodeId, undecided, hasSearchResponse }, now);
+    for (const now of [0, 3_600_000]) assert.equal(decide(nodes('a', 'b'), true, now), false);
+    for (const now of [3_600_000, 3_700_000]) assert.equal(decide(nodes('a', 'b', 'c'), false, now), false);
+    assert.equal(decide(nodes('a', 'b', 'c'), true, 3_700_000), true);
+  });
+
   it('is delayed again when another node appears', () => {
     const creation = new ClusterCreation(ZEROCONF);
     const self = 'a' as NodeId;

@@ -97,7 +97,9 @@ class Harness {
       voters: this.voters.length,
       learners: 0,
       hasKeys: !this.isUntouched || this.lastIndex > this.appliedIndex,
+      mapIndex: 5,
       highestEpoch: 5,
+      revision: 0,
       lowestEpoch: 5,
       replaces: [],
       yieldsTo: undefined,
@@ -249,7 +251,9 @@ describe('when two clusters with the same name meet', () => {
       voters: 1,
       learners: 0,
       hasKeys: true,
+      mapIndex: 9,
       highestEpoch: 9,
+      revision: 0,
       lowestEpoch: 9,
       replaces: [],
       yieldsTo: undefined,
@@ -299,10 +303,19 @@ describe('when two clusters with the same name meet', () => {
   });
 
   it('the winning cluster continues, and reports that the other has stopped', () => {
-    const bench = claimed({ highestEpoch: 4 });
+    const bench = claimed({ mapIndex: 4 });
     assert.deepEqual(kindsOf(bench.look(4_000)), []);
     bench.onAsk = undefined;
-    const stopped = { clusterId: SMALLER, isLed: true, voters: 1, learners: 0, hasKeys: true, highestEpoch: 4 };
+    const stopped = {
+      clusterId: SMALLER,
+      isLed: true,
+      voters: 1,
+      learners: 0,
+      hasKeys: true,
+      mapIndex: 4,
+      highestEpoch: 4,
+      revision: 0,
+    };
     bench.clusterIdentity.onClaim({ ...stopped, lowestEpoch: 4, replaces: [], yieldsTo: OURS }, bench.now);
     assert.deepEqual(kindsOf(bench.look(1_000)), ['conflict']);
     assert.equal(bench.clusterIdentity.conflict?.survivor, 'ours');
@@ -319,7 +332,16 @@ describe('when two clusters with the same name meet', () => {
     const bench = claimed({ voters: 3 });
     assert.ok(kindsOf(bench.look(2_000)).includes('yield'));
     bench.onAsk = undefined;
-    const shrunk = { clusterId: SMALLER, isLed: false, voters: 1, learners: 0, hasKeys: false, highestEpoch: 1 };
+    const shrunk = {
+      clusterId: SMALLER,
+      isLed: false,
+      voters: 1,
+      learners: 0,
+      hasKeys: false,
+      mapIndex: 1,
+      highestEpoch: 1,
+      revision: 0,
+    };
     bench.clusterIdentity.onClaim({ ...shrunk, lowestEpoch: 1, replaces: [], yieldsTo: undefined }, bench.now);
     assert.ok(!kindsOf(bench.look(20_000)).includes('resume'));
     bench.peers = [];

@@ -98,7 +98,10 @@ export function twoClusters(
   hasKeys = true,
   votersMin: readonly [number, number] = [0, 0],
 ): [Simulation, Machine[], Machine[]] {
-  const simulation = new Simulation(quietOptions(seed, { votersWanted: 3, shards: SHARDS }), new Trace());
+  const simulation = new Simulation(
+    quietOptions(seed, { votersWanted: 3, shards: SHARDS, raisesTokens: true }),
+    new Trace(),
+  );
   const groups = sizes.map((size) => Array.from({ length: size }, () => simulation.addMachine('voter')));
   const [ours, theirs] = groups as [Machine[], Machine[]];
   for (const [at, group] of groups.entries()) for (const machine of group) machine.votersMin = votersMin[at] ?? 0;

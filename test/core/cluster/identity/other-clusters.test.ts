@@ -16,7 +16,7 @@ import { NO_LOCATIONS } from '../fake-context.ts';
 const [A, B, C] = ['A', 'B', 'C'].map((letter) => letter.repeat(22) as ClusterId) as [ClusterId, ClusterId, ClusterId];
 
 function claim(clusterId: ClusterId, changes: Partial<ClusterClaim> = {}): ClusterClaim {
-  const size = { voters: 1, learners: 0, hasKeys: true, highestEpoch: 9, lowestEpoch: 5 };
+  const size = { voters: 1, learners: 0, hasKeys: true, mapIndex: 9, highestEpoch: 9, revision: 0, lowestEpoch: 5 };
   return { clusterId, isLed: true, ...size, replaces: [], yieldsTo: undefined, ...changes };
 }
 
@@ -27,7 +27,7 @@ describe('the rule that decides which of two clusters continues', () => {
       learners: fc.nat({ max: 1 }),
       hasKeys: fc.boolean(),
       contents: fc.constantFrom('new', 'shards', 'data', undefined),
-      highestEpoch: fc.nat({ max: 3 }),
+      mapIndex: fc.nat({ max: 3 }),
       replaces: fc.subarray([A, B, C]),
     });
     fc.assert(
@@ -47,13 +47,13 @@ describe('the rule that decides which of two clusters continues', () => {
     assert.ok(prevails(claim(B, large), claim(A, { contents: 'data' })));
   });
 
-  it('compares, in order: forced replacement, voters, learners, keys, fencing tokens and ID', () => {
+  it('compares, in order: forced replacement, voters, learners, keys, the index of the map and ID', () => {
     const order: readonly Partial<ClusterClaim>[] = [
       { replaces: [A] },
       { voters: 3 },
       { learners: 1 },
       { hasKeys: true },
-      { highestEpoch: 10 },
+      { mapIndex: 10 },
     ];
     const weak = claim(A, { hasKeys: false });
     for (const [at, strong] of order.entries()) {

@@ -22,7 +22,7 @@ function compactions(setting: AutoCompaction | undefined, bytes: number, minutes
   for (let second = 1; second <= minutes * 60; second++) {
     const historyBytes = (second - compacted) * bytes;
     const sizes = { bytes: liveBytes, historyBytes, supersededBytes: second * bytes };
-    const position = { revision: second, compacted, eventsFrom: compacted, ...sizes };
+    const position = { revision: second, firstRevision: 1, compacted, eventsFrom: compacted, ...sizes };
     schedule.observe(position, second * 1_000);
     const next = schedule.next(position, 512 * MIB, second * 1_000);
     if (next === undefined) continue;
@@ -44,7 +44,13 @@ describe('the compaction schedule', () => {
   it('continues after a client has compacted to the current revision', () => {
     const schedule = new CompactionSchedule(undefined);
     const sizes = { bytes: 0, historyBytes: 0, supersededBytes: 0 };
-    const at = (revision: number, compacted: number) => ({ revision, compacted, eventsFrom: compacted, ...sizes });
+    const at = (revision: number, compacted: number) => ({
+      revision,
+      firstRevision: 1,
+      compacted,
+      eventsFrom: compacted,
+      ...sizes,
+    });
     schedule.observe(at(2, 1), 0);
     schedule.observe(at(5, 5), MINUTE);
     schedule.observe(at(6, 5), 2 * MINUTE);

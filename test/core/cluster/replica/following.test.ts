@@ -13,6 +13,7 @@ import { TIMING_PROFILES } from '../../../../src/model/cluster/timing.ts';
 import { encodeKvCommand } from '../../../../src/wire/command/command.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
 import { encodeConfiguration } from '../../../../src/wire/raft/entry.ts';
+import { encodeRaftMessage, type RaftMessage } from '../../../../src/wire/raft/rpc.ts';
 import { createReplica } from '../fake-context.ts';
 
 const SELF = 'a@0123456789abcdef' as MemberId;
@@ -114,7 +115,8 @@ describe('a voter with followers', () => {
       const prev = { term: (entry.index === 1 ? 0 : TERM) as Term, index: (entry.index - 1) as LogIndex };
       const append = { term: TERM, prev, entries: [entry], commit: entry.index, readSeq: 0, cancelledTransfers: 0 };
       const effects: ClusterEffect[] = [];
-      replica.step({ kind: 'message', from: LEADER, message: { kind: 'appendReq', ...append } }, now, effects);
+      const bytes = encodeRaftMessage({ kind: 'appendReq', ...append });
+      replica.onPeerMessage(LEADER, { kind: 'raft', bytes }, now, effects);
       replica.tick(now, effects);
       for (const effect of effects)
         if (effect.kind === 'persist') replica.step({ kind: 'persisted', batchSeq: effect.batch.batchSeq }, now, []);
@@ -133,6 +135,32 @@ describe('a voter with followers', () => {
     assert.deepEqual(pushed, [[2], [3, 4]]);
     commit(log[4] as Entry, 61);
     assert.deepEqual(pushed, [[2], [3, 4], [5]]);
+  });
+
+  it('stops responding to polls when the leader sends nothing but vote requests and rejected reads', () => {
+    const sent: string[] = [];
+    const send = (_to: MemberId, { kind }: PeerMessage): void => void sent.push(kind);
+    const replica = createReplica('c1' as ClusterId, {}, { router: { send, periodicMode: () => undefined } });
+    replica.open(SELF, EMPTY_RECOVERED_LOG, 0, []);
+    const lastLog = { term: 0 as Term, index: 0 as LogIndex };
+    const respondsAfter = (message: RaftMessage, now: number): boolean => {
+      sent.length = 0;
+      replica.onPeerMessage(LEADER, { kind: 'raft', bytes: encodeRaftMessage(message) }, now, []);
+      const poll = { kind: 'follow', appliedIndex: 0 as LogIndex, reads: 0 } as const;
+      replica.onPeerMessage('n0@0123456789abcdef' as MemberId, poll, now, []);
+      return sent.includes('followEntries');
+    };
+    const append = { term: TERM, prev: lastLog, entries: [], commit: lastLog.index, readSeq: 0, cancelledTransfers: 0 };
+    assert.equal(respondsAfter({ kind: 'appendReq', ...append }, 1), true);
+    assert.equal(
+      respondsAfter({ kind: 'preVoteReq', term: TERM, nextTerm: (TERM + 1) as Term, lastLog }, 5_000),
+      false,
+    );
+    assert.equal(
+      respondsAfter({ kind: 'readIndexResp', term: TERM, id: 1, index: lastLog.index, ok: false }, 5_001),
+      false,
+    );
+    assert.equal(respondsAfter({ kind: 'appendReq', ...append }, 5_002), true);
   });
 
   it('accepts a new follower if its table is full of silent ones', () => {
