@@ -149,6 +149,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/applications/client-rules',
   'e2e/failures/everyday-mishaps',
   'e2e/membership/mdns-links',
+  'e2e/membership/default-lan',
   'e2e/management/grpc-client',
   'e2e/management/metrics',
   'e2e/shards/placement-rules',

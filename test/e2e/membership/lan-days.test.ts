@@ -12,6 +12,8 @@ import { cutOff, reconnect, skipWithoutNamespaces } from '../support/network-nam
 type Three = [SpawnedProcess, SpawnedProcess, SpawnedProcess];
 
 const CONSOLE = fileURLToPath(new URL('../programs/console-findings.js', import.meta.url));
+/** The settings of a cluster that a node of an older version can join. */
+const OLD_DEFAULTS = ['--raise-tokens=false'];
 const THREE_VOTERS = /1 of 3 voters can fail/;
 const START_PC3 = /[Ss]tart \w+ on pc3 \(10\.91\.0\.3:7946\) with its data/;
 /** The warnings that say what to do. The simulator checks that no lease is lost unless the machine is busy. */
@@ -23,7 +25,7 @@ function dataDirOf(node: SpawnedProcess): string {
 
 /** Starts a node on each of three machines, and stores a key. */
 async function firstDay(lan: Lan, isSecured: boolean, args: readonly string[] = []): Promise<Three> {
-  const first = await lan.serve(1, isSecured ? ['--secure', '--bootstrap', ...args] : args);
+  const first = await lan.serve(1, [...(isSecured ? ['--secure'] : []), '--bootstrap', ...args]);
   if (isSecured) await lan.expect(1, 'status', /Operational/);
   const token = isSecured
     ? /fnk1-\S+/.exec(await lan.run(1, 'funkctl', 'token', 'create', '--node-role', 'voter'))
@@ -59,7 +61,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
       const yesterday = await lan.serve(1, [], withData);
       await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
       await pressCtrlC(yesterday);
-      const nodes = [await lan.serve(2), await lan.serve(3, [], added)];
+      const nodes = [await lan.serve(2, OLD_DEFAULTS), await lan.serve(3, [], added)];
       await logs(lan.start(1, [], withData), /takes precedence/);
       for (const node of nodes) await logs(node, /has yielded to this one/);
       for (const { output } of nodes) assert.doesNotMatch(output, /takes precedence/);
@@ -69,14 +71,15 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
   for (const isSecured of [false, true]) {
     const kind = isSecured ? 'secured' : 'plain';
 
-    it(`names the machine that stopped last, and logs only warnings to act on (${kind})`, async () => {
+    it(`with --min-voters 1, names the machine that stopped last, and logs only warnings to act on (${kind})`, async () => {
       await using lan = new Lan(3);
-      const evening = await firstDay(lan, isSecured);
+      const shrinking = ['--min-voters', '1'];
+      const evening = await firstDay(lan, isSecured, shrinking);
       for (const node of evening) await pressCtrlC(node);
       assert.match(evening[2].output, /cannot start without it: next time, start \w+ on pc3/);
-      const first = lan.start(1);
+      const first = lan.start(1, shrinking);
       await logs(first, /start \w+ on pc\d \S+ and \w+ on pc\d \S+ with their data/);
-      const morning = [first, lan.start(2)];
+      const morning = [first, lan.start(2, shrinking)];
       for (const node of morning) await logs(node, START_PC3);
       for (const command of ['status', 'check']) await lan.expect(1, command, START_PC3);
       const checked = await lan.run(1, 'funkctl', 'check');
@@ -87,7 +90,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
         assert.match(shown, START_PC3);
         assert.doesNotMatch(shown, /election is in progress|node rm/);
       }
-      morning.push(await lan.serve(3));
+      morning.push(await lan.serve(3, shrinking));
       await lan.expect(1, 'kv get color', /green/);
       await lan.expect(1, 'check', THREE_VOTERS);
       const warnings = [...evening, ...morning].flatMap(({ output }) => output.match(/(?:WARN|ERROR).*/g) ?? []);
@@ -133,7 +136,7 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
       await using lan = new Lan(6);
       const serveAll = async (hosts: readonly number[], version = BUILD): Promise<SpawnedProcess[]> => {
         const nodes: SpawnedProcess[] = [];
-        for (const at of hosts) nodes.push(await lan.serve(at, args, version));
+        for (const at of hosts) nodes.push(lan.start(at, args, version));
         await lan.expect(hosts[0] ?? 0, 'check', THREE_VOTERS);
         return nodes;
       };

@@ -61,13 +61,13 @@ it('I-29: a cluster issues higher tokens after each restore of the same backup, 
   assert.deepEqual([refused.code, /"12" is not a timestamp with a time zone/.test(refused.stderr)], [78, true]);
 });
 
-it('a cluster that is created again with --raise-tokens issues higher tokens, and survives a restart', async () => {
+it('a cluster that is created again issues higher tokens, and survives a restart', async () => {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
   let last: IssuedTokens | undefined;
   for (const folder of ['first', 'second', 'second']) {
     const dataDir = join(scratch.directory, folder);
-    const node = scratch.start({ id: 'n1', cluster, dataDir, args: ['--bootstrap', '--raise-tokens'] });
+    const node = scratch.start({ id: 'n1', cluster, dataDir, args: ['--zeroconf'] });
     await settled([node]);
     const tokens = await issueTokens(node);
     if (last !== undefined) assertAbove(tokens, last);
