@@ -98,16 +98,9 @@ export type { EndpointHealth } from './model/gossip/endpoint-health.ts';
 export type { EndpointChange } from './model/gossip/endpoint-table.ts';
 export type { KeyOperation } from './model/gossip/gossip-request.ts';
 export { PORT_NAMES, type PortKind, portKindAt } from './io/transport/port-kind.ts';
-export {
-  fastShardOfBytes,
-  fastShardOfInteger,
-  fastShardOfString,
-  ShardKeyError,
-  shardOfBytes,
-  shardOfInteger,
-  shardOfString,
-} from './model/shards/shard-functions.ts';
-export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
+export { ShardKeyError } from './model/shards/shard-functions.ts';
+export { shardOfKey } from './api/shard-of-key.ts';
+export { type KeyLayout, NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
 export type { ShardHash } from './model/shards/shard-map.ts';
 export type { Owner, ShardMap } from './model/shards/shard-map.ts';
 export type { ShardRange } from './model/shards/shard-settings.ts';

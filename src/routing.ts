@@ -6,16 +6,9 @@ export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';
 export type { Endpoint } from './model/endpoint.ts';
 export type { LogIndex, NodeId, ShardId } from './model/ids.ts';
-export {
-  fastShardOfBytes,
-  fastShardOfInteger,
-  fastShardOfString,
-  ShardKeyError,
-  shardOfBytes,
-  shardOfInteger,
-  shardOfString,
-} from './model/shards/shard-functions.ts';
-export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
+export { ShardKeyError } from './model/shards/shard-functions.ts';
+export { shardOfKey } from './api/shard-of-key.ts';
+export { type KeyLayout, NoShardMapError, type ShardKey, type ShardNumbering } from './model/shards/shard-hash.ts';
 export type { Ownership } from './model/shards/shard-map.ts';
 export {
   GrpcRouting,

@@ -324,6 +324,7 @@ export function fakeShardMap(owners: readonly string[], shardCount = 100, versio
     version: version as LogIndex,
     committedAt: (version + 1) as LogIndex,
     shardCount,
+    shardHash: 'crc64',
     owners: names.map((node, position) => ({ node: node as NodeId, boot: fakeBoot(node), workerId: position + 2 })),
     ownerOf: Uint16Array.from({ length: shardCount }, (_, shard) => shard % names.length),
     epochs: new Float64Array(shardCount).fill(version + 1),

@@ -7,6 +7,7 @@ import { pipeline } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { MethodDefinition, ServerUnaryCall, ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
+import { murmur3Shard } from '../../src/model/shards/shard-functions.ts';
 import type { FunkNode, NodeOptions } from '../../src/index.ts';
 import type { Build } from '../../test/compat/build.ts';
 import { ECHO } from '../lib/echo.ts';
@@ -61,11 +62,11 @@ function respond(path: string, output: NodeJS.WritableStream): void {
 }
 
 async function serveHttp(build: Build, node: FunkNode): Promise<Service> {
-  const { HttpRouting, ShardRouter, shardOfString } = await loadEntry(build, './routing');
+  const { HttpRouting, ShardRouter } = await loadEntry(build, './routing');
   const { tls } = node;
   const routing = new HttpRouting(new ShardRouter(node, { service: 'web', ...(tls && { tls }) }));
   const handler = routing.handler(
-    ({ url = '' }, count) => shardOfString(url, count),
+    ({ url = '' }, count) => murmur3Shard(url, count),
     ({ url = '' }, response) => respond(url, response.setHeader('content-length', responseBytes(responseName(url)))),
   );
   const server = tls ? createSecureServer(tls, handler) : createServer(handler);
@@ -76,12 +77,12 @@ async function serveHttp(build: Build, node: FunkNode): Promise<Service> {
 }
 
 async function serveGrpc(build: Build, node: FunkNode): Promise<Service> {
-  const { GrpcRouting, ShardRouter, shardOfString } = await loadEntry(build, './routing');
+  const { GrpcRouting, ShardRouter } = await loadEntry(build, './routing');
   const { Server, ServerCredentials } = loadGrpc(build);
   const { tls } = node;
   const routing = new GrpcRouting(new ShardRouter(node, { service: 'rpc', ...(tls && { tls }) }));
   const server = new Server({ interceptors: [routing.interceptor] });
-  const route = { shardOf: (path: string, count: number) => shardOfString(path, count) };
+  const route = { shardOf: (path: string, count: number) => murmur3Shard(path, count) };
   server.addService(routing.service({ Say: UNARY, List: STREAMING }, { Say: route, List: route }), {
     Say: (call: ServerUnaryCall<string, string>, callback: sendUnaryData<string>) => callback(null, call.request),
     List: (call: ServerWritableStream<string, string>) => respond(call.request, call),

@@ -1,6 +1,7 @@
 /** Programs that read the cluster's state, own shards, and call routed services and entities. */
 import assert from 'node:assert/strict';
 import type { ChannelCredentials, Client } from '@grpc/grpc-js';
+import { murmur3Shard } from '../../src/model/shards/shard-functions.ts';
 import type { ClusterReader } from '../../src/client.ts';
 import { until } from '../../test/support/until.ts';
 import { type ResponseName, responseBytes, STREAMING, UNARY } from './application.ts';
@@ -117,7 +118,7 @@ export const shardFetch: ComparedProgram = {
     const web = client.shardFetch({ source: await openReader(context), endpoint: 'web', protocol });
     return async (index) => {
       const path = `/short/${index}`;
-      await checkResponse(await web.fetch(path, { shardOf: (count) => client.shardOfString(path, count) }), 'short');
+      await checkResponse(await web.fetch(path, { shardOf: (count) => murmur3Shard(path, count) }), 'short');
     };
   },
 };
@@ -178,7 +179,7 @@ export const shardCalls: ComparedProgram = {
       source: await openReader(context),
       endpoint: 'rpc',
       credentials: grpcCredentials(context),
-      shardOf: { [UNARY.path]: (path, count) => client.shardOfString(path as string, count) },
+      shardOf: { [UNARY.path]: (path, count) => murmur3Shard(path as string, count) },
     });
     context.defer(() => calls.close());
     return unaryCalls(grpcClient(context, 'localhost', calls.clientOptions()));

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { once as lazily } from '../../src/base/once.ts';
 import { Entity, entities, type PostgresPool } from '../../src/entities.ts';
 import { FunkNode, type NodeOptions } from '../../src/index.ts';
-import { HttpRouting, ShardRouter, shardOfString } from '../../src/routing.ts';
+import { HttpRouting, ShardRouter } from '../../src/routing.ts';
 
 export type Workload = 'call' | 'http' | 'save' | 'write' | 'busy';
 
@@ -28,8 +28,7 @@ const node = new FunkNode(options);
 const app = entities(node, { Counter }, postgres === '' ? {} : { postgres });
 await node.start();
 const routing = new HttpRouting(new ShardRouter(node, { service: 'web' }));
-const shardOf = ({ url = '' }: { readonly url?: string | undefined }, count: number): number =>
-  shardOfString(url.slice(1), count);
+const shardOf = ({ url = '' }: { readonly url?: string | undefined }): number => node.shardOf(url.slice(1));
 const server = createServer(routing.handler(shardOf, (_request, response) => response.end('0')));
 // A connection that the server closes for being idle would fail the request that is sent at the same moment.
 server.keepAliveTimeout = 0;

@@ -17,9 +17,9 @@ Examples:
   # A cluster on this machine: run this in several terminals
   funknode --zeroconf --interface 127.0.0.1
   # Three machines on the local network, discovered through mDNS
-  funknode --zeroconf --min-voters 3 --shard-hash murmur3
+  funknode --zeroconf --min-voters 3
   # A secured cluster: the first node prints the command that adds the others
-  funknode --secure --min-voters 3 --shard-hash murmur3
+  funknode --secure --min-voters 3
   # Join through known nodes, where mDNS is not available
   funknode --join db1:7946,db2:7946
 `;
@@ -73,7 +73,6 @@ export const COMMON_OPTIONS: Readonly<Record<string, readonly (readonly [OptionK
     ['voters', 'number of Raft voters: 1, 3, 5 or 7'],
     ['minVoters', 'never shrink below this many voters; use 3 in production'],
     ['shards', 'number of shards in a new cluster'],
-    ['shardHash', 'key hash of a new cluster: crc64 or murmur3'],
   ],
   'This node': [
     ['nodeId', 'unique name for this node'],

@@ -19,7 +19,8 @@ import {
   NoShardMapError,
   type ShardKey,
   type ShardNumbering,
-  shardOfKey,
+  checkShardKey,
+  shardIn,
 } from '../model/shards/shard-hash.ts';
 import type { ShardId } from '../model/ids.ts';
 
@@ -65,8 +66,7 @@ export function checkedShardOf(
   explainNoMap: () => string,
 ): ShardId {
   numbering(of, 'of');
-  // Validate the key even if there is no map, so that an invalid key always fails in the same way.
-  const shard = shardOfKey(layout ?? { shardCount: 1 }, key, of?.shardCount);
-  if (layout === undefined) throw new NoShardMapError(`the key's shard is not known: ${explainNoMap()}`);
-  return shard;
+  if (layout !== undefined) return shardIn(layout, key, of?.shardCount);
+  checkShardKey(key, of?.shardCount);
+  throw new NoShardMapError(`the key's shard is not known: ${explainNoMap()}`);
 }

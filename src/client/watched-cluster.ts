@@ -1,10 +1,10 @@
 /** A cluster's state, built from the messages in a watch stream. */
-import { NO_STANDBY, type ShardHash, type ShardMap as ShardMapModel } from '../model/shards/shard-map.ts';
+import { NO_STANDBY, type ShardMap as ShardMapModel } from '../model/shards/shard-map.ts';
 import { type ClusterState, reuseUnchanged, type SeenMember } from '../model/node/cluster-source.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
 import { type Boot, isClusterId, isNodeId, type LogIndex, type NodeId } from '../model/ids.ts';
 import type { MemberStatus } from '../model/gossip/member.ts';
-import { DEFAULT_SHARD_HASH } from '../model/shards/shard-hash.ts';
+import { reportedHash } from '../model/shards/shard-hash.ts';
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from './client-messages.ts';
 
 const STATUSES: readonly MemberStatus[] = ['none', 'alive', 'leaving', 'left', 'failed'];
@@ -135,8 +135,6 @@ function seenMember({ name, serfState, address, tags }: ClusterMember): SeenMemb
 /** Returns undefined if the map is inconsistent or lists only the owners. */
 export function toShardMapModel(message: ClusterShardMap): ShardMapModel | undefined {
   const { version, committedAt, shardCount, nextShardCount, owners, ownerOf, epochs, standbys } = message;
-  // A hash from a newer version is kept, so that `shardOf` rejects it.
-  const shardHash = (message.shardHash || DEFAULT_SHARD_HASH) as ShardHash;
   const slots = shardCount + nextShardCount;
   if (ownerOf.length !== slots || epochs.length !== slots) return undefined;
   if (standbys.some((column) => column.ownerOf.length !== slots)) return undefined;
@@ -146,7 +144,7 @@ export function toShardMapModel(message: ClusterShardMap): ShardMapModel | undef
     committedAt: committedAt as LogIndex,
     shardCount,
     ...(nextShardCount > 0 && { nextShardCount }),
-    ...(shardHash !== DEFAULT_SHARD_HASH && { shardHash }),
+    shardHash: reportedHash(message.shardHash),
     owners: owners.map(({ nodeId, boot, workerId }) => ({ node: nodeId as NodeId, boot: boot as Boot, workerId })),
     ownerOf: Uint16Array.from(ownerOf),
     epochs: Float64Array.from(epochs),

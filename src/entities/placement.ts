@@ -3,7 +3,7 @@ import { type ClusterState, publishedEndpoints } from '../model/node/cluster-sou
 import type { Endpoint } from '../model/endpoint.ts';
 import { heldOwnership } from '../model/shards/held-ownership.ts';
 import type { NodeView } from '../model/node/node-view.ts';
-import { shardOfKey } from '../model/shards/shard-hash.ts';
+import { shardIn } from '../model/shards/shard-hash.ts';
 import type { ShardMap } from '../model/shards/shard-map.ts';
 import { yieldedText } from '../model/text/no-map-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
@@ -62,7 +62,7 @@ export class Placement {
   placeOf(entity: string): Place | undefined {
     const { map } = this;
     if (map === undefined) return undefined;
-    const shard = shardOfKey(map, keyOf(entity));
+    const shard = shardIn(map, keyOf(entity));
     const owner = map.owners[map.ownerOf[shard] as number]?.node;
     return owner === undefined ? undefined : { owner, epoch: map.epochs[shard] as number };
   }
@@ -74,7 +74,7 @@ export class Placement {
   tenureFor({ kind, entity, epoch, chain }: Request): ShardTenure | Reply {
     const { map } = this;
     if (map === undefined) return MOVED;
-    const shard = shardOfKey(map, keyOf(entity));
+    const shard = shardIn(map, keyOf(entity));
     if (epoch !== map.epochs[shard]) return MOVED;
     const ownership = this.#owns(shard, map.shardCount);
     if (ownership?.epoch === epoch) return this.#tenureOf(ownership, map);

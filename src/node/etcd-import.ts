@@ -8,6 +8,7 @@ import { convertEtcdSnapshot, type EtcdSnapshot } from '../io/offline/etcd-snaps
 import { optionFields } from '../io/option-fields.ts';
 import { randomHex } from '../io/storage/node-storage.ts';
 import type { DataId, NodeId } from '../model/ids.ts';
+import { DEFAULT_SHARD_HASH } from '../model/shards/shard-hash.ts';
 import type { ShardHash } from '../model/shards/shard-map.ts';
 
 const LOOPBACK = '127.0.0.1';
@@ -16,7 +17,7 @@ const NO_START = { startedAt: 0, startedWallMs: 0, hasReleaseHook: false, hasAcq
 export interface EtcdSnapshotOptions {
   /** The name of the cluster that will be created from the snapshot. Default: `clusterfunk`. */
   readonly clusterName?: string | undefined;
-  /** The hash that maps keys to shards in that cluster. Default: `crc64`. */
+  /** The hash that maps keys to shards in that cluster. Default: `murmur3`. */
   readonly shardHash?: ShardHash | undefined;
 }
 
@@ -30,7 +31,7 @@ export function readEtcdSnapshot(path: string, options: EtcdSnapshotOptions = {}
     path,
     options,
   );
-  const { clusterName, shardHash } = options;
+  const { clusterName, shardHash = DEFAULT_SHARD_HASH } = options;
   const config = resolveNodeConfig({ clusterName, shardHash, interface: LOOPBACK, inMemory: true });
   const identity = { nodeId: randomHex(randomBytes) as NodeId, dataId: randomHex(randomBytes) as DataId };
   const timing = ownTiming(toClusterConfig(config, identity, { host: LOOPBACK, port: 0 }, NO_START));

@@ -10,7 +10,7 @@ import { settledWithin } from '../io/with-timeout.ts';
 import { SLOW_HOLD_MS } from '../model/shards/held-ownership.ts';
 import type { ShardId } from '../model/ids.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
-import { type KeyLayout, shardOfKey } from '../model/shards/shard-hash.ts';
+import { type KeyLayout, shardIn } from '../model/shards/shard-hash.ts';
 import type { Ownership } from '../model/shards/shard-map.ts';
 import type { TaskCounts } from '../model/workloads/task-sets.ts';
 import { type Task, TaskStoppedError, type TaskStopReason } from './task.ts';
@@ -133,7 +133,7 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
     }
     let shard = this.#keys.get(key);
     if (shard === undefined) {
-      shard = typeof key === 'number' ? ((key % layout.shardCount) as ShardId) : shardOfKey(layout, key);
+      shard = typeof key === 'number' ? ((key % layout.shardCount) as ShardId) : shardIn(layout, key);
       if (this.#keys.has(key)) this.#keys.set(key, shard);
     }
     return handle?.owns(shard);

@@ -12,9 +12,6 @@ import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { releasedBuildOrSkip } from './released-build.ts';
 
-/** These programs cannot choose a hash, and one of them has 8 shards. */
-const UNEVEN_HASH = /^.*FunknodeWarning: the default hash, crc64, spreads similar keys unevenly.*\n/gmu;
-
 it('runs the programs that 0.2.0 documented', { skip: skipWithoutNamespaces() }, async (t) => {
   const released = releasedBuildOrSkip(t, '0.2.0');
   if (released === undefined) return;
@@ -27,6 +24,6 @@ it('runs the programs that 0.2.0 documented', { skip: skipWithoutNamespaces() },
     const placement =
       program.isSelfContained === true || program.text.includes('new FunkNode(') ? 'embedded' : 'remote';
     const cell: Cell = { node: process.versions.node, security: 'plain', placement };
-    await t.test(program.name, () => runProgram(project, cell, { ...program, warns: UNEVEN_HASH }));
+    await t.test(program.name, () => runProgram(project, cell, program));
   }
 });

@@ -25,15 +25,11 @@ for (const role of ['voter', 'non-voter'])
   it(`a ${role} of 0.5.0 takes no shards in a murmur3 cluster until it is upgraded`, async (t) => {
     const released = releasedBuildOrSkip(t, '0.5.0');
     if (released === undefined) return;
-    const fresh = await start(t, openBuild(ROOT), 'new', ['--bootstrap', '--shard-hash', 'murmur3']);
+    const fresh = await start(t, openBuild(ROOT), 'new', ['--bootstrap']);
     await fresh.ready();
     const args = ['--join', fresh.gossip, '--role', role];
     const old = await start(t, released, 'old', args);
-    await until(
-      'the leader gives the reason',
-      () => /node old .*0\.6\.0.*--shard-hash murmur3/.test(fresh.log),
-      WAIT_MS,
-    );
+    await until('the leader gives the reason', () => /node old .*0\.6\.0/.test(fresh.log), WAIT_MS);
     await until('the older node names the version', () => old.log.includes('0.6.0'), WAIT_MS);
     assert.match((await fresh.ctl(['status'])).out, /murmur3: on; .* 0\.6\.0 or newer: old/);
     assert.equal(await ownersAt(fresh), 'new');
@@ -44,19 +40,18 @@ for (const role of ['voter', 'non-voter'])
     await until('the upgraded node has shards', async () => (await ownersAt(fresh)) === 'new,old', WAIT_MS);
   });
 
-for (const option of [[], ['--shard-hash', 'crc64']])
-  it(`a cluster that was created with ${option.join(' ') || 'default options'} can be downgraded`, async (t) => {
-    const released = releasedBuildOrSkip(t, '0.5.0');
-    if (released === undefined) return;
-    const fresh = await start(t, openBuild(ROOT), 'new', ['--bootstrap', ...option]);
-    await fresh.ready();
-    const old = await start(t, released, 'old', ['--join', fresh.gossip]);
-    await until('the older node has shards', async () => (await ownersAt(fresh)) === 'new,old', WAIT_MS);
-    assert.doesNotMatch((await fresh.ctl(['status'])).out, /murmur3/);
+it('a cluster that was created with --shard-hash crc64 can be downgraded', async (t) => {
+  const released = releasedBuildOrSkip(t, '0.5.0');
+  if (released === undefined) return;
+  const fresh = await start(t, openBuild(ROOT), 'new', ['--bootstrap', '--shard-hash', 'crc64']);
+  await fresh.ready();
+  const old = await start(t, released, 'old', ['--join', fresh.gossip]);
+  await until('the older node has shards', async () => (await ownersAt(fresh)) === 'new,old', WAIT_MS);
+  assert.doesNotMatch((await fresh.ctl(['status'])).out, /murmur3/);
 
-    await old.stop();
-    await fresh.stop();
-    fresh.build = released;
-    fresh.start();
-    await fresh.ready();
-  });
+  await old.stop();
+  await fresh.stop();
+  fresh.build = released;
+  fresh.start();
+  await fresh.ready();
+});

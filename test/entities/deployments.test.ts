@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { once } from '../../src/base/once.ts';
 import { type Entities, type EntitiesOptions, Entity, type EntityClass, entities } from '../../src/entities.ts';
-import { type FunkNode, shardOfString } from '../../src/index.ts';
+import type { FunkNode } from '../../src/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing.ts';
 import { until } from '../support/until.ts';
 import { gate } from './gate.ts';
@@ -57,7 +57,7 @@ const followerOf = ({ nodes, leader }: TestCluster): FunkNode => nodes.find((nod
 /** Returns one key for each of the node's shards. */
 function keysOn(node: FunkNode): [string, string, string, ...string[]] {
   const own = KEYS.filter((key) => node.ownerOf(key) === node.id);
-  return [...new Map(own.map((key) => [shardOfString(key, SHARDS), key])).values()] as never;
+  return [...new Map(own.map((key) => [node.shardOf(key), key])).values()] as never;
 }
 
 describe('entities in a graceful move', () => {
@@ -105,7 +105,7 @@ describe('entities in a graceful move', () => {
     await on().get(Report, slow).start();
     await reached.opened;
     const stopped = owner.stop();
-    await until(() => owner.owns(shardOfString(slow, SHARDS)) === undefined);
+    await until(() => owner.owns(owner.shardOf(slow)) === undefined);
     await Promise.all(others.map((key) => on().get(Wallet, key).charge(1)));
     assert.equal(cluster.leader.ownerOf(slow), owner.id);
     resumed.open();

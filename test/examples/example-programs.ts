@@ -158,10 +158,9 @@ async function prepare(machine: Machine, project: string, cell: Cell, program: P
 
   if (createsNode(text)) {
     // The example's node must own all shards, as it does when it runs alone.
-    const hash = text.includes("shardHash: 'murmur3'") && { 'shard-hash': 'murmur3' };
     const [, shards] = /\bshards: (\d+)/u.exec(text) ?? [];
     const count = shards !== undefined && { shards: Number(shards) };
-    await machine.startCluster({ nodes: 1, settings: { zeroconf: true, 'no-shards': true, ...hash, ...count } });
+    await machine.startCluster({ nodes: 1, settings: { zeroconf: true, 'no-shards': true, ...count } });
     if (cell.security === 'secured') machine.env['EXAMPLE_TOKEN'] = await machine.createToken();
     return `node ${built}`;
   }

@@ -55,13 +55,13 @@ const PROGRAM = `import { FunkNode, type NodeOptions } from 'funknode';
 import { connectKv, openClusterReader } from 'funknode/client';
 import { inspectDirectory } from 'funknode/offline';
 import { coordination } from 'funknode/recipes';
-import { ShardRouter, shardOfString } from 'funknode/routing';
+import { ShardRouter, shardOfKey } from 'funknode/routing';
 
 const options: NodeOptions = { zeroconf: true };
 // @ts-expect-error a wrong type is found: the types are there
 const wrong: NodeOptions = { zeroconf: 'perhaps' };
 const node: FunkNode = new FunkNode(options);
-console.log(node.state, shardOfString('a', 10), [wrong, connectKv, openClusterReader, inspectDirectory, coordination, ShardRouter].length);
+console.log(node.state, shardOfKey({ shardCount: 10, shardHash: 'crc64' }, 'a'), [wrong, connectKv, openClusterReader, inspectDirectory, coordination, ShardRouter].length);
 `;
 
 /** Asserts that the types, the library and both programs work in a project that has installed the package. */

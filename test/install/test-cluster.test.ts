@@ -78,7 +78,7 @@ const tick = (ms) => vi.advanceTimersByTime(ms);`,
 const BODY = `
 test('a shop survives faults', async () => {
   if (moment === 'beforeImport') fake();
-  const { FunkNode, shardOfString } = await load('funknode');
+  const { FunkNode, shardOfKey } = await load('funknode');
   const { coordination } = await load('funknode/recipes');
   const { startCluster } = await load('funknode/testing');
   if (moment === 'beforeStart') fake();
@@ -96,7 +96,7 @@ test('a shop survives faults', async () => {
   });
   try {
     if (moment === 'afterStart') fake();
-    const shard = shardOfString('cart-17', 10000);
+    const shard = shardOfKey(cluster.leader.view().shardMap, 'cart-17');
     const owner = cluster.ownerOf('cart-17');
     const [other] = cluster.nodes.filter((node) => node !== owner);
     assert.ok(owner instanceof FunkNode);

@@ -42,10 +42,8 @@ const options: Argument = ['options', undefined, 'undefined object'];
 const listener: Argument = ['listener', () => undefined, 'function'];
 const shard: Argument = ['shard', 7, 'number'];
 const numbering: Argument = ['of', undefined, 'undefined object'];
-const shardCount: Argument = ['shards', 16, 'number'];
 const directory: Argument = ['directory', '/nowhere', 'text'];
 const source = { picture: () => undefined, subscribe: () => () => undefined };
-const keyed = (takes: string): readonly Argument[] => [['key', 'x', takes], shardCount];
 const key: Argument = ['key', 'k', 'text bytes'];
 const ask = { shardOf: () => 1, method: 'GET', bytes: 0, until: 0, signal: new AbortController().signal };
 const away = { owner: 'a', endpoint: { host: '127.0.0.1', port: 1 } };
@@ -54,17 +52,12 @@ const handlers: readonly Argument[] = [
   ['handle', () => undefined, 'function'],
 ];
 
-const SHARD_FUNCTIONS: Readonly<Record<string, readonly Argument[]>> = {
-  shardOfString: keyed('text half'),
-  fastShardOfString: keyed('text half'),
-  shardOfBytes: [['key', Uint8Array.of(1), 'bytes'], shardCount],
-  fastShardOfBytes: [['key', Uint8Array.of(1), 'bytes'], shardCount],
-  shardOfInteger: [['', 7, 'number bigint'], shardCount],
-  fastShardOfInteger: [['', 7, 'number bigint'], shardCount],
-};
-
 const ROWS: Readonly<Record<string, readonly Argument[]>> = {
-  ...SHARD_FUNCTIONS,
+  shardOfKey: [
+    ['', { shardCount: 16, shardHash: 'murmur3' }, ''],
+    ['', 'x', 'text half bytes number bigint'],
+    numbering,
+  ],
   formatEndpoint: [['endpoint', { host: 'a', port: 1 }, '']],
   // This function returns undefined for any value that is not an address, regardless of its type.
   parseEndpoint: [

@@ -4,7 +4,6 @@ import { it } from 'node:test';
 import { SeededRandom } from '../../src/base/random.ts';
 import { type Entities, Entity, entities } from '../../src/entities.ts';
 import type { FunkNode } from '../../src/index.ts';
-import { shardOfString } from '../../src/model/shards/shard-functions.ts';
 import { startCluster, type TestCluster } from '../../src/testing.ts';
 
 const SHARDS = 200;
@@ -108,8 +107,8 @@ it('counts the calls of entities, and rejects loads that are not numbers in rang
   assert.deepEqual(
     hottest.map(({ shard, load }) => [shard, Math.round(load)]),
     [
-      [shardOfString('a', SHARDS), 3],
-      [shardOfString('b', SHARDS), 1],
+      [cluster.leader.shardOf('a'), 3],
+      [cluster.leader.shardOf('b'), 1],
     ],
   );
 });

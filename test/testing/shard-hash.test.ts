@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { type Entities, Entity, entities } from '../../src/entities.ts';
-import type { FunkNode } from '../../src/index.ts';
+import { type FunkNode, shardOfKey } from '../../src/index.ts';
 import { startCluster, type TestCluster, type TestClusterOptions } from '../../src/testing.ts';
 import { expectedShard, SAMPLE_KEYS } from '../support/expected-shard.ts';
 
@@ -13,7 +13,7 @@ async function start(t: TestContext, options: TestClusterOptions): Promise<[Test
     assert.throws(() => node.shardOf('a'), { code: 'FUNK_NO_SHARD_MAP' });
     assert.equal(node.shards.hash, undefined);
     node.subscribe((event) => {
-      if (event.kind === 'warning' && event.text.includes('--shard-hash')) warnings.push(event.text);
+      if (event.kind === 'warning' && event.text.includes('hash')) warnings.push(event.text);
     });
     options.setup?.(node);
   };
@@ -48,6 +48,7 @@ describe("a cluster's hash", () => {
           for (const key of SAMPLE_KEYS) {
             const shard = expectedShard(shardHash, key, count);
             assert.equal(node.shardOf(key, of), shard);
+            assert.equal(shardOfKey(node.view().shardMap, key, of), shard);
             if (of === undefined) assert.equal(node.ownerOf(key), nodes.find((one) => one.owns(shard))?.id);
           }
         }
@@ -62,13 +63,13 @@ describe("a cluster's hash", () => {
       assert.match(warnings.join(), new RegExp(`created with \\(${shardHash}\\), and ignores --shard-hash ${other}`));
     });
 
-  it('causes one warning for a badly filled count, and none with default options', async (t) => {
-    const [, atCreation] = await start(t, { nodeOptions: { shards: 256 } });
-    assert.match(atCreation.join('\n'), /^.* over 256 shards.*--shard-hash murmur3, or with --shards 251.*$/);
-    const [cluster, warnings] = await start(t, { size: 1 });
-    assert.equal(warnings.length, 0);
-    await resize(cluster, 256);
-    assert.match(warnings.join('\n'), /^.*Resize to 251 shards.*$/);
+  it('is murmur3 by default, so the keys "0" to "49999" use nearly all shards', async (t) => {
+    const [{ leader }, warnings] = await start(t, {});
+    const used = new Set(Array.from({ length: 50_000 }, (_, i) => leader.shardOf(String(i))));
+    // A random hash leaves 67 of 10,000 shards empty on average.
+    assert.ok(used.size > 9_880, `${used.size} shards are used`);
+    assert.equal(leader.shards.hash, 'murmur3');
+    assert.deepEqual(warnings, []);
   });
 
   it('spreads entities with numeric keys over all nodes, where ownerOf finds them', async (t) => {
@@ -83,7 +84,7 @@ describe("a cluster's hash", () => {
       const app: Entities = entities(node, { Probe });
       callers.set(node, (key) => app.get(Probe, key).host());
     };
-    const [{ leader }] = await start(t, { nodeOptions: { shards: 256, shardHash: 'murmur3' }, setup });
+    const [{ leader }] = await start(t, { nodeOptions: { shards: 256 }, setup });
     const keys = Array.from({ length: 60 }, (_, i) => String(i));
     const hosts = await Promise.all(keys.map(async (key) => await callers.get(leader)?.(key)));
     assert.deepEqual(

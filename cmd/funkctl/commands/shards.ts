@@ -17,7 +17,7 @@ import { NodeNames } from '../../../src/model/text/node-names.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
-import { DEFAULT_SHARD_HASH, parseIntegerKey, shardOfKey } from '../../../src/model/shards/shard-hash.ts';
+import { parseIntegerKey, reportedHash, shardIn } from '../../../src/model/shards/shard-hash.ts';
 
 // `funkctl shards` shows each node's shards and load, and `funkctl shards show` shows the owner of one shard.
 
@@ -121,8 +121,8 @@ export async function showOwner(key: string, keyType: 'text' | 'integer', option
   const [{ nodeId, map }, names] = await readMapAndNames(options);
   if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` to see why');
   const { shardCount, version: mapVersion } = map;
-  const shard = shardOfKey(map, hashed);
-  const shardHash = map.shardHash || DEFAULT_SHARD_HASH;
+  const shard = shardIn(map, hashed);
+  const shardHash = reportedHash(map.shardHash);
   const owner = map.owners[map.ownerOf[shard] ?? -1];
   const epoch = map.epochs[shard] ?? 0;
   if (options.json) return printJson({ nodeId, key, keyType, shardHash, shard, shardCount, owner, epoch, mapVersion });
@@ -256,7 +256,7 @@ export async function showSettings(options: GlobalOptions): Promise<void> {
       EXIT_REFUSED,
       "this node does not have the cluster's settings; run `funkctl status` to see why",
     );
-  const shardHash = map === null ? undefined : map.shardHash || DEFAULT_SHARD_HASH;
+  const shardHash = map === null ? undefined : reportedHash(map.shardHash);
   if (options.json) return printJson({ ...settings, shardHash });
   printSettings(settings, shardHash);
 }

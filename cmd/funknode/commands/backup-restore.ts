@@ -118,7 +118,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     )
     .option(
       '--shard-hash <hash>',
-      'for an etcd snapshot: key hash of the new cluster, crc64 or murmur3; default: crc64',
+      'for an etcd snapshot: key hash of the new cluster, crc64 or murmur3; default: murmur3',
     )
     .option('--raise-revisions', 'for an etcd snapshot: start above any revision that etcd reached, without history')
     .option(...TOKEN_FLOOR_FLAG)

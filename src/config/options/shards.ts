@@ -8,15 +8,15 @@ import { DEFAULT_TIMING } from '../../model/cluster/timing-steps.ts';
 import type { NodeConfig } from '../node-config.ts';
 import { choice, decimal, duration, ratio } from '../option-values.ts';
 import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
+import { DEFAULT_SHARD_HASH } from '../../model/shards/shard-hash.ts';
 import { DEFAULT_SHARD_COUNT, type ShardHash } from '../../model/shards/shard-map.ts';
 
 export interface ShardOptions {
   /** The number of shards in a new cluster, from 1 to 65535. Default: 10000. */
   readonly shards?: number | undefined;
   /**
-   * The hash that maps keys to shards in a new cluster. Choose `murmur3` for a new service, because it spreads keys
-   * evenly over any number of shards. It cannot be changed later, and a node that joins uses its cluster's hash.
-   * Default: `crc64`.
+   * The hash that maps keys to shards in a new cluster. Choose `crc64` only for clients that compute shards as
+   * clusterfunk does. An existing cluster keeps its hash. Default: `murmur3`.
    */
   readonly shardHash?: ShardHash | undefined;
   /** This node's share of the shards relative to other nodes, from 0.01 to 1000. Default: 1. */
@@ -61,7 +61,7 @@ export interface ShardOptions {
 
 export interface ShardValues {
   readonly shards: number;
-  /** If undefined, a new cluster uses `crc64`. */
+  /** If undefined, a new cluster uses `murmur3`, and the node accepts an existing cluster's hash without a warning. */
   readonly shardHash: ShardHash | undefined;
   /** A weight that was set with `funkctl shards set --weight` takes precedence. */
   readonly shardWeight: number;
@@ -95,10 +95,10 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
   shardHash: option(choice(['crc64', 'murmur3']).optional(), {
     group: 'Shards',
-    text: "hash that maps keys to shards in a new cluster. Choose murmur3 for a new service, because it spreads keys evenly over any number of shards. It cannot be changed later, and a node that joins uses its cluster's hash",
+    text: 'hash that maps keys to shards in a new cluster. Choose crc64 only for clients that compute shards as clusterfunk does. An existing cluster keeps its hash',
     expected: 'crc64 or murmur3',
     valueName: 'hash',
-    fallback: 'crc64',
+    fallback: DEFAULT_SHARD_HASH,
   }),
   shardWeight: option(decimal(NODE_WEIGHT_MIN, NODE_WEIGHT_MAX).default(1), {
     group: 'Shards',

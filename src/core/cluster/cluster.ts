@@ -598,7 +598,7 @@ export class Cluster {
     pauses.evaluate(now, effects);
     this.#context.ownMember.timing.report(effects);
     this.#context.ownMember.timingChanges.evaluate(now, effects);
-    this.#context.ownMember.hash.evaluate(now, effects);
+    this.#context.ownMember.hash.evaluate(effects);
     shardingDriver.refresh(now, effects);
     if (replica.stopReason !== undefined)
       effects.push({ kind: 'stop', reason: replica.stopReason, exitCode: replica.stopCode });

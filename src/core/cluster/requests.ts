@@ -44,7 +44,6 @@ import type { Autopilot } from './voters/autopilot.ts';
 import type { GracefulLeave } from './voters/graceful-leave.ts';
 import type { Pauses } from './voters/pauses.ts';
 import type { RestartPermits } from './voters/restart-permits.ts';
-import type { ClusterHash } from './shards/cluster-hash.ts';
 
 const NOT_READY = 'this node has just become the leader: try again in a second';
 const CHANGED_CONCURRENTLY = 'the settings were changed concurrently by another request: review them and try again';
@@ -89,7 +88,6 @@ interface RequestsContext extends Pick<BaseContext, 'check' | 'serf'> {
   readonly ownMember: {
     readonly autopilot: Pick<Autopilot, 'addNode' | 'removeNode'>;
     readonly features: Pick<Features, 'enable'>;
-    readonly hash: Pick<ClusterHash, 'onResize'>;
     readonly pauses: Pick<Pauses, 'request'>;
     readonly permits: Pick<RestartPermits, 'release' | 'take'>;
     readonly proposals: Pick<Proposals, 'submit'>;
@@ -261,8 +259,6 @@ export class Requests {
       (hasLongSelector(change.avoid) ? ownMember.features.enable('long-selectors', now, effects) : undefined) ??
       (change.balance === 'load' ? ownMember.features.enable('load', now, effects) : undefined);
     if (obstacle !== undefined) return refuse(obstacle);
-    if (change.resize?.kind === 'begin' && command.kind === 'shardConfigure')
-      ownMember.hash.onResize(command.settings.shardCount, change.resize.to, effects);
     ownMember.proposals.submit({ kind: 'shard', bytes: encodeShardCommand(command) }, done, now, effects, (index) => {
       const { settings } = ownMember.shardingDriver.sharding;
       // If two changes are based on the same settings, only the first takes effect.

@@ -43,7 +43,6 @@ export function buildView(context: ClusterContext, input: NodeStateInput, now: M
     shardMap: shownMap(context),
     pendingVersion: sharding.pendingVersion,
     shardSettings: hasSettings ? sharding.settings : undefined,
-    isShardHashChosen: ownMember.hash.isChosen,
     holdsLease: input.holdsLease,
     restartPermit: replica.state.permit,
     pauses: context.ownMember.pauses

@@ -62,8 +62,6 @@ export interface NodeView {
    * cluster's log, which a non-member normally never does.
    */
   readonly shardSettings?: ShardSettings | undefined;
-  /** Whether the cluster's shard hash was chosen explicitly, which turns off the warnings about shard counts. */
-  readonly isShardHashChosen?: boolean;
   /** Whether this node currently holds a lease to serve its shards. */
   readonly holdsLease: boolean;
   /**

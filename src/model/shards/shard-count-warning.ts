@@ -1,9 +1,9 @@
 /**
- * Detects shard counts that the default hash fills badly. The low bits of CRC-64/ISO barely depend on a key's last
+ * Detects shard counts that `crc64` fills badly. The low bits of CRC-64/ISO barely depend on a key's last
  * bytes, which affects even counts most, but also odd ones such as 257 and 65,535. No simple rule covers them all, so
  * a count is tried with sample keys.
  */
-import { shardOfString } from './shard-functions.ts';
+import { crc64Shard } from './shard-functions.ts';
 import { DEFAULT_SHARD_COUNT, SHARD_COUNT_MAX } from './shard-map.ts';
 
 /** The samples are small, because a leader tries them within one turn. */
@@ -27,24 +27,19 @@ interface Fill {
 }
 
 /**
- * Returns a warning if `crc64` fills `shardCount` shards badly. `resizedFrom` is the current count in a resize. The
+ * Returns a warning about a resize if `crc64` fills `shardCount` shards badly. `resizedFrom` is the current count. The
  * default count is exempt, because the shards that it does fill are enough to spread keys over the nodes.
  */
-export function shardCountWarning(shardCount: number, resizedFrom?: number): string | undefined {
+export function shardCountWarning(shardCount: number, resizedFrom: number): string | undefined {
   if (shardCount === DEFAULT_SHARD_COUNT) return undefined;
   const samples = KEY_PATTERNS.map((pattern) => Array.from({ length: SAMPLE_SIZE }, (_, i) => pattern(i + 1)));
   const fill = findCrowded(samples, shardCount, BAD_CROWDING);
   if (fill === undefined) return undefined;
   const { usedShards, largestShard, keys } = fill;
-  const better = nearestGoodCount(samples, shardCount, resizedFrom ?? 0);
-  const remedy =
-    resizedFrom === undefined
-      ? `Create the cluster with --shard-hash murmur3, or with --shards ${better}`
-      : `Resize to ${better} shards instead, or create a new cluster with --shard-hash murmur3`;
+  const better = nearestGoodCount(samples, shardCount, resizedFrom);
   return (
-    `the default hash, crc64, spreads similar keys unevenly over ${shardCount} shards: the keys "${keys[0]}" to ` +
-    `"${keys.at(-1)}" use ${usedShards} of them, and ${largestShard} keys share one shard. ${remedy}. ` +
-    'If crc64 suits your keys, start the nodes with --shard-hash crc64 to turn this warning off'
+    `this cluster's hash, crc64, spreads similar keys unevenly over ${shardCount} shards: the keys "${keys[0]}" to ` +
+    `"${keys.at(-1)}" use ${usedShards} of them, and ${largestShard} keys share one shard. Resize to ${better} shards instead`
   );
 }
 
@@ -62,7 +57,7 @@ function measureFill(keys: readonly string[], shardCount: number): Fill {
   let usedShards = 0;
   let largestShard = 0;
   for (const key of keys) {
-    const shard = shardOfString(key, shardCount);
+    const shard = crc64Shard(key, shardCount);
     const size = (sizes[shard] as number) + 1;
     sizes[shard] = size;
     sumOfSquares += 2 * size - 1;

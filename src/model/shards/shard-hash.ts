@@ -1,21 +1,14 @@
-/** A cluster's hash selects the functions that map keys to shards. It is fixed when the cluster is created. */
+/** A cluster's hash selects the function that maps keys to shards. It is fixed when the cluster is created. */
+import { assert } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
 import type { ShardId } from '../ids.ts';
-import {
-  fastShardOfBytes,
-  fastShardOfInteger,
-  fastShardOfString,
-  ShardKeyError,
-  shardOfBytes,
-  shardOfInteger,
-  shardOfString,
-} from './shard-functions.ts';
-import type { ShardHash } from './shard-map.ts';
+import { crc64Shard, murmur3Shard, type ShardKey, ShardKeyError } from './shard-functions.ts';
+import type { ShardHash, ShardMap } from './shard-map.ts';
 
-export const DEFAULT_SHARD_HASH: ShardHash = 'crc64';
+export type { ShardKey };
 
-/** A key that a hash function maps to a shard. It can be a string, bytes or an integer. */
-export type ShardKey = string | Uint8Array | number | bigint;
+/** The hash of a new cluster. Never assume it for an existing one. */
+export const DEFAULT_SHARD_HASH: ShardHash = 'murmur3';
 
 export interface ShardNumbering {
   /**
@@ -30,24 +23,40 @@ export class NoShardMapError extends FunkError {
   readonly code = 'FUNK_NO_SHARD_MAP';
 }
 
-/** The part of a shard map, or of a message that describes one, that determines a key's shard. */
+/** The part of a shard map that determines a key's shard. Every shard map that a node or a client returns has it. */
 export interface KeyLayout {
   readonly shardCount: number;
-  /** If it is absent or empty, as in the messages of versions before 0.6.0, the hash is the default. */
+  /** The cluster's hash, `murmur3` or `crc64`. A key's shard cannot be computed without it. */
   readonly shardHash?: string | undefined;
 }
 
-/** Returns a key's shard. Throws {@link ShardKeyError} if the key is invalid, or the hash is from a newer version. */
-export function shardOfKey(layout: KeyLayout, key: ShardKey, shardCount: number = layout.shardCount): ShardId {
-  const hash = layout.shardHash || DEFAULT_SHARD_HASH;
-  const isFast = hash === 'murmur3';
-  if (!isFast && hash !== 'crc64')
-    throw new ShardKeyError(`the cluster's shard hash ${JSON.stringify(hash)} requires a newer version of funknode`);
-  if (typeof key === 'string') return (isFast ? fastShardOfString : shardOfString)(key, shardCount);
-  if (typeof key === 'number' || typeof key === 'bigint')
-    return (isFast ? fastShardOfInteger : shardOfInteger)(key, shardCount);
-  if (key instanceof Uint8Array) return (isFast ? fastShardOfBytes : shardOfBytes)(key, shardCount);
-  throw new ShardKeyError(`the key must be text, bytes or an integer, not ${key === null ? 'null' : typeof key}`);
+/** Returns the hash that a node has reported. Versions before 0.6.0 leave the field empty, and have only `crc64`. */
+export function reportedHash(field: string): ShardHash {
+  // A hash from a newer version is kept, so that `shardIn` rejects it.
+  return (field || 'crc64') as ShardHash;
+}
+
+/** Returns the hash of a map that has left the core, which adds it to every map (cluster-hash.ts). */
+export function hashOf({ shardHash }: Pick<ShardMap, 'shardHash'>): ShardHash {
+  assert(shardHash !== undefined, 'a published shard map must have its hash');
+  return shardHash;
+}
+
+/** Returns a key's shard. Throws {@link ShardKeyError} if the key is invalid, or the hash is missing or unknown. */
+export function shardIn(layout: KeyLayout, key: ShardKey, shardCount: number = layout.shardCount): ShardId {
+  const { shardHash } = layout;
+  if (shardHash === 'murmur3') return murmur3Shard(key, shardCount);
+  if (typeof shardHash !== 'string')
+    throw new ShardKeyError("the layout has no shardHash: pass the cluster's shard map, such as reader.shardMap");
+  if (reportedHash(shardHash) === 'crc64') return crc64Shard(key, shardCount);
+  throw new ShardKeyError(
+    `the shard hash ${JSON.stringify(shardHash)} is not murmur3 or crc64: if it is the cluster's, upgrade funknode`,
+  );
+}
+
+/** Throws {@link ShardKeyError} for an invalid key or count, so that they fail in the same way before there is a map. */
+export function checkShardKey(key: ShardKey, shardCount = 1): void {
+  murmur3Shard(key, shardCount);
 }
 
 /** Parses a decimal integer key. Returns undefined unless it is from 0 to 2^64 - 1. */

@@ -5,7 +5,7 @@ import type { Boot, LogIndex, NodeId, ShardId } from '../ids.ts';
 export const SHARD_COUNT_MAX = 65_535;
 export const DEFAULT_SHARD_COUNT = 10_000;
 
-/** The hash that maps a cluster's keys to shards: `crc64` for `shardOf…`, or `murmur3` for `fastShardOf…`. */
+/** The hash that maps a cluster's keys to shards. `murmur3` is the default, and `crc64` matches clusterfunk. */
 export type ShardHash = 'crc64' | 'murmur3';
 
 /** Identifies a process by its node ID and boot ID. A restarted process counts as a different owner. */
@@ -34,7 +34,7 @@ export interface ShardMap {
    * array, they come after the `shardCount` shards in the old numbering.
    */
   readonly nextShardCount?: number;
-  /** The cluster's hash. It is absent if the hash is the default, `crc64`. */
+  /** The cluster's hash. Every map that a node or a client returns has it. */
   readonly shardHash?: ShardHash;
   /** The distinct owners, sorted by node ID. */
   readonly owners: readonly Owner[];

@@ -1,7 +1,7 @@
 /** Lets applications read the active shard map. */
 import { checkedShardOf, checkShard } from '../../api/shared-checks.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
-import { DEFAULT_SHARD_HASH, type ShardKey, type ShardNumbering, shardOfKey } from '../../model/shards/shard-hash.ts';
+import { checkShardKey, type ShardKey, type ShardNumbering, shardIn } from '../../model/shards/shard-hash.ts';
 import { type Ownership, type ShardHash, type ShardMap, slotOf, standbysOf } from '../../model/shards/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Ownerships } from '../ownership/ownerships.ts';
@@ -51,8 +51,7 @@ export function shardReadings(
       return getHandle()?.keyLayout?.shardCount ?? 0;
     },
     get hash() {
-      const map = getMap();
-      return map && (map.shardHash ?? DEFAULT_SHARD_HASH);
+      return getMap()?.shardHash;
     },
     get nextCount() {
       return getMap()?.nextShardCount;
@@ -62,9 +61,9 @@ export function shardReadings(
 
 /** Returns a key's owner, using the cluster's hash. */
 export function ownerOfKey(map: ShardMap | undefined, key: ShardKey): NodeId | undefined {
-  // Validate the key even if there is no map, so that an invalid key fails from the first call.
-  const shard = shardOfKey(map ?? { shardCount: 1 }, key);
-  return map?.owners[map.ownerOf[shard] ?? -1]?.node;
+  if (map !== undefined) return map.owners[map.ownerOf[shardIn(map, key)] ?? -1]?.node;
+  checkShardKey(key);
+  return undefined;
 }
 
 /** Returns a key's shard. `handle` is undefined until the node has started. */

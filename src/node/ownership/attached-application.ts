@@ -11,11 +11,11 @@ import type { OwnRequest__Output } from '../../gen/funk/v1/OwnRequest.ts';
 import { HandoverDeadline } from '../../model/shards/handover-deadline.ts';
 import { type Boot, isAttachedBoot, type LogIndex, type ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
-import { DEFAULT_SHARD_HASH } from '../../model/shards/shard-hash.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { ReleaseCall } from '../../model/ports/shard-hooks.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import type { ShardLoad } from '../../model/shards/shard-load.ts';
+import { hashOf } from '../../model/shards/shard-hash.ts';
 import {
   endsResize,
   type FormerOwner,
@@ -531,6 +531,6 @@ function toShardLoad([shard, load]: readonly [string, number]): ShardLoad {
   return { shard: Number(shard), load };
 }
 
-function layoutMessage({ shardCount, nextShardCount = 0, shardHash = DEFAULT_SHARD_HASH }: ShardMap): OwnLayout {
-  return { shardCount, nextShardCount, shardHash };
+function layoutMessage(map: ShardMap): OwnLayout {
+  return { shardCount: map.shardCount, nextShardCount: map.nextShardCount ?? 0, shardHash: hashOf(map) };
 }

@@ -31,7 +31,6 @@ export function nodePart(view: NodeView, { version, certificate }: NodeFacts, si
     learners: learners.filter((name) => !voters.includes(name)),
     silent,
     holdsLease: view.holdsLease,
-    ...(view.isShardHashChosen === true && { isShardHashChosen: true }),
     isMoving: view.pendingVersion !== undefined,
     waiting:
       waiting === undefined

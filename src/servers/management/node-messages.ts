@@ -12,7 +12,7 @@ import { isReplicating, memberFactsOf } from '../../model/health/member-facts.ts
 import type { NodeRole } from '../../model/node/node-state.ts';
 import type { MemberView, NodeView, Waiting } from '../../model/node/node-view.ts';
 import type { RestartPermit } from '../../model/cluster/restart-permit.ts';
-import { DEFAULT_SHARD_HASH } from '../../model/shards/shard-hash.ts';
+import { hashOf } from '../../model/shards/shard-hash.ts';
 import { NO_STANDBY, type ShardMap } from '../../model/shards/shard-map.ts';
 import { TAG_DRAINED, TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_ROLE } from '../../model/gossip/tags.ts';
 import type { TimingView } from '../../model/cluster/timing.ts';
@@ -143,7 +143,7 @@ export function shardMapMessage(map: ShardMap, { parts }: ShardMapParts): ShardM
     version: map.version,
     committedAt: map.committedAt,
     shardCount: map.shardCount,
-    shardHash: map.shardHash ?? DEFAULT_SHARD_HASH,
+    shardHash: hashOf(map),
     owners: map.owners.map((owner, at) => ({
       nodeId: owner.node,
       boot: owner.boot,

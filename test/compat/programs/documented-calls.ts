@@ -32,7 +32,7 @@ import {
   shardFetch,
 } from 'funknode/client';
 import { inspectDirectory, verifyBackup, verifySnapshots, walDump } from 'funknode/offline';
-import { GrpcRouting, HttpRouting, ShardRouter, servedOwnership, shardOfString } from 'funknode/routing';
+import { GrpcRouting, HttpRouting, ShardRouter, servedOwnership } from 'funknode/routing';
 
 const signal: AbortSignal = AbortSignal.timeout(150_000);
 const folder: string = mkdtempSync(join(tmpdir(), 'funknode-documented-'));
@@ -189,7 +189,7 @@ async function routesGrpc(reader: ClusterReader, shardRouter: ShardRouter): Prom
   const server = new Server({ interceptors: [routing.interceptor] });
   server.addService(
     routing.service(ShopService, {
-      Buy: { shardOf: (order, shardCount) => shardOfString((order as Order).customer, shardCount) },
+      Buy: { shardOf: (order) => node.shardOf((order as Order).customer) },
     }),
     {
       Buy: (call: ServerUnaryCall<Order, Order>, callback: sendUnaryData<Order>) =>
@@ -202,7 +202,7 @@ async function routesGrpc(reader: ClusterReader, shardRouter: ShardRouter): Prom
   });
   await node.setEndpoint('shop', { host: '127.0.0.1', port });
   for await (const { endpoint } of reader.endpointChanges({ name: 'shop', signal })) if (endpoint.port === port) break;
-  const owned = `ann ${node.owns(shardOfString('ann', node.shards.count))?.epoch}`;
+  const owned = `ann ${node.owns(node.shardOf('ann'))?.epoch}`;
 
   const endServing = serveClusterScheme(reader);
   const shop = new ShopClient('cluster:///ep.shop', credentials.createInsecure(), CLUSTER_CHANNEL_OPTIONS);
@@ -214,7 +214,7 @@ async function routesGrpc(reader: ClusterReader, shardRouter: ShardRouter): Prom
     source: reader,
     endpoint: 'shop',
     credentials: credentials.createInsecure(),
-    shardOf: { '/shop.Shop/Buy': (order, count) => shardOfString((order as Order).customer, count) },
+    shardOf: { '/shop.Shop/Buy': (order) => reader.shardOf((order as Order).customer) },
   });
   const byOwner = new ShopClient('unused', credentials.createInsecure(), calls.clientOptions());
   expect('calls go to the owner', (await buy(byOwner, 'ann')).customer === owned && typeof calls.counts() === 'object');
@@ -228,7 +228,7 @@ async function routesGrpc(reader: ClusterReader, shardRouter: ShardRouter): Prom
 async function routesHttp(reader: ClusterReader, shardRouter: ShardRouter): Promise<HttpServer> {
   const routing = new HttpRouting(shardRouter);
   const handler = routing.handler(
-    (request, shardCount) => shardOfString(request.url ?? '/', shardCount),
+    (request) => shardRouter.shardOf(request.url ?? '/'),
     (_request, response, ownership) => response.end(`served under token ${ownership?.epoch}`),
   );
   const server = createServer(handler);
@@ -245,14 +245,14 @@ async function routesHttp(reader: ClusterReader, shardRouter: ShardRouter): Prom
   const user = 'ann';
   const web = shardFetch({ source: reader, endpoint: 'web' });
   const answer = await web.fetch(`/carts/${user}`, {
-    shardOf: (count) => shardOfString(user, count),
+    shardOf: () => reader.shardOf(user),
     method: 'POST',
     body: 'one',
     signal,
   });
   expect('fetch goes to the owner', (await answer.text()).startsWith('served under token'));
   const fetchStyle = routing.fetch(
-    (request, count) => shardOfString(request.url, count),
+    (request) => shardRouter.shardOf(request.url),
     async () => new Response('served here'),
   );
   const here = await fetchStyle(new Request('http://web/carts/ann'));

@@ -18,7 +18,6 @@ import {
   serveClusterScheme,
   type ShardCalls,
   shardCalls,
-  shardOfInteger,
 } from '../../../src/client.ts';
 import { budget } from '../../budget.ts';
 import { type EchoClient, echoClient, say } from '../../routing/client/echo-server.ts';
@@ -151,7 +150,7 @@ describe('clients of nodes that are killed and restarted', { timeout: DURATION_M
       source: reader,
       endpoint: 'echo',
       credentials: credentials.createInsecure(),
-      shardOf: { '/test.Echo/Say': (text, count) => shardOfInteger(Number(text), count) },
+      shardOf: { '/test.Echo/Say': (text, count) => Number(text) % count },
       idempotent: ['/test.Echo/Say'],
       waitTimeoutMs: 60_000,
     });

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { fastShardOfString, shardOfString } from '../../../src/client.ts';
+import { shardOfKey } from '../../../src/client.ts';
 import { budget } from '../../budget.ts';
 import { runProgram, skipWithout } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
@@ -26,7 +26,7 @@ describe('the test vectors in other-languages.md', { skip: skipWithout('protoc')
       'print(worker.shard_of(sys.argv[3], 2**32, "murmur3"), worker.shard_of(sys.argv[3], 2**64, "crc64"))';
     for (const [, key = '', murmur, murmurShard, crc, crcShard] of rows) {
       assert.deepEqual(
-        [fastShardOfString(key, 10_000), shardOfString(key, 10_000)],
+        ['murmur3', 'crc64'].map((shardHash) => shardOfKey({ shardCount: 10_000, shardHash }, key)),
         [Number(murmurShard), Number(crcShard)],
       );
       const printed = await runProgram('/usr/bin/python3', ['-B', '-c', script, folder, join(ROOT, 'examples'), key]);

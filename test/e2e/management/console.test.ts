@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
-import { shardOfString } from '../../../src/model/shards/shard-functions.ts';
+import { expectedShard } from '../../support/expected-shard.ts';
 import { PageFiles } from '../../../src/servers/console/page-files.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { skipWithout } from '../../peers/peer.ts';
@@ -59,11 +59,16 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await page.locator('.verdict.healthy:has-text("1 voter failure")').waitFor();
     await page.getByLabel('Find the owner of a key').focus();
     await page.keyboard.type('cart-17');
-    const found = page.getByText(/^Shard \d+, owned by n[123], epoch \d+, no standby \(crc64, text key\)$/);
-    assert.match((await found.textContent()) ?? '', new RegExp(`^Shard ${shardOfString('cart-17', 10_000)},`));
+    const found = page.getByText(/^Shard \d+, owned by n[123], epoch \d+, no standby \(murmur3, text key\)$/);
+    assert.match(
+      (await found.textContent()) ?? '',
+      new RegExp(`^Shard ${expectedShard('murmur3', 'cart-17', 10_000)},`),
+    );
     await page.getByLabel('Find the owner of a key').fill('12345');
     await page.getByLabel('Integer').click();
-    await page.getByText(/^Shard 2345, .* \(crc64, integer key\)$/).waitFor();
+    await page
+      .getByText(new RegExp(`^Shard ${expectedShard('murmur3', 12_345, 10_000)}, .* \\(murmur3, integer key\\)$`))
+      .waitFor();
   });
 
   it('renders user-supplied markup as text', async () => {

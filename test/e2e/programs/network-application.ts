@@ -17,7 +17,7 @@ const [root = '', options = '{}', worker = '0'] = process.argv.slice(2);
 const servicePort = 8080 + Number(worker);
 const checkPort = 8000 + Number(worker);
 const build = openBuild(root);
-const { FunkNode, shardOfString } = await importEntry<typeof library>(build, '.');
+const { FunkNode } = await importEntry<typeof library>(build, '.');
 const { HttpRouting, ShardRouter } = await importEntry<typeof routingLibrary>(build, './routing');
 const { Entity, entities } = await importEntry<typeof entityLibrary>(build, './entities');
 const { coordination } = await importEntry<typeof recipeLibrary>(build, './recipes');
@@ -43,7 +43,7 @@ await node.start();
 const shared = coordination(node, { namespace: 'shop' });
 const router = new ShardRouter(node, { service: 'shop', ...(node.tls && { tls: () => node.tls ?? {} }) });
 const routed: RequestListener = new HttpRouting(router).handler(
-  ({ url = '' }, count) => shardOfString(url, count),
+  ({ url = '' }) => router.shardOf(url),
   ({ url = '' }, response) => void setTimeout(() => response.end(node.id), Number(url.split('/')[3])),
 );
 (node.tls === undefined ? createServer(routed) : createTlsServer(node.tls, routed)).listen(servicePort);

@@ -49,7 +49,7 @@ export interface Report {
 
 const settings = JSON.parse(process.argv[2] ?? '') as ApplicationSettings;
 const build = openBuild(settings.root);
-const { FunkNode, FunkError, shardOfString } = await importEntry<typeof library>(build, '.');
+const { FunkNode, FunkError } = await importEntry<typeof library>(build, '.');
 const client = await importEntry<typeof clientLibrary>(build, './client');
 const { Entity, entities } = await importEntry<typeof entitiesLibrary>(build, './entities');
 const { coordination } = await importEntry<typeof recipesLibrary>(build, './recipes');
@@ -192,7 +192,7 @@ async function serveHttp(): Promise<number> {
   });
   const routing = new HttpRouting(router);
   const listener: RequestListener = routing.handler(
-    ({ url = '' }, count) => shardOfString(url, count),
+    ({ url = '' }) => router.shardOf(url),
     (_request, response) => response.end('served'),
   );
   const server = tls === undefined ? createServer(listener) : createTlsServer(tls, listener);
@@ -212,7 +212,7 @@ async function serveGrpc(): Promise<number> {
   const routing = new GrpcRouting(router);
   const server = new grpc.Server({ interceptors: [routing.interceptor] });
   const echo: grpcLibrary.handleUnaryCall<string, string> = ({ request }, respond) => respond(null, request);
-  server.addService(routing.service(ECHO, { Echo: { shardOf: shardOfString } }), { Echo: echo });
+  server.addService(routing.service(ECHO, { Echo: { shardOf: (key: string) => router.shardOf(key) } }), { Echo: echo });
   const port = await promisify(server.bindAsync).call(server, '127.0.0.1:0', grpc.ServerCredentials.createInsecure());
   cleanups.push(
     () => router.close(),
@@ -257,10 +257,10 @@ function useRouting(reader: clientLibrary.ClusterReader, httpPort: number, grpcP
   );
   repeat('shardFetch', () => {
     const path = `/${randomKey()}`;
-    return expectServed(web.fetch(path, { ...limited(), shardOf: (count) => shardOfString(path, count) }));
+    return expectServed(web.fetch(path, { ...limited(), shardOf: () => reader.shardOf(path) }));
   });
   const credentials = grpc.credentials.createInsecure();
-  const shardOf = { [ECHO.Echo.path]: (key: unknown, count: number) => shardOfString(String(key), count) };
+  const shardOf = { [ECHO.Echo.path]: (key: unknown) => reader.shardOf(String(key)) };
   const calls = client.shardCalls({ source: reader, endpoint: 'echo', credentials, shardOf });
   client.serveClusterScheme(reader);
   for (const [name, echo] of [

@@ -12,7 +12,7 @@ import { text as readText } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { connectManagement } from '../../../src/client.ts';
-import { fastShardOfString } from '../../../src/routing.ts';
+import { expectedShard } from '../../support/expected-shard.ts';
 import { addressOf, namespaceOf } from '../support/network-namespaces.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
@@ -37,7 +37,7 @@ async function ownerOf(key: string): Promise<number> {
     const clients = await Promise.all(HOSTS.map((at) => connectManagement(`${addressOf(at)}:7948`)));
     try {
       const statuses = await Promise.all(clients.map((client) => client.status()));
-      const answers = await Promise.all(clients.map((client) => client.owns(fastShardOfString(key, 10_000))));
+      const answers = await Promise.all(clients.map((client) => client.owns(expectedShard('murmur3', key, 10_000))));
       const { nodes } = await (clients[0] ?? assert.fail()).nodes();
       owner = answers.findIndex(({ owned }) => owned) + 1;
       const voters = nodes.filter(({ raftState }) => raftState === 'Voter').length;

@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { it, type TestContext } from 'node:test';
 import { Entity, entities } from '../../../src/entities.ts';
-import { FunkNode, formatEndpoint, type NodeOptions, shardOfString } from '../../../src/index.ts';
+import { FunkNode, formatEndpoint, type NodeOptions, shardOfKey } from '../../../src/index.ts';
 import { HttpRouting, ShardRouter } from '../../../src/routing.ts';
 import { until } from '../../support/until.ts';
 import { E2E_TIMEOUT_MS, freshClusterName } from '../support/node-process.ts';
@@ -36,7 +36,8 @@ async function start(t: TestContext, options: NodeOptions): Promise<Instance> {
     onAcquire: async ({ shards, shardCount, isNext }) => {
       if (isNext) return;
       const loaded = new Map(shards.map(({ shard }) => [shard, new Map<string, number>()]));
-      for (const [key, { value }] of rows) loaded.get(shardOfString(key, shardCount))?.set(key, value);
+      for (const [key, { value }] of rows)
+        loaded.get(shardOfKey({ shardCount, shardHash: 'crc64' }, key))?.set(key, value);
       for (const [shard, values] of loaded) cache.set(shard, values);
     },
     onRelease: async (shards, _deadlineMs, { isNext }) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
-import { openClusterReader, ownShards } from '../../../src/client.ts';
+import { connectManagement, openClusterReader, ownShards, shardOfKey } from '../../../src/client.ts';
 import { FunkNode } from '../../../src/index.ts';
 import { HttpRouting, ShardRouter } from '../../../src/routing.ts';
 import { type Build, openBuild } from '../../compat/build.ts';
@@ -15,7 +15,8 @@ import { ROOT } from '../../tools/source-tree.ts';
 
 const WAIT_MS = 120_000;
 const CLUSTER = `hash-${process.pid}`;
-const MURMUR = ['--shards', '256', '--shard-hash', 'murmur3'];
+const SHARDS = ['--shards', '256'];
+const CRC64 = ['--shard-hash', 'crc64'];
 const build: Build = openBuild(ROOT);
 
 async function startNode(
@@ -53,19 +54,19 @@ async function runOffline(...args: readonly string[]): Promise<void> {
   assert.equal(code, 0, err);
 }
 
-it('funkctl finds integer keys in a default cluster, and warns about a badly filled count', async (t) => {
-  const node = await startNode(t, 'a', ['--bootstrap']);
+it('funkctl finds integer keys in a crc64 cluster, and warns about a badly filled count', async (t) => {
+  const node = await startNode(t, 'a', ['--bootstrap', ...CRC64]);
   await assertHash(node, 'crc64', 10_000);
   assert.match((await node.ctl(['owner', '12345'])).out, /crc64, text key \(add --integer/);
   assert.match((await node.ctl(['owner', '--integer', '1.5'])).err, /"1.5" is not a whole number/);
   assert.doesNotMatch(node.log, /--shard-hash/);
   const { code, err } = await node.ctl(['shards', 'resize', '256']);
   assert.equal(code, 0);
-  assert.match(err, /Warning: .*Resize to 251 shards.*--shard-hash murmur3/);
+  assert.match(err, /Warning: .*Resize to 251 shards/);
 });
 
-it('readers, attached applications, embedded nodes and routers use murmur3, and never guess', async (t) => {
-  const first = await startNode(t, 'a', ['--bootstrap', ...MURMUR]);
+it('readers, attached applications, embedded nodes and routers use murmur3 by default, and never guess', async (t) => {
+  const first = await startNode(t, 'a', ['--bootstrap', ...SHARDS]);
   await using reader = openClusterReader(first.management);
   assert.throws(() => reader.shardOf('a'), { code: 'FUNK_NO_SHARD_MAP' });
   await reader.ready({ signal: AbortSignal.timeout(WAIT_MS) });
@@ -82,6 +83,9 @@ it('readers, attached applications, embedded nodes and routers use murmur3, and 
   await until('both nodes own shards', hasMap, WAIT_MS);
   for (const source of [reader, attached, node, router])
     for (const key of SAMPLE_KEYS) assert.equal(source.shardOf(key), expectedShard('murmur3', key, 256));
+  using client = await connectManagement(first.management);
+  for (const map of [reader.shardMap, node.view().shardMap, (await client.shardMap()).map])
+    for (const key of SAMPLE_KEYS) assert.equal(shardOfKey(map, key), expectedShard('murmur3', key, 256));
   assert.match((await first.ctl(['shards', 'settings'])).out, /Shard hash:? +murmur3/);
   assert.equal((await first.ctl(['shards', 'resize', '64'])).err, '');
   await until('the resize is done', async () => (await first.ctl(['shards', 'resize', '--done'])).code === 0, WAIT_MS);
@@ -92,7 +96,7 @@ it('readers, attached applications, embedded nodes and routers use murmur3, and 
 });
 
 it('a routed request that arrives before the first map waits for the hash', async () => {
-  const options = { clusterName: CLUSTER, interface: '127.0.0.1', inMemory: true, shardHash: 'murmur3' } as const;
+  const options = { clusterName: CLUSTER, interface: '127.0.0.1', inMemory: true, shardHash: 'crc64' } as const;
   await using node = new FunkNode({ ...options, bootstrapExpect: 2, zeroconf: true, raftProfile: 'steady' });
   await node.start();
   using router = new ShardRouter(node, { service: 'web', waitMsMax: WAIT_MS });
@@ -110,42 +114,49 @@ it('a routed request that arrives before the first map waits for the hash', asyn
     noShards: true,
   });
   await other.start();
-  assert.equal(await (await response).json(), expectedShard('murmur3', 'ada', 10_000));
+  assert.equal(await (await response).json(), expectedShard('crc64', 'ada', 10_000));
 });
 
-it('murmur3 survives a restart, a recovery, a restore and a snapshot transfer, without the option', async (t) => {
-  const dataDir = scratchFolder();
-  const restoredDir = scratchFolder();
-  const importedDir = scratchFolder();
-  const backup = join(scratchFolder(), 'backup');
-  const node = await startNode(t, 'a', ['--bootstrap', ...MURMUR], dataDir);
-  await node.json(['backup', backup]);
-  for (const recovers of [false, true]) {
+for (const [hash, option] of [
+  ['murmur3', []],
+  ['crc64', CRC64],
+] as const) {
+  it(`${hash} survives a restart, a recovery, a restore and a snapshot transfer, without the option`, async (t) => {
+    const dataDir = scratchFolder();
+    const restoredDir = scratchFolder();
+    const importedDir = scratchFolder();
+    const backup = join(scratchFolder(), 'backup');
+    const node = await startNode(t, 'a', ['--bootstrap', ...SHARDS, ...option], dataDir);
+    await node.json(['backup', backup]);
+    for (const recovers of [false, true]) {
+      await node.stop();
+      if (recovers) await runOffline('recover', 'force-new-cluster', dataDir, '--yes');
+      node.start();
+      await node.ready();
+      await assertHash(node, hash);
+    }
     await node.stop();
-    if (recovers) await runOffline('recover', 'force-new-cluster', dataDir, '--yes');
-    node.start();
-    await node.ready();
-    await assertHash(node, 'murmur3');
-  }
-  await node.stop();
 
-  const refused = await run(build.funknode, ['restore', backup, '--data-dir', restoredDir, '--shard-hash', 'crc64']);
-  assert.match(refused.err, /keeps its cluster's hash/);
-  await runOffline('restore', backup, '--data-dir', restoredDir);
-  const restored = await startNode(t, 'a', [], restoredDir);
-  await assertHash(restored, 'murmur3');
-  // A restored log starts with a snapshot, so this node never sees the creation entry.
-  await assertHash(await startNode(t, 'b', ['--join', restored.gossip]), 'murmur3');
+    const refused = await run(build.funknode, ['restore', backup, '--data-dir', restoredDir, ...CRC64]);
+    assert.match(refused.err, /keeps its cluster's hash/);
+    await runOffline('restore', backup, '--data-dir', restoredDir);
+    const restored = await startNode(t, 'a', [], restoredDir);
+    await assertHash(restored, hash);
+    // A restored log starts with a snapshot, so this node never sees the creation entry.
+    const joined = await startNode(t, 'b', ['--join', restored.gossip]);
+    await assertHash(joined, hash);
+    for (const { log } of [node, restored, joined]) assert.doesNotMatch(log, /shard.hash/);
 
-  await runOffline('backup', 'to-etcd', backup, `${backup}.db`);
-  const settings = ['--node-id', 'c', '--cluster-name', CLUSTER, '--shard-hash', 'murmur3'];
-  await runOffline('restore', `${backup}.db`, '--data-dir', importedDir, ...settings);
-  await assertHash(await startNode(t, 'c', [], importedDir), 'murmur3', 10_000);
-});
+    await runOffline('backup', 'to-etcd', backup, `${backup}.db`);
+    const settings = ['--node-id', 'c', '--cluster-name', CLUSTER, ...option];
+    await runOffline('restore', `${backup}.db`, '--data-dir', importedDir, ...settings);
+    await assertHash(await startNode(t, 'c', [], importedDir), hash, 10_000);
+  });
 
-it('a standalone etcd keeps the hash', { skip: skipWithout('etcd') }, async (t) => {
-  await using etcd = await EtcdMembers.start(scratchFolder(), 1);
-  const backend = ['--etcd-endpoints', etcd.urls.join()];
-  await (await startNode(t, 'a', [...backend, ...MURMUR])).stop();
-  await assertHash(await startNode(t, 'b', backend), 'murmur3');
-});
+  it(`a standalone etcd keeps ${hash}`, { skip: skipWithout('etcd') }, async (t) => {
+    await using etcd = await EtcdMembers.start(scratchFolder(), 1);
+    const backend = ['--etcd-endpoints', etcd.urls.join()];
+    await (await startNode(t, 'a', [...backend, ...SHARDS, ...option])).stop();
+    await assertHash(await startNode(t, 'b', backend), hash);
+  });
+}

@@ -4,16 +4,7 @@ import fc from 'fast-check';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { crc64IsoOfBytes, crc64IsoOfText, type Crc64 } from '../../../src/base/crc64.ts';
 import { murmur32OfBytes, murmur32OfText } from '../../../src/base/murmur3.ts';
-import {
-  fastShardOfBytes,
-  fastShardOfInteger,
-  fastShardOfString,
-  isShardOf,
-  ShardKeyError,
-  shardOfBytes,
-  shardOfInteger,
-  shardOfString,
-} from '../../../src/model/shards/shard-functions.ts';
+import { crc64Shard, isShardOf, murmur3Shard, ShardKeyError } from '../../../src/model/shards/shard-functions.ts';
 
 /** Computes the checksum bit by bit from the polynomial, following the definition. */
 function crc64Slowly(bytes: Uint8Array): bigint {
@@ -70,41 +61,41 @@ describe('shard functions', () => {
   it('match clusterfunk’s shards, which are the unsigned 64-bit checksum modulo the shard count', () => {
     for (const [text, of50, of10000, of65535] of VECTORS) {
       assert.deepEqual(
-        [50, 10_000, 65_535].map((count) => shardOfString(text, count)),
+        [50, 10_000, 65_535].map((count) => crc64Shard(text, count)),
         [of50, of10000, of65535],
         text,
       );
     }
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), counts, (bytes, count) =>
-        assert.equal(shardOfBytes(bytes, count), Number(crc64Slowly(bytes) % BigInt(count))),
+        assert.equal(crc64Shard(bytes, count), Number(crc64Slowly(bytes) % BigInt(count))),
       ),
     );
   });
 
   it('map an integer to its remainder, whether it is a number or a bigint', () => {
-    assert.equal(shardOfInteger(10_000, 10_000), 0);
-    assert.equal(shardOfInteger(Number.MAX_SAFE_INTEGER, 10_000), 991);
-    assert.equal(shardOfInteger(2n ** 64n - 1n, 10_000), 1_615);
+    assert.equal(crc64Shard(10_000, 10_000), 0);
+    assert.equal(crc64Shard(Number.MAX_SAFE_INTEGER, 10_000), 991);
+    assert.equal(crc64Shard(2n ** 64n - 1n, 10_000), 1_615);
     fc.assert(
       fc.property(fc.maxSafeNat(), counts, (key, count) => {
-        assert.equal(shardOfInteger(key, count), key % count);
-        assert.equal(shardOfInteger(BigInt(key), count), key % count);
+        assert.equal(crc64Shard(key, count), key % count);
+        assert.equal(crc64Shard(BigInt(key), count), key % count);
       }),
     );
   });
 
-  it('use MurmurHash3 in the fast variants, with equal results for a string and its bytes, and for a number and a bigint', () => {
+  it('compute MurmurHash3, with equal results for a string and its bytes, and for a number and a bigint', () => {
     for (const [text, hash] of MURMUR) assert.equal(murmur32OfText(text), hash, text);
     fc.assert(
       fc.property(texts, fc.maxSafeNat(), counts, (text, key, count) => {
         assert.equal(murmur32OfText(text), murmur32OfBytes(utf8(text)));
-        assert.equal(fastShardOfString(text, count), fastShardOfBytes(utf8(text), count));
-        assert.equal(fastShardOfInteger(key, count), fastShardOfInteger(BigInt(key), count));
+        assert.equal(murmur3Shard(text, count), murmur3Shard(utf8(text), count));
+        assert.equal(murmur3Shard(key, count), murmur3Shard(BigInt(key), count));
         const eight = new Uint8Array(8);
         new DataView(eight.buffer).setBigUint64(0, BigInt(key), true);
-        assert.equal(fastShardOfInteger(key, count), fastShardOfBytes(eight, count));
-        assert.ok(isShardOf(fastShardOfString(text, count), count));
+        assert.equal(murmur3Shard(key, count), murmur3Shard(eight, count));
+        assert.ok(isShardOf(murmur3Shard(text, count), count));
       }),
     );
   });
@@ -112,10 +103,10 @@ describe('shard functions', () => {
   it('spread keys that are multiples of the shard count only when they are hashed', () => {
     const keys = Array.from({ length: 20_000 }, (_, at) => at * 100);
     const loads = new Uint32Array(100);
-    for (const key of keys) (loads[fastShardOfInteger(key, 100)] as number) += 1;
+    for (const key of keys) (loads[murmur3Shard(key, 100)] as number) += 1;
     // Each shard should get 200 keys. Five standard deviations of a uniform distribution are 70.
     assert.ok(Math.min(...loads) > 130 && Math.max(...loads) < 270, `${loads}`);
-    assert.equal(new Set(keys.map((key) => shardOfInteger(key, 100))).size, 1);
+    assert.equal(new Set(keys.map((key) => crc64Shard(key, 100))).size, 1);
   });
 
   it('reject invalid keys and counts with an error code', () => {
@@ -127,26 +118,20 @@ describe('shard functions', () => {
       2 ** 53,
       -1n,
       2n ** 64n,
-      '7',
+      ['a'],
+      new String('a'),
+      new ArrayBuffer(2),
       null,
       undefined,
       {},
     ]) {
-      refused(() => shardOfInteger(key as number, 10));
-      refused(() => fastShardOfInteger(key as number, 10));
-    }
-    for (const key of [7, null, undefined, ['a'], new String('a')]) {
-      refused(() => shardOfString(key as string, 10));
-      refused(() => fastShardOfString(key as string, 10));
-    }
-    for (const key of ['a', [1], new ArrayBuffer(2), null] as unknown[]) {
-      refused(() => shardOfBytes(key as Uint8Array, 10));
-      refused(() => fastShardOfBytes(key as Uint8Array, 10));
+      refused(() => crc64Shard(key as number, 10));
+      refused(() => murmur3Shard(key as number, 10));
     }
     for (const count of [0, -1, 1.5, Number.NaN, 65_536, '10' as unknown as number]) {
-      refused(() => shardOfInteger(1, count));
-      refused(() => shardOfString('a', count));
-      refused(() => fastShardOfBytes(utf8('a'), count));
+      refused(() => crc64Shard(1, count));
+      refused(() => crc64Shard('a', count));
+      refused(() => murmur3Shard(utf8('a'), count));
     }
     // The count itself is not a valid shard, although clusterfunk accepted it.
     assert.ok(isShardOf(9, 10) && !isShardOf(10, 10) && !isShardOf(-1, 10) && !isShardOf(0.5, 10));

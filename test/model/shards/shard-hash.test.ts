@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { shardCountWarning } from '../../../src/model/shards/shard-count-warning.ts';
-import { shardOfKey } from '../../../src/model/shards/shard-hash.ts';
+import { shardOfKey } from '../../../src/index.ts';
 import { lookUpKey } from '../../../src/servers/console/view/key-lookup.ts';
 import { expectedShard, SAMPLE_KEYS } from '../../support/expected-shard.ts';
 
@@ -9,7 +9,13 @@ describe("a cluster's hash", () => {
   it('is crc64 if an older node does not name it, and is rejected if it is unknown', () => {
     for (const key of SAMPLE_KEYS)
       assert.equal(shardOfKey({ shardCount: 251, shardHash: '' }, key), expectedShard('crc64', key, 251));
-    assert.throws(() => shardOfKey({ shardCount: 251, shardHash: 'xxh3' }, 'a'), /"xxh3" requires a newer version/);
+    assert.throws(() => shardOfKey({ shardCount: 251, shardHash: 'xxh3' }, 'a'), /"xxh3" is not murmur3 or crc64/);
+  });
+
+  it('is never guessed', () => {
+    for (const layout of [undefined, null]) assert.throws(() => shardOfKey(layout, 'a'), { code: 'FUNK_NO_SHARD_MAP' });
+    assert.throws(() => shardOfKey({ shardCount: 251 }, 'a'), { code: 'FUNK_SHARD_KEY', message: /has no shardHash/ });
+    assert.throws(() => shardOfKey('a' as never, 251), /layout/);
   });
 
   it("is used by the console's search box, which names the kind of key", () => {
@@ -27,15 +33,15 @@ describe("a cluster's hash", () => {
 describe('the warning about a shard count', () => {
   it('is absent for the default, and for counts that crc64 fills well', () => {
     for (const count of [10_000, 1, 3, 7, 31, 251, 1_021, 10_007, 65_521])
-      assert.equal(shardCountWarning(count), undefined);
+      assert.equal(shardCountWarning(count, 0), undefined);
   });
 
   it('suggests a count nearby that other keys fill about as well as random ones', () => {
     const keys = Array.from({ length: 1_000 }, (_, i) => `t/${70_000 + i}`);
     for (const count of [2, 8, 16, 64, 100, 256, 257, 1_000, 1_024, 4_096, 65_535]) {
-      const better = Number(/--shard-hash murmur3, or with --shards (\d+)/.exec(shardCountWarning(count) ?? '')?.[1]);
+      const better = Number(/Resize to (\d+)/.exec(shardCountWarning(count, 0) ?? '')?.[1]);
       assert.ok(Math.abs(better - count) <= 20, `${better} instead of ${count}`);
-      assert.equal(shardCountWarning(better), undefined);
+      assert.equal(shardCountWarning(better, 0), undefined);
       const used = new Set(keys.map((key) => expectedShard('crc64', key, better))).size;
       assert.ok(used > 0.9 * better * (1 - Math.exp(-keys.length / better)), `${used} of ${better} shards are used`);
     }

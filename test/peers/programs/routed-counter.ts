@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
-import { HttpRouting, ShardRouter, shardOfString } from '../../../src/routing.ts';
+import { HttpRouting, ShardRouter } from '../../../src/routing.ts';
 
 const REPORTED_EVENTS = ['stateChanged', 'leaseLost', 'leaderChanged', 'shardsReleasing', 'waiting'];
 const counts: Map<string, number> = new Map();
@@ -26,7 +26,7 @@ const router = new ShardRouter(node, { service: 'counter' });
 const routing = new HttpRouting(router);
 const server = createServer(
   routing.handler(
-    ({ url = '/' }, shardCount) => shardOfString(url, shardCount),
+    ({ url = '/' }) => router.shardOf(url),
     ({ url = '/' }, response) => {
       const count = (counts.get(url) ?? 0) + 1;
       counts.set(url, count);

@@ -10,7 +10,7 @@ import { afterEach, describe, it } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { shardOfInteger } from '../../../src/model/shards/shard-functions.ts';
+import { crc64Shard } from '../../../src/model/shards/shard-functions.ts';
 import { NoOwnerError, ShardFetch, type ShardFetchOptions } from '../../../src/routing/client/shard-fetch.ts';
 import { fakeShardMap } from '../../fake-node-handle.ts';
 import { FakeSource } from './fake-source.ts';
@@ -106,7 +106,7 @@ async function silentPort(): Promise<number> {
   return port;
 }
 
-const of = (key: number) => ({ shardOf: (count: number) => shardOfInteger(key, count) });
+const of = (key: number) => ({ shardOf: (count: number) => crc64Shard(key, count) });
 
 it('does not send a POST on a connection that was closed while the process stalled', async (t) => {
   const { source, servers, web } = await rig(['a']);

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { compileFunction } from 'node:vm';
 import { transformSync } from 'esbuild';
-import { shardOfString } from '../../../src/routing.ts';
+import { murmur3Shard } from '../../../src/model/shards/shard-functions.ts';
 import { readTracked } from '../../tools/source-tree.ts';
 
 const SHARDS = 10_000;
@@ -18,7 +18,7 @@ function declarations<Fn>(path: string, name: string, pattern: RegExp): Fn[] {
   return [...readTracked(path).text.matchAll(pattern)].map(([source]) => {
     const { code } = transformSync(source, { loader: 'ts' });
     return compileFunction(`${code}; return ${name};`, ['router'])({
-      shardOf: (key: string) => shardOfString(key, SHARDS),
+      shardOf: (key: string) => murmur3Shard(key, SHARDS),
     }) as Fn;
   });
 }
@@ -30,7 +30,7 @@ describe('documented shard keys', () => {
     assert.ok(functions.length > 0);
     for (const shardOf of functions)
       for (const spelling of SPELLINGS)
-        assert.equal(shardOf({ url: `http://n1/users/${spelling}` }), shardOfString(KEY, SHARDS), spelling);
+        assert.equal(shardOf({ url: `http://n1/users/${spelling}` }), murmur3Shard(KEY, SHARDS), spelling);
   });
 
   for (const [path, name] of [

@@ -10,7 +10,6 @@ import {
   connectManagement,
   InvalidEndpointError,
   type ManagementClient,
-  shardOfString,
   TimedOutError,
   UnreachableError,
   type WatchChange,
@@ -20,6 +19,7 @@ import type { NodeId } from '../../../src/model/ids.ts';
 import type { ShardMap } from '../../../src/model/shards/shard-map.ts';
 import { JoinFailedError, OutcomeUnknownError, RefusedError } from '../../../src/api/handle-errors.ts';
 import { FakeNodeHandle, fakeMember, fakeMemberId, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
+import { expectedShard } from '../../support/expected-shard.ts';
 import { type ClusterOfTwo, clusterOfTwo, type ServedNode, serve } from './cluster-of-two.ts';
 
 async function connected<T>(node: ServedNode, work: (client: ManagementClient) => Promise<T>): Promise<T> {
@@ -218,8 +218,11 @@ describe('funk.v1.Node: LocateKey', () => {
       };
     };
     for (const text of ['cart-17', 'blåbær', '']) {
-      assert.deepEqual(await locate({ text }), expected(shardOfString(text, shardCount)));
-      assert.deepEqual(await locate({ data: Buffer.from(text) }), expected(shardOfString(text, shardCount), 'data'));
+      assert.deepEqual(await locate({ text }), expected(expectedShard('crc64', text, shardCount)));
+      assert.deepEqual(
+        await locate({ data: Buffer.from(text) }),
+        expected(expectedShard('crc64', text, shardCount), 'data'),
+      );
     }
     assert.deepEqual(await locate({ integer: '18446744073709551615' }), expected(15, 'integer'));
     for (const request of [{}, { integer: '-1' }, { integer: '18446744073709551616' }, { text: 'a', shardCount: 7 }])

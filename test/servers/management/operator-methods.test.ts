@@ -93,8 +93,9 @@ describe('shard settings', () => {
       (await call<{ warnings: string[] }>('Node/ConfigureShards', { change })).warnings.join('\n');
     const avoid = ['disk=ssd', 'disk=sdd', 'disk!=x'].map((nodeId) => ({ nodeId }));
     assert.equal(await warnings({ avoid }), 'No node matches disk=sdd. The rule takes effect when one does.');
+    handle.change({ shardMap: { ...fakeShardMap(['n1']), shardHash: 'crc64' } });
     assert.match(await warnings({ resize: 'begin', resizeTo: 1_024 }), /To cancel this resize/);
-    handle.change({ isShardHashChosen: true });
+    handle.change({ shardMap: { ...fakeShardMap(['n1']), shardHash: 'murmur3' } });
     assert.equal(await warnings({ resize: 'begin', resizeTo: 1_024 }), '');
   });
 

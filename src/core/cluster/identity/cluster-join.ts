@@ -9,6 +9,7 @@ import { EtcdLog } from '../../etcd-backend/etcd-backend.ts';
 import type { AbandonedCluster } from '../../../model/cluster/abandoned-cluster.ts';
 import { formatEndpoint, parseEndpoint } from '../../../model/endpoint.ts';
 import { type ClusterId, type MemberId, nodeIdOf } from '../../../model/ids.ts';
+import { DEFAULT_SHARD_HASH } from '../../../model/shards/shard-hash.ts';
 import type { RecoveredLog } from '../../../model/cluster/log.ts';
 import { EMPTY_RECOVERED_LOG } from '../../../model/cluster/log.ts';
 import { TAG_EP_SERF } from '../../../model/gossip/tags.ts';
@@ -304,7 +305,7 @@ export class ClusterJoin {
 
   #creationRecord(now: MonotonicMs): NewCluster {
     const { config } = this.#context;
-    const { clusterName, sharding, shardHash } = config;
+    const { clusterName, sharding, shardHash = DEFAULT_SHARD_HASH } = config;
     const createdMs = Math.round(this.#context.wallMs(now));
     this.createdMs = createdMs;
     return { clusterName, createdMs, shardCount: sharding.shardCount, shardHash, timing: ownTiming(config) };

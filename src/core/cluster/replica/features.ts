@@ -132,12 +132,10 @@ export class Features {
   problemOf(member: MemberId): string | undefined {
     if (!this.isLockedOut(member)) return undefined;
     const since = this.#firstVersionWith(this.needed);
-    const { shardHash } = this.#context.ownMember.replica.state;
-    const cause = shardHash === 'murmur3' ? ' (the cluster was created with --shard-hash murmur3)' : '';
     const node = this.#context.locations.describe(nodeIdOf(member));
     return (
       `node ${node} runs a version of funknode that cannot read this cluster's log, ` +
-      `so it cannot participate: install version ${since} or newer on that node${cause}`
+      `so it cannot participate: install version ${since} or newer on that node`
     );
   }
 

@@ -18,7 +18,7 @@ import type { ReplicatedState } from './replicated-state.ts';
  * - `shrunk-from`: the number of voters before graceful stops reduced it.
  * - `all-read`: the highest feature supported by all members of the Raft group, according to their last known tags.
  * - `adaptive-timing`: 1 if the cluster was created without timing options. A timing entry takes precedence.
- * - `chosen-hash`: 1 if a leader was started with `--shard-hash crc64`.
+ * - `chosen-hash`: unused, but stored by versions 0.6.0 to 0.10.0, so it must not be mistaken for a removed node.
  */
 export type RecordName =
   | 'min-voters'

@@ -164,7 +164,7 @@ function Load(): JSX.Element {
   );
 }
 
-function Count({ clusterState: { map, node } }: { readonly clusterState: ClusterState }): JSX.Element | null {
+function Count({ clusterState: { map } }: { readonly clusterState: ClusterState }): JSX.Element | null {
   const [text, setText] = useState('');
   if (map === undefined) return null;
   const { shardCount, nextShardCount } = map;
@@ -182,7 +182,7 @@ function Count({ clusterState: { map, node } }: { readonly clusterState: Cluster
         </Form>
       </Part>
     );
-  const warning = isValid && node.isShardHashChosen !== true ? shardCountWarning(count, shardCount) : undefined;
+  const warning = isValid && map.shardHash === 'crc64' ? shardCountWarning(count, shardCount) : undefined;
   return (
     <Part title="Number of shards" text={`The cluster has ${countText(shardCount)} shards.`}>
       <Form>

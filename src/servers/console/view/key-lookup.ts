@@ -1,5 +1,5 @@
 /** Interprets the text in the search box of the shards panel. */
-import { DEFAULT_SHARD_HASH, type KeyLayout, parseIntegerKey, shardOfKey } from '../../../model/shards/shard-hash.ts';
+import { type KeyLayout, parseIntegerKey, shardIn } from '../../../model/shards/shard-hash.ts';
 
 export interface KeyLookup {
   readonly shard: number | undefined;
@@ -14,6 +14,6 @@ export function lookUpKey(map: KeyLayout, text: string, isInteger: boolean): Key
   if (number !== undefined) return { shard: Number(number), note: '' };
   const key = isInteger ? parseIntegerKey(text) : text;
   if (key === undefined) return { shard: undefined, note: 'An integer key is a whole number from 0 to 2^64 - 1.' };
-  const note = `${map.shardHash ?? DEFAULT_SHARD_HASH}, ${isInteger ? 'integer' : 'text'} key`;
-  return { shard: shardOfKey(map, key), note };
+  const note = `${map.shardHash}, ${isInteger ? 'integer' : 'text'} key`;
+  return { shard: shardIn(map, key), note };
 }

@@ -38,7 +38,6 @@ export interface NodePart {
   /** The members that do not respond to this node, although gossip still considers them alive. */
   readonly silent: readonly string[];
   readonly holdsLease: boolean;
-  readonly isShardHashChosen?: true;
   readonly isMoving: boolean;
   readonly waiting: {
     readonly reason: string;

@@ -24,7 +24,7 @@ import type { ReportLoadResponse } from '../../../gen/funk/v1/ReportLoadResponse
 import type { ShardId } from '../../../model/ids.ts';
 import type { NodeView } from '../../../model/node/node-view.ts';
 import { shardCountWarning } from '../../../model/shards/shard-count-warning.ts';
-import { DEFAULT_SHARD_HASH, parseIntegerKey, type ShardKey, shardOfKey } from '../../../model/shards/shard-hash.ts';
+import { hashOf, parseIntegerKey, type ShardKey, shardIn } from '../../../model/shards/shard-hash.ts';
 import { LOAD_MAX, type ShardLoad } from '../../../model/shards/shard-load.ts';
 import { SHARD_COUNT_MAX, slotOf } from '../../../model/shards/shard-map.ts';
 import { explainNoMap } from '../../../model/text/no-map-text.ts';
@@ -86,8 +86,7 @@ export function locateKey(
   if (shardCount !== map.shardCount && shardCount !== map.nextShardCount)
     throw new InvalidRequestError(`shard_count is ${shardCount}, but the cluster has ${map.shardCount} shards`);
   const [keyType, key] = parseKey(request);
-  const shard = shardOfKey(map, key, shardCount);
-  const { shardHash = DEFAULT_SHARD_HASH } = map;
+  const shard = shardIn(map, key, shardCount);
   const slot = slotOf(map, shard, shardCount) as number;
   const owner = map.owners[map.ownerOf[slot] as number]?.node ?? '';
   return {
@@ -96,7 +95,7 @@ export function locateKey(
     owner,
     epoch: map.epochs[slot] as number,
     mapVersion: map.version,
-    shardHash,
+    shardHash: hashOf(map),
     keyType,
     mayBeStale: view.leader === undefined,
   };
@@ -210,7 +209,7 @@ export function configureShards(
     const settings = await handle.ask('configureShards', { change }, call);
     const view = handle.view();
     const warnings = ruleWarnings(view, settings, change);
-    const mayWarn = change.resize?.kind === 'begin' && view.isShardHashChosen !== true;
+    const mayWarn = change.resize?.kind === 'begin' && view.shardMap?.shardHash === 'crc64';
     const badCount = mayWarn ? shardCountWarning(change.resize.to, settings.shardCount) : undefined;
     if (badCount !== undefined)
       warnings.push(`${badCount}. To cancel this resize, run \`funkctl shards resize --abort\`.`);

@@ -5,12 +5,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { describe, it } from 'node:test';
-import {
-  fastShardOfInteger,
-  fastShardOfString,
-  shardOfInteger,
-  shardOfString,
-} from '../../../../src/model/shards/shard-functions.ts';
+import { crc64Shard, murmur3Shard } from '../../../../src/model/shards/shard-functions.ts';
 import { budget } from '../../../budget.ts';
 import { Cluster } from '../outcome/cluster.ts';
 import { node } from '../rig.ts';
@@ -42,12 +37,7 @@ const TIMESTAMPS: Keys = {
   'ISO times': (i) => new Date(START_MS + 60_000 * i).toISOString(),
 };
 
-const HASHES = {
-  crc64: (key: Key, count: number) =>
-    typeof key === 'string' ? shardOfString(key, count) : shardOfInteger(key, count),
-  murmur3: (key: Key, count: number) =>
-    typeof key === 'string' ? fastShardOfString(key, count) : fastShardOfInteger(key, count),
-};
+const HASHES = { crc64: crc64Shard, murmur3: murmur3Shard };
 
 /** Returns a function that computes, for each kind of key, the busiest node's keys relative to the mean. */
 function keyRatios(hash: keyof typeof HASHES, shardCount: number): (cluster: Cluster) => [string, number][] {
