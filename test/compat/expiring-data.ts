@@ -34,6 +34,8 @@ export const EXPIRING_CASES: readonly (readonly [Release, Security])[] = [
   ['0.8.0', 'secured'],
   ['0.9.0', 'plain'],
   ['0.9.0', 'secured'],
+  ['0.10.0', 'plain'],
+  ['0.10.0', 'secured'],
 ];
 
 const ROOT_PASSWORD = 'root-secret';

@@ -23,6 +23,7 @@ export const RELEASES = {
   '0.7.0': 'b049af2',
   '0.8.0': 'ea5ac7b',
   '0.9.0': 'e6ff757',
+  '0.10.0': 'ecebc0e',
 } as const;
 export type Release = keyof typeof RELEASES;
 export const LATEST_RELEASE: Release = Object.keys(RELEASES).at(-1) as Release;

@@ -1,7 +1,7 @@
 /**
  * Upgrades three voters of a released version one at a time while keys are written and requests are served, and
  * downgrades one of them along the way. Checks that no write is lost or applied twice, no request fails, no shard has
- * two owners, and no node exits.
+ * two owners, every key keeps its shard, and no node exits.
  *
  * When upgrading from 0.2.0, plain or secured, etcd clients are served throughout and all replicas agree. Version 0.1.0
  * cannot read their requests in the log, so these are rejected until the last node has been upgraded, and a 0.1.0 node
@@ -17,6 +17,7 @@ import type { NodeOptions } from '../../src/index.ts';
 import { budget, TEST_SEED } from '../budget.ts';
 import { KvLoad } from '../e2e/support/kv-load.ts';
 import { type Answer, conflicts } from '../e2e/support/ownership-poll.ts';
+import { expectedShard } from '../support/expected-shard.ts';
 import { until } from '../support/until.ts';
 import type { Build } from './build.ts';
 import type { NodeStatusJson } from './data-sets.ts';
@@ -47,11 +48,14 @@ export const UPGRADES: readonly (readonly [Release, Security])[] = [
   ['0.8.0', 'secured'],
   ['0.9.0', 'plain'],
   ['0.9.0', 'secured'],
+  ['0.10.0', 'plain'],
+  ['0.10.0', 'secured'],
 ];
 
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
 const SHARDS = 60;
 const JOURNALS = 12;
+const KEYS: readonly string[] = Array.from({ length: 1_000 }, (_, i) => `key-${i}`);
 const NAMES = ['a', 'b', 'c'];
 /** The delay between two requests from the same client. */
 const PAUSE_MS = 25;
@@ -231,10 +235,12 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
     requests.away = undefined;
     await calls?.callThrough(nodes);
     restarts += 1;
+    await checkKeyShards(findings, nodes, credentials);
     if (hasEtcdApi) await checkReplicasAgree(findings, gateways, `restart-${restarts}`);
   };
   await findings.part('every node is upgraded, and one is downgraded', async () => {
     if (hasEtcdApi) await checkReplicasAgree(findings, gateways, 'released');
+    await checkKeyShards(findings, nodes, credentials);
     await restart(first, build);
     await restart(second, build);
     await restart(second, released);
@@ -272,6 +278,26 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
   if (isSecuredLater) await findings.part('it is secured', () => finishSecuring(findings, nodes, config));
   await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
   return findings;
+}
+
+/** The releases create a cluster with crc64, and no node is given a hash. Every node and a reader must keep using it. */
+async function checkKeyShards(
+  findings: Findings,
+  nodes: readonly RoutedNode[],
+  credentials: Credential | undefined,
+): Promise<void> {
+  const expected = KEYS.map((key) => expectedShard('crc64', key, SHARDS));
+  const moved = (shards: readonly number[]): string[] => KEYS.filter((_, i) => shards[i] !== expected[i]).slice(0, 5);
+  for (const node of nodes) {
+    const response = await fetch(`http://127.0.0.1:${node.servicePort}/keys/${KEYS.length}`);
+    const shards = (await response.json()) as number[] | null;
+    if (shards !== null) findings.same(`keys in another shard on ${node.name}`, moved(shards), []);
+    findings.same(`${node.name} warns about its hash`, /ignores --shard-hash/.test(node.log), false);
+  }
+  const endpoints = nodes.map(({ management }) => management);
+  await using reader = openClusterReader(endpoints, credentials && { credentials });
+  await until('the reader has a shard map', () => reader.shardMap !== undefined);
+  findings.same('keys in another shard for a reader', moved(KEYS.map((key) => reader.shardOf(key))), []);
 }
 
 async function joinLate(findings: Findings, nodes: readonly RoutedNode[], released: Build): Promise<void> {

@@ -2,7 +2,8 @@
  * An application that runs on a node of any build. It responds to each request with the node that serves the shard and
  * its fencing token, and also accepts requests for other nodes' shards. The arguments are the root of the build, the
  * node options and the service port. If the build has entities, `/journals/KEY` appends to one and returns its length,
- * and `/journals/KEY/OTHER` does so with a nested call from the entity OTHER.
+ * and `/journals/KEY/OTHER` does so with a nested call from the entity OTHER. `/keys/COUNT` returns the shards of the keys
+ * `key-0`, `key-1` and so on, or null if the build has no `shardOf`.
  */
 import { createServer } from 'node:http';
 import type * as library from '../../../src/index.ts';
@@ -31,7 +32,11 @@ const serveShard = routing.handler(
   ({ url }, response, ownership) =>
     response.end(JSON.stringify({ node: node.id, shard: shardOf(url), epoch: ownership?.epoch })),
 );
+const shardsOfKeys = (length: number): number[] | null =>
+  Reflect.has(node, 'shardOf') ? Array.from({ length }, (_, i) => node.shardOf(`key-${i}`)) : null;
 const server = createServer((request, response) => {
+  const [, count] = /^\/keys\/(\d+)/u.exec(request.url ?? '') ?? [];
+  if (count !== undefined) return void response.end(JSON.stringify(shardsOfKeys(Number(count))));
   const [, key, via] = /^\/journals\/([^/]+)(?:\/(.+))?/u.exec(request.url ?? '') ?? [];
   if (key === undefined || journals === undefined) return serveShard(request, response);
   const length = via === undefined ? journals.get(key).append(node.id) : journals.get(via).forward(key, node.id);
