@@ -38,6 +38,7 @@ function randomMap(version: number, names: readonly number[], seed: number): Sha
     version: version as LogIndex,
     committedAt: (version + 1) as LogIndex,
     shardCount: 30,
+    shardHash: 'murmur3',
     nextShardCount: 10,
     owners,
     ownerOf,

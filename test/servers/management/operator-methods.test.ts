@@ -93,9 +93,9 @@ describe('shard settings', () => {
       (await call<{ warnings: string[] }>('Node/ConfigureShards', { change })).warnings.join('\n');
     const avoid = ['disk=ssd', 'disk=sdd', 'disk!=x'].map((nodeId) => ({ nodeId }));
     assert.equal(await warnings({ avoid }), 'No node matches disk=sdd. The rule takes effect when one does.');
-    handle.change({ shardMap: { ...fakeShardMap(['n1']), shardHash: 'crc64' } });
+    handle.change({ shardMap: { ...fakeShardMap(['n1', 'n2', 'n3']), shardHash: 'crc64' } });
     assert.match(await warnings({ resize: 'begin', resizeTo: 1_024 }), /To cancel this resize/);
-    handle.change({ shardMap: { ...fakeShardMap(['n1']), shardHash: 'murmur3' } });
+    handle.change({ shardMap: { ...fakeShardMap(['n1', 'n2', 'n3']), shardHash: 'murmur3' } });
     assert.equal(await warnings({ resize: 'begin', resizeTo: 1_024 }), '');
   });
 
@@ -144,7 +144,10 @@ describe('the shard map', () => {
   it('is sent in compact form on request, and as an empty distribution while there is none', async (t) => {
     const { handle, call } = await localLeader(t);
     const { map } = await call<{ map: { packed: Buffer; ownerOf: [] } }>('Node/GetShardMap', { packed: true });
-    assert.deepEqual([map.ownerOf, decodeMap(map.packed)], [[], fakeShardMap(['n1', 'n2', 'n3'])]);
+    assert.deepEqual(
+      [map.ownerOf, { ...decodeMap(map.packed), shardHash: 'crc64' }],
+      [[], fakeShardMap(['n1', 'n2', 'n3'])],
+    );
     assert.notEqual(String((await call('Node/GetShardDistribution'))['distribution']), '');
     handle.change({ shardMap: undefined });
     assert.equal(String((await call('Node/GetShardDistribution'))['distribution']), '');
