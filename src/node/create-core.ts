@@ -8,7 +8,8 @@ import { readPreviousLockHolder } from '../io/storage/lock-holder.ts';
 import type { NodeStorage } from '../io/storage/node-storage.ts';
 import type { SystemClock } from '../io/system-clock.ts';
 import type { Endpoint } from '../model/endpoint.ts';
-import { readFollowed, readLocations, readYielded } from './effect-runner.ts';
+import { readYielded } from '../io/storage/yielded-file.ts';
+import { readFollowed, readLocations } from './effect-runner.ts';
 import type { NodeRunnerHooks } from './node-runner.ts';
 
 export interface CoreOptions {

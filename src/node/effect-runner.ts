@@ -5,10 +5,9 @@ import { assert, unreachable } from '../base/assert.ts';
 import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { AbandonedCluster } from '../model/cluster/abandoned-cluster.ts';
-import { type ClusterId, isClusterId, isNodeId, type LogIndex, type DataId } from '../model/ids.ts';
+import { type ClusterId, isClusterId, type LogIndex, type DataId } from '../model/ids.ts';
 import { formatLocation, type NodeLocation, parseLocation } from '../model/node/node-location.ts';
 import { errorMessage } from '../model/text/error-text.ts';
-import type { Yielded } from '../model/cluster/yielded-cluster.ts';
 import type { LogStore } from '../model/ports/log-store.ts';
 import type { GossipSockets } from '../io/transport/bind.ts';
 import { DiskFailedError, StorageFullError, StoreBrokenError, StoreClosedError } from '../io/storage/disk-errors.ts';
@@ -16,6 +15,7 @@ import { writeDurably } from '../io/storage/durable-files.ts';
 import type { EtcdLink } from '../io/etcd-client/etcd-link.ts';
 import { writeKeyringFile } from '../io/storage/keyring-file.ts';
 import { StateWriter } from '../io/storage/state-writer.ts';
+import { encodeYielded, YIELDED_FILE } from '../io/storage/yielded-file.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { IoEffect, Performer } from './node-loop.ts';
 import type { PeerLinks } from '../io/transport/peer-links.ts';
@@ -29,7 +29,6 @@ import { EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../model/n
  */
 const PEERS_FILE = 'PEERS';
 const FOLLOWED_FILE = 'FOLLOWED';
-const YIELDED_FILE = 'YIELDED';
 
 /** Returns the gossip addresses that a previous run saved, or an empty list if there are none. */
 export async function readPeers(directory: string | undefined): Promise<Endpoint[]> {
@@ -51,25 +50,6 @@ export async function readFollowed(directory: string | undefined): Promise<Clust
   if (directory === undefined) return undefined;
   const text = (await readFile(join(directory, FOLLOWED_FILE), 'utf8').catch(() => '')).trimEnd();
   return isClusterId(text) ? text : undefined;
-}
-
-/**
- * Returns the record that was saved if this node's cluster yielded to another one in a previous run. The record is
- * valid only if the data still belongs to the cluster that yielded.
- */
-export async function readYielded(directory: string | undefined): Promise<Yielded | undefined> {
-  if (directory === undefined) return undefined;
-  return decodeYielded(await readFile(join(directory, YIELDED_FILE), 'utf8').catch(() => ''));
-}
-
-function encodeYielded({ ours, to, node, gossip }: Yielded): string {
-  return `${[ours, to, node, ...(gossip === undefined ? [] : [formatEndpoint(gossip)])].join(' ')}\n`;
-}
-
-function decodeYielded(text: string): Yielded | undefined {
-  const [ours = '', to = '', node = '', gossip = ''] = text.trimEnd().split(' ');
-  if (!isClusterId(ours) || !isClusterId(to) || !isNodeId(node)) return undefined;
-  return { ours, to, node, gossip: parseEndpoint(gossip) };
 }
 
 type StorageEffect = Extract<

@@ -539,12 +539,14 @@ export class LocalNode implements NodeRunner {
   }
 
   async #openStorage(): Promise<NodeStorage> {
-    const { kind, inMemory } = this.#config;
+    const { kind, inMemory, caFile, secure, token } = this.#config;
+    const issuer = secure || token !== undefined ? 'cluster' : undefined;
     const opened = await CurrentStorage.open({
       ...this.#config,
       inMemory: inMemory || kind !== 'voter',
       nodeId: this.#config.nodeId ?? storedNodeId(this.#config),
       idPrefix: idPrefixOf(this.#config),
+      certificate: caFile === undefined ? issuer : 'files',
       lock: this.#hooks.lock,
     });
     this.#storage = opened;

@@ -16,7 +16,13 @@ import { isBorrowed } from '../io/storage/borrowed-directory.ts';
 import { peekDirectory } from '../io/storage/data-directory.ts';
 import type { SlotChoice } from '../io/storage/data-slots.ts';
 import type { DirectoryLock } from '../io/storage/directory-lock.ts';
-import { borrowSlots, listSiblingSlots, returnSlot, type SiblingSlot } from '../io/storage/sibling-slots.ts';
+import {
+  borrowSlots,
+  listSiblingSlots,
+  onlySiblingCluster,
+  returnSlot,
+  type SiblingSlot,
+} from '../io/storage/sibling-slots.ts';
 import { isLoopback } from '../model/endpoint.ts';
 import { type ClusterId, type MemberId, nodeIdOf } from '../model/ids.ts';
 import type { NodeView } from '../model/node/node-view.ts';
@@ -170,18 +176,16 @@ class StandIns {
 
   async #startMissing(view: NodeView, outageMs: number): Promise<void> {
     const { handle, dataDir, followed } = this.#host;
-    let clusterId = view.clusterId ?? followed;
+    const clusterId = view.clusterId ?? followed ?? (await onlySiblingCluster(dataDir));
     const voters = this.#knownVoters(view);
     const readsLogs = voters.size === 0 || outageMs >= READ_LOGS_AFTER_MS;
-    const isOurs = (slot: SiblingSlot): boolean => slot.clusterId === (clusterId ?? slot.clusterId);
     const candidates = listSiblingSlots(dataDir)
-      .filter((slot) => isOurs(slot) && !hasMovedAway(slot.member, view))
+      .filter((slot) => slot.clusterId === clusterId && !hasMovedAway(slot.member, view))
       .filter(({ path }) => !this.#running.has(path) && (this.#avoided.get(path) ?? 0) <= handle.now())
       .filter(({ path, member }) => voters.has(member) || (readsLogs && !this.#withoutVote.has(path)));
     const borrowed = await borrowSlots(candidates, (slot) => {
-      const isWanted = isOurs(slot) && (voters.has(slot.member) || peekDirectory(slot.path).mayVote);
-      if (isWanted) clusterId = slot.clusterId;
-      else this.#withoutVote.add(slot.path);
+      const isWanted = voters.has(slot.member) || peekDirectory(slot.path).mayVote;
+      if (!isWanted) this.#withoutVote.add(slot.path);
       return isWanted;
     });
     for (const slot of borrowed) {

@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { unescape as decodeName } from 'node:querystring';
 import { createInterface } from 'node:readline/promises';
 import { ConfigError } from '../../../src/config/config-error.ts';
-import { credentialsFor, withStartsBlocked } from '../../../src/io/offline/local-directories.ts';
+import { credentialsFor, groupByCluster, withStartsBlocked } from '../../../src/io/offline/local-directories.ts';
 import { runningProcess } from '../../../src/offline.ts';
 import { printJson, printLine, printNotice } from '../../terminal.ts';
 import { EXIT_DONE, EXIT_USAGE } from '../exit-codes.ts';
@@ -23,9 +23,19 @@ export async function listLocalClusters(stateHome: string, asJson: boolean): Pro
   if (asJson) printJson(clusters);
   else if (clusters.length === 0) printLine(`There are no clusters in ${join(stateHome, 'funknode')}.`);
   else
-    for (const { name, path, dataDirs, pids } of clusters)
+    for (const { name, path, dataDirs, pids } of clusters) {
       printLine(`${name}: ${pids.length} of ${dataDirs.length} nodes running, data in ${path}`);
+      printClustersWithOneName(dataDirs);
+    }
   return EXIT_DONE;
+}
+
+/** Prints nothing if the directories belong to one cluster. */
+function printClustersWithOneName(dataDirs: readonly string[]): void {
+  const groups = groupByCluster(dataDirs);
+  if (groups.size < 2) return;
+  printLine(`  ${groups.size} different clusters have this name:`);
+  for (const [clusterId, paths] of groups) printLine(`    ${clusterId} in ${paths.join(', ')}`);
 }
 
 export async function resetLocalCluster(stateHome: string, name: string, isConfirmed: boolean): Promise<number> {
@@ -33,6 +43,7 @@ export async function resetLocalCluster(stateHome: string, name: string, isConfi
   const paths = [...credentialsFor(cluster.dataDirs).map(({ path }) => path), ...cluster.dataDirs];
   printLine('These will be deleted permanently:');
   for (const path of paths) printLine(`  ${path}`);
+  printClustersWithOneName(cluster.dataDirs);
   if (!isConfirmed && !(await confirm())) {
     printNotice('Nothing was deleted. To confirm without a prompt, add --yes.');
     return EXIT_USAGE;

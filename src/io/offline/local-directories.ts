@@ -3,6 +3,8 @@ import { acquireChoosingLock } from '../storage/data-slots.ts';
 import { readCredentials, type StoredCredential } from '../tls/credential-file.ts';
 import { IdentityDirectory, IdentityFolderError } from '../tls/identity-directory.ts';
 
+export { groupByCluster } from '../storage/slot-clusters.ts';
+
 /** Returns this user's credentials for the nodes' cluster. They are matched by CA, because names are not unique. */
 export function credentialsFor(dataDirs: readonly string[]): StoredCredential[] {
   const domains = dataDirs.map((path) => {

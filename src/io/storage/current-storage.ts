@@ -10,7 +10,7 @@ import type { NodeId, DataId } from '../../model/ids.ts';
 import type { StorageStats } from '../../model/node/node-stats.ts';
 import type { DiskSpace } from '../../model/cluster/disk-space.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
-import { openDefaultDataDirectory } from './data-slots.ts';
+import { openDefaultDataDirectory, type SlotOptions } from './data-slots.ts';
 import type { DirectoryLock } from './directory-lock.ts';
 import { DiskFailedError, IdentityMismatchError } from './disk-errors.ts';
 import { openMemoryStorage } from './memory-log.ts';
@@ -19,7 +19,7 @@ import type { NodeStorage } from './node-storage.ts';
 /** A sync detects a deleted log at once. An idle node, which does not sync, looks for its directory this often. */
 const DIRECTORY_CHECK_MS = 5_000;
 
-export interface StorageSettings {
+export interface StorageSettings extends SlotOptions {
   readonly inMemory: boolean;
   /** The data directory. If it is undefined, one of the numbered directories under `dataRoot` is used. */
   readonly dataDir: string | undefined;
@@ -53,11 +53,11 @@ export class CurrentStorage {
 
   /** Opens the storage. Rejects with the same errors as `openDataDirectory`, leaving nothing open or locked. */
   static async open(settings: StorageSettings): Promise<CurrentStorage> {
-    const { inMemory, dataDir, dataRoot, clusterName, nodeId, idPrefix, walDir, lock } = settings;
+    const { inMemory, dataDir, dataRoot, clusterName, nodeId, idPrefix, walDir, lock, certificate } = settings;
     if (inMemory) return new CurrentStorage(openMemoryStorage({ nodeId, idPrefix }), undefined);
     const directory =
       dataDir === undefined
-        ? await openDefaultDataDirectory(dataRoot, clusterName, { nodeId, walDir })
+        ? await openDefaultDataDirectory(dataRoot, clusterName, { nodeId, walDir, certificate })
         : await openDataDirectory(dataDir, { nodeId, walDir, lock });
     await refuseOtherCluster(directory, clusterName);
     return new CurrentStorage(directory, directory);

@@ -485,6 +485,21 @@ export function readAbandonedClusters(disk: DiskPort, directory: string, self: M
   return completed;
 }
 
+/**
+ * Returns the clusters that former members in this directory have dissolved, without taking the lock. The list is empty
+ * if the file cannot be read.
+ */
+export function readDissolvedClusters(directory: string): ClusterId[] {
+  try {
+    const records = readSmallFile(new SystemDisk(), `${directory}/${DISSOLVED}`, decodeAbandonedClusters) ?? [];
+    const self = readMembership(directory)?.member;
+    return records.filter(({ member }) => member !== self).map(({ clusterId }) => clusterId);
+  } catch (error) {
+    if (error instanceof StorageError) return [];
+    throw error;
+  }
+}
+
 function writeAbandonedClusters(
   disk: DiskPort,
   directory: string,

@@ -7,6 +7,7 @@ import { markBorrowed, unmarkBorrowed } from './borrowed-directory.ts';
 import { readMembership, tryLockDirectory } from './data-directory.ts';
 import { CHOOSING_LOCK, existingSlots, type SlotChoice, acquireChoosingLock } from './data-slots.ts';
 import { DirectoryLock } from './directory-lock.ts';
+import { endedClusters } from './slot-clusters.ts';
 
 export interface SiblingSlot {
   readonly path: string;
@@ -22,6 +23,14 @@ export function listSiblingSlots(own: string): SiblingSlot[] {
     const membership = path === own ? undefined : readMembership(path);
     return membership === undefined ? [] : [{ path, ...membership }];
   });
+}
+
+/** Returns the cluster that the sibling directories of `own` continue, or undefined unless there is exactly one. */
+export async function onlySiblingCluster(own: string): Promise<ClusterId | undefined> {
+  const siblings = listSiblingSlots(own);
+  const ended = await endedClusters([own, ...siblings.map(({ path }) => path)]);
+  const [only, other] = new Set(siblings.map(({ clusterId }) => clusterId).filter((id) => !ended.includes(id)));
+  return other === undefined ? only : undefined;
 }
 
 /**

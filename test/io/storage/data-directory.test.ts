@@ -407,8 +407,8 @@ describe('default slot selection', () => {
     const folder = join(base, 'funknode', 'demo');
     await (await writeMember(join(folder, '1'))).release();
     await (await openDataDirectory(join(folder, '2'), { nodeId: 'n2' as NodeId })).release();
-    const own = await chooseSlot(base, 'demo', 'n2' as NodeId);
-    const stranger = await chooseSlot(base, 'demo', 'n7' as NodeId);
+    const own = await chooseSlot(base, 'demo', { nodeId: 'n2' as NodeId });
+    const stranger = await chooseSlot(base, 'demo', { nodeId: 'n7' as NodeId });
     assert.deepEqual([own.path, stranger.path], [join(folder, '2'), join(folder, '3')]);
     for (const { lock } of [own, stranger]) lock.release();
   });

@@ -11,12 +11,20 @@ import { NO_INDEX } from '../../../model/ids.ts';
 import type { Revision } from '../../../model/kv/kv.ts';
 import type { Configuration, LogId, RecoveredLog } from '../../../model/cluster/log.ts';
 import { type ImageInParts, PART_BYTES } from '../../../model/cluster/snapshot-parts.ts';
+import type { ShardHash } from '../../../model/shards/shard-map.ts';
 import { MapState } from '../../sharding/sharding.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { decodeShardCommand } from '../../../wire/sharding/map-entry.ts';
 import { ImageDecoder, ImageStream } from './image-stream.ts';
 import { recordMembers } from './number-records.ts';
-import { type CreationRecord, type ReadImage, replacedMember, ReplicatedState } from './replicated-state.ts';
+import {
+  type CreationRecord,
+  findCreationRecord,
+  findReplaced,
+  type ReadImage,
+  replacedMember,
+  ReplicatedState,
+} from './replicated-state.ts';
 import { firstTimeAbove, floorsAt } from './token-floor.ts';
 
 export interface RecoveredState {
@@ -52,6 +60,29 @@ export interface ForcedOptions {
 /** `snapshot` is the content of the log's snapshot, if the log has only its beginning. */
 export function recoveredState(log: RecoveredLog, snapshot?: ImageInParts): RecoveredState {
   return summarizeReplay(log, replay(log, snapshot));
+}
+
+/** What a log shows about its cluster, for a comparison with another cluster. */
+export interface LogSummary {
+  readonly creation: CreationRecord | undefined;
+  readonly replaces: readonly ClusterId[];
+  readonly index: LogIndex;
+  /** Whether the cluster has stored a key or changed its shard settings. */
+  readonly hasData: boolean;
+  /** The hash and the number of shards are known only if the snapshot is small, as that of an empty cluster is. */
+  readonly shardHash?: ShardHash;
+  readonly shardCount?: number | undefined;
+}
+
+/** Summarizes a log without loading a large snapshot. */
+export function summarizeLog(log: RecoveredLog): LogSummary {
+  const index = log.entries.at(-1)?.index ?? log.snapshot?.meta.lastLog.index ?? NO_INDEX;
+  const outline = { creation: findCreationRecord(log), replaces: findReplaced(log), index };
+  if (log.snapshot?.size !== undefined) return { ...outline, hasData: true };
+  const { state, map } = replay(log);
+  const hasData = !state.isStoreUnused || map.settings.version > 0;
+  const shardCount = map.active?.shardCount ?? state.creation?.shardCount;
+  return { ...outline, hasData, shardHash: state.shardHash, shardCount };
 }
 
 /**
