@@ -1,5 +1,5 @@
 /** Declares the commands that `funkctl --help` lists under "Data and shards", in that order. */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import type { EntityFlags } from './commands/entities.ts';
 import type { CasFlags, GetFlags } from './commands/kv.ts';
 import type { FailedFlags } from './commands/queues.ts';
@@ -28,10 +28,11 @@ export function addDataVerbs(funkctl: Command): void {
   verb(funkctl, 'backup', 'save the replicated state (shard map, keys and values, settings) to a file')
     .summary('save the replicated state to a file')
     .argument('<file>', 'file to create; it must not exist')
-    .option('--require-leader', 'fail and keep no file if the node has no leader, because its state may be outdated')
-    .action(async (file: string, flags: { readonly requireLeader?: boolean }, command) => {
+    .option('--stale', 'save the data that the node has, even without a leader; it may lack acknowledged writes')
+    .addOption(new Option('--require-leader', 'the default').conflicts('stale').hideHelp())
+    .action(async (file: string, flags: { readonly stale?: boolean }, command) => {
       const { takeBackup } = await import('./commands/backup.ts');
-      await takeBackup(file, flags.requireLeader === true, globals(command, BACKUP_TIMEOUT_MS));
+      await takeBackup(file, flags.stale === true, globals(command, BACKUP_TIMEOUT_MS));
     });
 }
 

@@ -46,11 +46,10 @@ spec:
             - name: backup
               image: funknode
               command: [sh, -euc]
-              # The job fails if the node has no leader, because its data may then be out of date.
               args:
                 - |
                   file=/backups/$(date +%F-%H%M%S).backup
-                  funkctl --endpoint membership:7948 backup --require-leader "$file"
+                  funkctl --endpoint membership:7948 backup "$file"
                   find /backups -maxdepth 1 -name '*.backup' -mtime +7 -delete
               volumeMounts:
                 - { name: backups, mountPath: /backups }

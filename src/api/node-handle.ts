@@ -18,12 +18,18 @@ import type { Ownership, ShardState } from '../model/shards/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shards/shard-plan.ts';
 import type { ShardSettings } from '../model/shards/shard-settings.ts';
 import type { NodeStats } from '../model/node/node-stats.ts';
+import { catchUp } from './catch-up.ts';
 import type { KvDone } from './kv/kv-errors.ts';
 import type { PermitRequest, RequestResult, RequestInput, RequestName } from './node-requests.ts';
 
 export interface CallOptions {
   /** Aborts the call, which then rejects with the signal's reason. The request may still take effect. */
   readonly signal?: AbortSignal;
+}
+
+export interface BackupOptions extends CallOptions {
+  /** Copies the data that the node has, even without a leader. It may lack acknowledged writes. Default: false. */
+  readonly stale?: boolean | undefined;
 }
 
 export interface KvWaitOptions {
@@ -232,18 +238,19 @@ export abstract class NodeHandle {
   }
 
   /**
-   * Resolves with a copy of the replicated state that this node has applied. Rejects with RefusedError if the node has
-   * no state yet.
+   * Resolves with a copy of the replicated state, which contains every write that was acknowledged before the call.
+   * Rejects with NoLeaderError if no leader confirms that, and with RefusedError if the node has no state yet.
    */
-  backup(options?: CallOptions): Promise<Backup> {
-    return this.ask('copy', {}, options);
+  async backup(options?: BackupOptions): Promise<Backup> {
+    if (options?.stale !== true) await catchUp(this, options);
+    return await this.ask('copy', {}, options);
   }
 
   /**
    * Like `backup`, but in the node's own thread a large image is serialized only as it is read. The caller must close
    * such an image.
    */
-  backupInParts(options?: CallOptions): Promise<Backup | BackupInParts> {
+  backupInParts(options?: BackupOptions): Promise<Backup | BackupInParts> {
     return this.backup(options);
   }
 }

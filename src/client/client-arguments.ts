@@ -200,6 +200,6 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
       }),
       options: signalOptions,
     },
-    backup: { options: signalOptions },
+    backup: { options: optional(optionFields({ signal: optional(signal), stale: optional(booleanValue) })) },
   },
 };

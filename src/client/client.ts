@@ -414,17 +414,20 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Yields the chunks of a backup file, which contains this node's copy of the replicated state. The backup is complete
-   * only if the iteration finishes normally. Use `verifyBackup` from `funknode/offline` to check the file. Throws
-   * CallRefusedError if the node has no state.
+   * Yields the chunks of a backup file, which contains every write that was acknowledged before the iteration began. The
+   * backup is complete only if the iteration finishes normally. `storeBackup` from `funknode/offline` saves and verifies
+   * it. Throws CallRefusedError if the node has no state, or with the reason `FUNK_NO_LEADER` if it may lack writes.
    */
   async *backup(
     options: {
       /** Aborts the iteration, which then throws the signal's reason. */
       readonly signal?: AbortSignal;
+      /** Copies the data that the node has, even without a leader. It may lack acknowledged writes. Default: false. */
+      readonly stale?: boolean;
     } = {},
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    for await (const { piece } of this.#stream(this.#node.Backup, {}, options)) yield piece;
+    const request = { stale: options.stale ?? false };
+    for await (const { piece } of this.#stream(this.#node.Backup, request, options)) yield piece;
   }
 
   /** Returns the caller's identity and permissions, as the node sees them. */

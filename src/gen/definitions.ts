@@ -2616,7 +2616,12 @@ export const DEFINITIONS: object = {
        }
       },
       "BackupRequest": {
-       "fields": {}
+       "fields": {
+        "stale": {
+         "type": "bool",
+         "id": 1
+        }
+       }
       },
       "BackupResponse": {
        "fields": {

@@ -3,6 +3,7 @@
  * promises.
  */
 import { abortable } from '../api/abortable.ts';
+import { catchUp } from '../api/catch-up.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { unreachable } from '../base/assert.ts';
 import type { ClusterOutcome, ClusterRequest } from '../core/cluster/messages.ts';
@@ -29,7 +30,7 @@ import {
   UnknownNodeError,
 } from '../api/handle-errors.ts';
 import { doneOrError, type KvDone } from '../api/kv/kv-errors.ts';
-import { type CallOptions, type Discovered, NodeHandle } from '../api/node-handle.ts';
+import { type BackupOptions, type CallOptions, type Discovered, NodeHandle } from '../api/node-handle.ts';
 import { checkedInput, type RequestResult, type RequestInput, type RequestName } from '../api/node-requests.ts';
 import type { NodeLoop } from './node-loop.ts';
 import { Ownerships } from './ownership/ownerships.ts';
@@ -242,9 +243,10 @@ export class LocalNodeHandle extends NodeHandle {
     await this.#request({ kind: 'leave' }, undefined);
   }
 
-  /** The request cannot be aborted, because nobody would close the image. */
-  override backupInParts(): Promise<Backup | BackupInParts> {
-    return this.#request({ kind: 'copy', inParts: true }, undefined) as Promise<Backup | BackupInParts>;
+  override async backupInParts(options?: BackupOptions): Promise<Backup | BackupInParts> {
+    if (options?.stale !== true) await catchUp(this, options);
+    // This request cannot be aborted, because nobody would close the image.
+    return (await this.#request({ kind: 'copy', inParts: true }, undefined)) as Backup | BackupInParts;
   }
 
   confirmShardMap(node: NodeId, version: number): { readonly success: boolean; readonly currentIndex: number } {

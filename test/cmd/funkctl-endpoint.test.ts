@@ -1,7 +1,7 @@
 /** Tests what `funkctl` reports when it is given the wrong endpoint. It must not change anything there. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
-import { existsSync, rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { logOfNewCluster } from '../../src/core/cluster/identity/cluster-creation.ts';
@@ -75,26 +75,26 @@ describe('funkctl with the wrong endpoint', () => {
 });
 
 describe('funkctl without a leader', () => {
-  it('warns that a backup may lack the latest changes, in JSON too, or refuses it with --require-leader', async () => {
+  it('refuses the backup that an older node sends without a leader, unless --stale is given', async () => {
     const folder = tempDir('funkctl-backup');
     const creation = { clusterName: 'demo', createdMs: 1_700_000_000_000, shardCount: 64 };
     const log = logOfNewCluster(fakeMemberId('n1'), creation);
     const copy = copyOfLog(log, 'OOOOOOOOOOOOOOOOOOOOOA' as ClusterId);
     assert.ok(copy !== undefined);
     const served = await serve(new FakeNodeHandle(fakeView({ id: 'n1', state: 'Voting' })));
-    for (const [leader, isWarned] of [
+    for (const [leader, isRefused] of [
       ['', true],
       ['n2', false],
     ] as const) {
       served.handle.answers.copy = () => ({ ...copy, takenBy: 'n1' as NodeId, takenAt: 1, ledBy: leader as NodeId });
-      const strictFile = join(folder, `strict-${leader}`);
-      const strict = await runHosted(['-e', served.address, 'backup', '--require-leader', strictFile]);
-      assert.deepEqual([strict.code, existsSync(strictFile)], isWarned ? [1, false] : [0, true], strict.err);
-      for (const more of [[], ['--json']]) {
-        const file = join(folder, `by-${leader}${more.join('')}`);
-        const { code, out, err } = await runHosted(['-e', served.address, 'backup', file, ...more]);
-        assert.deepEqual([code, /^Warning: .* a restore would lose them/.test(err)], [0, isWarned], err);
-        if (more.length > 0) assert.equal(JSON.parse(out).mayLackChanges, isWarned);
+      for (const more of [[], ['--require-leader'], ['--stale']]) {
+        const file = join(folder, 'backup');
+        const { code, out, err } = await runHosted(['-e', served.address, '--json', 'backup', file, ...more]);
+        const isStale = more.includes('--stale');
+        assert.deepEqual([code, readdirSync(folder)], isRefused && !isStale ? [1, []] : [0, ['backup']], err);
+        if (code === 0) assert.equal(JSON.parse(out).mayLackChanges, isStale);
+        else assert.match(err, /n1 may lack acknowledged writes .*--stale/);
+        rmSync(file, { force: true });
       }
     }
     await served.server.close();

@@ -1,27 +1,15 @@
-/** `funkctl backup`: saves one node's copy of the replicated state to a checksummed file. */
-import { rm } from 'node:fs/promises';
+/** `funkctl backup`: saves the replicated state to a checksummed file. */
+import { staleBackupText } from '../../../src/api/catch-up.ts';
+import type { ManagementClient } from '../../../src/client.ts';
 import { type BackupSummary, storeInParts } from '../../../src/io/storage/backup-store.ts';
 import { withReplica } from '../any-node.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine, printNotice } from '../output.ts';
+import { printable, printJson, printLine } from '../output.ts';
 
-const NO_LEADER =
-  'this node had no leader, so the backup may be missing the latest changes, and a restore would lose them. ' +
-  'Take another one when the cluster has a leader, and keep older backups until then.';
-
-export async function takeBackup(file: string, requiresLeader: boolean, options: GlobalOptions): Promise<void> {
-  const signal = AbortSignal.timeout(options.timeoutMs);
-  const backup = await withReplica(options, (client) => storeInParts(file, client.backup({ signal })));
-  if (backup.ledBy === '' && requiresLeader) {
-    await rm(file);
-    throw new ExitError(
-      EXIT_REFUSED,
-      `node ${printable(backup.takenBy)} has no leader, so no backup was saved: try another node, or omit --require-leader to save a state that may be outdated`,
-    );
-  }
-  if (backup.ledBy === '') printNotice(`Warning: ${NO_LEADER}`);
-  if (options.json) return printJson(summarizeBackup(backup, file));
+export async function takeBackup(file: string, stale: boolean, options: GlobalOptions): Promise<void> {
+  const backup = await withReplica(options, (client) => save(client, file, stale, options));
+  if (options.json) return printJson(summarizeBackup(backup, file, stale));
   const { index, term } = backup.meta.lastLog;
   const size = `${backup.image.length} bytes of state`;
   printLine(
@@ -29,12 +17,37 @@ export async function takeBackup(file: string, requiresLeader: boolean, options:
   );
 }
 
+/** Turns an interrupt into an error, so that the unfinished file is deleted. */
+async function save(
+  client: ManagementClient,
+  file: string,
+  stale: boolean,
+  { timeoutMs }: GlobalOptions,
+): Promise<BackupSummary> {
+  const aborter = new AbortController();
+  const onInterrupt = (): void => aborter.abort(new ExitError(EXIT_REFUSED, 'interrupted, so no backup was taken'));
+  process.once('SIGINT', onInterrupt).once('SIGTERM', onInterrupt);
+  const timeout = AbortSignal.timeout(timeoutMs);
+  timeout.addEventListener('abort', () => aborter.abort(timeout.reason));
+  try {
+    const pieces = client.backup({ signal: aborter.signal, stale });
+    return await storeInParts(file, pieces, stale ? undefined : requireLeader);
+  } finally {
+    process.off('SIGINT', onInterrupt).off('SIGTERM', onInterrupt);
+  }
+}
+
+/** A node before version 0.11.0 sends a backup even without a leader, and the first step of an upgrade is a backup. */
+function requireLeader({ ledBy, takenBy }: BackupSummary): void {
+  if (ledBy === '') throw new ExitError(EXIT_REFUSED, staleBackupText(printable(takenBy), 'it has no leader'));
+}
+
 function summarizeBackup(
   { meta, takenBy, takenAt, ledBy, clusterName, mapVersion }: BackupSummary,
   file: string,
+  mayLackChanges: boolean,
 ): unknown {
   const { clusterId, lastLog } = meta;
-  const mayLackChanges = ledBy === '';
   return {
     file,
     nodeId: takenBy,

@@ -70,7 +70,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
   backup
     .command('save <data-dir> <file>')
     .description(
-      'back up a stopped node, including entries that may not be committed; for a running node use funkctl backup',
+      'back up a stopped node, which lacks later writes and may have entries that are not committed; for a running node use funkctl backup',
     )
     .action(async (directory: string, file: string) => {
       const stored = await storeInParts(file, encodeBackup(await copyDirectoryInParts(directory)));

@@ -13,6 +13,7 @@ import { etcdIdOf } from './reply-header.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { callStore, FRESH_READ } from './store-responses.ts';
 import { StreamLimitError } from '../../api/management/errors.ts';
+import { catchUp } from '../../api/catch-up.ts';
 import { pacedPieces } from '../../api/paced-backup.ts';
 import { encodePaddedBackup } from '../../wire/raft/backup-file.ts';
 import { encodeMessage } from '../../wire/etcd/message-codec.ts';
@@ -130,11 +131,16 @@ async function performAlarmRequest(
  */
 const STALLED_MS_MAX = 30_000;
 
-/** Streams a backup for `etcdctl snapshot save`. `funknode restore` creates a new cluster from the file. */
+/**
+ * Streams a backup for `etcdctl snapshot save`. `funknode restore` creates a new cluster from the file. Unlike etcd, a
+ * node without a leader refuses. The status is not UNAVAILABLE, which etcd's client would retry without a message.
+ */
 async function sendSnapshot({ handle, store, header }: ServiceContext, call: GrpcCall): Promise<void> {
   try {
+    await catchUp(handle);
+    // The header must not name a revision that the copy lacks, so it is read in between.
     const revision = store.revision;
-    const backup = await handle.backupInParts();
+    const backup = await handle.backupInParts({ stale: true });
     const { size, pieces } = encodePaddedBackup(backup);
     let remainingBytes = size;
     for await (const blob of pacedPieces(backup, pieces)) {

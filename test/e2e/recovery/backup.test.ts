@@ -165,15 +165,19 @@ describe('backup and recovery of three voters and a non-voter', () => {
       const n2 = ofTwo(1);
       const { clusterId } = await settled([n1, n2], { voters: 2 });
       assert.match((await funkctlInProcess(n1, 'status')).stdout, /Voters: +2: no failure can be tolerated/);
-      assert.equal((await funkctlInProcess(n1, 'backup', '--require-leader', fileOf('led'))).code, 0);
+      assert.equal((await funkctlInProcess(n1, 'backup', fileOf('led'))).code, 0);
       await kill(n2);
       await n1.waitFor(
         'a quorum of two',
         ({ event, fields }) => event === 'waiting' && /one more voter is needed/.test(String(fields['msg'])),
       );
-      const refused = await funkctlInProcess(n1, 'backup', '--require-leader', fileOf('leaderless'));
-      assert.deepEqual([refused.code, /n1 has no leader/.test(refused.stderr)], [1, true]);
-      assert.equal((await funkctlInProcess(n1, 'backup', fileOf('leaderless'))).code, 0, 'no file was left behind');
+      const refused = await funkctlInProcess(n1, 'backup', fileOf('leaderless'));
+      assert.deepEqual([refused.code, /n1 may lack acknowledged writes .*--stale/.test(refused.stderr)], [1, true]);
+      assert.equal(
+        (await funkctlInProcess(n1, 'backup', '--stale', fileOf('leaderless'))).code,
+        0,
+        'no file was left behind',
+      );
       assert.equal((await settled([n1, ofTwo(1)], { voters: 2 })).clusterId, clusterId);
     },
   );

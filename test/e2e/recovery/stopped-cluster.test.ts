@@ -110,9 +110,10 @@ async function expectStaleService(site: Site, at: number, build: Build): Promise
   const { kvs } = JSON.parse(await funkctl('--json', 'kv', 'get', '', '--prefix', '--stale'));
   assert.equal(kvs.find(({ key }: { key: string }) => key === 'app/color').valueBase64, btoa('old'));
   const file = `stopped-${build.manifest.version}.backup`;
-  assert.match(await funkctl('backup', '--require-leader', file), /no leader/);
+  const isCurrent = build.root === BUILD.root;
+  assert.match(await funkctl('backup', ...(isCurrent ? [] : ['--require-leader']), file), /no backup was/);
   assert.equal(existsSync(`${site.home(SURVIVOR)}/${file}`), false);
-  await funkctl('backup', file);
+  await funkctl('backup', ...(isCurrent ? ['--stale'] : []), file);
   assert.ok(readFileSync(`${site.home(SURVIVOR)}/${file}`).includes('app/color'));
 }
 

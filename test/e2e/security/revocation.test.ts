@@ -89,9 +89,9 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
       const credentials = { authorities: n2.tls?.ca ?? [], certificate: String(certificate), key: String(key) };
       using client = await connectManagement(addressOf(n2, 'clusterfunk.management'), { credentials });
       assert.equal((await client.status()).status.nodeId, 'n2');
-      await assert.rejects(Readable.from(client.backup()).toArray(), { reason: 'FUNK_NO_LEADER' });
+      await assert.rejects(Readable.from(client.backup({ stale: true })).toArray(), { reason: 'FUNK_NO_LEADER' });
       let bytes = 0;
-      for await (const piece of (await cluster.admin(n2)).backup()) bytes += piece.length;
+      for await (const piece of (await cluster.admin(n2)).backup({ stale: true })) bytes += piece.length;
       assert(bytes > 0);
     });
 

@@ -157,6 +157,8 @@ for (const [hash, option] of [
     await using etcd = await EtcdMembers.start(scratchFolder(), 1);
     const backend = ['--etcd-endpoints', etcd.urls.join()];
     await (await startNode(t, 'a', [...backend, ...SHARDS, ...option])).stop();
-    await assertHash(await startNode(t, 'b', backend), hash);
+    const node = await startNode(t, 'b', backend);
+    await assertHash(node, hash);
+    assert.equal((await node.ctl(['backup', join(scratchFolder(), 'backup')])).code, 0);
   });
 }

@@ -7,6 +7,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId } from '../../../model/ids.ts';
+import { isCatchUpQuery } from '../../../model/kv/catch-up-query.ts';
 import type { Revision } from '../../../model/kv/kv.ts';
 import { validateStoreRequest } from '../../../wire/kv/store-checks.ts';
 import { resultLimitText } from '../../../wire/kv/store-errors.ts';
@@ -86,7 +87,7 @@ export class KvReads {
   canServeLocally({ caller, request, isRetried }: OpenRequest): boolean {
     const { config, ownMember } = this.#context;
     const isStoreRead = request.kind === 'read' || request.kind === 'store';
-    if (!isStoreRead || caller.kind === 'peer' || isRetried === true) return false;
+    if (!isStoreRead || caller.kind === 'peer' || (isRetried === true && !isCatchUp(request))) return false;
     return (
       config.kind !== 'non-member' &&
       ownMember.replica.state.creation !== undefined &&
@@ -274,14 +275,20 @@ export class KvReads {
     if (this.#limits.load >= TURN_LOAD_MAX) return void this.#deferred.push(open);
     const problem = request.kind === 'store' ? validateStoreRequest(request.operation) : undefined;
     if (problem !== undefined) return this.#pending.respond(caller, invalid(problem));
+    const hasReplica = caller.kind === 'peer' && caller.id >= FIRST_REPLICA_ID;
+    if (hasReplica && isCatchUp(request))
+      return this.#pending.respond(caller, { kind: 'readLocally', index: appliedIndex });
     const operation = request.kind === 'store' ? request.operation : ({ kind: 'range', ...request.query } as const);
     const reply = operation.kind === 'range' ? kv.readKey(operation, this.#limits) : undefined;
     if (reply !== undefined) return this.#pending.respond(caller, { kind: 'reply', reply });
     if (this.#long.isTurnSpent) return void this.#deferred.push(open);
-    const hasReplica = caller.kind === 'peer' && caller.id >= FIRST_REPLICA_ID;
     const instead = hasReplica ? ({ kind: 'readLocally', index: appliedIndex } as const) : undefined;
     this.#long.begin(operationRead(kv, caller, operation, this.#limits), now, instead);
   }
+}
+
+function isCatchUp(request: KeyRead): boolean {
+  return request.kind === 'read' && isCatchUpQuery(request.query);
 }
 
 /** A forwarded read has no deadline here, because the node that forwarded it enforces the timeout. */

@@ -2,7 +2,9 @@
 
 
 export interface BackupRequest {
+  'stale'?: (boolean);
 }
 
 export interface BackupRequest__Output {
+  'stale': (boolean);
 }

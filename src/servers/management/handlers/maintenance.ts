@@ -151,11 +151,10 @@ const STALLED_MS_MAX = 30_000;
 type BackupCall = ServerWritableStream<BackupRequest__Output, BackupResponse>;
 
 /**
- * Implements funk.v1 Backup, which streams a backup file in chunks at the caller's pace. Any node can serve it, in any
- * state.
+ * Implements funk.v1 Backup, which streams a backup file in chunks at the caller's pace.
  */
 export async function backup({ handle }: HandlerContext, call: BackupCall, signal: AbortSignal): Promise<void> {
-  const copied = await handle.backupInParts({ signal });
+  const copied = await handle.backupInParts({ signal, stale: call.request.stale });
   for await (const piece of pacedPieces(copied, encodeBackup(copied))) {
     signal.throwIfAborted();
     if (!call.write({ piece: Buffer.from(piece.buffer, piece.byteOffset, piece.length) })) await drained(call, signal);

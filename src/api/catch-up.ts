@@ -1,0 +1,23 @@
+/** Ensures that a node's copy of the replicated state is current, so that a backup of it lacks no acknowledged write. */
+import { CATCH_UP_QUERY } from '../model/kv/catch-up-query.ts';
+import { NoLeaderError } from './kv/kv-errors.ts';
+import type { CallOptions, NodeHandle } from './node-handle.ts';
+
+/** Resolves when the node has applied every entry that was committed before the call. */
+export async function catchUp(handle: Pick<NodeHandle, 'kv' | 'view'>, options?: CallOptions): Promise<void> {
+  try {
+    // A voter before version 0.11.0 sends only its revision, and the stale read waits until this node has reached it.
+    for (const consistency of ['linearizable', 'stale'] as const)
+      await handle.kv({ kind: 'read', query: CATCH_UP_QUERY, consistency }, options);
+  } catch (cause) {
+    if (!(cause instanceof NoLeaderError)) throw cause;
+    throw new NoLeaderError(staleBackupText(handle.view().id, cause.message), { cause });
+  }
+}
+
+export function staleBackupText(node: string, reason: string): string {
+  return (
+    `no backup was taken, because node ${node} may lack acknowledged writes (${reason}): ` +
+    'use another node, or run "funkctl backup --stale" to save the data that this one has'
+  );
+}
