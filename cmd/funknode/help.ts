@@ -73,7 +73,6 @@ export const COMMON_OPTIONS: Readonly<Record<string, readonly (readonly [OptionK
     ['voters', 'number of Raft voters: 1, 3, 5 or 7'],
     ['minVoters', 'keep this many voters; with --zeroconf, wait for as many nodes'],
     ['shards', 'number of shards in a new cluster'],
-    ['shardHash', 'key hash of a new cluster: crc64 or murmur3'],
   ],
   'This node': [
     ['nodeId', 'unique name for this node'],

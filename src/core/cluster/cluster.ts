@@ -50,7 +50,8 @@ import { buildStats, buildView, shardMapStatus, shownMap } from './view.ts';
 export { mintClusterId } from './identity/cluster-creation.ts';
 export { copyOfLog, forcedState, logOfCopy, recoveredState } from './replica/recovered-state.ts';
 export { copyOfLogInParts, forcedStateInParts, shardMapVersionOf } from './replica/recovered-state.ts';
-export type { ForcedState, RecoveredState } from './replica/recovered-state.ts';
+export { summarizeLog } from './replica/recovered-state.ts';
+export type { ForcedState, LogSummary, RecoveredState } from './replica/recovered-state.ts';
 export { exportStore, importStore } from './replica/imported-state.ts';
 export type { NewCluster } from './replica/replicated-state.ts';
 export { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove } from './replica/token-floor.ts';
@@ -597,7 +598,7 @@ export class Cluster {
     pauses.evaluate(now, effects);
     this.#context.ownMember.timing.report(effects);
     this.#context.ownMember.timingChanges.evaluate(now, effects);
-    this.#context.ownMember.hash.evaluate(now, effects);
+    this.#context.ownMember.hash.evaluate(effects);
     shardingDriver.refresh(now, effects);
     if (replica.stopReason !== undefined)
       effects.push({ kind: 'stop', reason: replica.stopReason, exitCode: replica.stopCode });
