@@ -16,6 +16,7 @@ import {
   booleanValue,
   signal,
 } from '../base/arguments.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { Backup } from '../model/cluster/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { GossipOutcome, GossipRequest } from '../model/gossip/gossip-request.ts';
@@ -117,7 +118,7 @@ const rules: Check = optional(listOf(fields({ ...shards, node: nodeId })));
 const ruleTarget: Check = kind('a node id or a selector', (value) => typeof value === 'string' && isRuleTarget(value));
 const avoidRules: Check = optional(listOf(fields({ ...shards, node: ruleTarget })));
 const nodes: Check = listOf(nodeId);
-const settingsChange: Check = fields({
+const settingsChange: Check = optionFields({
   balance: optional(oneOf('count', 'load')),
   replicas: optional(count),
   moveCap: optional(count),

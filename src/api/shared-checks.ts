@@ -39,7 +39,15 @@ export const endpointName: Check = (value, name) => {
   kind('the name of an endpoint, such as "shop"', (given) => given !== '' && given !== 'ep.')(value, name);
 };
 
-const numbering: Check = optional(fields({ shardCount: optional(wholeNumber()) }));
+const NUMBERING = { shardCount: optional(wholeNumber()) };
+/** Any object with a `shardCount` identifies a set, such as a shard that a hook has received. */
+const numbering: Check = optional(
+  either(
+    'an object',
+    [(value) => isObject(value) && 'shardCount' in value, fields(NUMBERING)],
+    [isObject, optionFields(NUMBERING)],
+  ),
+);
 
 /** Validates a shard number. This runs on every request, so the common case is checked first. */
 export function checkShard(shard: number, of?: { readonly shardCount?: number }): void {

@@ -23,7 +23,7 @@ import { optionFields } from '../io/option-fields.ts';
 import type { ManagementClient } from './client.ts';
 
 const texts: Check = optional(listOf(text));
-const keepalive: Check = fields({ timeMs: finiteMilliseconds, timeoutMs: finiteMilliseconds });
+const keepalive: Check = optionFields({ timeMs: finiteMilliseconds, timeoutMs: finiteMilliseconds });
 const call: ArgumentChecks = { timeoutMs: optional(finiteMilliseconds), signal: optional(signal) };
 export const CALL_OPTIONS: Check = optional(optionFields(call));
 const options: Check = CALL_OPTIONS;
@@ -52,7 +52,6 @@ const serverName: Check = (value, name) => {
     throw new InvalidArgumentError(`${name} must be a DNS name or an IP address without a port, or a list of them`);
 };
 
-/** An unknown field causes a warning, because it may be a misspelled check. */
 export const CREDENTIALS: Check = optionFields(
   {
     authorities: listOf(text),
@@ -62,7 +61,7 @@ export const CREDENTIALS: Check = optionFields(
     certificate: optional(text),
     key: optional(text),
     token: optional(token),
-    login: optional(fields({ user: text, password: text })),
+    login: optional(optionFields({ user: text, password: text })),
   },
   // A stored credential and a node's own credentials have these too.
   ['clusterName', 'user', 'endpoints', 'path', 'peerRules', 'forClients'],
@@ -78,14 +77,14 @@ export const CONNECT_OPTIONS: Check = optional(
 );
 
 const shardRange: ArgumentChecks = { from: count, to: count };
-const rules: Check = optional(listOf(fields({ ...shardRange, node: text })));
+const rules: Check = optional(listOf(optionFields({ ...shardRange, node: text })));
 const shardSettings: Check = optionFields({
   balance: optional(oneOf('count', 'load')),
   replicas: optional(count),
   moveCap: optional(count),
   workerQuarantineMs: optional(count),
-  nodeWeights: optional(listOf(fields({ node: text, weight: optional(number) }))),
-  shardCosts: optional(listOf(fields({ ...shardRange, cost: number }))),
+  nodeWeights: optional(listOf(optionFields({ node: text, weight: optional(number) }))),
+  shardCosts: optional(listOf(optionFields({ ...shardRange, cost: number }))),
   pin: rules,
   unpin: optional(listOf(fields(shardRange))),
   avoid: rules,

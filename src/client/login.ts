@@ -90,6 +90,7 @@ export type SeenCluster =
 
 /** Finds the user's credential for the node at `endpoint`, without presenting any credential to it. */
 export async function findCredential(endpoint: string | Endpoint, options: LoginOptions = {}): Promise<SeenCluster> {
+  checkCall({ endpoint: addressCheck, options: signalOptions }, endpoint, options);
   try {
     const { domain, chain } = await fetchPresentedNode(managementEndpoint(endpoint), options.signal);
     const { credentials } = readCredentials();

@@ -2,7 +2,6 @@
 import {
   callback,
   checkCall,
-  fields,
   finiteMilliseconds,
   InvalidArgumentError,
   isObject,
@@ -11,6 +10,7 @@ import {
   recordOf,
   wholeNumber,
 } from '../base/arguments.ts';
+import { optionFields } from '../io/option-fields.ts';
 import { type EntityClass, isEntityClass } from './entity.ts';
 import { PAYLOAD_BYTES_MAX } from './calls/messages.ts';
 import type { PostgresPool } from './store/postgres-queries.ts';
@@ -73,7 +73,7 @@ export function checkSetup(
     {
       node: kind('a FunkNode', (value) => isObject(value) && typeof value['owns'] === 'function'),
       classes: recordOf(kind('a subclass of Entity', isEntityClass)),
-      options: fields(OPTIONS),
+      options: optionFields(OPTIONS),
     },
     node,
     classes,
@@ -83,9 +83,6 @@ export function checkSetup(
   const isNamed = !Array.isArray(classes) && names.length > 0 && names.every((name) => NAME.test(name));
   if (!isNamed || new Set(Object.values(classes)).size < names.length)
     throw new InvalidArgumentError('classes must give each class one name of up to 64 letters or digits: { Cart }');
-  const unknown = Object.keys(options).find((key) => !Object.hasOwn(OPTIONS, key));
-  if (unknown !== undefined)
-    throw new InvalidArgumentError(`options.${unknown} is unknown; the options are ${Object.keys(OPTIONS).join(', ')}`);
 }
 
 export function checkClassName(name: string): void {

@@ -1,10 +1,8 @@
-/** Checks an options object, and warns about options that do not exist. Throwing would break released programs. */
-import { type ArgumentChecks, type Check, fields } from '../base/arguments.ts';
+/** Checks an options object, and rejects options that do not exist. */
+import { type ArgumentChecks, type Check, fields, InvalidArgumentError, isObject } from '../base/arguments.ts';
 import { closestName, splitWords } from '../base/closest-name.ts';
+import { printable } from '../model/text/printed-text.ts';
 
-/** The maximum number of different warnings in one process. */
-const WARNINGS_MAX = 100;
-const reported: Set<string> = new Set();
 const SHOWN_CHARS_MAX = 100;
 
 /** The names that BullMQ, node-cron and Redis lock libraries use for the same options. */
@@ -19,29 +17,27 @@ const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map([
 /** These words do not tell options apart. */
 const FILLERS: readonly string[] = ['ms', 'on', 'max', 'is'];
 
-/** Like `fields`, but warns once about each other field. `unchecked` lists the options that need no check. */
+/** Like `fields`, but rejects every other field. `unchecked` lists the options that need no check. */
 export function optionFields(checks: ArgumentChecks, unchecked: readonly string[] = []): Check {
   const check = fields(checks);
   const known = new Set([...Object.keys(checks), ...unchecked]);
-  const list = [...known].join(', ');
   return (value, name) => {
+    // This comes first, because a misspelled name explains why a required option is missing.
+    if (isObject(value))
+      for (const key of Object.keys(value)) {
+        // An instance of a class, such as one that implements hooks, has fields of its own.
+        if (known.has(key) || value[key] === undefined || !isPlain(value)) continue;
+        throw unknownOption(name, key, [...known]);
+      }
     check(value, name);
-    const options = value as Readonly<Record<string, unknown>>;
-    for (const key of Object.keys(options)) {
-      if (known.has(key) || reported.has(`${key} ${list}`) || reported.size >= WARNINGS_MAX) continue;
-      // An instance of a class, such as one that implements hooks, has fields of its own.
-      if (!isPlain(options) || options[key] === undefined) continue;
-      reported.add(`${key} ${list}`);
-      const shown = key.slice(0, SHOWN_CHARS_MAX);
-      const likely = findLikelyOption(shown, [...known]);
-      const advice = likely === undefined ? `the options are ${list}` : `did you mean ${likely}?`;
-      process.emitWarning(`${name}.${shown} is unknown and has no effect; ${advice}`, {
-        type: 'FunknodeWarning',
-        /** A process warning: an option is unknown, and was ignored. */
-        code: 'FUNK_UNKNOWN_OPTION',
-      });
-    }
   };
+}
+
+export function unknownOption(name: string, key: string, known: readonly string[]): InvalidArgumentError {
+  const shown = printable(key.slice(0, SHOWN_CHARS_MAX));
+  const likely = findLikelyOption(shown, known);
+  const advice = likely === undefined ? `the options are ${known.join(', ')}` : `did you mean ${likely}?`;
+  return new InvalidArgumentError(`${name}.${shown} is unknown; ${advice}`);
 }
 
 function findLikelyOption(given: string, known: readonly string[]): string | undefined {

@@ -1,34 +1,24 @@
-/** Tests the warnings for options that do not exist, which only TypeScript would otherwise catch. */
+/** Tests that an option that does not exist is rejected, which only TypeScript would otherwise do. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { FunkNode } from '../../src/index.ts';
 import { FakeWorld } from './fake-world.ts';
 
-it('warns once about each unknown option, names the likely one, and still performs the call', async (t) => {
+it('rejects an unknown option every time, names the likely one, and does not perform the call', async () => {
   await using world = new FakeWorld();
   const { shared } = world.start();
-  const { mock } = t.mock.method(process, 'emitWarning', () => undefined);
-  const nothing = (): void => undefined;
-  shared.schedule('s', '@daily', nothing, { tz: 'Asia/Tokyo' } as object);
-  const queue = shared.queue('q', { attempts: 3, unset: undefined } as object);
-  for (const text of '12') await queue.put(text, { delay: 60_000, jobId: 'a', priority: 1 } as object);
-  assert.equal((await shared.lock('a', { timeout: 500 } as object)).held(), true);
-  class Hooks {
-    readonly cache = new Map();
-    readonly onAcquire = nothing;
-  }
-  for (const hooks of [{ onAquire: nothing } as object, new Hooks()])
-    await new FunkNode({ interface: '127.0.0.1', inMemory: true }, hooks).stop();
-  assert.deepEqual(
-    mock.calls.map((call) => String(call.arguments[0]).replace(' is unknown and has no effect', '')),
+  const queue = shared.queue('q', { unset: undefined } as object);
+  const cases: readonly (readonly [() => unknown, string])[] = [
     [
-      'options.tz; did you mean timezone?',
-      'options.attempts; did you mean maxAttempts?',
-      'options.delay; did you mean delayMs?',
-      'options.jobId; did you mean id?',
-      'options.priority; the options are id, delayMs',
-      'options.timeout; did you mean timeoutMs?',
-      'hooks.onAquire; did you mean onAcquire?',
+      () => shared.schedule('s', '@daily', () => undefined, { tz: 'Asia/Tokyo' } as object),
+      'tz is unknown; did you mean timezone?',
     ],
-  );
+    [() => shared.queue('q', { attempts: 3 } as object), 'attempts is unknown; did you mean maxAttempts?'],
+    [() => queue.put('a', { delay: 60_000 } as object), 'delay is unknown; did you mean delayMs?'],
+    [() => queue.put('a', { jobId: 'a' } as object), 'jobId is unknown; did you mean id?'],
+    [() => queue.put('a', { priority: 1 } as object), 'priority is unknown; the options are id, delayMs'],
+    [() => shared.lock('a', { timeout: 500 } as object), 'timeout is unknown; did you mean timeoutMs?'],
+  ];
+  for (const [call, message] of [...cases, ...cases])
+    await assert.rejects(async () => await call(), { code: 'FUNK_INVALID_ARGUMENT', message: `options.${message}` });
+  assert.deepEqual(new Set(Object.values(await queue.counts())), new Set([0]));
 });

@@ -79,31 +79,34 @@ interface KvChecks {
 }
 
 /**
- * Creates the checks. `part` validates keys and values, and `rest` wraps the check for each field that has a default.
+ * Creates the checks. `part` validates keys and values, `rest` wraps the check for each field that has a default, and
+ * `object` checks the fields of an operation or a comparison.
  */
-function createKvChecks(part: Check, rest: (check: Check) => Check): KvChecks {
+function createKvChecks(part: Check, rest: (check: Check) => Check, object: typeof fields): KvChecks {
+  const operation = (checks: ArgumentChecks): Check => object({ kind: anything, ...checks });
   const flag = rest(booleanValue);
   const range = { key: part, rangeEnd: rest(part) };
   const query = { ...range, limit: rest(count), keysOnly: flag, countOnly: flag };
-  const put = fields({ key: part, value: part, prevKv: flag });
-  const remove = fields({ ...range, prevKv: flag });
-  const comparison = fields({
+  const put = operation({ key: part, value: part, prevKv: flag });
+  const remove = operation({ ...range, prevKv: flag });
+  const comparison = object({
     key: part,
     relation: oneOf('equal', 'notEqual', 'less', 'greater'),
     target: oneOf('version', 'createRevision', 'modRevision', 'value'),
+    operand: anything,
   });
   const compares = listOf((value, name) => {
     comparison(value, name);
     const { target, operand } = value as KvCompareInput;
     (target === 'value' ? part : count)(operand, `${name}.operand`);
   });
-  const operations = listOf(kinds({ put, delete: remove, range: fields(query) }));
-  const txn = fields({ compares, success: operations, failure: rest(operations) });
+  const operations = listOf(kinds({ put, delete: remove, range: operation(query) }));
+  const txn = operation({ compares, success: operations, failure: rest(operations) });
   return { compares, operations, mutation: kinds({ put, delete: remove, txn }), query };
 }
 
-const given: KvChecks = createKvChecks(textOrBytes, optional);
-const complete: KvChecks = createKvChecks(bytes, (check) => check);
+const given: KvChecks = createKvChecks(textOrBytes, optional, optionFields);
+const complete: KvChecks = createKvChecks(bytes, (check) => check, fields);
 
 const writeId: Check = fields({ session: count, seq: count });
 
@@ -125,8 +128,8 @@ const keys: Check = either(
   'text, bytes, { prefix } or { key, end }',
   [isText, textOrBytes],
   [isBytes, textOrBytes],
-  [(value) => isObject(value) && 'prefix' in value, fields({ prefix: textOrBytes })],
-  [isObject, fields({ key: textOrBytes, end: textOrBytes })],
+  [(value) => isObject(value) && 'prefix' in value, optionFields({ prefix: textOrBytes })],
+  [isObject, optionFields({ key: textOrBytes, end: textOrBytes })],
 );
 const expected: Check = either(
   'text, bytes, { modRevision } or undefined',

@@ -85,7 +85,7 @@ export async function forceNewClusterInEtcd(options: EtcdRecoveryOptions): Promi
     ttlSeconds: wholeNumber(1),
     tokenFloor: optional(VALID_DATE),
   };
-  checkCall({ options: optionFields(checks, ['caFile', 'certFile', 'keyFile']) }, options);
+  checkCall({ options: optionFields(checks, ['caFile', 'certFile', 'keyFile', 'onReloadFailed']) }, options);
   if (options.endpoints.length === 0) throw new EtcdRecoveryError('force-new-cluster: no etcd endpoint was given');
   const layout = new KeyLayout(options.prefix);
   using etcd = await EtcdCalls.open(options);

@@ -1,10 +1,11 @@
 /** Sends liveness probes without running a node. */
 import { isIP } from 'node:net';
-import { callback, text } from '../../base/arguments.ts';
+import { callback, checkCall, text } from '../../base/arguments.ts';
 import { DEFAULT_LIVENESS_CONFIG, validateLivenessConfig, type LivenessConfig } from '../../core/liveness/config.ts';
 import { LivenessSettingsError } from '../../core/liveness/errors.ts';
 import type { LivenessEvent } from '../../core/liveness/messages.ts';
 import { lookUpHost } from '../../io/host-names.ts';
+import { optionFields } from '../../io/option-fields.ts';
 import { parseEndpoint, type Endpoint } from '../../model/endpoint.ts';
 import type { LivenessStats } from '../../model/node/node-stats.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
@@ -53,6 +54,7 @@ export class LivenessChecker implements AsyncDisposable {
 
   /** Creates a checker. Throws a {@link LivenessSettingsError} that lists every setting that is out of range. */
   constructor(options: LivenessCheckerOptions = {}) {
+    checkCall({ options: optionFields({}, ['intervalMs', 'retries']) }, options);
     const intervalMs = options.intervalMs ?? DEFAULT_LIVENESS_CONFIG.intervalMs;
     const config: LivenessConfig = {
       ...DEFAULT_LIVENESS_CONFIG,

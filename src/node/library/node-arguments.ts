@@ -4,7 +4,6 @@ import {
   type Check,
   callback,
   either,
-  fields,
   finiteMilliseconds,
   isObject,
   kind,
@@ -25,15 +24,19 @@ import type { FunkNode } from './funk-node.ts';
 /** Accepts an endpoint that other nodes can parse and dial. */
 const published: Check = either('{ port } or { host, port }', [
   isObject,
-  fields({
-    port: wholeNumber(1, 65_535),
-    host: optional(
-      kind(
-        'a host name or an IP address',
-        (host) => typeof host === 'string' && parseEndpoint(formatEndpoint({ host, port: 1 }))?.port === 1,
+  optionFields(
+    {
+      port: wholeNumber(1, 65_535),
+      host: optional(
+        kind(
+          'a host name or an IP address',
+          (host) => typeof host === 'string' && parseEndpoint(formatEndpoint({ host, port: 1 }))?.port === 1,
+        ),
       ),
-    ),
-  }),
+    },
+    // The result of `server.address()` has these too.
+    ['address', 'family'],
+  ),
 ]);
 
 const shardHooks: ArgumentChecks = {
@@ -43,9 +46,14 @@ const shardHooks: ArgumentChecks = {
   onLost: optional(callback),
   onResume: optional(callback),
   servesBeforeAcquired: optional(booleanValue),
+  preparesForResize: optional(booleanValue),
 };
 
-export const HOOKS: Check = optionFields({ ...shardHooks, onReload: optional(callback) });
+export const HOOKS: Check = optionFields({
+  ...shardHooks,
+  onReload: optional(callback),
+  onFailure: optional(callback),
+});
 export const OWN_SHARDS_HOOKS: Check = optionFields(shardHooks);
 
 /** The argument checks for each `FunkNode` method. */

@@ -25,6 +25,7 @@ import type { RequestQueue } from '../shared/request-queue.ts';
 import { connect } from 'node:net';
 import { nextPoll, SERVER_IDLE_MS_MIN } from '../../io/next-poll.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { checkShardRequest } from './routing-arguments.ts';
 
 /**
  * No owner could be reached in time, or too many requests were waiting. No application has seen the request, unless it
@@ -120,6 +121,7 @@ export class ShardFetch {
    * the last case, the request may have taken effect. A request whose body is a stream is never retried.
    */
   async fetch(path: string, request: ShardRequest = {}): Promise<Response> {
+    checkShardRequest(request);
     const trace = RequestTrace.of(
       () => this.#describeRequest(path, request),
       (name) => new Headers(request.headers).get(name) ?? undefined,

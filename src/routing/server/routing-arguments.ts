@@ -93,8 +93,8 @@ export const HTTP_ARGUMENTS: MethodChecks<HttpRouting> = {
 
 const route: Check = either(
   '{ shardOf } or { shardOfMetadata }',
-  [(value) => isObject(value) && 'shardOfMetadata' in value, fields({ shardOfMetadata: callback })],
-  [isObject, fields({ shardOf: callback })],
+  [(value) => isObject(value) && 'shardOfMetadata' in value, optionFields({ shardOfMetadata: callback }, ['shardOf'])],
+  [isObject, optionFields({ shardOf: callback }, ['shardOfMetadata'])],
 );
 
 export const GRPC_ARGUMENTS: MethodChecks<GrpcRouting> = {

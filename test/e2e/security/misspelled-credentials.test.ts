@@ -1,7 +1,6 @@
 /** Checks that a misspelled field of `credentials` does not silently turn the check of the server's name off. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ClusterCredentials } from '../../../src/client.ts';
 import { importEntry, openBuild } from '../../compat/build.ts';
 import { skipWithout } from '../../peers/peer.ts';
@@ -12,7 +11,7 @@ const build = openBuild(process.env['FUNKNODE_PACKAGE'] ?? ROOT);
 const client = await importEntry<typeof import('../../../src/client.ts')>(build, './client');
 const { coordination } = await importEntry<typeof import('../../../src/recipes.ts')>(build, './recipes');
 
-it('clients check `servername`, and warn about other spellings', { skip: skipWithout('openssl') }, async (t) => {
+it('clients check `servername`, and reject other spellings', { skip: skipWithout('openssl') }, async () => {
   await using cluster = new EveryKind('an own CA');
   const { management, clientPort } = await cluster.add('n1');
   const clients: Readonly<Record<string, (credentials: ClusterCredentials) => Promise<unknown>>> = {
@@ -34,23 +33,16 @@ it('clients check `servername`, and warn about other spellings', { skip: skipWit
     },
     ownShards: async (credentials) => (await client.ownShards(management, {}, { credentials })).close(),
   };
-  const warnings: string[] = [];
-  const onWarning = ({ message }: Error): void => void (message.includes('is unknown') && warnings.push(message));
-  process.on('warning', onWarning);
-  t.after(() => process.off('warning', onWarning));
   const checks = Object.entries(clients).map(async ([name, use]) => {
     // A node's own TLS options have the second name.
     for (const servername of ['localhost', 'funknode']) await use({ ...cluster.root, servername });
-    await use({ ...cluster.root, [`server_name_${name}`]: 'shop.example' });
+    await assert.rejects(use({ ...cluster.root, server_name: 'shop.example' } as ClusterCredentials), {
+      message: 'options.credentials.server_name is unknown; did you mean serverName?',
+    });
     // A reader keeps retrying, and reports the cause in a warning.
     const failure = name === 'reader' ? /TimeoutError/ : /DNS:localhost, not for shop\.example/;
     await assert.rejects(use({ ...cluster.root, servername: 'shop.example' }), failure, name);
     await assert.rejects(use({ ...cluster.root, servername: '' }), /servername must be a DNS name/, name);
   });
   await Promise.all(checks);
-  await nextTurn();
-  const expected = Object.keys(clients).map(
-    (name) => `options.credentials.server_name_${name} is unknown and has no effect; did you mean serverName?`,
-  );
-  assert.deepEqual(warnings.sort(), expected.sort());
 });
