@@ -23,7 +23,7 @@ class Page extends Entity {
 
   /** Waits for the message at `offset`, and returns it with all later ones. The result is empty after a timeout. */
   readFrom(offset: number): string[] {
-    this.waitFor(this.state.length > offset);
+    this.waitFor(this.state.length > offset, { continueOnTimeout: true });
     return this.state.slice(offset);
   }
 }

@@ -12,7 +12,7 @@ export {
   type EntityListOptions,
   entities,
 } from './entities/entities.ts';
-export { Entity, type EntityClass, type EntityRef } from './entities/entity.ts';
+export { Entity, type EntityClass, type EntityRef, type WaitForOptions } from './entities/entity.ts';
 export { EntityError, type EntityErrorCode } from './entities/errors.ts';
 export type { EntitiesOptions } from './entities/options.ts';
 export type { PostgresPool } from './entities/store/postgres-queries.ts';

@@ -1,6 +1,8 @@
 /** The base class of entities, and the context in which their methods run. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { InvalidArgumentError, isObject } from '../base/arguments.ts';
+import { types } from 'node:util';
+import { booleanValue, type Check, InvalidArgumentError, isObject, optional } from '../base/arguments.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { Entities } from './entities.ts';
 import type { MethodRun } from './hosting/method-run.ts';
 
@@ -25,9 +27,20 @@ export const RUNNING: WeakMap<Entity, MethodRun> = Reflect.get(RUNS, SHARED_RUNN
 /** A longer delay is almost certainly a timestamp. */
 const DELAY_MS_MAX = 20 * 365 * 86_400_000;
 
+export interface WaitForOptions {
+  /**
+   * Lets the method continue although the condition is false, instead of failing the call. Use it for a long poll that
+   * returns an empty result. Default: false.
+   */
+  readonly continueOnTimeout?: boolean;
+}
+
+const WAIT_FOR_OPTIONS: Check = optional(optionFields({ continueOnTimeout: optional(booleanValue) }));
+
 /**
  * The base class of entities. A subclass keeps its data in a field named `state`, which is saved after each call that
- * changes it. Its methods can be called from any node, except for these optional hooks:
+ * changes it. If you add a top-level field to the initial `state`, saved entities get its value too. The methods can be
+ * called from any node, except for these optional hooks:
  *
  * - `onActivate()` runs after the state has been loaded, before the first call.
  * - `onAlarm()` runs when the alarm is due.
@@ -87,13 +100,15 @@ export class Entity {
   }
 
   /**
-   * Implements long polling. If `condition` is false, the method ends here, and is run again from its start after the
-   * next change to the state. Other calls run in the meantime. Shortly before the call's deadline, the method continues
-   * even if the condition is false.
+   * Waits until `condition` is true. If it is false, the method ends here, and is run again from its start after the
+   * next change to the state. Other calls run in the meantime. If it is still false shortly before the call's deadline,
+   * the call fails with `FUNK_TIMED_OUT`, and does not change the state.
    */
-  protected waitFor(condition: boolean): void {
-    if (typeof condition === 'function') throw new InvalidArgumentError('waitFor takes true or false, not a function');
-    if (!condition) runOf(this, 'waitFor').postpone();
+  protected waitFor(condition: boolean, options?: WaitForOptions): void {
+    if (typeof condition === 'function' || types.isPromise(condition))
+      throw new InvalidArgumentError('waitFor takes true or false, not a function or a promise');
+    WAIT_FOR_OPTIONS(options, 'options');
+    if (!condition) runOf(this, 'waitFor').wait(options?.continueOnTimeout === true);
   }
 
   /** Deletes the state and the alarm when the current call succeeds. The next call gets a new entity. */

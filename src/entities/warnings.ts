@@ -2,6 +2,7 @@
 import { printable } from '../model/text/printed-text.ts';
 import type { Entity } from './entity.ts';
 import { classOf } from './calls/messages.ts';
+import { isRecord } from './store/state.ts';
 
 /** The keys that lead from an entity to a field. The first one is `state`. */
 export type FieldPath = readonly string[];
@@ -12,14 +13,14 @@ const WARNINGS_MAX = 10;
 export class Warnings {
   readonly #topics: Map<string, Set<string>> = new Map();
 
-  /** The fields are not filled in, because a program may have deleted them, or may migrate a state that lacks them. */
+  /** Nested fields are not filled in, because their object can be a dictionary, or one of several variants. */
   checkFields(entity: string, instance: Entity, missing: readonly FieldPath[] = []): void {
     for (const path of missing) {
       if (path.reduce<unknown>((value, key) => Reflect.get(Object(value), key), instance) !== undefined) continue;
       const field = `this.${path.join('.')}`;
-      const problem = `${field} is undefined in ${entity}, because its saved state replaces the initial state`;
+      const problem = `${field} is undefined in ${entity}, because only top-level fields get their initial values`;
       this.#emit(entity, field, `${problem}; set a default in onActivate() with ${field} ??= VALUE`, {
-        /** A process warning: a saved entity lacks a field of its class's initial state. Set it in `onActivate`. */
+        /** A process warning: a saved entity lacks a nested field of its initial state. Set it in `onActivate`. */
         code: 'FUNK_MISSING_STATE_FIELD',
       });
     }
@@ -42,15 +43,11 @@ export class Warnings {
   }
 }
 
-/** Returns the fields that have a value in `initial`, and do not exist in `saved`. */
+/** Returns the nested fields that have a value in `initial`, and do not exist in `saved`. */
 export function findMissingFields(initial: unknown, saved: unknown, path: FieldPath = ['state']): FieldPath[] {
-  if (saved === undefined) return initial === undefined ? [] : [path];
   if (!isRecord(initial) || !isRecord(saved)) return [];
-  return Object.keys(initial).flatMap((key) =>
-    key in saved && !isRecord(saved[key]) ? [] : findMissingFields(initial[key], saved[key], [...path, key]),
-  );
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !(Symbol.iterator in value);
+  return Object.keys(initial).flatMap((key) => {
+    if (key in saved) return findMissingFields(initial[key], saved[key], [...path, key]);
+    return path.length > 1 && initial[key] !== undefined ? [[...path, key]] : [];
+  });
 }

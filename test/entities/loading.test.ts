@@ -1,7 +1,9 @@
 /** What loading a saved entity does to its alarm and to the fields of its state. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
-import { Entity, entities } from '../../src/entities.ts';
+import { Entity, type EntityRef, entities } from '../../src/entities.ts';
+import { randomBelow, SeededRandom } from '../../src/base/random.ts';
+import { budget, TEST_SEED } from '../budget.ts';
 import { startEntities } from './entity-cluster.ts';
 
 const EVICTING = { size: 1, idleMs: 50 };
@@ -131,6 +133,22 @@ describe('an alarm that onActivate sets', () => {
   });
 });
 
+class Bag extends Entity {
+  state: Record<string, unknown> = { first: 1 };
+  set(field: string, value: unknown): void {
+    this.state[field] = value;
+  }
+  remove(field: string): void {
+    delete this.state[field];
+  }
+  replace(state: unknown): void {
+    this.state = state as never;
+  }
+  read(): unknown {
+    return this.state;
+  }
+}
+
 describe('a field that is added to the initial state', () => {
   const saved = { items: [], address: { city: 'Oslo' }, coupon: undefined, gift: null };
   class Old extends Entity {
@@ -154,13 +172,20 @@ describe('a field that is added to the initial state', () => {
   }
   class Migrated extends New {
     onActivate(): void {
-      this.state.total ??= 0;
+      Object.assign(this.state, { total: this.state.total + 1, note: this.state.note ?? 'x' });
+      this.state.address.zip ??= '0';
     }
   }
 
+  const filled = { ...saved, total: 0 };
   for (const [title, Cart, state, fields] of [
-    ['stays undefined in saved entities, with one warning', New, saved, ['address.zip', 'total']],
-    ['causes no warning if onActivate sets it', Migrated, { ...saved, total: 0 }, ['address.zip']],
+    ['gets its initial value, but causes a warning if it is nested', New, filled, ['address.zip']],
+    [
+      'can be computed in onActivate',
+      Migrated,
+      { ...saved, total: 1, note: 'x', address: { city: 'Oslo', zip: '0' } },
+      [],
+    ],
   ] as const)
     it(title, async (t) => {
       const warnings = recordWarnings(t);
@@ -173,4 +198,93 @@ describe('a field that is added to the initial state', () => {
         fields.map((field) => `FUNK_MISSING_STATE_FIELD this.state.${field} is undefined in Cart/a`),
       );
     });
+
+  it('is used in calculations, and keeps its first value', async (t) => {
+    let ids = 0;
+    class Account extends Entity {
+      state = { balance: 100 };
+      withdraw(amount: number): number {
+        this.state.balance -= amount;
+        return this.state.balance;
+      }
+    }
+    class WithFee extends Account {
+      override state = { balance: 100, fee: 1, id: ++ids };
+      override withdraw(amount: number): number {
+        return super.withdraw(amount + this.state.fee);
+      }
+      id(): number {
+        return this.state.id;
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Account }, EVICTING);
+    await on(cluster.leader).get(Account, 'a').withdraw(10);
+    const account = entities(cluster.leader, { Account: WithFee }).get(WithFee, 'a');
+    const id = await account.id();
+    await cluster.advance(200);
+    assert.deepEqual([await account.id(), await account.withdraw(10), ids > id], [id, 79, true]);
+  });
+
+  it('does not change a state that is not a plain object', async (t) => {
+    const { cluster, on } = await startEntities(t, { Bag }, EVICTING);
+    const bag = on(cluster.leader).get(Bag, 'a');
+    for (const value of [[1], new Map([['b', 2]]), new Set([1]), new Date(5), Buffer.from('a'), null, undefined, 0]) {
+      await bag.replace(value);
+      await cluster.advance(200);
+      assert.deepEqual(await bag.read(), value);
+    }
+  });
+
+  it('follows a model through deletions, reloads and versions with other fields', async (t) => {
+    const random = new SeededRandom(TEST_SEED);
+    const fields = ['a', 'b', 'c', 'd', 'e', 'constructor'];
+    const pick = (): string => fields[randomBelow(random, fields.length)] as string;
+    const { cluster } = await startEntities(t, { Bag }, EVICTING);
+    for (let round = 0; round < budget({ quick: 10, full: 100, long: 1_000 }); round++) {
+      const model = new Map<string, unknown>();
+      // The fields that stay deleted: those of the running version, and those that an earlier one has deleted.
+      const seen = new Set<string>();
+      let bag: EntityRef<Bag> | undefined;
+      for (let step = 0; step < 20; step++) {
+        const field = pick();
+        if (bag === undefined || randomBelow(random, 4) === 0) {
+          const initial = Object.fromEntries([pick(), pick()].map((name) => [name, [step]]));
+          class Version extends Bag {
+            override state = initial;
+          }
+          bag = entities(cluster.leader, { Bag: Version }).get(Version, `bag-${round}`);
+          for (const name of Object.keys(initial)) {
+            if (!seen.has(name) && !model.has(name)) model.set(name, [step]);
+            seen.add(name);
+          }
+          for (const name of seen) if (!Object.hasOwn(initial, name) && model.has(name)) seen.delete(name);
+          model.set('step', step);
+          await bag.set('step', step);
+        } else if (randomBelow(random, 2) === 0) {
+          model.delete(field);
+          await bag.remove(field);
+        } else if (model.has(field)) {
+          model.set(field, undefined);
+          await bag.set(field, undefined);
+        }
+        if (randomBelow(random, 2) === 0) await cluster.advance(200);
+        assert.deepEqual(await bag.read(), Object.fromEntries(model), `seed ${TEST_SEED}, ${round}, ${step}`);
+      }
+    }
+  });
+});
+
+it('entities do not share an initial state that comes from a constant', async (t) => {
+  const empty = { items: [] as string[] };
+  class Cart extends Entity {
+    state = { ...empty };
+    add(item: string): string[] {
+      this.state.items.push(item);
+      return this.state.items;
+    }
+  }
+  const { cluster, on } = await startEntities(t, { Cart: Bag }, { size: 1 });
+  for (const key of ['old-1', 'old-2']) await on(cluster.leader).get(Bag, key).replace({});
+  const app = entities(cluster.leader, { Cart });
+  for (const key of ['new-1', 'new-2', 'old-1', 'old-2']) assert.deepEqual(await app.get(Cart, key).add(key), [key]);
 });

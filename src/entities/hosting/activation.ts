@@ -24,7 +24,8 @@ import type { ShardTenure } from '../placement.ts';
 import { findResult, type Receipts, wasBusy, withReceipt } from '../store/receipts.ts';
 import type { EntityRuntime } from '../runtime.ts';
 import { decodeError, encodeError } from '../calls/sent-errors.ts';
-import { checkState, decodeState, encodeState } from '../store/state.ts';
+import { loadState } from '../store/loaded-state.ts';
+import { checkState, encodeState } from '../store/state.ts';
 import { isRefusal } from '../store/store.ts';
 import { FencedError, StoredEntity } from '../store/stored-entity.ts';
 import { encodeValue } from '../values.ts';
@@ -51,6 +52,7 @@ export class Activation {
   #instance: Entity | undefined;
   /** The digest of the state after the last successful method. A copy would double the entity's memory. */
   #stateDigest = '';
+  #initialFields: readonly string[] = [];
 
   constructor(runtime: EntityRuntime, entity: string) {
     this.#runtime = runtime;
@@ -244,7 +246,8 @@ export class Activation {
         this.#fail(job, gate, this.#cannotRing(`method ${classOf(this.entity)}.onAlarm`));
         return false;
       }
-      if (run.isPostponed) throw new Error('the method has caught the error of waitFor');
+      // The method has caught the error of `waitFor`.
+      if (run.waitError !== undefined) throw run.waitError;
       const payload = step === 'call' ? encodeValue(value, 'the result', PAYLOAD_BYTES_MAX) : 'null';
       if (step === 'activate') this.#afterActivate(run);
       const isSaved = this.#commit(step, run, payload);
@@ -296,28 +299,35 @@ export class Activation {
 
   #instantiate(Class: EntityClass, run: MethodRun): Entity {
     const instance = new Class();
-    if (run.gate.state !== '') {
-      const saved = decodeState(run.gate.state as string);
-      run.missingFields = findMissingFields(Reflect.get(instance, 'state'), saved);
-      Reflect.set(instance, 'state', saved);
-      if (!('onActivate' in Class.prototype))
-        this.#runtime.warnings.checkFields(this.entity, instance, run.missingFields);
-    }
-    this.#stateDigest = fingerprint(encodeState(instance));
+    const saved = run.gate.state as string;
+    const initial = stateOf(instance);
+    const { state, initialFields, hasNewFields } = loadState(initial, saved);
+    if (saved !== '') run.missingFields = findMissingFields(initial, state);
+    Reflect.set(instance, 'state', state);
+    if (!('onActivate' in Class.prototype))
+      this.#runtime.warnings.checkFields(this.entity, instance, run.missingFields);
+    this.#initialFields = initialFields;
+    // New fields count as a change, because an initial value such as a random ID would differ after the next load.
+    this.#stateDigest = hasNewFields ? fingerprint(saved) : this.#digestOf(instance);
     this.#instance = instance;
     return instance;
+  }
+
+  #digestOf(instance: Entity): string {
+    return fingerprint(encodeState(stateOf(instance), this.#initialFields));
   }
 
   /** Passes the changes of a successful run to the gate. Returns false if there are none. */
   #commit(step: Step, run: MethodRun, result: string): boolean {
     const { gate, isDestroyed } = run;
     const { settings, wall, counts } = this.#runtime;
-    const state = isDestroyed ? '' : encodeState(run.instance as Entity);
+    const value = stateOf(run.instance as Entity);
+    const state = isDestroyed ? '' : encodeState(value, this.#initialFields);
     const stateDigest = fingerprint(state);
     const alarmAt = isDestroyed ? undefined : run.alarmAt;
     const isSameAlarm = step !== 'alarm' && alarmAt === gate.alarm?.[0];
     if (stateDigest === this.#stateDigest && isSameAlarm) return false;
-    if (!isDestroyed) checkState(run.instance as Entity, state, settings.stateBytesMax);
+    if (!isDestroyed) checkState(value, state, settings.stateBytesMax);
     if (step === 'call') gate.receipts = withReceipt(gate.receipts, run.job.receiptId, result, wall());
     // The clock matters only for a row that has been removed, or that version 0.4.0 has saved.
     const number = Math.max(gate.stored.alarmNumber + 1, Math.floor(wall()));
@@ -330,7 +340,7 @@ export class Activation {
 
   #hasChanged(): boolean {
     try {
-      return this.#instance !== undefined && fingerprint(encodeState(this.#instance)) !== this.#stateDigest;
+      return this.#instance !== undefined && this.#digestOf(this.#instance) !== this.#stateDigest;
     } catch {
       return true; // State that cannot be encoded has certainly changed.
     }
@@ -360,6 +370,10 @@ export class Activation {
       job.reply(storeFailure(error, hasWritten ? 'unknown' : 'retry'));
     });
   }
+}
+
+function stateOf(instance: Entity): unknown {
+  return Reflect.get(instance, 'state');
 }
 
 function storeFailure(error: unknown, kind: 'retry' | 'unknown'): Reply {

@@ -16,7 +16,7 @@ import type { FinishedCall } from '../store/receipts.ts';
 import type { EntityRuntime } from '../runtime.ts';
 import { decodeError } from '../calls/sent-errors.ts';
 
-/** A postponed call continues this long before its deadline, or after half of its time if that is later. */
+/** A postponed call runs for the last time this long before its deadline, or after half of its time if that is later. */
 const WAIT_MARGIN_MS = 1_000;
 const BROKEN_LANES_MAX = 20_000;
 const POSTPONED: Reply = { kind: 'postponed', payload: '' };

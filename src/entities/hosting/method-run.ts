@@ -39,10 +39,11 @@ export class MethodRun {
   readonly nested: Set<NestedCall> = new Set();
   instance: Entity | undefined;
   alarmAt: number | undefined;
-  /** The fields of the initial state that the saved one lacked, if this run has created the instance. */
+  /** The nested fields of the initial state that the saved one lacked, if this run has created the instance. */
   missingFields: readonly FieldPath[] | undefined;
   isDestroyed = false;
-  isPostponed = false;
+  /** What `waitFor` has thrown. It decides the outcome of the run, even if the method catches it. */
+  waitError: Error | undefined;
   isAbandoned = false;
   hasEnded = false;
   #method = '';
@@ -171,10 +172,21 @@ export class MethodRun {
     return controller.signal;
   }
 
-  postpone(): void {
-    if (this.runtime.timers.now() >= this.job.waitUntil || (this.job.isOrphan && !this.tenure.isValid())) return;
-    this.isPostponed = true;
-    throw POSTPONED;
+  get isPostponed(): boolean {
+    return this.waitError === POSTPONED;
+  }
+
+  /** Handles a `waitFor` whose condition is false. It returns only if the method may continue. */
+  wait(continuesOnTimeout: boolean): void {
+    const isLate = this.runtime.timers.now() >= this.job.waitUntil;
+    // The next owner would not continue the wait, because no caller is left to retry the call.
+    const isOver = isLate || (this.job.isOrphan && !this.tenure.isValid());
+    if (isOver && continuesOnTimeout) return;
+    const what = isLate ? 'timed out' : 'cannot wait any longer, because its caller is gone and the entity is moving';
+    this.waitError = isOver
+      ? new EntityError('FUNK_TIMED_OUT', `${this.name} ${what}: the condition of waitFor is still false`)
+      : POSTPONED;
+    throw this.waitError;
   }
 
   /**

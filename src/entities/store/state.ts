@@ -1,18 +1,35 @@
 /**
- * Encodes an entity's state so that a reload restores it exactly. An object that appears in several places is written
- * in each of them, which is all that version 0.3.0 reads. A second line then lists the places that share an object.
+ * Encodes an entity's state so that a reload restores it exactly. The text has up to three lines:
+ *
+ * 1. The value. An object that appears in several places is written in each of them.
+ * 2. The places that share an object.
+ * 3. The initial fields that a method has deleted, so that a reload does not take them for fields that the class has
+ *    gained since.
  */
 import { isDeepStrictEqual, types } from 'node:util';
-import type { Entity } from '../entity.ts';
 import { EntityError } from '../errors.ts';
 import { PAYLOAD_BYTES_MAX } from '../calls/messages.ts';
 import { decodeValue, encodeValue } from '../values.ts';
 
-export function encodeState(instance: Entity): string {
-  const state: unknown = Reflect.get(instance, 'state');
+export interface StateLines {
+  readonly json: string;
+  readonly shared?: string | undefined;
+  readonly deleted?: string | undefined;
+}
+
+/** Those of `initialFields` that the state lacks are recorded as deleted. */
+export function encodeState(state: unknown, initialFields: readonly string[] = []): string {
   const json = encodeValue(state, 'state', PAYLOAD_BYTES_MAX);
   const isFlat = !json.includes('{', 1) && !json.includes('[', 1);
-  if (isFlat) return json;
+  const deleted = isRecord(state) ? initialFields.filter((field) => !Object.hasOwn(state, field)) : [];
+  return joinState({
+    json,
+    shared: isFlat ? undefined : encodeSharing(state),
+    deleted: deleted.length === 0 ? undefined : JSON.stringify(deleted),
+  });
+}
+
+function encodeSharing(state: unknown): string | undefined {
   const firstPlaces = new Map<object, number>();
   const shared: [place: number, first: number][] = [];
   let place = 0;
@@ -22,11 +39,11 @@ export function encodeState(instance: Entity): string {
     else shared.push([place++, first]);
     return first === undefined;
   });
-  return shared.length === 0 ? json : `${json}\n${JSON.stringify(shared)}`;
+  return shared.length === 0 ? undefined : JSON.stringify(shared);
 }
 
 export function decodeState(text: string): unknown {
-  const [json, shared] = splitState(text);
+  const { json, shared } = splitState(text);
   const state = decodeValue(json);
   if (shared === undefined) return state;
   const firstPlaces = new Map(JSON.parse(shared) as [number, number][]);
@@ -43,16 +60,38 @@ export function decodeState(text: string): unknown {
   return state;
 }
 
-export function splitState(text: string): [json: string, shared: string | undefined] {
-  const at = text.indexOf('\n');
-  return at < 0 ? [text, undefined] : [text.slice(0, at), text.slice(at + 1)];
+export function splitState(text: string): StateLines {
+  if (!text.includes('\n')) return { json: text };
+  const [json = '', shared, deleted] = text.split('\n');
+  return { json, shared: shared || undefined, deleted };
+}
+
+export function joinState({ json, shared, deleted }: StateLines): string {
+  if (deleted !== undefined) return `${json}\n${shared ?? ''}\n${deleted}`;
+  return shared === undefined ? json : `${json}\n${shared}`;
+}
+
+/** Returns true for an object with named fields. The tests also work for an object from another of Jest's contexts. */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !(Symbol.iterator in value) && !types.isDate(value);
 }
 
 /** Throws if a changed state is too large, or has properties that its `text` has lost. */
-export function checkState(instance: Entity, text: string, bytesMax: number): void {
-  if (Buffer.byteLength(splitState(text)[0]) > bytesMax)
+export function checkState(state: unknown, text: string, bytesMax: number): void {
+  if (Buffer.byteLength(splitState(text).json) > bytesMax)
     throw new EntityError('FUNK_TOO_LARGE', `the state is larger than stateBytesMax (${bytesMax} bytes)`);
-  walk(Reflect.get(instance, 'state'), (value) => {
+  checkProperties(state);
+}
+
+/** Returns the state as a reload would restore it. */
+export function copyState(state: unknown): unknown {
+  const text = encodeState(state);
+  checkProperties(state);
+  return decodeState(text);
+}
+
+function checkProperties(state: unknown): void {
+  walk(state, (value) => {
     const lost = findLostProperty(value);
     if (lost === undefined) return true;
     const kinds = 'a getter, a symbol key, or an extra property of an array, Map, Set or Date';

@@ -17,7 +17,7 @@ import { EntityError } from '../errors.ts';
 import type { ShardTenure } from '../placement.ts';
 import { CLOCK_SKEW_MS, firstExpiry, lastExpiry, type Receipts, unexpired } from './receipts.ts';
 import type { EntityRuntime } from '../runtime.ts';
-import { splitState } from './state.ts';
+import { joinState, splitState } from './state.ts';
 import type { Change, Row } from './store.ts';
 
 /** The number exceeds those of the entity's earlier alarms, because it is the `seq` of the alarm's nested calls. */
@@ -36,6 +36,8 @@ interface Extras {
   readonly attempts?: AlarmAttempts | undefined;
   /** The second line of the encoded state. */
   readonly shared?: string | undefined;
+  /** Its third line. Versions up to 0.10.0 drop it. */
+  readonly deleted?: string | undefined;
   /** The difference between the fencing token that methods see and the row's token. */
   readonly tokenBase?: number | undefined;
   /** The number of the last alarm, if none is set. Version 0.4.0 drops this and the following field too. */
@@ -51,7 +53,7 @@ export function readMeta(row: Row): (Contents & Extras & { readonly cluster: str
     const [cluster, alarm, receipts, extras] = JSON.parse(row.meta) as [string, Alarm | null, Receipts, Extras?];
     // An operator's edit can leave line breaks in the JSON.
     const json = row.state.replaceAll('\n', ' ');
-    const state = extras?.shared === undefined ? json : `${json}\n${extras.shared}`;
+    const state = joinState({ json, shared: extras?.shared, deleted: extras?.deleted });
     return Array.isArray(receipts) ? { ...extras, cluster, alarm: alarm ?? undefined, receipts, state } : undefined;
   } catch {
     return undefined;
@@ -169,7 +171,7 @@ export class StoredEntity {
   }
 
   async #write({ state: encoded, alarm, attempts, receipts }: Contents): Promise<void> {
-    const [state, shared] = splitState(encoded);
+    const { json: state, shared, deleted } = splitState(encoded);
     const alarmNumber = alarm === undefined ? this.alarmNumber || undefined : undefined;
     const tokenBase = this.#tokenBase || undefined;
     const busy = this.alarmIds?.busy() ?? [];
@@ -178,6 +180,7 @@ export class StoredEntity {
     const extras = JSON.stringify({
       attempts,
       shared,
+      deleted,
       tokenBase,
       alarmNumber,
       busyAlarms,

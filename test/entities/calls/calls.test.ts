@@ -19,7 +19,7 @@ class Counter extends Entity {
     return this.state.count;
   }
   above(count: number): number {
-    this.waitFor(this.state.count > count);
+    this.waitFor(this.state.count > count, { continueOnTimeout: true });
     return this.state.count;
   }
   note(note: unknown): unknown {

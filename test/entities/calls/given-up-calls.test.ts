@@ -72,7 +72,7 @@ async function startBank(t: TestContext) {
     async whenApproved(): Promise<void> {
       await this.entities.get(Wallet, 'ann').add(-30);
       halfway.open();
-      this.waitFor(false);
+      this.waitFor(false, { continueOnTimeout: true });
       await this.entities.get(Wallet, 'bob').add(30);
     }
     async delegate(key: string): Promise<void> {

@@ -20,7 +20,7 @@ class Wallet extends Entity {
     return this.state;
   }
   above(amount: number): number {
-    this.waitFor(this.state > amount);
+    this.waitFor(this.state > amount, { continueOnTimeout: true });
     return this.state;
   }
 }
@@ -48,7 +48,7 @@ async function startBank(t: TestContext) {
     async whenApproved(amount: number): Promise<void> {
       await this.entities.get(Wallet, 'ann').add(-amount);
       halfway.open();
-      this.waitFor(false);
+      this.waitFor(false, { continueOnTimeout: true });
       await this.credit(amount);
     }
     poll(): Promise<number> {
