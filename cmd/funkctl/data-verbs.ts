@@ -10,7 +10,7 @@ import { collectValues, globals, verb } from './verbs.ts';
 /** The default timeout for a backup, which can be many megabytes in size. */
 const BACKUP_TIMEOUT_MS = 120_000;
 const STALE = "read the node's local state, which may be stale; works without a leader";
-const ENTITY_LIMIT = 'print at most this many entities, up to 1000 (default: 1000)';
+const ENTITY_LIMIT = 'print at most this many entities (default: 1000)';
 
 export function addDataVerbs(funkctl: Command): void {
   addKvVerbs(funkctl);

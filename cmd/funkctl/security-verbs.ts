@@ -80,7 +80,11 @@ export function addSecurityVerbs(funkctl: Command): void {
     });
   verb(funkctl, 'audit', 'list the most recent requests that a node allowed or denied, and who made them')
     .summary('list recently allowed and denied requests')
-    .option('--limit <n>', 'number of requests to list (default: 100)', parseCount)
+    .option(
+      '--limit <n>',
+      'list only this many of the newest requests (default: the 1000 that a node retains)',
+      parseCount,
+    )
     .action(async ({ limit }: { limit?: number }, command) => {
       const { showAudit } = await import('./commands/users.ts');
       await showAudit(limit, globals(command));

@@ -33,19 +33,21 @@ export interface EventQuery {
 const withCallers: WeakMap<readonly HistoryRecord[], readonly ReportedEvent[]> = new WeakMap();
 const withoutCallers: WeakMap<readonly HistoryRecord[], readonly ReportedEvent[]> = new WeakMap();
 
-/** Returns the matching events, oldest first. */
+/** Returns the matching events, oldest first. `more` is true if the limit has omitted older ones. */
 export async function queryEventHistory(
   history: History | undefined,
   { access, caller }: { readonly access: AccessControl; readonly caller: Caller },
   { from, kinds, limit }: EventQuery,
-): Promise<ReportedEvent[]> {
+): Promise<{ readonly events: ReportedEvent[]; readonly more: boolean }> {
   const records = (await history?.read()) ?? [];
   await whenBudgetAllows();
   // As in the audit log, only administrators may see who made which request.
   const seesCallers = firstRefusal(access, caller, [{ kind: 'manage', permission: 'admin' }]) === undefined;
-  return reportedEvents(records, seesCallers)
-    .filter(({ atMs, kind }) => atMs >= from && (kinds.length === 0 || kinds.includes(kind)))
-    .slice(-Math.min(limit === 0 ? LIMIT : limit, LIMIT_MAX));
+  const matching = reportedEvents(records, seesCallers).filter(
+    ({ atMs, kind }) => atMs >= from && (kinds.length === 0 || kinds.includes(kind)),
+  );
+  const events = matching.slice(-Math.min(limit === 0 ? LIMIT : limit, LIMIT_MAX));
+  return { events, more: events.length < matching.length };
 }
 
 /** Callers share the events, because thousands of responses can be waiting to be sent. */

@@ -527,7 +527,10 @@ export class ManagementClient implements Disposable {
     return this.rotateCa(step, options);
   }
 
-  /** Returns the most recent requests that this node has allowed or denied, oldest first. */
+  /**
+   * Returns the requests that this node has allowed or denied, oldest first. It retains the last 1,000, and `limit`
+   * selects the newest of those.
+   */
   async audit(limit = 0, options?: ManagementCallOptions): Promise<readonly AuditEntry__Output[]> {
     return (await this.#call(this.#security.ReadAudit, { limit }, options)).entries;
   }

@@ -7,6 +7,8 @@ import type { SavedEntity__Output } from '../gen/funk/v1/SavedEntity.ts';
 import type { TimingChange } from '../model/cluster/timing.ts';
 import { listOf, optional, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
+import { pageByKey, readEntityPages } from '../api/entity-pages.ts';
+import type { EntityPage } from '../model/workloads/entity-requests.ts';
 import { count, timingChange } from '../api/shared-checks.ts';
 import type { Protos } from '../api/management/protos.ts';
 import type { CallableMethod } from '../api/management/unary-call.ts';
@@ -45,7 +47,7 @@ export interface EntityAddress {
 export interface EntityFilter extends Omit<EntityAddress, 'key'> {
   /** Lists only the keys after this one. Default: none. */
   readonly after?: string;
-  /** The maximum number of entities, up to 1,000. Default: 1,000. */
+  /** The maximum number of entities. Default: all. */
   readonly limit?: number;
 }
 
@@ -137,9 +139,11 @@ export class OperationsClient {
     return this.#call(this.#methods.Reload, { nodeId: node }, options);
   }
 
-  /** Lists the saved entities of a class, ordered by key. */
+  /** Lists the saved entities of a class, ordered by key. `timeoutMs` applies to each page of 1,000. */
   async listEntities(filter: EntityFilter, options?: ManagementCallOptions): Promise<SavedEntity[]> {
-    return (await this.#call(this.#methods.ListEntities, { ...filter, key: filter.after ?? '' }, options)).entities;
+    const readPage = async (key: string, limit: number): Promise<EntityPage> =>
+      pageByKey((await this.#call(this.#methods.ListEntities, { ...filter, key, limit }, options)).entities);
+    return await readEntityPages(readPage, { ...filter, limit: filter.limit || undefined });
   }
 
   /** Returns an entity with its saved state, or undefined if it has none. */
@@ -157,10 +161,14 @@ export class OperationsClient {
     filter: Pick<EntityFilter, 'service' | 'limit'> = {},
     options?: ManagementCallOptions,
   ): Promise<SavedEntity[]> {
-    return (await this.#call(this.#methods.ListFailingAlarms, filter, options)).entities;
+    const readPage = async (key: string, limit: number): Promise<EntityPage> => {
+      const page = await this.#call(this.#methods.ListFailingAlarms, { ...filter, key, limit }, options);
+      return { records: page.entities, next: page.nextKey };
+    };
+    return await readEntityPages(readPage, { limit: filter.limit || undefined });
   }
 
-  /** Returns the cluster events that this node has observed, oldest first. */
+  /** Returns the cluster events that this node has observed, oldest first. `more` is true if `limit` omits older ones. */
   events(request: EventFilter = {}, options?: ManagementCallOptions): Promise<ReadEventsResponse__Output> {
     const { sinceMs = 0, kinds = [], limit = 0 } = request;
     return this.#call(this.#methods.ReadEvents, { sinceMs, kinds: [...kinds], limit }, options);

@@ -29,7 +29,7 @@ export interface EntityDetails extends EntityInfo {
 export interface EntityListOptions {
   /** Lists only the keys after this one. Pass the last key of a page to get the next page. Default: none. */
   readonly after?: string;
-  /** The maximum number of entities, up to 1,000. Default: 1,000. */
+  /** The maximum number of entities. Default: all. */
   readonly limit?: number;
 }
 
@@ -54,7 +54,7 @@ export interface Entities extends AsyncDisposable {
   inspect(Class: EntityClass | string, key: string): Promise<EntityDetails | undefined>;
   /** Deletes an entity's state and alarm through its owner, without activating it. Resolves with true if it existed. */
   delete(Class: EntityClass | string, key: string): Promise<boolean>;
-  /** Lists up to 1,000 entities whose alarm has failed and is waiting for a retry, the most overdue first. */
+  /** Lists the entities whose alarm has failed and is waiting for a retry, the most overdue first. */
   failingAlarms(): Promise<EntityInfo[]>;
   /** Returns this process's counters, which the node also exports as `funknode_entities_*` metrics. */
   stats(): EntityCounts;

@@ -1,6 +1,11 @@
 /** Executes operators' requests. Reads go straight to the store, so they run no application code. */
 import { InvalidArgumentError } from '../base/arguments.ts';
-import { ENTITY_LIST_MAX, type EntityRecord, type EntityRequest } from '../model/workloads/entity-requests.ts';
+import {
+  ENTITY_LIST_MAX,
+  type EntityPage,
+  type EntityRecord,
+  type EntityRequest,
+} from '../model/workloads/entity-requests.ts';
 import { EntityError } from './errors.ts';
 import { classOf, keyOf } from './calls/messages.ts';
 import type { MethodRun } from './hosting/method-run.ts';
@@ -13,23 +18,21 @@ import { readMeta } from './store/stored-entity.ts';
 const PAGE_SIZE = 40;
 
 /** Resolves with the entities that were found or deleted. `run` is the method that makes the request. */
-export async function operate(
-  runtime: EntityRuntime,
-  request: EntityRequest,
-  run?: MethodRun,
-): Promise<readonly EntityRecord[]> {
+export async function operate(runtime: EntityRuntime, request: EntityRequest, run?: MethodRun): Promise<EntityPage> {
   checkRequest(request);
   runtime.caller.checkOpen();
   // Only an admitted node is known to have the right store.
   if (request.kind !== 'delete' && !runtime.admission.isAdmitted)
-    return ((await send(runtime, 'inspect', 'entities/', request)) as { records: EntityRecord[] }).records;
+    return (await send(runtime, 'inspect', 'entities/', request)) as EntityPage;
   if (request.kind === 'list') return await list(runtime, request);
-  if (request.kind === 'failingAlarms') return await listFailingAlarms(runtime, request.limit);
+  if (request.kind === 'failingAlarms') return await listFailingAlarms(runtime, request);
   const entity = `${request.className}/${request.key}`;
-  if (request.kind === 'delete')
-    return (await send(runtime, 'delete', entity, [], run)) === true ? [toRecord(runtime, entity, undefined)] : [];
+  if (request.kind === 'delete') {
+    const hasExisted = (await send(runtime, 'delete', entity, [], run)) === true;
+    return { records: hasExisted ? [toRecord(runtime, entity, undefined)] : [] };
+  }
   const row = await runtime.store.read(entity);
-  return row?.state ? [{ ...toRecord(runtime, entity, row), stateJson: row.state }] : [];
+  return { records: row?.state ? [{ ...toRecord(runtime, entity, row), stateJson: row.state }] : [] };
 }
 
 function isValidLimit(limit: number): boolean {
@@ -41,7 +44,7 @@ function checkRequest(request: EntityRequest): void {
     throw new InvalidArgumentError(`limit must be a whole number from 1 to ${ENTITY_LIST_MAX}`);
   if ('className' in request) checkClassName(request.className);
   if ('key' in request) checkKey(request.key);
-  if ('after' in request && request.after !== '') checkKey(request.after);
+  if (request.kind === 'list' && request.after !== '') checkKey(request.after);
 }
 
 async function send(
@@ -60,7 +63,7 @@ async function send(
 async function list(
   runtime: EntityRuntime,
   { className, after, limit }: Extract<EntityRequest, { kind: 'list' }>,
-): Promise<EntityRecord[]> {
+): Promise<EntityPage> {
   const store = runtime.database ?? runtime.clusterStore;
   const records: EntityRecord[] = [];
   for (let last = after; records.length < limit; ) {
@@ -71,23 +74,34 @@ async function list(
     }
     if (page.length < PAGE_SIZE) break;
   }
-  return records.slice(0, limit);
+  return { records: records.slice(0, limit), next: records[limit - 1]?.key };
 }
 
 /** An alarm that fails stays due, so only the overdue rows need to be read. */
-async function listFailingAlarms(runtime: EntityRuntime, limit: number): Promise<EntityRecord[]> {
+async function listFailingAlarms(
+  runtime: EntityRuntime,
+  { after = '', limit }: Extract<EntityRequest, { kind: 'failingAlarms' }>,
+): Promise<EntityPage> {
   const { store } = runtime;
   const now = Math.ceil(runtime.wall());
   const records: EntityRecord[] = [];
-  let page: readonly Due[] = [];
-  do {
-    page = await store.due(now, page.at(-1), PAGE_SIZE);
-    const found = await Promise.all(
-      page.map(async ({ entity }) => toRecord(runtime, entity, await store.read(entity))),
-    );
-    records.push(...found.filter(({ alarmFailures }) => alarmFailures > 0));
-  } while (page.length === PAGE_SIZE && records.length < limit);
-  return records.slice(0, limit);
+  for (let last = after === '' ? undefined : parsePosition(after); ; ) {
+    const page = await store.due(now, last, PAGE_SIZE);
+    const rows = await Promise.all(page.map(({ entity }) => store.read(entity)));
+    for (const [at, { dueAt, entity }] of page.entries()) {
+      const record = toRecord(runtime, entity, rows[at]);
+      if (record.alarmFailures > 0) records.push(record);
+      if (records.length === limit) return { records, next: `${dueAt}/${entity}` };
+    }
+    if (page.length < PAGE_SIZE) return { records };
+    last = page.at(-1);
+  }
+}
+
+function parsePosition(text: string): Due {
+  const [, dueAt, entity] = /^(\d{1,16})\/([^\0]+)$/.exec(text) ?? [];
+  if (entity === undefined) throw new InvalidArgumentError('the key must be the next_key of an earlier response');
+  return { dueAt: Number(dueAt), entity };
 }
 
 function toRecord({ placement }: EntityRuntime, entity: string, row: Row | undefined): EntityRecord {

@@ -1,8 +1,9 @@
 /** The object that `entities()` returns. It checks arguments, and creates references. */
-import { checkCall, finiteMilliseconds, optional, signal, text } from '../base/arguments.ts';
+import { pageByKey, readEntityPages } from '../api/entity-pages.ts';
+import { checkCall, finiteMilliseconds, optional, signal, text, wholeNumber } from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { EntityCounts } from '../model/workloads/entity-counts.ts';
-import { ENTITY_LIST_MAX, type EntityRecord } from '../model/workloads/entity-requests.ts';
+import type { EntityPage, EntityRecord } from '../model/workloads/entity-requests.ts';
 import { whenAvailable } from './calls/availability.ts';
 import type { CallOptions } from './caller.ts';
 import { watchIfNested } from './hosting/containment.ts';
@@ -53,14 +54,18 @@ export class PublicEntities implements Entities {
   }
 
   async list(Class: EntityClass | string, options: EntityListOptions = {}): Promise<EntityInfo[]> {
-    checkCall({ options: optionFields({ after: optional(text) }, ['limit']) }, options);
-    const { after = '', limit = ENTITY_LIST_MAX } = options;
-    return (await operate(this.#runtime, { kind: 'list', className: this.#nameOf(Class), after, limit })).map(toInfo);
+    checkCall({ options: optionFields({ after: optional(text), limit: optional(wholeNumber(1)) }) }, options);
+    const className = this.#nameOf(Class);
+    const readPage = async (after: string, limit: number): Promise<EntityPage> =>
+      pageByKey((await operate(this.#runtime, { kind: 'list', className, after, limit })).records);
+    return (await readEntityPages(readPage, options)).map(toInfo);
   }
 
   async inspect(Class: EntityClass | string, key: string): Promise<EntityDetails | undefined> {
     checkCall({ key: text }, key);
-    const [record] = await operate(this.#runtime, { kind: 'show', className: this.#nameOf(Class), key });
+    const {
+      records: [record],
+    } = await operate(this.#runtime, { kind: 'show', className: this.#nameOf(Class), key });
     return record && { ...toInfo(record), state: decodeValue(record.stateJson) };
   }
 
@@ -68,11 +73,13 @@ export class PublicEntities implements Entities {
     checkCall({ key: text }, key);
     const className = this.#nameOf(Class);
     const run = this.#callerOf(`${className}/${key}`);
-    return (await operate(this.#runtime, { kind: 'delete', className, key }, run)).length > 0;
+    return (await operate(this.#runtime, { kind: 'delete', className, key }, run)).records.length > 0;
   }
 
   async failingAlarms(): Promise<EntityInfo[]> {
-    return (await operate(this.#runtime, { kind: 'failingAlarms', limit: ENTITY_LIST_MAX })).map(toInfo);
+    const readPage = (after: string, limit: number): Promise<EntityPage> =>
+      operate(this.#runtime, { kind: 'failingAlarms', after, limit });
+    return (await readEntityPages(readPage, {})).map(toInfo);
   }
 
   stats(): EntityCounts {

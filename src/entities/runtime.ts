@@ -150,7 +150,7 @@ export class EntityRuntime implements EntityService {
 
   async manage(request: EntityRequest): Promise<EntityOutcome> {
     try {
-      return { records: await operate(this, request) };
+      return await operate(this, request);
     } catch (error) {
       return { problem: errorMessage(error), code: String((error as { readonly code?: unknown } | undefined)?.code) };
     }

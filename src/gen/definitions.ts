@@ -2827,6 +2827,10 @@ export const DEFINITIONS: object = {
          "rule": "repeated",
          "type": "SavedEntity",
          "id": 1
+        },
+        "nextKey": {
+         "type": "string",
+         "id": 2
         }
        }
       },
@@ -3000,6 +3004,10 @@ export const DEFINITIONS: object = {
          "rule": "repeated",
          "type": "ClusterEvent",
          "id": 3
+        },
+        "more": {
+         "type": "bool",
+         "id": 4
         }
        }
       },
@@ -3088,6 +3096,10 @@ export const DEFINITIONS: object = {
         "failingShards": {
          "type": "uint32",
          "id": 3
+        },
+        "preparesForResize": {
+         "type": "bool",
+         "id": 4
         }
        }
       },

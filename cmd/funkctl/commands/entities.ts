@@ -10,12 +10,15 @@ import { printable, printJson, printLine, printNotice, printPairs, printTable } 
 export type EntityFlags = Omit<EntityFilter, 'className'>;
 
 export async function listEntities(filter: EntityFilter, options: GlobalOptions): Promise<void> {
-  const entities = await withVoter(options, (client) => client.operations.listEntities(filter));
-  if (options.json) return printJson({ entities });
+  const { entities, more } = await readList(filter, (limit) =>
+    withVoter(options, (client) => client.operations.listEntities({ ...filter, limit })),
+  );
+  if (options.json) return printJson({ entities, more });
   const rows = entities.map((one) => [one.key, one.owner, String(one.stateBytes), formatAlarm(one)]);
   printTable([['KEY', 'OWNER', 'BYTES', 'ALARM'], ...rows]);
-  const last = entities[(filter.limit || ENTITY_LIST_MAX) - 1];
-  if (last !== undefined) printNotice(`There may be more. Continue with --after ${printable(shellWord(last.key))}`);
+  const last = entities.at(-1);
+  if (more && last !== undefined)
+    printNotice(`There are more. Continue with --after ${printable(shellWord(last.key))}`);
 }
 
 export async function showEntity(address: EntityAddress, options: GlobalOptions): Promise<void> {
@@ -40,8 +43,10 @@ export async function deleteEntity(address: EntityAddress, options: GlobalOption
 }
 
 export async function listFailingAlarms(flags: EntityFlags, options: GlobalOptions): Promise<void> {
-  const entities = await withVoter(options, (client) => client.operations.failingAlarms(flags));
-  if (options.json) return printJson({ entities });
+  const { entities, more } = await readList(flags, (limit) =>
+    withVoter(options, (client) => client.operations.failingAlarms({ ...flags, limit })),
+  );
+  if (options.json) return printJson({ entities, more });
   const rows = entities.map((one) => [
     one.className,
     one.key,
@@ -50,6 +55,17 @@ export async function listFailingAlarms(flags: EntityFlags, options: GlobalOptio
     one.alarmError,
   ]);
   printTable([['CLASS', 'KEY', 'DUE', 'FAILURES', 'LAST ERROR'], ...rows]);
+  if (more) printNotice('There are more. Raise --limit to see them');
+}
+
+/** Reads one entity beyond the limit, to find out whether there are more. */
+async function readList(
+  flags: EntityFlags,
+  read: (limit: number) => Promise<SavedEntity[]>,
+): Promise<{ readonly entities: readonly SavedEntity[]; readonly more: boolean }> {
+  const limit = flags.limit || ENTITY_LIST_MAX;
+  const found = await read(limit + 1);
+  return { entities: found.slice(0, limit), more: found.length > limit };
 }
 
 function formatAlarm({ alarmAtMs }: SavedEntity): string {

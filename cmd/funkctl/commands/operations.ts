@@ -15,7 +15,7 @@ import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import { readNames } from '../host-names.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine, printTable } from '../output.ts';
+import { printable, printJson, printLine, printNotice, printTable } from '../output.ts';
 
 // `funkctl pause` and `resume`: suspend and resume voluntary moves. During a pause, shards are moved and voters are
 // replaced only when necessary.
@@ -159,6 +159,7 @@ export async function showEvents(eventFilter: EventFilter, options: GlobalOption
     printable(names.besideIds(by === '' ? text : `${text} (by ${by})`)),
   ]);
   printTable([['TIME', 'KIND', `EVENT (SEEN BY ${printable(names.nameOf(response.nodeId))})`], ...rows]);
+  if (response.more) printNotice('There are older events. Raise --limit, up to 10000, or select some with --kind');
 }
 
 /** Formats a date in local time, as in a node's text log: `2026-03-01 14:05:09`. */

@@ -127,8 +127,11 @@ export class Host {
 
   async #inspect({ payload }: Request): Promise<Reply> {
     try {
-      const records = await operate(this.#runtime, JSON.parse(payload) as EntityRequest);
-      return { kind: 'result', payload: encodeValue({ records }, 'the result', RECORDS_BYTES_MAX) };
+      const page = await operate(this.#runtime, JSON.parse(payload) as EntityRequest);
+      return {
+        kind: 'result',
+        payload: encodeValue({ ...page, next: page.next ?? '' }, 'the result', RECORDS_BYTES_MAX),
+      };
     } catch (error) {
       return { kind: 'error', payload: encodeError(error) };
     }

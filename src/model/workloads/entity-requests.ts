@@ -1,12 +1,12 @@
 /** The requests with which operators inspect and repair entities, and their results. */
 
-/** The default and maximum length of a list. */
+/** The default and maximum length of one page of a list. */
 export const ENTITY_LIST_MAX = 1_000;
 
 export type EntityRequest =
   | { readonly kind: 'list'; readonly className: string; readonly after: string; readonly limit: number }
   | { readonly kind: 'show' | 'delete'; readonly className: string; readonly key: string }
-  | { readonly kind: 'failingAlarms'; readonly limit: number };
+  | { readonly kind: 'failingAlarms'; readonly after?: string; readonly limit: number };
 
 /** An entity as it is saved. */
 export interface EntityRecord {
@@ -23,6 +23,10 @@ export interface EntityRecord {
   readonly alarmError: string;
 }
 
-export type EntityOutcome =
-  | { readonly records: readonly EntityRecord[] }
-  | { readonly problem: string; readonly code?: string };
+export interface EntityPage {
+  readonly records: readonly EntityRecord[];
+  /** If a list has reached its limit, the `after` that continues it. Versions up to 0.10.0 omit it. */
+  readonly next?: string | undefined;
+}
+
+export type EntityOutcome = EntityPage | { readonly problem: string; readonly code?: string };

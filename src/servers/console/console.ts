@@ -231,7 +231,7 @@ export class Console {
     const limit = parseNumberParam(query, 'limit');
     const caller = { access: this.#access, caller: this.#callerOf(request) };
     const from = since === 0 ? 0 : this.#options.wall() - since;
-    return { events: await queryEventHistory(this.#options.history, caller, { from, kinds: [], limit }) };
+    return { events: (await queryEventHistory(this.#options.history, caller, { from, kinds: [], limit })).events };
   }
 
   #readLocks(request: IncomingMessage): Promise<object> {

@@ -45,7 +45,13 @@ describe('funkctl entities', () => {
         await assert.rejects(shop.ctl(`entities ${command}`, ann), /permission|not allowed|may not/);
 
       assert.equal(await shop.ctl('entities delete Trouble a', { at: 'n2' }), 'Trouble/a deleted');
-      assert.deepEqual(JSON.parse(await shop.ctl('entities alarms --json')), { entities: [] });
+      assert.deepEqual(JSON.parse(await shop.ctl('entities alarms --json')), { entities: [], more: false });
+      for (const [limit, more] of [
+        [1, true],
+        [2, false],
+        [5_000, false],
+      ])
+        assert.equal(JSON.parse(await shop.ctl(`entities list Wallet --limit ${limit} --json`)).more, more);
       await assert.rejects(shop.ctl('entities show Trouble a'), /exit code 1: .*no saved state/);
       await assert.rejects(shop.ctl('entities list a/b'), /name of a class/);
       await assert.rejects(shop.ctl('entities list Wallet --service other'), /no running node hosts/);

@@ -171,7 +171,7 @@ describe('history files', () => {
     const caller = { address: '', identity: undefined, token: undefined };
     const work = new SlowWork();
     const query = async (access: AccessControl): Promise<string> => {
-      const events = await queryEventHistory(history, { access, caller }, { from: 0, kinds: [], limit: 0 });
+      const { events } = await queryEventHistory(history, { access, caller }, { from: 0, kinds: [], limit: 0 });
       work.perform();
       return events.map(({ text, by }) => `${text}:${by}`).join();
     };

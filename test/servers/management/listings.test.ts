@@ -115,6 +115,17 @@ it('ReadEvents returns the whole history, or the part since the given age', asyn
   assert.deepEqual([await times(0), await times(5_000)], [[0, 80_000, 85_000], [85_000]]);
 });
 
+it('ReadEvents says whether its limit has omitted events', async (t) => {
+  const records = Array.from({ length: 1_001 }, (_, at) => ({ at, kind: 'command' as const, text: 'drain' }));
+  const { call } = await localLeader(t, { history: { note: assert.fail, read: () => Promise.resolve(records) } });
+  const read = async (limit: number): Promise<unknown[]> => {
+    const { events, more } = await call<{ events: Message[]; more: boolean }>('Operations/ReadEvents', { limit });
+    return [events.length, more];
+  };
+  assert.deepEqual(await read(0), [1_000, true]);
+  assert.deepEqual(await read(1_001), [1_001, false]);
+});
+
 it('PlanShards passes on the conditions, and returns the whole plan', async (t) => {
   const { handle, call } = await localLeader(t);
   const totals = {

@@ -298,10 +298,10 @@ describe('requests about entities', () => {
       handle.change({ members });
       return call('Operations/DeleteEntity', { className: 'Cart', key: '7' });
     };
-    assert.deepEqual(await ask(fakeMember({ name: 'a', tags }), remote), { entities: [] });
+    assert.deepEqual(await ask(fakeMember({ name: 'a', tags }), remote), { entities: [], nextKey: '' });
     await assert.rejects(ask(fakeMember({ name: 'n1', tags }), remote), /this node has no entities/);
     handle.change({ shardMap: undefined });
-    assert.deepEqual(await ask(remote), { entities: [] });
+    assert.deepEqual(await ask(remote), { entities: [], nextKey: '' });
     assert.deepEqual(notes, new Array(2).fill('delete entity of the class Cart'));
   });
 
@@ -329,7 +329,7 @@ describe('requests about entities', () => {
     await assert.rejects(ask('GetEntity'), /no running node hosts entities under the name "shop"/);
     handle.change({ members: ['n0', 'n1'].map((name) => fakeMember({ name, tags: { 'ep.shop': '127.0.0.1:1' } })) });
     for (const method of ['ListEntities', 'GetEntity', 'DeleteEntity'])
-      assert.deepEqual(await ask(method), { entities: [] });
+      assert.deepEqual(await ask(method), { entities: [], nextKey: '' });
     await assert.rejects(ask('DeleteEntity', { key: '8' }), /may not write these keys/);
     await assert.rejects(ask('GetEntity', { className: 'User' }), /may not read these keys/);
     await assert.rejects(ask('ListFailingAlarms'), /may not read these keys/);
@@ -342,7 +342,7 @@ describe('requests about entities', () => {
     await users.add('bob', '@funknode-read', 'read funknode/shop/state/-funknode/shop/state0');
     await users.setPassword('bob', 'secret');
     await call('Operations/ListFailingAlarms', { service: 'shop', limit: 5 }, await access.logIn('bob', 'secret'));
-    assert.deepEqual(asked.at(-1), { service: 'shop', kind: 'failingAlarms', limit: 5 });
+    assert.deepEqual(asked.at(-1), { service: 'shop', kind: 'failingAlarms', after: '', limit: 5 });
     await users.add('cat', '@funknode-read', 'read funknode/shop/state/a-funknode/shop/state0');
     await users.setPassword('cat', 'secret');
     await assert.rejects(

@@ -4,8 +4,10 @@ import type { SavedEntity as _funk_v1_SavedEntity, SavedEntity__Output as _funk_
 
 export interface EntitiesResponse {
   'entities'?: (_funk_v1_SavedEntity)[];
+  'nextKey'?: (string);
 }
 
 export interface EntitiesResponse__Output {
   'entities': (_funk_v1_SavedEntity__Output)[];
+  'nextKey': (string);
 }

@@ -5,10 +5,12 @@ export interface OwnRenew {
   'sentAtMs'?: (number | string);
   'loadingShards'?: (number);
   'failingShards'?: (number);
+  'preparesForResize'?: (boolean);
 }
 
 export interface OwnRenew__Output {
   'sentAtMs': (number);
   'loadingShards': (number);
   'failingShards': (number);
+  'preparesForResize': (boolean);
 }

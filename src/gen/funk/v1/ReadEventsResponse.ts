@@ -7,10 +7,12 @@ export interface ReadEventsResponse {
   'nodeId'?: (string);
   'nowMs'?: (number | string | Long);
   'events'?: (_funk_v1_ClusterEvent)[];
+  'more'?: (boolean);
 }
 
 export interface ReadEventsResponse__Output {
   'nodeId': (string);
   'nowMs': (number);
   'events': (_funk_v1_ClusterEvent__Output)[];
+  'more': (boolean);
 }

@@ -35,8 +35,8 @@ export async function readEvents(
   const nowMs = new SystemClock().wall();
   const { sinceMs, kinds, limit } = request;
   const from = sinceMs === 0 ? 0 : nowMs - sinceMs;
-  const events = await queryEventHistory(history, { access, caller }, { from, kinds, limit });
-  return { nodeId: handle.view().id, nowMs, events };
+  const page = await queryEventHistory(history, { access, caller }, { from, kinds, limit });
+  return { nodeId: handle.view().id, nowMs, ...page };
 }
 
 /** Implements funk.v1 Reload, which makes a node reread its settings, keys and certificates. */
@@ -125,7 +125,7 @@ function entityHandler(name: keyof typeof ENTITY_REQUEST_KINDS): EntityHandler {
         call.request,
       );
     const outcome = (await manageEntities?.(service, request, call.signal)) ?? { problem: 'this node has no entities' };
-    if ('records' in outcome) return { entities: [...outcome.records] };
+    if ('records' in outcome) return { entities: [...outcome.records], nextKey: outcome.next ?? '' };
     if (outcome.code === 'FUNK_INVALID_ARGUMENT') throw new InvalidArgumentError(outcome.problem);
     throw new (outcome.code === 'FUNK_OUTCOME_UNKNOWN' ? OutcomeUnknownError : RefusedError)(outcome.problem);
   };
@@ -134,7 +134,7 @@ function entityHandler(name: keyof typeof ENTITY_REQUEST_KINDS): EntityHandler {
 function toEntityRequest(kind: EntityRequest['kind'], request: EntitiesRequest__Output): EntityRequest {
   const { className, key } = request;
   const limit = request.limit || ENTITY_LIST_MAX;
-  if (kind === 'failingAlarms') return { kind, limit };
+  if (kind === 'failingAlarms') return { kind, after: key, limit };
   return kind === 'list' ? { kind, className, after: key, limit } : { kind, className, key };
 }
 

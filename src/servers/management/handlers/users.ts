@@ -50,15 +50,13 @@ export async function whoAmI(
   };
 }
 
-const LIMIT = 100;
-
 /** Implements funk.v1 ReadAudit, which returns the most recent requests that this node has allowed or denied. */
 export function readAudit(
   { access }: HandlerContext,
   { request: { limit } }: UnaryCall<ReadAuditRequest__Output>,
 ): ReadAuditResponse {
   const now = new SystemClock().wall();
-  const entries = access.audit(limit === 0 ? LIMIT : limit).map(({ at, user = '', node = '', ...record }) => ({
+  const entries = access.audit(limit || Number.POSITIVE_INFINITY).map(({ at, user = '', node = '', ...record }) => ({
     ...record,
     ageMs: Math.max(0, now - at),
     user,
