@@ -61,9 +61,7 @@ class CounterService {
 
   #hooks(): FunkNodeHooks {
     return {
-      onAcquire: async ({ shards, epoch, isNext }) => {
-        // The new shards of a resize are acquired again when it is done.
-        if (isNext) return;
+      onAcquire: async ({ shards, epoch }) => {
         for (const { shard, state } of shards) {
           this.#counters.set(shard, state === undefined ? store.load(shard) : decodeCounter(state));
         }
@@ -74,7 +72,6 @@ class CounterService {
         );
       },
       onRelease: async (_shards, _deadlineMs, release) => {
-        if (release.isNext) return;
         for (const { shard } of release.shards) {
           const counter = this.#counters.get(shard);
           if (counter !== undefined) release.handOver(shard, encodeCounter(counter));

@@ -40,10 +40,7 @@ class CounterService {
   #routing: HttpRouting | undefined;
 
   constructor(options: NodeOptions) {
-    this.node = new FunkNode(
-      { ...common, ...options },
-      { onRelease: async (shards, _deadlineMs, { isNext }) => (isNext ? undefined : await this.#release(shards)) },
-    );
+    this.node = new FunkNode({ ...common, ...options }, { onRelease: (shards) => this.#release(shards) });
   }
 
   get port(): number {

@@ -88,7 +88,7 @@ class Attachment:
         self.stream = own(self.outgoing())
         self.shard_count = 0
         self.shard_hash = ""
-        # A shard is identified by (shard_count, number), because there are two sets during a resize.
+        # A shard is identified by (shard_count, number), because a resize changes what the numbers mean.
         self.tokens = {}  # The fencing token of each shard on which jobs may start.
         self.releasing = {}  # The same for the shards that are being released.
         self.jobs = {}  # The shard and task of each running job, by its name.

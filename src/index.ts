@@ -21,6 +21,7 @@ export type { ClusterTls } from './io/tls/secure-options.ts';
 export { FunkNode, type FunkNodeHooks } from './node/library/funk-node.ts';
 export { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from './config/node-config.ts';
 export { NotReadyError, type ReadyOptions } from './node/library/node-ready.ts';
+export { NodeFailedError } from './node/library/node-failure.ts';
 export { NodeThreadError, NotRunningError } from './node/node-runner.ts';
 export type { AnyLogger, LevelLogger, Logger, LogLevel } from './model/ports/logger.ts';
 export {

@@ -103,6 +103,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/data-sets',
   'compat/stopping',
   'recipes/stop-errors',
+  'integration/node-failure',
   'e2e/security/misspelled-credentials',
   'install/tarball-cluster',
   'install/package-contents',

@@ -43,11 +43,10 @@ async function work(signal: AbortSignal): Promise<void> {
 
 /** The least that hand-written code needs. It has no restarts, fencing after a resize, or limit on a release. */
 function handWrittenHooks(): FunkNodeHooks {
-  type Call = { readonly shards: readonly { readonly shard: number }[]; readonly isNext: boolean };
+  type Call = { readonly shards: readonly { readonly shard: number }[] };
   const jobs = new Map<number, { readonly controller: AbortController; readonly done: Promise<void> }[]>();
   const keyCounts = new Map<number, number>();
-  const start = ({ shards, isNext }: Call): void => {
-    if (isNext) return;
+  const start = ({ shards }: Call): void => {
     if (keyCounts.size === 0)
       for (const shard of keys.map((key) => node.shardOf(key))) keyCounts.set(shard, (keyCounts.get(shard) ?? 0) + 1);
     for (const { shard } of shards) {
@@ -58,8 +57,7 @@ function handWrittenHooks(): FunkNodeHooks {
       );
     }
   };
-  const stop = async ({ shards, isNext }: Call): Promise<void> => {
-    if (isNext) return;
+  const stop = async ({ shards }: Call): Promise<void> => {
     const stopping = shards.flatMap(({ shard }) => jobs.get(shard) ?? []);
     for (const { shard } of shards) jobs.delete(shard);
     for (const { controller } of stopping) controller.abort('released');

@@ -6,7 +6,7 @@
  *     curl -X POST 127.0.0.1:8081/carts/ann/checkout
  */
 import { once } from 'node:events';
-import { FunkNode, type NodeOptions } from 'funknode';
+import { FunkNode, type NodeFailedError, type NodeOptions } from 'funknode';
 import { createApp } from './app.ts';
 import { openShop } from './shop.ts';
 
@@ -29,11 +29,19 @@ async function backOffice(operation: string, body: object, signal?: AbortSignal)
   if (!response.ok) throw new Error(`the back office responded to ${operation} with ${response.status}: ${text}`);
 }
 
-const stopRequested = Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT')]);
+const failed = new AbortController();
+const stopRequested = Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT'), once(failed.signal, 'abort')]);
+
+/** If the node stops itself, the service shuts down as for a signal, and its exit code makes the supervisor restart it. */
+function onFailure(error: NodeFailedError): void {
+  process.exitCode = error.exitCode;
+  failed.abort();
+}
+
 const settings: NodeOptions = JSON.parse(NODE_SETTINGS);
 const node = new FunkNode(
   { clusterName: 'orders', shardHash: 'murmur3', waitForApp: true, ...settings },
-  { logger: console },
+  { logger: console, onFailure },
 );
 const shop = openShop(node, backOffice);
 await node.start();

@@ -76,8 +76,17 @@ export class TestNode {
     const hooks: unknown = setup?.(this.node);
     refusePromise(hooks, 'options.setup');
     checkCall({ 'the result of options.setup': optional(HOOKS) }, hooks);
-    const { logger, onAcquire, onRelease, onLost, onResume, servesBeforeAcquired } = (hooks ?? {}) as FunkNodeHooks;
-    Object.assign(this.#hooks, { logger, onAcquire, onRelease, onLost, onResume, servesBeforeAcquired });
+    const { logger, onAcquire, onRelease, onLost, onResume, servesBeforeAcquired, preparesForResize } = (hooks ??
+      {}) as FunkNodeHooks;
+    Object.assign(this.#hooks, {
+      logger,
+      onAcquire,
+      onRelease,
+      onLost,
+      onResume,
+      servesBeforeAcquired,
+      preparesForResize,
+    });
   }
 
   createStore(): NodeStore {

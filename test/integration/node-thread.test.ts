@@ -499,10 +499,12 @@ describe('a node in its own thread', { timeout: 4 * WAIT_TIMEOUT_MS }, () => {
     t.mock.method(Peers.prototype, 'onDiscovered', () => {
       throw new TypeError('a planted mistake');
     });
-    const caller = await operational({ thread: 'caller' });
+    const exitCodes: number[] = [];
+    const caller = await operational({ thread: 'caller' }, { onFailure: ({ exitCode }) => exitCodes.push(exitCode) });
     const heard: NodeEvent[] = [];
     caller.subscribe((event) => heard.push(event));
     await ended(caller, heard);
+    assert.deepEqual(exitCodes, [70]);
   });
 
   it('names the module that its thread cannot load', async () => {

@@ -19,19 +19,25 @@ const PAST_SEEDS: readonly number[] = [1_320, 1_780];
 
 it(`${SEEDS} random sequences of operations keep the contract`, async () => {
   for (const seed of [...PAST_SEEDS, ...Array.from({ length: SEEDS }, (_, i) => TEST_SEED + i)])
-    await assert.doesNotReject(new Scenario(seed, seed % 2 === 1).run(), `seed ${seed}`);
+    await assert.doesNotReject(new Scenario(seed, seed % 2 === 1, seed % 4 < 2).run(), `seed ${seed}`);
 });
 
 type Five = readonly [Host, Host, Host, Host, Host];
 
 /** Runs a scenario on three voters and two non-voters. Every second one has the tag `disk=ssd`. */
 async function run(
-  { isAttached = true, node, hookMs = () => 0 }: Partial<HostOptions>,
+  { isAttached = true, node, hookMs = () => 0, preparesForResize = true }: Partial<HostOptions>,
   scenario: (site: Site, hosts: Five) => Promise<void>,
 ): Promise<void> {
   const site = new Site(new World(1, 5));
   const hosts = Array.from({ length: 5 }, (_, index) => {
-    return { index, isAttached, hookMs, node: { shards: 30, tag: { disk: index % 2 ? 'hdd' : 'ssd' }, ...node } };
+    return {
+      index,
+      isAttached,
+      hookMs,
+      preparesForResize,
+      node: { shards: 30, tag: { disk: index % 2 ? 'hdd' : 'ssd' }, ...node },
+    };
   });
   await site.run(hosts, () => scenario(site, site.hosts as unknown as Five));
 }
@@ -62,6 +68,20 @@ for (const isAttached of [false, true])
             [share, 0, share, 0, share],
           );
           assert.deepEqual(avoided, [{ ...rule, to: 3 * share - 1 }]);
+        }));
+
+    for (const kind of ['done', 'abort'] as const)
+      it(`is told only of the current set by default, until a resize ends with --${kind}`, () =>
+        run({ isAttached, preparesForResize: false }, async (site, hosts) => {
+          const countJobs = (): number => hosts.reduce((sum, { counters }) => sum + counters.jobs.size, 0);
+          await site.leader.handle.configureShards({ resize: { kind: 'begin', to: 60 } });
+          await hosts[4].handle.drain();
+          await hosts[4].handle.undrain();
+          await site.settle();
+          assert.equal(countJobs(), 30);
+          await site.leader.handle.configureShards({ resize: { kind } });
+          await site.settle();
+          assert.equal(countJobs(), kind === 'done' ? 60 : 30);
         }));
 
     it('is not ready while it loads its first shards, but stays ready at the end of a resize', () =>

@@ -69,7 +69,8 @@ export async function runNode(facts: RunFacts): Promise<number> {
     log.setLevel(settings.logLevel);
     return asProgram(settings);
   };
-  const hooks = { logger, onReload, [LOGS_EVENTS]: true };
+  // The log covers both sets of a resize, and the `stopped` event gives the exit code.
+  const hooks = { logger, onReload, preparesForResize: true, onFailure: () => undefined, [LOGS_EVENTS]: true };
   const node: FunkNode = new FunkNode(asProgram(config), hooks);
   process.on('SIGHUP', () => {
     // SIGHUP is also sent when the program's terminal closes. `listenForStop` handles that case.

@@ -56,7 +56,7 @@ export type NodeEvent =
   /** The application must stop serving these shards, and confirm that before the deadline (monotonic milliseconds). */
   | {
       readonly kind: 'shardsReleasing';
-      /** During a resize, shard `n` of the new set is listed as `layout.shardCount + n`, as in the map's columns. */
+      /** With `preparesForResize`, shard `n` of a resize's new set is listed as `layout.shardCount + n`. */
       readonly shards: readonly ShardId[];
       readonly layout: ShardLayout;
       /** The epoch that this node held for each shard. */
@@ -71,7 +71,7 @@ export type NodeEvent =
   /** This node now owns these shards with the given `epoch`. It serves them once its application is ready. */
   | {
       readonly kind: 'shardsStarted';
-      /** During a resize, shard `n` of the new set is listed as `layout.shardCount + n`, as in the map's columns. */
+      /** With `preparesForResize`, shard `n` of a resize's new set is listed as `layout.shardCount + n`. */
       readonly shards: readonly ShardId[];
       readonly layout: ShardLayout;
       readonly epoch: LogIndex;

@@ -3,14 +3,14 @@ import { FunkError } from '../../base/errors.ts';
 import type { LogIndex, ShardId } from '../ids.ts';
 import type { FormerOwner, OwnerPair, ReleaseEnd, ShardLayout } from '../shards/shard-map.ts';
 
-/** The set that all shards of a hook call belong to. During a resize, the hooks are called separately for each set. */
+/** The set that all shards of a hook call belong to. With `preparesForResize`, each set has its own calls. */
 export interface ShardSet {
   /** The number of shards in the set. Pass it to `owns` and `shardOf`. */
   readonly shardCount: number;
   /**
-   * Whether this is the new set of a resize that is in progress. Keys still map to the old set, so an application that
-   * does not prepare for the change returns immediately. When the resize ends, all shards are released, and those that
-   * remain are acquired again with `isNext` false and a new fencing token.
+   * Whether this is the new set of a resize that is in progress, which requires `preparesForResize`. Keys still map to
+   * the old set. When the resize ends, all shards are released, and those that remain are acquired again with `isNext`
+   * false and a new fencing token.
    */
   readonly isNext: boolean;
 }
@@ -152,6 +152,11 @@ export interface ShardHooks {
   readonly onResume?: (resumption: ShardResumption) => void;
   /** If true, `owns` reports new shards as owned immediately, while `onAcquire` is still running. Default: false. */
   readonly servesBeforeAcquired?: boolean;
+  /**
+   * If true, the hooks are also called for the new set of shards while a resize is in progress, with `isNext` true, and
+   * a node's events list that set too. Default: false, so the new set is first reported when keys map to it.
+   */
+  readonly preparesForResize?: boolean;
 }
 
 export type HookEnd = ReleaseEnd | 'stopped';
@@ -206,16 +211,18 @@ export interface AcquireCall extends Pick<ShardAcquisition, 'epoch' | 'isResumed
   readonly shards: readonly Omit<AcquiredShard, 'shardCount'>[];
 }
 
-/** Divides slots into the sets that the application sees, in which each shard has its own number. */
+/** Divides slots into the sets that the application has asked for, in which each shard has its own number. */
 export function splitBySet<Slot extends { readonly shard: ShardId }>(
   slots: readonly Slot[],
   { shardCount, nextShardCount }: ShardLayout,
+  { preparesForResize }: Pick<ShardHooks, 'preparesForResize'>,
 ): (ShardSet & { readonly shards: (Slot & Pick<ShardSet, 'shardCount'>)[] })[] {
   const current: (Slot & { shardCount: number })[] = [];
   const next: typeof current = [];
   for (const slot of slots) {
     if (nextShardCount === undefined || slot.shard < shardCount) current.push({ shardCount, ...slot });
-    else next.push({ shardCount: nextShardCount, ...slot, shard: slot.shard - shardCount });
+    else if (preparesForResize === true)
+      next.push({ shardCount: nextShardCount, ...slot, shard: slot.shard - shardCount });
   }
   return [
     { shardCount, isNext: false, shards: current },

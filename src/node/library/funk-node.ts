@@ -1,6 +1,6 @@
 /** The node's public API for applications. A `NodeRunner` runs the node, in this thread or in another one. */
 import type { Observable } from 'rxjs';
-import { checkCall, fields } from '../../base/arguments.ts';
+import { checkCall, fields, isObject } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import type { ClusterReader } from '../../client/cluster-reader.ts';
 import { type NodeStreams, nodeStreams } from '../../servers/events/node-streams.ts';
@@ -19,9 +19,12 @@ import { withAddress } from '../../config/address-wait.ts';
 import { type HostInterface, isOnMachine } from '../../config/host-interface.ts';
 import { withInterface } from '../../config/options/endpoints.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { withoutContext } from '../../io/no-context.ts';
+import { withoutNextSet } from './current-set.ts';
 import { handOverDuring } from './early-handover.ts';
 import { OwnParts } from './own-parts.ts';
 import { OwnServices } from './own-services.ts';
+import { failProcess, NodeFailedError } from './node-failure.ts';
 import { NodeGossip } from './node-gossip.ts';
 import { HOOKS, NODE_ARGUMENTS } from './node-arguments.ts';
 import { type ReadyOptions, whenReady } from './node-ready.ts';
@@ -85,6 +88,12 @@ export interface FunkNodeHooks<Log extends AnyLogger = Logger> extends ShardHook
    * are reloaded.
    */
   readonly onReload?: () => NodeOptions | NodeConfig | Promise<NodeOptions | NodeConfig>;
+  /**
+   * Called if the node stops itself after it has started, for example after a disk failure. Clean up and exit with
+   * `error.exitCode`, or create a new node. An error that it throws is an unhandled rejection. Default: sets
+   * `process.exitCode`, and throws the error as an uncaught exception if the process is still running 5 s later.
+   */
+  readonly onFailure?: (error: NodeFailedError) => unknown;
 }
 
 /**
@@ -133,7 +142,7 @@ export class FunkNode implements AsyncDisposable {
    */
   constructor(settings: NodeOptions | NodeConfig = {}, hooks: FunkNodeHooks<AnyLogger> = {}) {
     checkCall({ settings: fields({}), hooks: HOOKS }, settings, hooks);
-    this.#config = 'endpoints' in settings ? settings : resolveNodeConfig(settings);
+    this.#config = toConfig(settings);
     this.#hooks = hooks;
     provideIdentity(this, () => this.#runner?.identity);
     provideHeldOwnerships(this, () => this.#ownerships);
@@ -242,7 +251,7 @@ export class FunkNode implements AsyncDisposable {
   async #readSettings(): Promise<{ readonly config: NodeConfig; readonly problems: readonly string[] }> {
     try {
       const settings = (await this.#hooks.onReload?.()) ?? this.#config;
-      return { config: 'endpoints' in settings ? settings : resolveNodeConfig(settings), problems: [] };
+      return { config: toConfig(settings), problems: [] };
     } catch (error) {
       if (error instanceof ConfigError) return { config: this.#config, problems: error.problems };
       throw error;
@@ -447,7 +456,7 @@ export class FunkNode implements AsyncDisposable {
    * @throws {NotRunningError} before `start`.
    */
   get streams(): NodeStreams {
-    this.#streams ??= nodeStreams(this.handle);
+    this.#streams ??= nodeStreams(this.handle, (event) => this.#forApplication(event));
     return this.#streams;
   }
 
@@ -574,8 +583,13 @@ export class FunkNode implements AsyncDisposable {
         ownerships.onEvent(event);
         this.#warnings?.onEvent(event);
         this.#clusterLog?.onEvent(event);
-        for (const listener of this.#listeners.values()) listener(event);
+        // A listener may call `stop` because of this event.
+        const isUnrequested = event.kind === 'stopped' && this.#stopping === undefined;
+        const visible = this.#forApplication(event);
+        if (visible !== undefined) for (const listener of this.#listeners.values()) listener(visible);
         if (event.kind === 'stopped' && this.#hasStarted && !this.#stopping) this.#parts.onNodeLost(event.exitCode);
+        if (isUnrequested && event.exitCode !== 0 && isReal)
+          this.#onFailure(new NodeFailedError(event.reason, event.exitCode));
       },
     };
     const createRunner = (this.#hooks as { readonly [CREATE_RUNNER]?: CreateRunner })[CREATE_RUNNER];
@@ -586,6 +600,17 @@ export class FunkNode implements AsyncDisposable {
       return new LocalNode(config, hooks);
     }
     return new ThreadNode(config, hooks);
+  }
+
+  #forApplication(event: NodeEvent): NodeEvent | undefined {
+    return this.#hooks.preparesForResize === true ? event : withoutNextSet(event);
+  }
+
+  #onFailure(error: NodeFailedError): void {
+    const report = (): unknown => (this.#hooks.onFailure ? this.#hooks.onFailure(error) : failProcess(error));
+    // If `start` rejects, its caller has the error. In the context of an entity's method, an uncaught one would not be
+    // fatal.
+    void withoutContext(() => this.#starting?.then(report, () => undefined));
   }
 
   /** An application's logger receives all events. Process warnings are only for those that need an operator. */
@@ -635,6 +660,12 @@ export class FunkNode implements AsyncDisposable {
       this.#parts.dispose();
     }
   }
+}
+
+/** Options that have an `endpoints` by mistake must not pass for a resolved configuration, which is not checked. */
+function toConfig(settings: NodeOptions | NodeConfig): NodeConfig {
+  const isResolved = 'endpoints' in settings && isObject(settings.interface);
+  return isResolved ? settings : resolveNodeConfig(settings as NodeOptions);
 }
 
 /** Wraps a logger, so that its own errors become process warnings. */

@@ -324,7 +324,9 @@ export class ShardOwner implements OwnedShards {
         awaitResponse();
         const loadingShards = this.#held.count(LOADING);
         const failingShards = this.#failingCount;
-        stream.write({ renew: { sentAtMs: this.#leaseClock(), loadingShards, failingShards } });
+        // As in an embedded node, `owns` knows both sets of a resize, whichever the hooks have asked for.
+        const renewal = { sentAtMs: this.#leaseClock(), loadingShards, failingShards, preparesForResize: true };
+        stream.write({ renew: renewal });
       };
       stream.on('data', (response: OwnResponse__Output) => {
         // Version 0.5.0 does not release the new set of shards at the end of a resize, so their tokens may be too low.

@@ -23,7 +23,7 @@ export function hookEndOf(signal: AbortSignal): HookEnd {
 
 /** Returns the functions that a `NodeRunner` calls. */
 export function hookCalls(
-  { onRelease, onAcquire, servesBeforeAcquired }: ShardHooks,
+  hooks: ShardHooks,
   ownerships: Ownerships,
 ): {
   readonly onRelease: (call: ReleaseCall) => Promise<readonly ShardState[]>;
@@ -31,11 +31,12 @@ export function hookCalls(
   readonly onAcquire?: (call: AcquireCall) => Promise<void>;
   readonly servesBeforeAcquired?: boolean;
 } {
+  const { onRelease, onAcquire, servesBeforeAcquired } = hooks;
   return {
     isReleaseHookImplicit: onRelease === undefined,
     onRelease: async (call: ReleaseCall) => {
       const states =
-        onRelease === undefined ? [] : await ownerships.release(call, () => callReleaseHook(onRelease, call));
+        onRelease === undefined ? [] : await ownerships.release(call, () => callReleaseHook(onRelease, call, hooks));
       const rest = await ownerships.whenFree(call, new Set(states.map(({ shard }) => shard)));
       // If the release was canceled, the shards have resumed or another release covers them.
       if (!call.signal.aborted || hookEndOf(call.signal) === 'lost') ownerships.onReleased(rest);
@@ -44,7 +45,7 @@ export function hookCalls(
     ...(onAcquire !== undefined && {
       onAcquire: async (call: AcquireCall) => {
         const { epoch, isResumed, shards, layout } = call;
-        const [set] = splitBySet(shards, layout);
+        const [set] = splitBySet(shards, layout, hooks);
         if (set) await ownerships.acquire(call, (signal) => onAcquire({ ...set, epoch, isResumed, signal }));
       },
     }),
@@ -55,9 +56,10 @@ export function hookCalls(
 async function callReleaseHook(
   onRelease: NonNullable<ShardHooks['onRelease']>,
   { version, layout, shards, deadlineMs, signal }: ReleaseCall,
+  hooks: ShardHooks,
 ): Promise<readonly ShardState[]> {
   const states = new HandOverBuffer();
-  const calls = splitBySet(shards, layout).map(async (set) => {
+  const calls = splitBySet(shards, layout, hooks).map(async (set) => {
     const numbers = set.shards.map(({ shard }) => shard);
     const released = new Set(numbers);
     const handOver = (shard: ShardId, state: Uint8Array): void => {

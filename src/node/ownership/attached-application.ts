@@ -22,6 +22,7 @@ import {
   layoutOf,
   HANDED_OVER_BYTES_MAX,
   SHARD_STATE_BYTES_MAX,
+  type ShardLayout,
   type ShardMap,
   type ShardState,
   slotCount,
@@ -172,6 +173,8 @@ class Attachment implements ApplicationListener {
   #nextSlot = 0;
   /** Whether an acquisition is waiting for the connection. Only one does, so that leases can be sent in between. */
   #isSending = false;
+  /** Whether the application has asked for the new set of a resize. */
+  #preparesForResize = false;
   #boot: Boot | undefined;
   /** The `servingEdition` that was last compared. */
   #edition: unknown;
@@ -246,6 +249,7 @@ class Attachment implements ApplicationListener {
     if (event.kind === 'shardsStarted' && this.isOpen) {
       const { shards, epoch, from } = event;
       for (const [i, slot] of shards.entries()) {
+        if (slot >= this.#countSlots(event.layout)) continue;
         const unsent = event.isResumed ? this.#startedUnder(slot, epoch) : undefined;
         const state = this.#options.handle.takeState(slot, epoch);
         this.#started.set(slot, unsent ?? { epoch, from: from[i], state });
@@ -253,6 +257,11 @@ class Attachment implements ApplicationListener {
     }
     // Wait for the other events of this turn.
     if (event.kind === 'shardsStarted' || event.kind === 'shardMapChanged') queueMicrotask(() => this.#sync());
+  }
+
+  /** Returns the number of slots that the application is told about. */
+  #countSlots(layout: ShardLayout): number {
+    return this.#preparesForResize ? slotCount(layout) : layout.shardCount;
   }
 
   #startedUnder(slot: ShardId, epoch: number | undefined): StartedShard | undefined {
@@ -273,6 +282,7 @@ class Attachment implements ApplicationListener {
   /** Grants a lease (O-35), after the changes that it must not cover (O-37). */
   #onRenew(renew: OwnRenew__Output): void {
     const { loop, handle, onRenewal } = this.#options;
+    this.#preparesForResize ||= renew.preparesForResize;
     this.#sync();
     const now = handle.now();
     this.#deadlines = this.#deadlines.filter(({ slots }) =>
@@ -445,7 +455,7 @@ class Attachment implements ApplicationListener {
     const held = this.#held;
     const { cluster } = this.#options.loop;
     const acquired = new GroupedShards(held);
-    const slots = slotCount(held.layout);
+    const slots = this.#countSlots(held.layout);
     while (this.#nextSlot < slots && !acquired.isFull) {
       const slot = this.#nextSlot++ as ShardId;
       const epoch = cluster.serving(slot);

@@ -349,7 +349,7 @@ export class Ownerships {
       this.#lost.delete(shard);
       this.#assigned.set(shard, epoch);
     }
-    for (const set of splitBySet(served, this.#layout))
+    for (const set of splitBySet(served, this.#layout, this.#hooks))
       callHook(this.#report, 'onResume', () => this.#hooks.onResume?.(set));
     this.#resumeLater();
   }
@@ -568,7 +568,7 @@ export class Ownerships {
 
   #reportLoss(shards: readonly OwnedSlot[], reason: ShardLoss['reason']): void {
     if (this.#hooks.onResume !== undefined) for (const { shard, epoch } of shards) this.#lost.set(shard, epoch);
-    for (const set of splitBySet(shards, this.#layout))
+    for (const set of splitBySet(shards, this.#layout, this.#hooks))
       callHook(this.#report, 'onLost', () => this.#hooks.onLost?.({ ...set, reason }));
     this.#resumeLater();
   }

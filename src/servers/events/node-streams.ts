@@ -70,12 +70,19 @@ function loadRxjs(): typeof import('rxjs') {
   return createRequire(import.meta.url)('rxjs') as typeof import('rxjs');
 }
 
-export function nodeStreams(handle: NodeHandle): NodeStreams {
+/** `select` returns what `events` emits for an event, or undefined to omit it. */
+export function nodeStreams(
+  handle: NodeHandle,
+  select: (event: NodeEvent) => NodeEvent | undefined = (event) => event,
+): NodeStreams {
   const rxjs = loadRxjs();
-  const { concat, defer, from, mergeMap } = rxjs;
+  const { concat, defer, filter, from, map, mergeMap } = rxjs;
   const feed = new StreamFeed(handle, rxjs);
   return {
-    events: feed.events.asObservable(),
+    events: feed.events.pipe(
+      map(select),
+      filter((event) => event !== undefined),
+    ),
     states: feed.states.asObservable(),
     leaders: feed.leaders.asObservable(),
     shardMaps: feed.shardMaps.asObservable(),

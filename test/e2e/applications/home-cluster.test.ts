@@ -160,11 +160,11 @@ const KINDS: Readonly<Record<string, Kind>> = {
     open: async (site) => {
       // The replaced lookup function exists only in this thread.
       const options = { interface: '127.0.0.1', clusterName: site.host, shards: 1, thread: 'caller' } as const;
-      const node = new FunkNode({ ...options, etcdEndpoints: [`http://${site.etcd}`] }, { logger });
       let hasStopped = false;
-      node.subscribe(({ kind }) => {
-        hasStopped ||= kind === 'stopped';
-      });
+      const onFailure = (): void => {
+        hasStopped = true;
+      };
+      const node = new FunkNode({ ...options, etcdEndpoints: [`http://${site.etcd}`] }, { logger, onFailure });
       await node.start();
       const use = async (): Promise<string> =>
         hasStopped ? 'a stopped node' : await node.kv.put('written', 'yes', BRIEF).then(() => 'home');

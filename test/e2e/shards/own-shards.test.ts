@@ -274,6 +274,29 @@ describe('an application beside the program', () => {
     assert.ok(!held.responses.some(({ acquire }) => acquire));
   });
 
+  for (const preparesForResize of [false, true])
+    it(`is ${preparesForResize ? '' : 'not '}sent the new set of a resize with prepares_for_resize ${preparesForResize}`, async () => {
+      await using site = new Site();
+      const n1 = site.start('n1', '--bootstrap', '--wait-for-app');
+      using application = new RawApplication(await addressOf(n1), { renew: { preparesForResize } });
+      const { responses, stream } = application;
+      stream.on('data', ({ release }: OwnResponse__Output) => release && stream.write({ released: release }));
+      const sets = (): string =>
+        responses
+          .flatMap(({ acquire }) => acquire?.groups.map((one) => `${one.shards.length} of ${one.shardCount}`) ?? [])
+          .join();
+      await application.received('acquire');
+      await site.funkctl(n1, 'shards', 'resize', '5');
+      await until('the new layout', () => responses.some(({ layout }) => layout?.nextShardCount === 5), E2E_TIMEOUT_MS);
+      await site.funkctl(n1, 'shards', 'resize', '--done');
+      await until('the last layout', () => responses.some(({ layout }) => layout?.shardCount === 5), E2E_TIMEOUT_MS);
+      const expected = preparesForResize ? '8 of 8,5 of 5,5 of 5' : '8 of 8,5 of 5';
+      await until(expected, () => sets() === expected || sets(), E2E_TIMEOUT_MS);
+      stream.write({ leave: {} });
+      assert.equal((await application.ended).code, status.OK);
+      assert.equal(sets(), expected);
+    });
+
   it('is refused by an embedded node', async () => {
     const options = { clusterName: freshClusterName(), interface: '127.0.0.1', inMemory: true, bootstrap: true };
     await using node = new FunkNode({ ...options, thread: 'caller' });

@@ -33,14 +33,12 @@ async function start(t: TestContext, options: NodeOptions): Promise<Instance> {
   const cache = new Map<number, Map<string, number>>();
   const common = { interface: '127.0.0.1', inMemory: true, shards: 256, shardHash: 'crc64', raftProfile: 'steady' };
   const node = new FunkNode({ ...common, ...options } as NodeOptions, {
-    onAcquire: async ({ shards, shardCount, isNext }) => {
-      if (isNext) return;
+    onAcquire: async ({ shards, shardCount }) => {
       const loaded = new Map(shards.map(({ shard }) => [shard, new Map<string, number>()]));
       for (const [key, { value }] of rows) loaded.get(shardOfString(key, shardCount))?.set(key, value);
       for (const [shard, values] of loaded) cache.set(shard, values);
     },
-    onRelease: async (shards, _deadlineMs, { isNext }) => {
-      if (isNext) return;
+    onRelease: async (shards) => {
       await router.whenIdle(shards);
       for (const shard of shards) cache.delete(shard);
     },

@@ -11,6 +11,8 @@ export interface Job {
 export interface CountersOptions {
   /** Stands in for the time that a hook takes. It may reject. */
   readonly work: (hook: 'acquire' | 'release') => Promise<void>;
+  /** Default: true. */
+  readonly preparesForResize?: boolean | undefined;
   readonly onProblem: (problem: string) => void;
 }
 
@@ -24,12 +26,14 @@ export class Counters {
   readonly jobs: Map<string, Job> = new Map();
   readonly hooks: ShardHooks;
 
-  constructor({ work, onProblem }: CountersOptions) {
+  constructor({ work, preparesForResize = true, onProblem }: CountersOptions) {
     const start = (job: Job): void => {
       if (this.jobs.has(nameOf(job))) onProblem(`work on shard ${nameOf(job)} was started twice`);
+      if (job.isNext && !preparesForResize) onProblem(`shard ${nameOf(job)} belongs to the new set`);
       this.jobs.set(nameOf(job), job);
     };
     this.hooks = {
+      preparesForResize,
       onAcquire: async ({ shards, epoch, isNext }) => {
         await work('acquire');
         for (const { state, ...one } of shards) {

@@ -32,6 +32,8 @@ const IN_CONTACT = { respondsToRaft: true, renewsLease: true, missesGossipPings:
 export interface HostOptions {
   readonly index: number;
   readonly isAttached: boolean;
+  /** Default: true. */
+  readonly preparesForResize?: boolean;
   readonly node: TestNodeOptions;
   readonly hookMs: (hook: 'acquire' | 'release') => number;
   readonly data?: NodeData | undefined;
@@ -137,6 +139,7 @@ export class Host {
 
   #createCounters(): Counters {
     return new Counters({
+      preparesForResize: this.options.preparesForResize,
       onProblem: (problem) => this.#world.problems.push(`${this.id}: ${problem}`),
       work: async (hook) => {
         const ms = this.options.hookMs(hook);

@@ -24,6 +24,7 @@ export class Scenario {
   readonly site: Site;
   readonly #random: SeededRandom;
   readonly #isAttached: boolean;
+  readonly #preparesForResize: boolean;
   readonly #steps: string[] = [];
   readonly #shardCounts: number[];
   readonly #shards: number;
@@ -33,9 +34,10 @@ export class Scenario {
   #hostCount = 0;
   #isPaused = false;
 
-  constructor(seed: number, isAttached: boolean) {
+  constructor(seed: number, isAttached: boolean, preparesForResize: boolean) {
     this.#random = new SeededRandom(seed);
     this.#isAttached = isAttached;
+    this.#preparesForResize = preparesForResize;
     this.site = new Site(new World(seed, this.#pick([0.1, 1, 5, 15])));
     this.#shardCounts = shuffle(this.#random, [2, 7, 12, 16, 23, 30, 31, 48, 60, 64]);
     this.#shards = this.#shardCounts.pop() as number;
@@ -199,6 +201,7 @@ export class Scenario {
     return {
       index: this.#hostCount++,
       isAttached: this.#isAttached,
+      preparesForResize: this.#preparesForResize,
       node: { shards: this.#shards, shardWeight: this.#pick([1, 1, 3]), tag: { zone: this.#pick(['a', 'b']) } },
       hookMs: (hook) => randomBetween(this.site.world.random, ranges[hook][0], ranges[hook][1]),
     };

@@ -86,12 +86,13 @@ export class Site {
     this.hasFailure = false;
   }
 
-  /** Returns the shards that the map assigns to the host's node. */
-  shardsOf({ id }: Host): Job[] {
+  /** Returns the shards that the map assigns to the host's node, and that its application has asked for. */
+  shardsOf({ id, counters }: Host): Job[] {
     const { owners, ownerOf, epochs, shardCount, nextShardCount = 0 } = this.map;
     return [...epochs].flatMap((epoch, slot): Job[] => {
       if (owners[ownerOf[slot] as number]?.node !== id) return [];
       const isNext = slot >= shardCount;
+      if (isNext && counters.hooks.preparesForResize !== true) return [];
       return [
         { shard: isNext ? slot - shardCount : slot, shardCount: isNext ? nextShardCount : shardCount, epoch, isNext },
       ];

@@ -255,7 +255,10 @@ describe('overlapping calls', () => {
   });
 
   it('the old set does not wait for the new one', async () => {
-    const { calls, told } = rig({ onAcquire: async ({ isNext }) => (isNext ? await never() : undefined) });
+    const { calls, told } = rig({
+      preparesForResize: true,
+      onAcquire: async ({ isNext }) => (isNext ? await never() : undefined),
+    });
     calls.onEvent({ ...started(9, [1, 101]), layout: { shardCount: 100, nextShardCount: 7 } } as NodeEvent);
     await settled();
     assert.deepEqual(told, ['acquired 1 in 9']);
