@@ -83,10 +83,10 @@ export class WordServer {
   #server: Server;
   #port = 0;
 
-  constructor(id: string, node: RoutedNode, options: WordServerOptions = {}) {
+  constructor(id: string, node: RoutedNode, { serverCredentials, serverOptions, ...options }: WordServerOptions = {}) {
     this.id = id;
-    this.#credentials = options.serverCredentials ?? ServerCredentials.createInsecure();
-    this.#serverOptions = options.serverOptions ?? {};
+    this.#credentials = serverCredentials ?? ServerCredentials.createInsecure();
+    this.#serverOptions = serverOptions ?? {};
     this.router = new ShardRouter(node, { service: 'words', waitMsMax: 2_000, ...options });
     this.routing = new GrpcRouting(this.router);
     this.#server = this.#make();

@@ -8,6 +8,17 @@ import { ShardRouter, type ShardRouterOptions } from '../../../src/routing/serve
 import { FakeCluster } from './fake-cluster.ts';
 import { rawExchange, type RawResponse } from './raw-http.ts';
 
+/** Creates a router for the service `shop` and its HTTP routing, and gives each its own options. */
+export function createRouting(
+  node: ConstructorParameters<typeof ShardRouter>[0],
+  options: Partial<ShardRouterOptions> & HttpRoutingOptions,
+): { readonly router: ShardRouter; readonly routing: HttpRouting } {
+  const { answerTimeoutMs, forwardedMax, behindProxy, methodOf, ...routerOptions } = options;
+  const router = new ShardRouter(node, { service: 'shop', ...routerOptions });
+  const httpOptions = { answerTimeoutMs, forwardedMax, behindProxy, methodOf } as HttpRoutingOptions;
+  return { router, routing: new HttpRouting(router, httpOptions) };
+}
+
 /** A shard function that always returns the owner's shard. */
 export const OWNED = (): number => 1;
 
@@ -43,8 +54,7 @@ export async function httpPair(
     const errors: unknown[] = [];
     const onError = (error: unknown): void => void errors.push(error);
     const handle = cluster.handle(id);
-    const router = new ShardRouter({ handle }, { service: 'shop', waitMsMax: 30_000, onError, ...options });
-    const routing = new HttpRouting(router, options);
+    const { router, routing } = createRouting({ handle }, { waitMsMax: 30_000, onError, ...options });
     const server = createServer();
     const sockets = new Set<Socket>();
     server.on('connection', (socket) => sockets.add(socket));

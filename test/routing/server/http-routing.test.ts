@@ -13,11 +13,12 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import type { Ownership } from '../../../src/model/shards/shard-map.ts';
-import { HttpRouting, type HttpRoutingOptions } from '../../../src/routing/server/http-routing.ts';
+import type { HttpRouting, HttpRoutingOptions } from '../../../src/routing/server/http-routing.ts';
 import * as headers from '../../../src/routing/shared/route-headers.ts';
-import { ShardRouter, type ShardRouterOptions } from '../../../src/routing/server/shard-router.ts';
+import type { ShardRouter, ShardRouterOptions } from '../../../src/routing/server/shard-router.ts';
 import { until } from '../../support/until.ts';
 import { FakeCluster } from './fake-cluster.ts';
+import { createRouting } from './http-rig.ts';
 import { sumReports } from './report-totals.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
@@ -48,8 +49,9 @@ class Shop {
 
   constructor(id: string, cluster: FakeCluster, options: Partial<ShardRouterOptions & HttpRoutingOptions>) {
     this.id = id;
-    this.router = new ShardRouter({ handle: cluster.handle(id) }, { service: 'shop', waitMsMax: 2_000, ...options });
-    this.routing = new HttpRouting(this.router, options);
+    const { router, routing } = createRouting({ handle: cluster.handle(id) }, { waitMsMax: 2_000, ...options });
+    this.router = router;
+    this.routing = routing;
     this.fetch = this.routing.fetch(shardOf, async (request, ownership) => {
       this.seen.push(request.url);
       return new Response(`${id} fetched ${ownership?.epoch} ${await request.text()}`, { status: 201 });
