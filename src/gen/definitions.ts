@@ -2832,6 +2832,10 @@ export const DEFINITIONS: object = {
          "rule": "repeated",
          "type": "SavedEntity",
          "id": 1
+        },
+        "nextKey": {
+         "type": "string",
+         "id": 2
         }
        }
       },
@@ -3005,6 +3009,10 @@ export const DEFINITIONS: object = {
          "rule": "repeated",
          "type": "ClusterEvent",
          "id": 3
+        },
+        "more": {
+         "type": "bool",
+         "id": 4
         }
        }
       },
@@ -3093,6 +3101,10 @@ export const DEFINITIONS: object = {
         "failingShards": {
          "type": "uint32",
          "id": 3
+        },
+        "preparesForResize": {
+         "type": "bool",
+         "id": 4
         }
        }
       },
