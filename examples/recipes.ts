@@ -95,14 +95,11 @@ async function healthMonitor(): Promise<void> {
 }
 
 async function transaction(): Promise<void> {
-  const remaining = await shared.transaction(
-    async (tx) => {
-      const stock = Number((await tx.get('stock/apples'))?.text ?? 10);
-      if (stock > 0) tx.put('stock/apples', `${stock - 1}`);
-      return (await tx.get('stock/apples'))?.text;
-    },
-    { readOwnWrites: true },
-  );
+  const remaining = await shared.transaction(async (tx) => {
+    const stock = Number((await tx.get('stock/apples'))?.text ?? 10);
+    if (stock > 0) tx.put('stock/apples', `${stock - 1}`);
+    return (await tx.get('stock/apples'))?.text;
+  });
   console.log(`apples remaining: ${remaining}`);
 }
 

@@ -16,8 +16,11 @@ export type { EphemeralKey, EphemeralOptions } from './recipes/ephemeral-key.ts'
 export {
   ClockSkewError,
   CoordinationClosedError,
+  IdInUseError,
   LostError,
+  ResultNotStoredError,
   StoreRefusedError,
+  TransactionEndedError,
   WorkFailedError,
 } from './recipes/errors.ts';
 export type { KeyEntry, FollowOptions, KeyChange } from './recipes/follow.ts';

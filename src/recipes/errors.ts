@@ -23,6 +23,30 @@ export class CoordinationClosedError extends FunkError {
 }
 
 /**
+ * A transaction was used after its function had returned or thrown, so the call had no effect. Await all work inside
+ * the function.
+ */
+export class TransactionEndedError extends FunkError {
+  readonly code = 'FUNK_TRANSACTION_ENDED';
+}
+
+/**
+ * A job of `once` has completed and does not run again, but its result could not be stored. Every call with that name
+ * rejects with this error.
+ */
+export class ResultNotStoredError extends FunkError {
+  readonly code = 'FUNK_RESULT_NOT_STORED';
+}
+
+/**
+ * A dead letter was not retried, because a waiting, delayed or active item has its ID. Retry it when that item has
+ * finished, or remove one of them.
+ */
+export class IdInUseError extends FunkError {
+  readonly code = 'FUNK_ID_IN_USE';
+}
+
+/**
  * A scheduled run or a queue item was aborted, skipped or abandoned. The message identifies the run or item and
  * explains the cause. This error is passed to `onError`.
  */

@@ -6,6 +6,7 @@ import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { KeyValue, Revision, StoreOperation } from '../model/kv/kv.ts';
 import type { Context } from './context.ts';
+import { TransactionEndedError } from './errors.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError } from './hold.ts';
 import { writeInOrder } from './ordered-writes.ts';
@@ -44,17 +45,20 @@ export interface TransactionOptions {
    */
   readonly holding?: Hold;
   /**
-   * Whether `get` sees the transaction's earlier `put` and `delete` calls. Default: false, with a process warning the
-   * first time that a key is read after it was written.
+   * Whether `get` sees the transaction's earlier `put` and `delete` calls. With false, it returns what the store had
+   * before the transaction. Default: true.
    */
   readonly readOwnWrites?: boolean;
 }
 
-/** The operations that are available in a transaction. */
+/**
+ * The operations that are available in a transaction. Once its function has returned or thrown, they fail with a
+ * `TransactionEndedError`.
+ */
 export interface Transaction {
   /**
-   * Returns the key's entry. All reads see the same revision of the store. With `readOwnWrites`, a key that this
-   * transaction has put has the new value, and its revisions and version are 0, because it is not committed yet.
+   * Returns the key's entry. All reads see the same revision of the store, and this transaction's earlier writes. A
+   * key that it has put has 0 as its revisions and version, because it is not committed yet.
    */
   get(key: string): Promise<KeyEntry | undefined>;
   put(key: string, value: KvBytes): void;
@@ -73,22 +77,21 @@ class OpenTransaction implements Transaction {
   readonly #read: Map<string, KeyEntry | undefined> = new Map();
   readonly #written: Map<string, Uint8Array | undefined> = new Map();
   readonly #caller: Caller | undefined;
-  readonly #readOwnWrites: boolean | undefined;
+  readonly #readOwnWrites: boolean;
   #revision: Revision | undefined;
-  #hasReturned = false;
+  #hasEnded = false;
 
-  constructor(context: Context, caller: Caller | undefined, readOwnWrites: boolean | undefined) {
+  constructor(context: Context, caller: Caller | undefined, readOwnWrites: boolean) {
     this.#context = context;
     this.#caller = caller;
     this.#readOwnWrites = readOwnWrites;
   }
 
   async get(key: string): Promise<KeyEntry | undefined> {
-    if (this.#written.has(key)) {
+    this.#checkOpen('get', key);
+    if (this.#readOwnWrites && this.#written.has(key)) {
       const value = this.#written.get(key);
-      if (this.#readOwnWrites === true)
-        return value && toKvEntry({ key: encodeText(key), value, createRevision: 0, modRevision: 0, version: 0 });
-      if (this.#readOwnWrites !== false) warnOfStaleRead(this.#context, key);
+      return value && toKvEntry({ key: encodeText(key), value, createRevision: 0, modRevision: 0, version: 0 });
     }
     if (!this.#read.has(key)) {
       const kv = await this.#fetch(key).catch((error: unknown) => {
@@ -110,24 +113,29 @@ class OpenTransaction implements Transaction {
   }
 
   put(key: string, value: KvBytes): void {
-    this.#write(key, toKvBytes(value));
+    this.#checkOpen('put', key);
+    this.#written.set(key, toKvBytes(value));
   }
 
   delete(key: string): void {
-    this.#write(key, undefined);
+    this.#checkOpen('delete', key);
+    this.#written.set(key, undefined);
   }
 
-  #write(key: string, value: Uint8Array | undefined): void {
-    if (!this.#hasReturned) return void this.#written.set(key, value);
-    this.#context.warnOnce(
-      'late write',
-      `a write to ${JSON.stringify(key)} was dropped, because its transaction's function had already returned: await all work inside that function`,
-    );
+  /** Makes all further reads and writes fail. */
+  end(): void {
+    this.#hasEnded = true;
+  }
+
+  #checkOpen(method: string, key: string): void {
+    if (this.#hasEnded)
+      throw new TransactionEndedError(
+        `${method}(${JSON.stringify(key)}) was called after its transaction's function had ended: await all work inside that function`,
+      );
   }
 
   /** Resolves with undefined on success, and otherwise with the key that another writer has changed. */
   async commit(holding: Hold | undefined): Promise<string | undefined> {
-    this.#hasReturned = true;
     if (this.#written.size === 0) return undefined;
     const compares = [...this.#read].map(([key, entry]) => unchanged(this.#context.key(key), entry?.modRevision ?? 0));
     const operations = [...this.#written].map(([key, value]): StoreOperation => {
@@ -149,13 +157,6 @@ class OpenTransaction implements Transaction {
     if (succeeded) return undefined;
     return read.find(([, entry], at) => entry?.modRevision !== firstIn(results[at])?.modRevision)?.[0] ?? '';
   }
-}
-
-function warnOfStaleRead(context: Context, key: string): void {
-  context.warnOnce(
-    'stale read',
-    `a transaction read ${JSON.stringify(key)} after writing it, and got the value from before the write; pass { readOwnWrites: true } to get the new value, or false to keep this behavior`,
-  );
 }
 
 export async function transaction<T>(
@@ -185,7 +186,7 @@ interface Progress {
 async function retry<T>(
   context: Context,
   run: (tx: Transaction) => Promise<T> | T,
-  { signal, holding, readOwnWrites, caller }: TransactionOptions & { readonly caller: Caller | undefined },
+  { signal, holding, readOwnWrites = true, caller }: TransactionOptions & { readonly caller: Caller | undefined },
   progress: Progress,
 ): Promise<T> {
   let endTurn: (() => void) | undefined;
@@ -197,7 +198,7 @@ async function retry<T>(
       const tx = new OpenTransaction(context, caller, readOwnWrites);
       let contested: string | undefined;
       try {
-        const result = await run(tx);
+        const result = await runAndEnd(run, tx);
         signal?.throwIfAborted();
         progress.isCommitting = true;
         contested = await tx.commit(holding);
@@ -216,6 +217,14 @@ async function retry<T>(
   } finally {
     progress.hasEnded = true;
     endTurn?.();
+  }
+}
+
+async function runAndEnd<T>(run: (tx: Transaction) => Promise<T> | T, tx: OpenTransaction): Promise<T> {
+  try {
+    return await run(tx);
+  } finally {
+    tx.end();
   }
 }
 

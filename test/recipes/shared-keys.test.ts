@@ -1,7 +1,10 @@
 /** Tests the recipes for shared keys, including transactions, watches, ephemeral keys, counters and queues. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import fc from 'fast-check';
+import type { Transaction } from '../../src/recipes.ts';
 import type { KeyChange } from '../../src/recipes/follow.ts';
+import { budget } from '../budget.ts';
 import { FakeWorld, settled, TTL_MS } from './fake-world.ts';
 
 describe('transactions', () => {
@@ -24,37 +27,70 @@ describe('transactions', () => {
     assert.equal(await processes[0]?.shared.counter('ids').get(), 30);
   });
 
-  for (const [options, left, warnings] of [
-    [{ readOwnWrites: true }, '5', 0],
-    [{ readOwnWrites: false }, '8', 0],
-    [{}, '8', 1],
+  for (const [options, left] of [
+    [{}, '100'],
+    [{ readOwnWrites: true }, '100'],
+    [{ readOwnWrites: false }, '130'],
   ] as const)
-    it(`leave ${left} of 10 after taking 3 and 2, with ${JSON.stringify(options)}`, async (t) => {
+    it(`leave ${left} after subtracting 30 from 100 and adding 30, with ${JSON.stringify(options)}`, async () => {
       await using world = new FakeWorld();
       const { shared } = world.start();
-      const warned = t.mock.method(process, 'emitWarning', () => undefined);
-      for (const key of ['apples', 'pears']) {
-        await shared.transaction((tx) => tx.put(key, '10'));
-        await shared.transaction(async (tx) => {
-          for (const count of [3, 2]) tx.put(key, `${Number((await tx.get(key))?.text) - count}`);
-        }, options);
-        assert.equal((await shared.transaction((tx) => tx.get(key)))?.text, left);
-      }
-      assert.equal(warned.mock.calls.filter((call) => /readOwnWrites/.test(`${call.arguments[0]}`)).length, warnings);
+      await shared.transaction((tx) => tx.put('balance', '100'));
+      await shared.transaction(async (tx) => {
+        for (const step of [-30, 30]) tx.put('balance', `${Number((await tx.get('balance'))?.text) + step}`);
+      }, options);
+      assert.equal((await shared.transaction((tx) => tx.get('balance')))?.text, left);
     });
+
+  it('behave like a map, for any sequence of reads and writes', async () => {
+    const step = fc.tuple(fc.constantFrom('get', 'put', 'delete'), fc.constantFrom('a', 'b', 'a/b'), fc.string());
+    const property = fc.asyncProperty(fc.array(fc.array(step), { maxLength: 4 }), async (transactions) => {
+      await using world = new FakeWorld();
+      const { shared } = world.start();
+      const expected = new Map<string, string>();
+      for (const steps of transactions)
+        await shared.transaction(async (tx) => {
+          for (const [kind, key, value] of steps) {
+            if (kind === 'get') assert.equal((await tx.get(key))?.text, expected.get(key));
+            else tx[kind](key, value);
+            if (kind === 'put') expected.set(key, value);
+            if (kind === 'delete') expected.delete(key);
+          }
+        });
+      const stored = (await shared.sync('')).entries().map(({ keyText, text }) => [keyText, text] as const);
+      assert.deepEqual(new Map(stored), expected);
+    });
+    await fc.assert(property, { numRuns: budget({ quick: 30, full: 300, long: 3_000 }) });
+  });
+
+  it('cannot be used once their function has returned, thrown or been repeated', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    const ended: Transaction[] = [];
+    await assert.rejects(shared.transaction((tx) => ended.push(tx) && assert.fail('no')));
+    await shared.transaction(async (tx) => {
+      tx.put('x', `${(await tx.get('x'))?.text}!`);
+      if (ended.push(tx) === 2) await shared.transaction((other) => other.put('x', 'other'));
+    });
+    assert.equal(ended.length, 3);
+    const error = { code: 'FUNK_TRANSACTION_ENDED', message: /\("x"\) was called after/ };
+    for (const tx of ended) {
+      assert.throws(() => tx.put('x', 'late'), error);
+      assert.throws(() => tx.delete('x'), error);
+      await assert.rejects(tx.get('x'), error);
+    }
+    assert.equal((await shared.transaction((tx) => tx.get('x')))?.text, 'other!');
+  });
 
   it('return keys that they accept, and see their own deletions and empty values', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     await shared.transaction((tx) => tx.put('a/b', '1'));
-    const [deleted, empty] = await shared.transaction(
-      async (tx) => {
-        tx.delete((await tx.get('a/b'))?.keyText ?? assert.fail());
-        tx.put('a/c', '');
-        return [await tx.get('a/b'), await tx.get('a/c')];
-      },
-      { readOwnWrites: true },
-    );
+    const [deleted, empty] = await shared.transaction(async (tx) => {
+      tx.delete((await tx.get('a/b'))?.keyText ?? assert.fail());
+      tx.put('a/c', '');
+      return [await tx.get('a/b'), await tx.get('a/c')];
+    });
     assert.deepEqual([deleted, empty?.keyText, empty?.text], [undefined, 'a/c', '']);
     assert.equal(await shared.transaction((tx) => tx.get('a/b')), undefined);
   });
