@@ -182,9 +182,10 @@ export class Coordination implements AsyncDisposable {
 
   /**
    * Runs a named job once across all processes. Resolves when the job has completed, whether in this process or another
-   * one, and even if it completed earlier, unless that result has expired.
+   * one, and even if it completed earlier, unless that result has expired. If the job returns something that cannot be
+   * stored, it still counts as completed, and every call rejects with a `ResultNotStoredError`.
    */
-  once(name: string, job: OnceJob, options?: OnceOptions): Promise<OnceResult> {
+  once<Result = string | void>(name: string, job: OnceJob<Result>, options?: OnceOptions): Promise<OnceResult<Result>> {
     return this.#context.outlastStop(options, once(this.#context, name, job, options), `once ${name}`);
   }
 

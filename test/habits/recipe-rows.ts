@@ -7,6 +7,7 @@ import {
   type Hold,
   type Queue,
   type QueuePutOptions,
+  ResultNotStoredError,
   type WaitOptions,
 } from '../../src/recipes.ts';
 import type { OrderedWrites, Row, Table } from './habits.ts';
@@ -212,13 +213,16 @@ function serve({ shared }: Subject, name: string, callback: () => unknown): Prom
   });
 }
 
+const NOT_STORED = /has completed and does not run again, but its result could not be stored/;
+
 const JOB_ROWS: readonly Row<Subject>[] = [
   {
     methods: ['Coordination.once'],
     use: async ({ shared }, name, options, index) =>
       assert.equal((await shared.once(name + (index >> 1), () => 'result', options)).result, 'result'),
-    call: ({ shared }, name, callback, index) => shared.once(name + index, callback as () => void),
+    call: ({ shared }, name, callback, index) => shared.once(name + index, callback),
     preserves: ['thrown'],
+    refusal: NOT_STORED,
   },
   {
     methods: ['Coordination.deleteSchedule'],
@@ -230,16 +234,18 @@ const JOB_ROWS: readonly Row<Subject>[] = [
       await using other = connect();
       await other.once(name + index, () => undefined, options);
     },
-    call: async ({ shared, connect, warnings }, name, callback, index) => {
+    call: async ({ shared, connect }, name, callback, index) => {
       await using other = connect();
-      const { result } = await other.once(name + index, callback as () => void);
-      const second = await shared.once(name + index, callback as () => void);
-      const warning = warnings.find((text) => text.includes(`${name + index} `));
-      assert.ok(!second.ranHere && (second.result === result || warning?.includes('its result was not preserved')));
+      const { result } = await other.once(name + index, callback).catch(async (error: unknown) => {
+        if (error instanceof ResultNotStoredError) await assert.rejects(shared.once(name + index, callback), error);
+        throw error;
+      });
+      assert.deepEqual(await shared.once(name + index, callback), { ranHere: false, result });
       return result;
     },
     preserves: ['returned', 'thrown'],
-    isSame: (received, original) => isDeepStrictEqual(received ?? '', original ?? ''),
+    refusal: NOT_STORED,
+    isSame: (received, original) => isDeepStrictEqual(received, original === undefined ? '' : original),
   },
   {
     methods: ['Coordination.singleton', 'Singleton.held', 'Singleton.stop'],
@@ -378,9 +384,7 @@ export const RECIPES: Table<Subject> = {
     await shared.close().finally(restore);
     // Some cases make jobs fail, which an embedded node reports if the table runs for long enough.
     assert.deepEqual(
-      warnings.filter(
-        (text) => !/^onError of|result was not preserved|new dead letters|latest run has failed/.test(text),
-      ),
+      warnings.filter((text) => !/^onError of|new dead letters|latest run has failed/.test(text)),
       [],
     );
   },

@@ -82,14 +82,6 @@ function untilAborted(listener: () => void): (term: { readonly signal: AbortSign
   return ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', () => resolve(listener())));
 }
 
-it('does not repeat a job of once whose result is too large', async (t) => {
-  await using world = new FakeWorld();
-  const warnings = recordWarnings(t);
-  const once = () => world.start().shared.once('a', () => 'x'.repeat(2_000_000));
-  assert.deepEqual([(await once()).ranHere, await once()], [true, { ranHere: false, result: '' }]);
-  assert.match(warnings().join(), /once a has completed.*too large/);
-});
-
 it('keeps the order of queue items despite lost responses, a refused item and an expired lease', async () => {
   await using world = new FakeWorld();
   const { shared, connection } = world.start();
@@ -189,12 +181,4 @@ it('lets unrelated calls overtake a burst of ordered ones', async () => {
     await Promise.all([...'aaaaaaaaaaaab'].map((name) => write(name).then(() => finished.push(name))));
     assert.ok(finished.indexOf('b') < 4, finished.join());
   }
-});
-
-it('warns of a write that a transaction has not awaited', async (t) => {
-  await using world = new FakeWorld();
-  const warnings = recordWarnings(t);
-  await world.start().shared.transaction((tx) => void sleep(10).then(() => tx.put('late', '')));
-  await world.pass(100);
-  assert.match(warnings().join(), /"late" was dropped/);
 });

@@ -2,11 +2,12 @@
 import { type Check, optional, wholeNumber } from '../../base/arguments.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import type { Context } from '../context.ts';
-import { StoreRefusedError } from '../errors.ts';
+import { ResultNotStoredError, StoreRefusedError } from '../errors.ts';
 import { type Hold, toLostError, type Term } from '../hold.ts';
+import { formatProblem, formatResult, parseOnceRecord } from './once-record.ts';
 import { sharedTimer } from './shared-timers.ts';
 import { takeTurn } from './wait-queue.ts';
-import { created, decodeText, encodeText, putting, reading } from '../store/store.ts';
+import { created, putting, reading } from '../store/store.ts';
 import { WAIT_CHECKS, Waiting, type WaitOptions } from '../waiting.ts';
 
 const EXPIRY_MS_MIN = 1_000;
@@ -24,27 +25,39 @@ export const ONCE_OPTIONS: Check = optional(
   optionFields({ ...WAIT_CHECKS, expireAfterMs: optional(wholeNumber(EXPIRY_MS_MIN, EXPIRY_MS_MAX)) }),
 );
 
-export interface OnceResult {
+export interface OnceResult<Result = string> {
   /** Whether this call ran the job. */
   readonly ranHere: boolean;
   /**
-   * What the job returned, or an empty string if it returned nothing. Only strings are stored, so other calls get an
-   * empty string in place of another value, or of a string that is too large to store.
+   * A copy of what the job returned, or an empty string if it returned nothing. It is the same for every call, and can
+   * contain JSON values, `Map`, `Set`, `Date`, bigints and bytes.
    */
-  readonly result: string;
+  readonly result: Result extends void ? string : Result;
 }
 
-export type OnceJob = (term: Term) => Promise<string | void> | string | void;
+export type OnceJob<Result = string | void> = (term: Term) => Promise<Result> | Result;
 
 /** The options limit the wait for the job. Once the job has started here, the call waits for it and for its record. */
-export async function once(context: Context, name: string, job: OnceJob, options?: OnceOptions): Promise<OnceResult> {
+export async function once<Result>(
+  context: Context,
+  name: string,
+  job: OnceJob<Result>,
+  options?: OnceOptions,
+): Promise<OnceResult<Result>> {
   const keyPrefix = context.keyPrefix('once', name);
   const doneKey = `${keyPrefix}done`;
   const what = `once ${name}`;
   const waiting = new Waiting(context, options);
-  const readResult = async (): Promise<OnceResult | undefined> => {
+  const toResult = (record: Uint8Array, ranHere: boolean): OnceResult<Result> => {
+    const parsed = parseOnceRecord(record);
+    if ('result' in parsed) return { ranHere, result: parsed.result as OnceResult<Result>['result'] };
+    throw new ResultNotStoredError(
+      `${what} has completed and does not run again, but its result could not be stored (${parsed.problem}). To give later calls a result, write a string to the key ${JSON.stringify(doneKey)}`,
+    );
+  };
+  const readResult = async (): Promise<OnceResult<Result> | undefined> => {
     const [done] = (await waiting.read(what, reading(doneKey))).kvs;
-    return done && { ranHere: false, result: decodeText(done.value) };
+    return done && toResult(done.value, false);
   };
   const before = await readResult();
   if (before !== undefined) return before;
@@ -61,24 +74,25 @@ export async function once(context: Context, name: string, job: OnceJob, options
     const meanwhile = await readResult();
     if (meanwhile !== undefined) return meanwhile;
     mustRun = true;
-    return await run(context, job, turn, doneKey, options?.expireAfterMs);
+    return toResult(await run(context, job, turn, doneKey, options?.expireAfterMs), true);
   } finally {
     endWork();
     await (mustRun ? turn.release() : waiting.cleanUp(turn.release()));
   }
 }
 
-/** A job that has completed is recorded whatever it returns, because it would otherwise run again. */
+/** Resolves with the job's record. It is written whatever the job returns, because the job would otherwise run again. */
 async function run(
   context: Context,
-  job: OnceJob,
+  job: OnceJob<unknown>,
   turn: Hold,
   doneKey: string,
   expireAfterMs: number | undefined,
-): Promise<OnceResult> {
-  let returned: unknown;
+): Promise<Uint8Array> {
+  let record: Uint8Array;
   try {
-    returned = (await job(turn)) ?? '';
+    const returned = await job(turn);
+    record = formatResult(returned === undefined ? '' : returned);
   } catch (error) {
     context.onApplicationError(error);
     throw error;
@@ -86,26 +100,14 @@ async function run(
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
   const lease = expireAfterMs === undefined ? undefined : await sharedTimer(context, expireAfterMs);
-  const record = async (text: string, problem: string): Promise<OnceResult> => {
-    const value = encodeText(text);
-    if (!(await context.write([created(turn.key, turn.token)], [putting(doneKey, value, lease)])))
-      throw toLostError(turn);
-    if (decodeText(value) !== returned)
-      context.warnOnce(
-        'once result',
-        `once ${turn.name} has completed, but its result was not preserved for other calls: ${problem}`,
-      );
-    return { ranHere: true, result: returned as string };
+  const write = async (value: Uint8Array): Promise<Uint8Array> => {
+    if (await context.write([created(turn.key, turn.token)], [putting(doneKey, value, lease)])) return value;
+    throw toLostError(turn);
   };
-  const text = typeof returned === 'string' || Buffer.isBuffer(returned) ? returned.toString() : '';
-  const problem =
-    typeof returned === 'string'
-      ? 'it contains an unpaired surrogate'
-      : `its type is ${typeof returned}; return nothing or a string, such as JSON.stringify(value)`;
   try {
-    return await record(text, problem);
+    return await write(record);
   } catch (error) {
-    if (!(error instanceof StoreRefusedError) || text === '') throw error;
-    return await record('', error.message);
+    if (!(error instanceof StoreRefusedError) || record.length === 0) throw error;
+    return await write(formatProblem(error));
   }
 }
