@@ -11,7 +11,7 @@ const CONFLICT_BACKOFF_MS_MAX = 1_000;
 export interface RetryOptions {
   /**
    * The number of failed attempts after which the work is abandoned. Default: 10 for a queue. For a schedule, it is 5
-   * with `catchUp` and 1 otherwise.
+   * with `catchUp: true` and 1 otherwise.
    */
   readonly maxAttempts?: number;
   /**

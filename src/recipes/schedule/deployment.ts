@@ -147,11 +147,12 @@ function plannedTimes(own: Timetable, plan: () => Plan): Timetable {
 function unfinishedTimes({ record, since }: PastRuns, stored: StoredDeployment | undefined, now: number): number[] {
   const after = record === undefined ? (since ?? now) : finishedUpTo(record);
   const previous = stored && previousTimes(stored);
-  const times = [...(previous?.between(after, now, MISSED_MAX).map(Number) ?? []), previous?.newest(after, now)];
+  const times = [...(previous?.between(after, now, MISSED_MAX + 1).map(Number) ?? []), previous?.newest(after, now)];
   const known = [...times, record?.at, ...(stored?.earlier ?? []), stored?.next];
   const unfinished = known.filter(isInteger).filter((at) => at > after && at <= now);
   const sorted = [...new Set(unfinished)].sort((a, b) => a - b);
-  return sorted.filter((_, index) => index < MISSED_MAX || index === sorted.length - 1);
+  // One time beyond the limit shows that the list is incomplete.
+  return sorted.filter((_, index) => index <= MISSED_MAX || index === sorted.length - 1);
 }
 
 function previousTimes(stored: StoredDeployment): Timetable | undefined {

@@ -48,7 +48,7 @@ export interface ScheduleState {
   readonly record: RunRecord | undefined;
   /** The revision of the record's last change, or 0 if there is no record. */
   readonly recordRevision: Revision;
-  /** The time at which a schedule with `catchUp` was first registered. It is kept until the first run. */
+  /** The time at which the schedule was first registered. It is kept until the first run. */
   readonly since: number | undefined;
   /** The fencing token for the run in progress, or 0 if there is none. */
   readonly runningToken: Revision;

@@ -24,8 +24,8 @@ const CUT_OFF = 'was aborted by close(), and is not repeated: to let it finish, 
 /** The interval at which a waiting process checks whether its clock has been changed. */
 const CLOCK_CHECK_MS = 1_000;
 /**
- * Without `catchUp`, a run that cannot start within this time is skipped. Time spent waiting for the previous run does
- * not count.
+ * Unless `catchUp` is true, a run that cannot start within this time is skipped. Time spent waiting for the previous
+ * run does not count.
  */
 const LATE_MS_MAX = 3_600_000;
 /** The minimum interval between a process's writes of its timetable, apart from those in its claims. */
@@ -41,6 +41,8 @@ export interface Run extends Term {
    * are listed.
    */
   readonly missed: readonly Date[];
+  /** Whether more times were missed than `missed` lists. */
+  readonly hasMoreMissed: boolean;
   /** The attempt number, which is 1 for the first attempt at this scheduled time. */
   readonly attempt: number;
 }
@@ -48,13 +50,14 @@ export interface Run extends Term {
 export type ScheduledJob = (run: Run) => Promise<void> | void;
 
 /**
- * Options for a schedule. `maxAttempts` defaults to 5 with `catchUp`, and to 1 without it. Retries stop when the next
- * scheduled time arrives.
+ * Options for a schedule. `maxAttempts` defaults to 5 with `catchUp: true`, and to 1 otherwise. Retries stop when the
+ * next scheduled time arrives.
  */
 export interface ScheduleOptions extends RetryOptions {
   /**
-   * If true, the most recently missed run is started immediately, and a run that failed or was aborted is retried.
-   * Default: false.
+   * If true, the latest scheduled time that has passed is run however late it is, and a run that failed or was aborted
+   * is retried. If false, a process never runs a time from before it started. Default: a time that passed while no
+   * process was running is run up to an hour late.
    */
   readonly catchUp?: boolean;
   /** The IANA time zone for a cron expression, such as `Europe/Berlin`. Default: UTC. */
@@ -90,10 +93,12 @@ export class Schedule implements AsyncDisposable {
   readonly #stopped: AbortController = new AbortController();
   readonly #done: Promise<void>;
   /**
-   * Scheduled times up to this one are not due in this process, because they passed before the schedule started or have
-   * already been handled.
+   * This process does not wait for scheduled times up to this one, because they passed before the schedule started or
+   * have already been handled.
    */
   #handledUpTo: number;
+  /** Whether a time up to `#handledUpTo` is still due if the store shows that no process has run it. */
+  #looksBack: boolean;
   /** The time at which this process started the schedule or last detected a clock jump. */
   #steadySince: number;
   /** The time at which this process last finished waiting for a run to end. */
@@ -128,6 +133,7 @@ export class Schedule implements AsyncDisposable {
     this.#reportStall = stallReporter(context, `schedule ${name}`, options.onError);
     this.#arbiter = new RunArbiter(context, this.#report);
     this.#handledUpTo = now;
+    this.#looksBack = options.catchUp !== false;
     this.#steadySince = this.#handledUpTo;
     const { work } = context;
     if (work.stopping.aborted) this.#closed.abort();
@@ -144,8 +150,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Returns the scheduled runs whose latest attempt failed or was aborted, in any process. It returns at most the 100
-   * most recent ones, oldest first.
+   * Returns the scheduled runs whose latest attempt failed or was aborted, in any process. The store keeps the 100
+   * most recent ones, and they are returned oldest first.
    */
   failed(): Promise<FailedRun[]> {
     return this.#context.outlastCleanup(this.#keys.failed());
@@ -227,8 +233,9 @@ export class Schedule implements AsyncDisposable {
       if (await this.#keys.markAborted(state, record, why)) this.#reportFailure(record, why);
       return;
     }
-    if (record === undefined && state.since === undefined && this.#options.catchUp === true && !isDeleted)
-      return await this.#keys.register(state, this.#handledUpTo);
+    if (record === undefined && state.since === undefined && this.#looksBack && !isDeleted)
+      // A process that does not look back records only its timetable.
+      return await this.#keys.register(state, Math.min(this.#handledUpTo, state.deployment?.since ?? now));
     const due = await this.#findDue(state, now);
     if (due !== undefined) return await this.#start(state, due);
     const retryInMs = record === undefined ? Number.POSITIVE_INFINITY : this.#untilRetry(record, now);
@@ -290,9 +297,8 @@ export class Schedule implements AsyncDisposable {
   /** Returns the scheduled time that this process should run now, if there is one. */
   async #findDue({ record, since }: ScheduleState, now: number): Promise<number | undefined> {
     const awaited = this.#times.newest(this.#handledUpTo, now);
-    if (record === undefined)
-      return awaited ?? (this.#options.catchUp === true ? this.#times.newest(since ?? now, now) : undefined);
-    const ranUpTo = this.#options.catchUp === true ? spanBefore(record.history, now)?.[1] : undefined;
+    if (record === undefined) return awaited ?? (this.#looksBack ? this.#times.newest(since ?? now, now) : undefined);
+    const ranUpTo = this.#looksBack ? spanBefore(record.history, now)?.[1] : undefined;
     const at = awaited ?? (ranUpTo === undefined ? undefined : this.#times.newest(ranUpTo, now));
     if (at === undefined) return undefined;
     const periodMs = this.#periodAfter(record);
@@ -313,17 +319,24 @@ export class Schedule implements AsyncDisposable {
   }
 
   async #start(state: ScheduleState, at: number): Promise<void> {
-    const lateMs = this.#context.clocks.wall() - Math.max(at, this.#busyUntil);
+    // After an outage, a new process waits for the lease of a run that ended long ago, which has not delayed this one.
+    const isAfterOutage = at <= this.#steadySince && state.record?.state === 'aborted';
+    const lateMs = this.#context.clocks.wall() - (isAfterOutage ? at : Math.max(at, this.#busyUntil));
     if (this.#options.catchUp !== true && lateMs > LATE_MS_MAX) {
-      this.#handledUpTo = at;
+      this.#markHandled(at);
       const late = `it would have started ${formatDuration(lateMs)} late`;
       return this.#report(new WorkFailedError(`${this.#describe(at)} was skipped: ${late}`));
     }
     const before = spanBefore(state.record?.history ?? [], at)?.[1];
     const joinsFrom = before !== undefined && this.#times.next(before) === at ? before : this.#steadySince;
     const attempt = await this.#keys.claim(state, at, joinsFrom, this.#deployment.toStored(state, at));
-    if (attempt !== undefined) this.#handledUpTo = Math.max(this.#handledUpTo, at);
+    if (attempt !== undefined) this.#markHandled(at);
     await this.#work(attempt);
+  }
+
+  #markHandled(at: number): void {
+    this.#handledUpTo = Math.max(this.#handledUpTo, at);
+    this.#looksBack = this.#options.catchUp === true;
   }
 
   async #work(attempt: Attempt | undefined): Promise<void> {
@@ -371,8 +384,9 @@ export class Schedule implements AsyncDisposable {
     this.#terms = [...kept, term];
     this.#runningAt = record.at;
     try {
-      const missed = this.#times.between(record.missedAfter, record.at, MISSED_MAX);
-      const run = term.addTo({ at: new Date(record.at), missed, attempt: record.attempt });
+      const missed = this.#times.between(record.missedAfter, record.at, MISSED_MAX + 1);
+      const hasMoreMissed = missed.splice(MISSED_MAX).length > 0;
+      const run = term.addTo({ at: new Date(record.at), missed, hasMoreMissed, attempt: record.attempt });
       await this.#job.call(undefined, run);
       if (!term.mayHaveEndedEarly) return { state: 'done' };
     } catch (error) {

@@ -10,6 +10,7 @@ import { type FakeProcess, FakeWorld } from '../fake-world.ts';
 const HOUR = 3_600_000;
 const START = Date.UTC(2030, 0, 1);
 const CATCH_UP = { catchUp: true };
+const CATCH_UP_CHOICES: readonly ScheduleOptions[] = [CATCH_UP, { catchUp: false }, {}];
 
 const hourOf = (date: Date): number => (date.getTime() - START) / HOUR;
 const daily = (...hours: number[]): string => `0 ${hours.join()} * * *`;
@@ -66,13 +67,13 @@ describe('a changed timetable', () => {
     ['a time zone', daily(3), daily(3), { timezone: 'Atlantic/Azores' }, 28],
     ['another object', dailyObject(3), dailyObject(4), {}, 28],
   ] as const)
-    for (const catchUp of [true, false])
-      it(`applies from its deployment: ${what}, catchUp ${catchUp}`, async () => {
+    for (const catchUp of CATCH_UP_CHOICES)
+      it(`applies from its deployment: ${what}, ${JSON.stringify(catchUp)}`, async () => {
         await using trial = new Trial();
-        const old = await trial.start(before, { catchUp });
+        const old = await trial.start(before, catchUp);
         await trial.reach(10);
         await old.stop();
-        await trial.start(after, { catchUp, ...options });
+        await trial.start(after, { ...catchUp, ...options });
         await trial.reach(next);
         assert.deepEqual(trial.runs, [[3], [next]]);
       });
@@ -153,27 +154,32 @@ describe('a changed timetable', () => {
   it('runs exactly the times of the live processes, through any deployments and rollbacks', async () => {
     const tables = [[1, 5, 9], [2, 5, 10], [3, 4, 7, 11], [6]];
     const step = fc.record({ table: fc.nat(tables.length - 1), overlap: fc.nat(2), hours: fc.nat(3) });
-    const property = fc.asyncProperty(fc.array(step, { maxLength: 6 }), fc.boolean(), async (steps, catchUp) => {
-      await using trial = new Trial();
-      const expected: number[][] = [];
-      let now = 0.5;
-      const pass = async (hours: number, live: readonly number[]): Promise<void> => {
-        for (let hour = Math.ceil(now); hour < now + hours; hour++) if (live.includes(hour % 24)) expected.push([hour]);
-        now += hours;
+    const property = fc.asyncProperty(
+      fc.array(step, { maxLength: 6 }),
+      fc.constantFrom(...CATCH_UP_CHOICES),
+      async (steps, catchUp) => {
+        await using trial = new Trial();
+        const expected: number[][] = [];
+        let now = 0.5;
+        const pass = async (hours: number, live: readonly number[]): Promise<void> => {
+          for (let hour = Math.ceil(now); hour < now + hours; hour++)
+            if (live.includes(hour % 24)) expected.push([hour]);
+          now += hours;
+          await trial.reach(now);
+        };
         await trial.reach(now);
-      };
-      await trial.reach(now);
-      let previous: { readonly hours: number[]; stop(): Promise<void> } | undefined;
-      for (const { table, overlap, hours } of steps) {
-        const own = tables[table] as number[];
-        const schedule = await trial.start(daily(...own), { catchUp });
-        await pass(overlap, [...own, ...(previous?.hours ?? [])]);
-        await previous?.stop();
-        await pass(hours, own);
-        previous = { hours: own, stop: () => schedule.stop() };
-      }
-      assert.deepEqual(trial.runs, expected);
-    });
+        let previous: { readonly hours: number[]; stop(): Promise<void> } | undefined;
+        for (const { table, overlap, hours } of steps) {
+          const own = tables[table] as number[];
+          const schedule = await trial.start(daily(...own), catchUp);
+          await pass(overlap, [...own, ...(previous?.hours ?? [])]);
+          await previous?.stop();
+          await pass(hours, own);
+          previous = { hours: own, stop: () => schedule.stop() };
+        }
+        assert.deepEqual(trial.runs, expected);
+      },
+    );
     await fc.assert(property, { numRuns: budget({ quick: 15, full: 300, long: 3_000 }) });
   });
 });

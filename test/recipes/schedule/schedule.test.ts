@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
+import fc from 'fast-check';
 import { binaryText, utf8 } from '../../../src/base/bytes.ts';
 import type { Run, Schedule, ScheduledJob, ScheduleOptions } from '../../../src/recipes.ts';
 import { putting } from '../../../src/recipes/store/store.ts';
+import { budget } from '../../budget.ts';
 import { type FakeProcess, FakeWorld, TTL_MS } from '../fake-world.ts';
 
 const SECOND = 1_000;
@@ -392,19 +394,120 @@ describe('scheduled times', () => {
 });
 
 describe('a schedule that is down at its first scheduled times', () => {
-  for (const catchUp of [true, false])
-    it(`${catchUp ? 'runs the latest with' : 'skips them without'} catchUp`, async () => {
+  for (const [options, expected] of [
+    [{}, [[2, 1]]],
+    [{ catchUp: true }, [[2, 1]]],
+    [{ catchUp: false }, []],
+  ] as const)
+    it(`${expected.length > 0 ? 'runs the latest' : 'skips them'} with ${JSON.stringify(options)}`, async () => {
       await using world = new FakeWorld();
       const runs: number[][] = [];
       for (const downMs of [20_000, 130_000, 0, 0]) {
         const { shared } = world.start();
-        shared.schedule('s', '* * * * *', ({ at, missed }) => void runs.push([at.getUTCMinutes(), missed.length]), {
-          catchUp,
-        });
+        const job: ScheduledJob = ({ at, missed }) => void runs.push([at.getUTCMinutes(), missed.length]);
+        shared.schedule('s', '* * * * *', job, options);
         await world.pass(1_000, 1_000);
         await shared.close();
         world.block(downMs);
       }
-      assert.deepEqual(runs, catchUp ? [[2, 1]] : []);
+      assert.deepEqual(runs, expected);
+    });
+});
+
+describe('a time that passed while no process was running', () => {
+  const DAILY = '0 3 * * *';
+  const timesOf = ({ runs }: Trial): number[] => runs.map(({ at }) => at);
+
+  /** Starts two processes at the given time. */
+  async function restartAt(trial: Trial, ms: number): Promise<void> {
+    trial.world.block(START + ms - Date.now());
+    for (const by of ['b', 'c']) trial.join(by);
+    await trial.pass(2 * TTL_MS);
+  }
+
+  for (const lateMs of [2 * SECOND, 59 * MINUTE, 61 * MINUTE])
+    it(`is ${lateMs < HOUR ? 'run once' : 'reported and skipped'} after ${lateMs / SECOND} s`, async () => {
+      await using trial = new Trial(DAILY);
+      const a = trial.join('a');
+      await trial.reach(3 * HOUR);
+      await a.shared.close();
+      await restartAt(trial, DAY + 3 * HOUR + lateMs);
+      await trial.reach(2 * DAY + 3 * HOUR);
+      const isRun = lateMs < HOUR;
+      assert.deepEqual(timesOf(trial), [3 * HOUR, ...(isRun ? [DAY + 3 * HOUR] : []), 2 * DAY + 3 * HOUR]);
+      assert.deepEqual(trial.runs.at(-1)?.missed, isRun ? [] : [DAY + 3 * HOUR]);
+      assert.deepEqual(
+        trial.errors.map((error) => /02T03:00:00.000Z was skipped/.test(error)),
+        isRun ? [] : [true, true],
+      );
+    });
+
+  it('is not run if it is older than the schedule, even after a restart', async () => {
+    await using trial = new Trial(DAILY);
+    await restartAt(trial, 3 * HOUR + SECOND);
+    await restartAt(trial, 3 * HOUR + MINUTE);
+    assert.deepEqual([trial.runs, trial.errors], [[], []]);
+  });
+
+  it('is run if it is the first one, and only the timetable has been recorded', async () => {
+    await using trial = new Trial(DAILY);
+    const { shared } = trial.world.start();
+    shared.schedule('s', DAILY, throws, { catchUp: false });
+    await trial.pass(SECOND);
+    await shared.close();
+    await restartAt(trial, 3 * HOUR + SECOND);
+    assert.deepEqual(timesOf(trial), [3 * HOUR]);
+  });
+
+  for (const [when, ms] of [
+    ['within the hour', 3 * HOUR + MINUTE],
+    ['five hours after the next time', DAY + 8 * HOUR],
+  ] as const)
+    it(`starts no run if the last one crashed, and the store is restarted ${when}`, async () => {
+      await using trial = new Trial(DAILY);
+      const a = trial.join('a', () => new Promise(() => undefined));
+      await trial.reach(3 * HOUR);
+      a.connection.isCut = true;
+      // A restarted store renews the leases, so the run still seems to be in progress.
+      const restart = trial.world.store.backup();
+      trial.world.block(START + ms - Date.now());
+      restart();
+      await restartAt(trial, ms);
+      assert.deepEqual(timesOf(trial), [3 * HOUR]);
+    });
+
+  it('is run exactly if it is the latest and less than an hour old, through any restarts', async () => {
+    const minutes = fc.integer({ min: 1, max: 300 });
+    const property = fc.asyncProperty(fc.array(fc.tuple(minutes, minutes), { maxLength: 6 }), async (periods) => {
+      await using trial = new Trial('0 0/2 * * *');
+      const expected = new Set<number>();
+      let minute = 0.5;
+      for (const [up, down] of periods) {
+        trial.world.block(START + minute * MINUTE - Date.now());
+        const processes = [trial.join('a'), trial.join('b')];
+        await trial.pass(SECOND);
+        for (let due = 120; due < minute + up; due += 120) {
+          if (due > minute - 60) expected.add(due * MINUTE);
+          if (due > minute) await trial.reach(due * MINUTE);
+        }
+        for (const { schedule } of processes) await schedule.close();
+        minute += up + down;
+      }
+      assert.deepEqual(timesOf(trial), [...expected]);
+    });
+    await fc.assert(property, { numRuns: budget({ quick: 15, full: 300, long: 3_000 }) });
+  });
+
+  for (const count of [1_000, 1_001])
+    it(`says whether its ${count} predecessors fit in the list of missed times`, async () => {
+      await using trial = new Trial('* * * * *');
+      const a = trial.join('a');
+      await trial.reach(MINUTE);
+      await a.shared.close();
+      trial.world.block((count + 1) * MINUTE);
+      const seen: unknown[] = [];
+      trial.join('b', ({ missed, hasMoreMissed }) => void seen.push(missed.length, hasMoreMissed));
+      await trial.pass(SECOND);
+      assert.deepEqual(seen, [1_000, count > 1_000]);
     });
 });
