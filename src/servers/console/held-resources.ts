@@ -35,7 +35,8 @@ export async function readHeldResources(
     createRevision,
     lease: lease ?? NO_LEASE,
   }));
-  const resources = findResources(keys).slice(0, RESOURCES_MAX);
+  const found = findResources(keys);
+  const resources = found.slice(0, RESOURCES_MAX);
   const leaseIds = resources.flatMap(({ places }) => places.slice(0, WAITERS_MAX).map(({ lease }) => lease));
   const shown = new Set(canReadLeases ? leaseIds : []);
   // A process uses one lease for everything that it holds.
@@ -44,7 +45,8 @@ export async function readHeldResources(
   );
   const described = await Promise.all(resources.map((resource) => describeResource(store, resource, leases)));
   const jobs = await summarizeJobs(read, survey, now, true);
-  return { rooms: described, ...jobs, firstKeys: survey.isComplete ? 0 : SURVEYED_KEYS };
+  const isComplete = survey.isComplete && resources.length === found.length;
+  return { rooms: described, ...jobs, firstKeys: isComplete ? 0 : SURVEYED_KEYS };
 }
 
 interface LeaseTime {
