@@ -101,6 +101,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'entities/deployments',
   'compat/surface',
   'compat/data-sets',
+  'compat/shared-queue',
   'compat/stopping',
   'recipes/stop-errors',
   'e2e/security/misspelled-credentials',

@@ -139,13 +139,17 @@ function addQueueVerbs(funkctl: Command): void {
     });
   ofQueue('failed', "list a queue's dead letters, ordered by ID")
     .option('--after <id>', 'start after this ID')
-    .option('--limit <n>', 'print at most this many items (default: 100)', parseCount)
+    .option('--limit <n>', 'print this many items, and any others with the last ID (default: 100)', parseCount)
     .action(async (namespace: string, name: string, flags: FailedFlags, command) => {
       const { listFailed } = await import('./commands/queues.ts');
       await listFailed({ namespace, name }, flags, globals(command));
     });
   for (const [action, description, aliases] of [
-    ['retry', 'move dead letters to the back of their queue, and reset their attempts', []],
+    [
+      'retry',
+      'move dead letters to the back of their queue, and reset their attempts, unless an unfinished item has the ID',
+      [],
+    ],
     ['remove', 'delete dead letters', ['rm']],
   ] as const)
     ofQueue(action, `${description}; exits with 1 if an ID is not a dead letter`)

@@ -109,6 +109,33 @@ for (const secure of [false, true])
       assert.deepEqual(await queue.counts(), { waiting: 2, active: 0, delayed: 0, failed: 0 });
     });
 
+    it('lists, retries and removes dead letters that have the same ID', async () => {
+      const queue = shared.queue('reused', { maxAttempts: 1, onError: () => undefined });
+      for (const value of ['a1', 'a2', 'a3', 'b1']) {
+        await queue.put(value, { id: value.slice(0, 1) });
+        await (await queue.take()).fail('no');
+      }
+      const page = async (...words: string[]): Promise<unknown[]> => {
+        const { items, more } = await json('failed', 'shop', 'reused', '--limit', '1', ...words);
+        return [...items.map(({ id, value }: Record<string, string>) => `${id} ${value}`).sort(), more];
+      };
+      assert.deepEqual(await page(), ['a a1', 'a a2', 'a a3', true]);
+      assert.deepEqual(await page('--after', 'a'), ['b b1', false]);
+      assert.deepEqual(await json('retry', 'shop', 'reused', 'a'), { retried: ['a'], missing: [], inUse: ['a'] });
+      const refused = await queues('retry', 'shop', 'reused', 'a');
+      assert.deepEqual([refused.code, refused.out], [1, '0 retried\n']);
+      assert.match(refused.err, /has an unfinished item with the ID a: retry/);
+      const item = await queue.take();
+      assert.deepEqual([item.id, item.text], ['a', 'a1']);
+      await item.fail('no');
+      assert.deepEqual(
+        (await queue.failed()).map(({ text, error }) => `${text} ${error}`),
+        ['a2 no', 'a3 no', 'b1 no', 'a1 no'],
+      );
+      assert.equal((await queues('remove', 'shop', 'reused', '--all')).out, '4 removed\n');
+      assert.equal((await node.kv.range({ prefix: 'shop/.queue/reused/errors/' })).count, 0);
+    });
+
     it('records the size of a large item that it retries, which limits the size of a claim', async () => {
       const queue = shared.queue('large', { onError: () => undefined });
       await queue.put(new Uint8Array(100_000), { id: 'a' });

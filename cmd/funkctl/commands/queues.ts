@@ -2,9 +2,13 @@
  * `funkctl queues`: lists the recipes' queues, and lists, retries and removes their dead letters. It uses only the
  * key-value API, so it needs the permissions of `funkctl kv`.
  */
-import type { KeyValue, KvClient } from '../../../src/client.ts';
+import type { KeyValue, KvBytes, KvClient, KvCompareInput, KvOperationInput } from '../../../src/client.ts';
 import { prefixRange } from '../../../src/model/kv/prefix-range.ts';
 import {
+  ASIDE_MARK,
+  asideName,
+  type DeadLetterIdentity,
+  identifyDeadLetter,
   initialAttemptLog,
   type JobName,
   parseJobKey,
@@ -42,6 +46,13 @@ interface StoreCalls {
   readonly call: { readonly timeoutMs: number };
 }
 
+interface DeadLetter extends DeadLetterIdentity {
+  /** Its key in `failed/` and `errors/`. */
+  readonly name: string;
+}
+
+type ChangeOutcome = 'changed' | 'missing' | 'inUse';
+
 export async function listQueues(namespace: string | undefined, options: GlobalOptions): Promise<void> {
   const queues = await withKv(options, async (kv, call) => {
     const found = await findQueues({ kv, call }, namespace === undefined ? '' : `${namespace}/.queue/`);
@@ -57,18 +68,23 @@ export async function listQueues(namespace: string | undefined, options: GlobalO
 export async function listFailed(queue: JobName, flags: FailedFlags, options: GlobalOptions): Promise<void> {
   const prefix = prefixOf(queue);
   const { items, more } = await withKv(options, async (kv, call) => {
-    const key = `${prefix}failed/${flags.after === undefined ? '' : `${flags.after}\0`}`;
+    const failed = `${prefix}failed/`;
+    const key = flags.after === undefined ? failed : endOf(failed + flags.after + ASIDE_MARK);
     const limit = flags.limit || FAILED_LIMIT;
-    const page = await kv.range({ key, end: endOf(`${prefix}failed/`) }, { ...call, limit, keysOnly: true });
+    const page = await kv.range({ key, end: endOf(failed) }, { ...call, limit, keysOnly: true });
     if (page.kvs.length === 0) await noteUnknownQueue({ kv, call }, queue);
-    const read = await mapLimited(page.kvs, async ({ keyText }) => {
-      const id = keyText.slice(`${prefix}failed/`.length);
-      const [item, log] = await Promise.all([kv.get(keyText, call), kv.get(`${prefix}errors/${id}`, call)]);
+    const letters = page.kvs.map((entry) => toDeadLetter(prefix, entry));
+    const last = letters.at(-1);
+    // The next page starts after the last ID, so this one must have all dead letters with that ID.
+    const rest = page.more && last !== undefined ? await listAround({ kv, call }, prefix, last.id) : [];
+    const listed = [...letters, ...rest.filter(({ name }) => name > (last?.name ?? ''))];
+    const read = await mapLimited(listed, async ({ id, name }) => {
+      const [item, log] = await Promise.all([kv.get(failed + name, call), kv.get(`${prefix}errors/${name}`, call)]);
       if (item === undefined) return [];
       const valueBase64 = options.json ? Buffer.from(item.value).toString('base64') : '';
       return [{ id, ...parseFailure(log?.text), value: options.json ? item.text : shorten(item.text), valueBase64 }];
     });
-    return { items: read.flat(), more: page.more };
+    return { items: read.flat(), more: page.count > listed.length };
   });
   if (options.json) return printJson({ items, more });
   const rows = items.map(({ id, attempts, error, value }) => [id, `${attempts}`, shorten(error), value]);
@@ -77,7 +93,7 @@ export async function listFailed(queue: JobName, flags: FailedFlags, options: Gl
   if (more && last !== undefined) printNotice(`There are more. Continue with --after ${shellWord(last.id)}`);
 }
 
-/** Exits with code 1 if one of the IDs is not a dead letter, after it has changed the others. */
+/** Exits with code 1 if one of the IDs is not a dead letter or cannot be retried, after it has changed the others. */
 export async function changeFailed(queue: JobName, change: FailedChange, options: GlobalOptions): Promise<void> {
   const { action, isAll } = change;
   const hasIds = change.ids.length > 0;
@@ -85,51 +101,115 @@ export async function changeFailed(queue: JobName, change: FailedChange, options
   const prefix = prefixOf(queue);
   const changed: string[] = [];
   const missing: string[] = [];
+  const inUse: string[] = [];
   const result = { retry: 'retried', remove: 'removed' }[action];
   await withKv(options, async (kv, call) => {
     const store = { kv, call };
-    const ids = isAll ? await listFailedIds(store, `${prefix}failed/`) : [...new Set(change.ids)];
-    if (ids.length === 0) await noteUnknownQueue(store, queue);
-    await mapLimited(ids, async (id) => {
-      if (await changeItem(store, prefix, id, action)) changed.push(id);
-      else if (!isAll) missing.push(id);
+    const ids = new Set(isAll ? await listFailedIds(store, prefix) : change.ids);
+    if (ids.size === 0) await noteUnknownQueue(store, queue);
+    await mapLimited([...ids], async (id) => {
+      const letters = (await listAround(store, prefix, id)).filter((letter) => letter.id === id);
+      let isMissing = !isAll;
+      for (const letter of letters.sort((a, b) => a.failedAt - b.failedAt)) {
+        const outcome = await (action === 'retry' ? retryItem : removeItem)(store, prefix, letter);
+        if (outcome === 'missing') continue;
+        isMissing = false;
+        if (outcome === 'inUse') return void inUse.push(id);
+        changed.push(id);
+      }
+      if (isMissing) missing.push(id);
     });
   }).catch((error: unknown) => {
     if (changed.length > 0) printNotice(`${changed.length} ${result} before the error`);
     throw error;
   });
-  if (options.json) printJson({ [result]: changed.sort(), missing: missing.sort() });
+  if (options.json)
+    printJson({ [result]: changed.sort(), missing: missing.sort(), ...(inUse.length > 0 && { inUse: inUse.sort() }) });
   else printLine(`${changed.length} ${result}`);
-  if (missing.length > 0)
-    throw new ExitError(
-      EXIT_REFUSED,
-      printable(`${describe(queue)} has no dead letter with the ID ${missing.join(', ')}`),
-    );
+  const problems = [
+    missing.length > 0 && `has no dead letter with the ID ${missing.join(', ')}`,
+    inUse.length > 0 &&
+      `has an unfinished item with the ID ${inUse.join(', ')}: retry the dead letter when that item has finished`,
+  ].filter((problem) => problem !== false);
+  if (problems.length > 0)
+    throw new ExitError(EXIT_REFUSED, printable(`${describe(queue)} ${problems.join(', and ')}`));
 }
 
-/** Returns false if the item is not a dead letter, or if another client has changed it first. */
-async function changeItem(
+/** Lists the range of keys that contains all dead letters with the ID. */
+async function listAround({ kv, call }: StoreCalls, prefix: string, id: string): Promise<DeadLetter[]> {
+  const key = `${prefix}failed/${id}`;
+  const { kvs } = await kv.range({ key, end: endOf(key + ASIDE_MARK) }, { ...call, keysOnly: true });
+  return kvs.map((entry) => toDeadLetter(prefix, entry));
+}
+
+function toDeadLetter(prefix: string, { key, modRevision }: KeyValue): DeadLetter {
+  const name = Buffer.from(key).toString().slice(`${prefix}failed/`.length);
+  return { name, ...identifyDeadLetter(name, modRevision) };
+}
+
+async function removeItem(store: StoreCalls, prefix: string, letter: DeadLetter): Promise<ChangeOutcome> {
+  const item = await readDeadLetter(store, prefix, letter);
+  if (item === undefined) return 'missing';
+  return (await store.kv.txn([item.isUnchanged], item.deletions, [], store.call)).succeeded ? 'changed' : 'missing';
+}
+
+async function retryItem(store: StoreCalls, prefix: string, letter: DeadLetter): Promise<ChangeOutcome> {
+  const { id } = letter;
+  const item = await readDeadLetter(store, prefix, letter, { keysOnly: false });
+  if (item === undefined) return 'missing';
+  if (item.name !== id) await setAside(store, prefix, id);
+  const isUnused = ['items', 'delayed'].map((directory) => modifiedAt(`${prefix}${directory}/${id}`, 0));
+  const log = initialAttemptLog(item.value);
+  const puts = [putting(`${prefix}items/${id}`, item.value), ...(log ? [putting(`${prefix}attempts/${id}`, log)] : [])];
+  const compares = [item.isUnchanged, ...isUnused];
+  if ((await store.kv.txn(compares, [...item.deletions, ...puts], [], store.call)).succeeded) return 'changed';
+  return (await readDeadLetter(store, prefix, letter)) === undefined ? 'missing' : 'inUse';
+}
+
+/** Renames the dead letter that is stored under the plain ID, if there is one (see `ASIDE_MARK`). */
+async function setAside({ kv, call }: StoreCalls, prefix: string, id: string): Promise<void> {
+  const item = await kv.get(`${prefix}failed/${id}`, call);
+  if (item === undefined) return;
+  const log = await kv.get(`${prefix}errors/${id}`, call);
+  const name = asideName({ id, failedAt: item.modRevision });
+  const puts = [putting(`${prefix}failed/${name}`, item.value), putting(`${prefix}errors/${name}`, log?.value ?? '')];
+  await kv.txn([modifiedAt(item.keyText, item.modRevision)], [...deletingDeadLetter(prefix, id), ...puts], [], call);
+}
+
+/** Returns undefined if another client has retried or removed the dead letter. It may also have set it aside. */
+async function readDeadLetter(
   { kv, call }: StoreCalls,
   prefix: string,
-  id: string,
-  action: 'retry' | 'remove',
-): Promise<boolean> {
-  const key = `${prefix}failed/${id}`;
-  const [item] = (await kv.range(key, { ...call, keysOnly: action === 'remove' })).kvs;
-  if (item === undefined) return false;
-  const deletions = [key, `${prefix}errors/${id}`].map((one) => ({ kind: 'delete', key: one }) as const);
-  const put = { kind: 'put', key: `${prefix}items/${id}`, value: item.value } as const;
-  const log = initialAttemptLog(item.value);
-  const logs = log === undefined ? [] : [{ kind: 'put', key: `${prefix}attempts/${id}`, value: log } as const];
-  const isUnchanged = { key, target: 'modRevision', relation: 'equal', operand: item.modRevision } as const;
-  const operations = action === 'retry' ? [...deletions, put, ...logs] : deletions;
-  return (await kv.txn([isUnchanged], operations, [], call)).succeeded;
+  letter: DeadLetter,
+  { keysOnly } = { keysOnly: true },
+) {
+  for (const name of new Set([letter.name, asideName(letter)])) {
+    const [item] = (await kv.range(`${prefix}failed/${name}`, { ...call, keysOnly })).kvs;
+    if (item === undefined || toDeadLetter(prefix, item).failedAt !== letter.failedAt) continue;
+    const isUnchanged = modifiedAt(item.keyText, item.modRevision);
+    return { name, value: item.value, isUnchanged, deletions: deletingDeadLetter(prefix, name) };
+  }
+  return undefined;
+}
+
+function modifiedAt(key: string, operand: number): KvCompareInput {
+  return { key, target: 'modRevision', relation: 'equal', operand };
+}
+
+function putting(key: string, value: KvBytes): KvOperationInput {
+  return { kind: 'put', key, value };
+}
+
+function deletingDeadLetter(prefix: string, name: string): KvOperationInput[] {
+  return ['failed', 'errors'].map((directory) => ({ kind: 'delete', key: `${prefix}${directory}/${name}` }));
 }
 
 /** All IDs are listed before any item is retried, because it may fail again at once. */
 async function listFailedIds(store: StoreCalls, prefix: string): Promise<string[]> {
+  const failed = `${prefix}failed/`;
   const ids: string[] = [];
-  for await (const key of scanKeys(store, prefix, () => undefined)) ids.push(key.slice(prefix.length));
+  for await (const key of scanKeys(store, failed, () => undefined))
+    ids.push(identifyDeadLetter(key.slice(failed.length), 0).id);
   return ids;
 }
 

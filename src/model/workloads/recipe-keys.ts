@@ -1,6 +1,6 @@
 /** The parts of the recipes' stored data that a node also reads, for its metrics and its console, as does `funkctl`. */
 import { compareBytes, utf8 } from '../../base/bytes.ts';
-import type { KeyValue, StoreQuery } from '../kv/kv.ts';
+import type { KeyValue, Revision, StoreQuery } from '../kv/kv.ts';
 import { prefixRange } from '../kv/prefix-range.ts';
 
 /** The value of a queue item's key in `taken/` while the item waits for its next attempt. */
@@ -31,6 +31,31 @@ export interface QueueCounts {
 /** Formats a due time, so that the keys of delayed items sort by it. */
 export function formatDue(due: number): string {
   return `${due}`.padStart(16, '0');
+}
+
+/**
+ * Follows the ID in the name of a dead letter that is set aside. A dead letter's name is its key in `failed/` and
+ * `errors/`. That is normally its ID, but it must make way for a later item with the same ID, because versions up to
+ * 0.10.0 overwrite those keys when that item fails.
+ */
+export const ASIDE_MARK = '\0#';
+const REVISION_DIGITS = 16;
+const ASIDE_NAME = new RegExp(`^(.*)${ASIDE_MARK}(\\d{${REVISION_DIGITS}})$`, 's');
+
+/** Identifies a dead letter, even after it has been set aside. */
+export interface DeadLetterIdentity {
+  readonly id: string;
+  /** The revision that orders it among the other dead letters. */
+  readonly failedAt: Revision;
+}
+
+export function asideName({ id, failedAt }: DeadLetterIdentity): string {
+  return `${id}${ASIDE_MARK}${`${failedAt}`.padStart(REVISION_DIGITS, '0')}`;
+}
+
+export function identifyDeadLetter(name: string, modRevision: Revision): DeadLetterIdentity {
+  const [, id = name, failedAt = modRevision] = ASIDE_NAME.exec(name) ?? [];
+  return { id, failedAt: Number(failedAt) };
 }
 
 /** Returns the queries whose results {@link toQueueCounts} needs, for the queue with the given key prefix. */

@@ -15,7 +15,13 @@ import {
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { JobList, JobProblems } from '../../model/health/health-report.ts';
 import type { Revision, StoreQuery } from '../../model/kv/kv.ts';
-import { type JobName, type JobSummaries, type QueueSummary, recipePrefix } from '../../model/workloads/recipe-keys.ts';
+import {
+  identifyDeadLetter,
+  type JobName,
+  type JobSummaries,
+  type QueueSummary,
+  recipePrefix,
+} from '../../model/workloads/recipe-keys.ts';
 import { RevisionTimes } from './revision-times.ts';
 import { utf8 } from '../../base/bytes.ts';
 
@@ -40,6 +46,8 @@ const UNCLAIMED_MS = 60_000;
 const CLAIMED_MS = 900_000;
 /** How long a dead letter counts as new. */
 const DEAD_LETTER_MS = 900_000;
+/** The number of keys in which to look for the newest dead letter. An old one gets a new key when it is set aside. */
+const RECENT_DEAD_LETTERS = 100;
 
 interface QueueState {
   readonly summary: QueueSummary;
@@ -268,9 +276,14 @@ export class JobMonitor {
   }
 
   async #hasNewDeadLetter(prefix: string): Promise<boolean> {
-    const newestFirst = { target: 'createRevision', order: 'descend', limit: 1, keysOnly: true } as const;
+    const newestFirst = {
+      target: 'createRevision',
+      order: 'descend',
+      limit: RECENT_DEAD_LETTERS,
+      keysOnly: true,
+    } as const;
     const { kvs } = await this.#range({ ...under(`${prefix}failed/`), ...newestFirst });
-    const revision = kvs[0]?.createRevision ?? 0;
+    const revision = Math.max(0, ...kvs.map((kv) => identifyDeadLetter(toText(kv.key), kv.createRevision).failedAt));
     return this.#times.hasWitnessed(revision) && this.#times.ageMs(revision, this.#handle.now()) < DEAD_LETTER_MS;
   }
 }

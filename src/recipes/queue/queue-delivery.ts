@@ -1,7 +1,7 @@
 /** One delivery of a queue item, and the writes that end it. */
 import { utf8 } from '../../base/bytes.ts';
 import type { Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
-import { BACK_OFF } from '../../model/workloads/recipe-keys.ts';
+import { asideName, BACK_OFF } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { LostError, WorkFailedError } from '../errors.ts';
 import { describeError, type ErrorListener } from '../failure-reports.ts';
@@ -15,7 +15,7 @@ import { commitDeletion } from './queue-removal.ts';
 import { delayAfterFailuresMs, itemDelayMs, type RetryOptions } from '../retry-policy.ts';
 import type { Session } from '../session.ts';
 import { StopSignal } from '../stop-signal.ts';
-import { deleting, putting, unchanged } from '../store/store.ts';
+import { created, deleting, putting, unchanged } from '../store/store.ts';
 
 /**
  * The redelivery delay for an item that could not be moved to the list of failed items. It keeps the item from blocking
@@ -291,15 +291,18 @@ export class Delivery {
 
   async #giveUp(log: AttemptLog): Promise<Revision> {
     const { keys } = this.#queue;
-    const { id, value } = this.claim;
+    const { id, value, token } = this.claim;
     const { attempts, error } = log;
     const summary = formatLog({ attempts, error });
+    const movingTo = (name: string): StoreOperation[] => [
+      putting(keys.failed + name, value),
+      putting(keys.errors + name, summary),
+      ...deletingItem(keys, id),
+    ];
     try {
-      await this.#write([
-        putting(keys.failed + id, value),
-        putting(keys.errors + id, summary),
-        ...deletingItem(keys, id),
-      ]);
+      // An earlier dead letter with the same ID must not be overwritten.
+      if ((await this.#tryWrite(movingTo(id), [created(keys.failed + id, 0)])) === undefined)
+        await this.#write(movingTo(asideName({ id, failedAt: token })));
     } catch (problem) {
       if (!isOutage(problem)) await this.#delay(PARKED_MS, { ...log, isFinal: true });
       throw problem;
@@ -319,15 +322,23 @@ export class Delivery {
     ]);
   }
 
-  /** Writes only if the claim is unchanged or, for a removed item, if its ID has not been used again. */
   async #write(operations: readonly StoreOperation[]): Promise<Revision> {
+    const revision = await this.#tryWrite(operations);
+    if (revision !== undefined) return revision;
+    throw this.#isRemoved ? new LostError('another item has the same ID') : this.#lostError;
+  }
+
+  /** Writes only if the claim is unchanged or, for a removed item, if its ID has not been used again. */
+  async #tryWrite(
+    operations: readonly StoreOperation[],
+    conditions: readonly StoreCompare[] = [],
+  ): Promise<Revision | undefined> {
     const { keys } = this.#queue;
     const { id, token } = this.claim;
-    const compares: StoreCompare[] = this.#isRemoved ? isUnusedId(keys, id) : [unchanged(this.#takenKey, token)];
+    const compares = [...(this.#isRemoved ? isUnusedId(keys, id) : [unchanged(this.#takenKey, token)]), ...conditions];
     const subject = this.#isRemoved ? keys.items + id : this.#takenKey;
     const { succeeded, revision } = await this.#context.commit({ compares, operations, subject });
-    if (succeeded) return revision;
-    throw this.#isRemoved ? new LostError('another item has the same ID') : this.#lostError;
+    return succeeded ? revision : undefined;
   }
 
   #lose(error: LostError): void {

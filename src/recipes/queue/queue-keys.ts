@@ -19,7 +19,7 @@ export interface QueueKeys {
   readonly taken: string;
   /** The attempt log (queue-log.ts) for each item that has been delivered, is large or has a rank. */
   readonly attempts: string;
-  /** The values and attempt logs for items that have exhausted their attempts. */
+  /** The values and attempt logs for items that have exhausted their attempts (dead-letters.ts). */
   readonly failed: string;
   readonly errors: string;
   /** The values of the delayed items (see {@link timerKey}). Consumers move them to `items/` when they are due. */
@@ -59,9 +59,9 @@ export function parseTimerKey({ timers }: QueueKeys, key: string): { readonly du
   return { due: Number(key.slice(timers.length, slash)) || Number.POSITIVE_INFINITY, id: key.slice(slash + 1) };
 }
 
-/** Returns the conditions under which no item has the ID, in any state. */
-export function isUnusedId({ items, delayed, failed }: QueueKeys, id: string): StoreCompare[] {
-  return [created(items + id, 0), created(delayed + id, 0), created(failed + id, 0)];
+/** Returns the conditions under which no waiting, delayed or active item has the ID. */
+export function isUnusedId({ items, delayed }: QueueKeys, id: string): StoreCompare[] {
+  return [created(items + id, 0), created(delayed + id, 0)];
 }
 
 /**

@@ -2,13 +2,13 @@
 import { concatBytes } from '../../base/bytes.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
 import type { KeyValue, Revision, StoreOperation } from '../../model/kv/kv.ts';
-import { BACK_OFF } from '../../model/workloads/recipe-keys.ts';
+import { ASIDE_MARK, BACK_OFF } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
 import { pause } from '../store/outage-retry.ts';
 import { deletingItem, itemIdFromKey, notWrittenAfter, parseTimerKey, type QueueKeys, timerKey } from './queue-keys.ts';
 import { conflictBackoffMs } from '../retry-policy.ts';
 import type { Session } from '../session.ts';
-import { created, decodeText, deleting, firstIn, isNoSpace, reading, unchanged } from '../store/store.ts';
+import { created, decodeText, deleting, deletingAll, firstIn, isNoSpace, reading, unchanged } from '../store/store.ts';
 import { BATCH_PARTS_MAX, type Committed, type Write } from '../store/write-batches.ts';
 
 /** `clear` lists this many items at a time, and removes them in concurrent writes. */
@@ -31,7 +31,10 @@ export async function commitDeletion(context: Context, write: Write, session?: S
   throw new OutcomeUnknownError('an attempt got no response, and the keys have changed since');
 }
 
-/** Resolves with false if there is no such item, or if it is active. */
+/**
+ * Removes the waiting or delayed item with the ID, or else its dead letters. Resolves with false if there are none, or
+ * if the item is active.
+ */
 export async function removeItem(context: Context, keys: QueueKeys, id: string): Promise<boolean> {
   for (let conflicts = 0; ; conflicts++) {
     const write = await planRemoval(context, keys, id);
@@ -42,16 +45,23 @@ export async function removeItem(context: Context, keys: QueueKeys, id: string):
 }
 
 async function planRemoval({ store }: Context, keys: QueueKeys, id: string): Promise<Write | undefined> {
-  const success = [keys.items, keys.failed, keys.taken, keys.delayed].map(
-    (prefix, at): StoreOperation => ({ kind: 'range', ...reading(prefix + id, { keysOnly: at < 2 }) }),
-  );
+  const aside = id + ASIDE_MARK;
+  const success = [
+    reading(keys.items + id, { keysOnly: true }),
+    reading(keys.taken + id),
+    reading(keys.delayed + id),
+    reading(keys.failed + id, { keysOnly: true }),
+    reading({ prefix: keys.failed + aside }, { keysOnly: true, limit: 1 }),
+  ].map((query): StoreOperation => ({ kind: 'range', ...query }));
   const { results, revision } = await store.txn({ kind: 'txn', compares: [], success, failure: [] });
-  const [item, failed, taken, delayed] = results.map(firstIn);
+  const [item, taken, delayed, failed, failedAside] = results.map(firstIn);
   if (item !== undefined) return taken !== undefined && isActive(taken) ? undefined : removing(keys, item, revision);
-  const found = failed ?? delayed;
+  const found = delayed ?? failed ?? failedAside;
   if (found === undefined) return undefined;
-  const others = found === failed ? [keys.errors + id] : await findTimers(store, keys, found);
-  const operations = [found.key, ...others].map((key) => deleting(key));
+  const operations =
+    found === delayed
+      ? [found.key, ...(await findTimers(store, keys, found))].map((key) => deleting(key))
+      : [keys.failed, keys.errors].flatMap((prefix) => [deleting(prefix + id), deletingAll(prefix + aside)]);
   return { compares: [unchanged(found.key, found.modRevision)], operations };
 }
 

@@ -19,9 +19,8 @@ import { onAbort } from '../../api/abortable.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
 import type { KvBytes } from '../../api/kv/kv-arguments.ts';
-import { toKvEntry } from '../../api/kv/kv-entries.ts';
 import { optionFields } from '../../io/option-fields.ts';
-import type { KeyValue, StoreOperation } from '../../model/kv/kv.ts';
+import type { StoreOperation } from '../../model/kv/kv.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { queueCountQueries, type QueueCounts, toQueueCounts } from '../../model/workloads/recipe-keys.ts';
 import type { Context } from '../context.ts';
@@ -29,31 +28,27 @@ import { checkBacklog } from '../ordered-writes.ts';
 import { describeError, errorReporter } from '../failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from '../follow.ts';
 import { retryDuringOutage } from '../store/outage-retry.ts';
+import { type DeadLetter, listDeadLetters, removeDeadLetter, retryDeadLetter, setAside } from './dead-letters.ts';
 import type { ItemAttempt, QueueSettings } from './queue-delivery.ts';
 import { QueueDispatcher } from './queue-dispatcher.ts';
 import { QueueItem } from './queue-item.ts';
-import { itemIdFromKey, queueKeys } from './queue-keys.ts';
-import { parseLog, puttingItem } from './queue-log.ts';
+import { queueKeys } from './queue-keys.ts';
 import { type Addition, QueueProducer } from './queue-producer.ts';
-import { clearQueue, commitDeletion, removeItem } from './queue-removal.ts';
-import { SizeEstimate } from './queue-sizes.ts';
+import { clearQueue, removeItem } from './queue-removal.ts';
 import { type QueueJob, QueueWorker, type WorkOptions } from './queue-worker.ts';
 import type { RetryOptions } from '../retry-policy.ts';
 import { SharedByName } from '../shared-by-name.ts';
 import { stallReporter } from '../stall-reports.ts';
-import { deleting, firstIn, getting, reading, unchanged } from '../store/store.ts';
+import { decodeText, reading } from '../store/store.ts';
 import { WAIT_OPTIONS, type WaitOptions } from '../waiting.ts';
-import { BATCH_PARTS_MAX } from '../store/write-batches.ts';
 
 const ATTEMPTS = 10;
-const DEFAULT_FAILED_LIMIT = 100;
 const CONCURRENCY_MAX = 10_000;
 const ID_CHARS_MAX = 256;
 const DELAY_MS_MAX: number = 3_650 * 86_400_000;
 const ABORTED_WAIT_MS = 400;
 /** The longest time by which a delayed item is postponed to keep its place. */
 const POSTPONED_MS_MAX = 1_000;
-const OLDEST_FIRST = { target: 'createRevision', order: 'ascend' } as const;
 const DISPATCHERS: SharedByName<QueueDispatcher> = new SharedByName((...parts) => new QueueDispatcher(...parts));
 const PRODUCERS: SharedByName<QueueProducer> = new SharedByName((...parts) => new QueueProducer(...parts));
 /** The next pass of `clear`, which calls share until it starts or another write follows it. */
@@ -78,8 +73,8 @@ const PUT_CHECKS: ArgumentChecks = {
 
 export interface QueuePutOptions {
   /**
-   * The item's ID, of at most 256 characters. The call has no effect if a waiting, delayed, active or failed item has
-   * this ID. Default: a new unique ID.
+   * The item's ID, of at most 256 characters. The call has no effect if a waiting, delayed or active item has this ID.
+   * A failed item with this ID is kept, and does not prevent the new one. Default: a new unique ID.
    */
   readonly id?: string;
   /**
@@ -92,7 +87,7 @@ export interface QueuePutOptions {
 export interface QueueAddResult {
   /** The item's ID. */
   readonly id: string;
-  /** False if the queue already has an item with this ID, in which case nothing has changed. */
+  /** False if a waiting, delayed or active item has this ID, in which case nothing has changed. */
   readonly added: boolean;
 }
 
@@ -125,7 +120,7 @@ export interface FailedItem {
   readonly error: string;
   /**
    * Puts the item at the back of the queue, and resets its attempt count. Does nothing if the item has already been
-   * retried or removed.
+   * retried or removed. Rejects with an `IdInUseError` while a waiting, delayed or active item has its ID.
    */
   retry(): Promise<void>;
   remove(): Promise<void>;
@@ -200,8 +195,8 @@ export class Queue implements AsyncIterable<QueueItem> {
   }
 
   /**
-   * Removes a waiting, delayed or failed item. Resolves with false if there is no item with this ID, or if a consumer
-   * is working on it.
+   * Removes the waiting or delayed item with this ID or, if there is none, the failed items with it. Resolves with false
+   * if no item has this ID, or if a consumer is working on it.
    */
   remove(id: string): Promise<boolean> {
     return this.#inOrder(id, () => removeItem(this.#context, this.#settings.keys, id));
@@ -273,34 +268,15 @@ export class Queue implements AsyncIterable<QueueItem> {
     return this.items();
   }
 
-  /** Returns the items that have exhausted their attempts, oldest first. `limit` defaults to 100. */
-  failed({
-    limit = DEFAULT_FAILED_LIMIT,
+  /** Returns the items that have exhausted their attempts, oldest first. Several of them can have the same ID. */
+  async failed({
+    limit,
   }: {
-    /** The maximum number of items to return. Default: 100. */
+    /** The maximum number of items to return. Default: all of them. */
     readonly limit?: number;
   } = {}): Promise<FailedItem[]> {
-    return this.#context.outlastCleanup(this.#readFailed(limit));
-  }
-
-  async #readFailed(limit: number): Promise<FailedItem[]> {
-    const { store } = this.#context;
-    const { keys } = this.#settings;
-    const { kvs } = await store.read(reading({ prefix: keys.failed }, { ...OLDEST_FIRST, limit, keysOnly: true }));
-    const sizes = new SizeEstimate();
-    const failed: FailedItem[] = [];
-    for (let from = 0; from < kvs.length; ) {
-      const page = kvs.slice(from, from + Math.min(sizes.batchItems, BATCH_PARTS_MAX / 2));
-      const success = page.flatMap((kv) => [getting(kv.key), getting(keys.errors + itemIdFromKey(kv, keys.failed))]);
-      const found = (await store.txn({ kind: 'txn', compares: [], success, failure: [] })).results.map(firstIn);
-      sizes.observe(found.map((kv) => kv?.value.length ?? 0));
-      for (let at = 0; at < found.length; at += 2) {
-        const kv = found[at];
-        if (kv !== undefined) failed.push(this.#toFailedItem(kv, found[at + 1]));
-      }
-      from += page.length;
-    }
-    return failed;
+    const letters = await this.#context.outlastCleanup(listDeadLetters(this.#context, this.#settings.keys, limit));
+    return letters.map((letter) => this.#toFailedItem(letter));
   }
 
   /** Waits for an outcome to be recorded. Shortly after the signal's abort, that continues in the background. */
@@ -323,23 +299,16 @@ export class Queue implements AsyncIterable<QueueItem> {
     }
   }
 
-  #toFailedItem(kv: KeyValue, log: KeyValue | undefined): FailedItem {
-    const context = this.#context;
-    const { keys } = this.#settings;
-    const id = itemIdFromKey(kv, keys.failed);
-    const { keyText, value, text } = toKvEntry(kv);
-    const { attempts, error } = parseLog(log);
-    const compares = [unchanged(keyText, kv.modRevision)];
-    const operations = [deleting(keyText), deleting(keys.errors + id)];
-    const retry = (): Promise<boolean> => context.write(compares, [...operations, ...puttingItem(keys, id, value)]);
+  #toFailedItem(letter: DeadLetter): FailedItem {
+    const { id, value, attempts, error } = letter;
     return {
       id,
-      value,
-      text,
+      value: new Uint8Array(value),
+      text: decodeText(value),
       attempts,
       error,
-      retry: async () => void (await this.#inOrder(id, retry)),
-      remove: async () => void (await this.#inOrder(id, () => commitDeletion(context, { compares, operations }))),
+      retry: () => this.#inOrder(id, () => retryDeadLetter(this.#context, this.#settings, letter)),
+      remove: () => this.#inOrder(id, () => removeDeadLetter(this.#context, this.#settings.keys, letter)),
     };
   }
 
@@ -350,11 +319,15 @@ export class Queue implements AsyncIterable<QueueItem> {
     return await this.#context.outlastCleanup(this.#context.inOrder([items + id], [all], work));
   }
 
-  #write(id: string, value: KvBytes, { id: given, delayMs = 0 }: QueuePutOptions = {}): Promise<Addition> {
+  async #write(id: string, value: KvBytes, { id: given, delayMs = 0 }: QueuePutOptions = {}): Promise<Addition> {
     const due = delayMs > 0 ? this.#nextDue(id, delayMs) : undefined;
     const item = { id, mayBeDuplicate: given !== undefined, value: Buffer.from(value), due };
     CLEARS.find(this.#context, this.name)?.stopSharing();
-    return this.#context.outlastCleanup(PRODUCERS.get(this.#context, this.name).add(item));
+    const addition = await this.#context.outlastCleanup(PRODUCERS.get(this.#context, this.name).add(item));
+    // The item has been added, so the call must not fail. Only a worker of version 0.10.0 or earlier needs this write.
+    if (addition.mayReuseId)
+      await setAside(this.#context, this.#settings.keys, id, addition.revision).catch(() => undefined);
+    return addition;
   }
 
   /** Items that are due in the same millisecond are ordered by ID, so an item may have to take the next one. */

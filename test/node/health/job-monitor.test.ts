@@ -101,6 +101,11 @@ describe('the job monitor', () => {
       assert.deepEqual(await after(10), expected);
     }
     assert.deepEqual(await after(900), []);
+    // This gives an old dead letter a new key.
+    await queue.put('x', { id: (await queue.failed())[1]?.id ?? assert.fail() });
+    assert.deepEqual(await after(10), []);
+    await (await queue.take()).fail('no');
+    assert.deepEqual(await after(10), ['deadLetters mail']);
   });
 
   it('reports a failing schedule until it succeeds, also while its next run is in progress', async () => {
@@ -131,7 +136,7 @@ describe('the job monitor', () => {
     assert.deepEqual(await after(120), ['overdueSchedules stopped']);
   });
 
-  it('keeps reporting a missed run after a restart, and accepts new times after a rolling deployment', async () => {
+  it('keeps reporting a skipped run after a restart, and accepts new times after a rolling deployment', async () => {
     await using world = new FakeWorld();
     const { shared, after } = watch(world);
     const missed = shared.schedule('missed', '1 0 * * *', () => undefined);
@@ -141,7 +146,7 @@ describe('the job monitor', () => {
     world.start().shared.schedule('changed', '0 3 * * *', () => undefined);
     await after(60);
     await old.stop();
-    shared.schedule('missed', '1 0 * * *', () => undefined);
+    shared.schedule('missed', '1 0 * * *', () => undefined, { catchUp: false });
     assert.deepEqual(await after(180), ['overdueSchedules missed']);
   });
 

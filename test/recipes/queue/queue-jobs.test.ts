@@ -139,7 +139,7 @@ describe('put', () => {
     assert.deepEqual([seen.length, await queue.counts()], [52, EMPTY]);
   });
 
-  it('ignores an ID that is in use, in every state', async () => {
+  it('ignores an ID that is in use, until its item has finished', async () => {
     await using world = new FakeWorld();
     const queue = world.start().shared.queue('q', { maxAttempts: 1, onError: () => undefined });
     const id = 'mail/é';
@@ -155,8 +155,6 @@ describe('put', () => {
     assert.deepEqual([item.id, item.text], [id, 'first']);
     await assertIgnored('active');
     await item.fail();
-    await assertIgnored('failed');
-    await (await queue.failed())[0]?.remove();
     await queue.put('second', { id });
     assert.equal((await queue.take()).text, 'second');
   });
