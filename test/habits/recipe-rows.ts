@@ -245,7 +245,8 @@ const JOB_ROWS: readonly Row<Subject>[] = [
     },
     preserves: ['returned', 'thrown'],
     refusal: NOT_STORED,
-    isSame: (received, original) => isDeepStrictEqual(received, original === undefined ? '' : original),
+    isSame: (received, original) =>
+      isDeepStrictEqual(received, original) || (original === undefined && received === ''),
   },
   {
     methods: ['Coordination.singleton', 'Singleton.held', 'Singleton.stop'],

@@ -116,8 +116,6 @@ export class Schedule implements AsyncDisposable {
   #runningAt: number | undefined;
 
   constructor(context: Context, { name, times, job }: ScheduleDefinition, options: ScheduleOptions = {}) {
-    if ('timeZone' in options)
-      throw new InvalidArgumentError('options.timeZone is not an option: use options.timezone');
     if (typeof times !== 'string' && options.timezone !== undefined)
       throw new InvalidArgumentError('options.timezone requires a cron expression string');
     this.name = name;

@@ -80,8 +80,15 @@ export const SOURCE: Check = either(
   [isText, text],
   [Array.isArray, listOf(text)],
   [isNode, () => undefined],
+  [(value) => isObject(value) && 'authorities' in value, rejectCredential],
   [isObject, address],
 );
+
+function rejectCredential(): never {
+  throw new InvalidArgumentError(
+    'a credential cannot be used as the source, because it contains management addresses: pass { endpoints, credentials } with the client addresses (port 2379)',
+  );
+}
 
 /**
  * Throws immediately if the source is invalid. For an embedded node, the returned function looks up the node's current
@@ -119,10 +126,6 @@ export function localProcessesFor(source: StoreSource): LocalProcesses | undefin
 }
 
 function resolveAddress(given: StoreAddress): ResolvedSource {
-  if ('authorities' in given)
-    throw new InvalidArgumentError(
-      'a credential cannot be used as the source, because it contains management addresses: pass { endpoints, credentials } with the client addresses (port 2379)',
-    );
   if (given.endpoints.length === 0) throw new InvalidArgumentError('at least one endpoint is required');
   const { credentials, caFile, certFile } = given;
   const hasFiles = caFile !== undefined || certFile !== undefined;
