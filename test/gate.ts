@@ -108,6 +108,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/security/misspelled-credentials',
   'install/tarball-cluster',
   'install/package-contents',
+  'e2e/security/protected-mode',
   'e2e/security/any-node-access',
   'e2e/security/unsaved-access-rules',
   'e2e/security/server-name',

@@ -3,7 +3,8 @@ import { whenBudgetAllows } from '../io/pacing/job-queues.ts';
 import type { Caller } from '../model/security/access.ts';
 import type { HistoryRecord } from '../model/node/history.ts';
 import type { History } from '../model/ports/history.ts';
-import { type AccessControl, firstRefusal } from './access/access-control.ts';
+import { type AccessControl, decide, firstRefusal } from './access/access-control.ts';
+import { toAccessError } from './access/access-errors.ts';
 
 const LIMIT = 1_000;
 /** The upper bound for the limit. More events would not fit in one gRPC message. */
@@ -33,12 +34,21 @@ export interface EventQuery {
 const withCallers: WeakMap<readonly HistoryRecord[], readonly ReportedEvent[]> = new WeakMap();
 const withoutCallers: WeakMap<readonly HistoryRecord[], readonly ReportedEvent[]> = new WeakMap();
 
-/** Returns the matching events, oldest first. `more` is true if the limit has omitted older ones. */
+/**
+ * Returns the matching events, oldest first. `more` is true if the limit has omitted older ones. Rejects with an error
+ * from `access-errors.ts` if protected mode refuses the caller.
+ */
 export async function queryEventHistory(
   history: History | undefined,
   { access, caller }: { readonly access: AccessControl; readonly caller: Caller },
   { from, kinds, limit }: EventQuery,
 ): Promise<{ readonly events: ReportedEvent[]; readonly more: boolean }> {
+  // The history names the operators' commands and the application's events, so it is not part of the public status.
+  const refusal = access.isRestricted(caller) ? await decide(access, caller, [{ kind: 'known' }]) : undefined;
+  if (refusal !== undefined) {
+    access.record(caller, 'funk.v1.Operations/ReadEvents', refusal);
+    throw toAccessError(refusal);
+  }
   const records = (await history?.read()) ?? [];
   await whenBudgetAllows();
   // As in the audit log, only administrators may see who made which request.

@@ -15,7 +15,8 @@ export interface TaskHost {
   isStopping(): boolean;
   /** Returns true if no other node can be serving the shard. Unlike `owns`, this remains true during a release. */
   isExclusive(ownership: Ownership): boolean;
-  warn(text: string): void;
+  /** Writes to the node's log. `event` defaults to `tasks`. */
+  warn(text: string, event?: string): void;
   /** Keeps a test cluster's clock from skipping ahead until `work` has settled, because tasks run in real time. */
   inRealTime?: <Result>(work: Promise<Result>) => Promise<Result>;
 }

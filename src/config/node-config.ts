@@ -4,6 +4,7 @@ import { DEFAULT_TIMING } from '../model/cluster/timing-steps.ts';
 import { validateShardingConfig, warnShardingConfig } from '../core/sharding/config.ts';
 import type { AgentTiming } from '../model/gossip/agent-event.ts';
 import type { HandlerSpec } from '../model/gossip/handler-spec.ts';
+import { isLoopback } from '../model/endpoint.ts';
 import type { NodeKind } from '../model/node/node-state.ts';
 import type { IpNetwork } from '../wire/memberlist/network.ts';
 import { firstInterface } from './address-wait.ts';
@@ -157,7 +158,10 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
     const nearest = nearestName(name, [...known]);
     problems.push(`${name}: there is no such option${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
   }
-  const read = applyCreationOptions(withoutOwnName(readAll({ ...options }, placeOf, problems), host), options);
+  const written = readAll({ ...options }, placeOf, problems);
+  const read = applyCreationOptions(withoutOwnName(written, host), options);
+  const clientHost = written.clientEndpoint?.host ?? '';
+  const isClientPortOpen = clientHost !== '' && !isLoopback(clientHost);
   const values = { ...read, interface: read.interface ?? impliedAddress(read) ?? advertisedInterface(read, host) };
   const chosen = firstInterface(values.interface, host, values.cidrsAllowed);
   if (typeof chosen === 'string') {
@@ -168,7 +172,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   const releaseTimeout = values.releaseTimeout ?? ((options.ackTimeout ?? undefined) === undefined ? undefined : 0);
   const isTimingAdaptive = values.lease === undefined && (options.raftProfile ?? undefined) === undefined;
   const config = {
-    ...complete({ ...values, releaseTimeout }, on, { host, kind: kindOf(values, options) }),
+    ...complete({ ...values, releaseTimeout }, on, { host, kind: kindOf(values, options), isClientPortOpen }),
     isTimingAdaptive,
     ...(isTimingAdaptive && { leaseMs: DEFAULT_TIMING.leaseMs }),
     ...(releaseTimeout !== values.releaseTimeout && { isReleaseTimeoutImplied: true }),
@@ -219,7 +223,7 @@ function readAll(
 function complete(
   values: OptionValues,
   on: HostInterface,
-  { host, kind }: { readonly host: Host; readonly kind: NodeKind },
+  { host, kind, isClientPortOpen }: { readonly host: Host; readonly kind: NodeKind; readonly isClientPortOpen: boolean },
 ): NodeConfig {
   const advertised = advertisedHost(values, host);
   const endpoint = (name: EndpointName): EndpointConfig => endpointConfig(name, values, on, advertised);
@@ -251,7 +255,7 @@ function complete(
       management: endpoint('management'),
       liveness: endpoint('liveness'),
       http: endpoint('http'),
-      client: endpoint('client'),
+      client: { ...endpoint('client'), ...(isClientPortOpen && { isOpen: true }) },
     },
     serfRpc: toSerfRpcConfig(values),
     eventHandlers: values.eventHandler,

@@ -9,6 +9,8 @@ export interface Channel {
   readonly isLimited?: boolean;
   /** Returns true while this node does not know yet whether the peer has been removed from the cluster. */
   readonly isUnverified?: () => boolean;
+  /** Returns the reason if protected mode does not trust the peer's address. */
+  readonly untrusted?: () => string | undefined;
   send(line: string): void;
   /** Writes the lines that have been sent, without waiting for the end of the tick. */
   flush?(): void;

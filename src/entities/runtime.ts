@@ -35,6 +35,7 @@ import { PublicEntities } from './public-entities.ts';
 import { startReports } from './reports.ts';
 import { type EntityStore, WriteBatcher } from './store/store.ts';
 import { TcpNetwork } from './calls/tcp-network.ts';
+import { taskHostOf } from '../api/task-host.ts';
 import { Warnings } from './warnings.ts';
 
 const CLOCK = new SystemClock();
@@ -103,7 +104,7 @@ export class EntityRuntime implements EntityService {
     const simulated = (Reflect.get(node, CREATE_ENVIRONMENT) as CreateEnvironment | undefined)?.();
     this.timers = simulated?.timers ?? SYSTEM_TIMERS;
     this.wall = simulated?.wall ?? (() => CLOCK.wall());
-    this.network = simulated?.network ?? new TcpNetwork(node, port);
+    this.network = simulated?.network ?? new TcpNetwork(node, port, (text) => taskHostOf(node)?.warn(text, 'protectedMode'));
     this.#openMapSource = simulated?.openMapSource ?? (() => node.openReader());
     this.batcher = new WriteBatcher(this.store, this.timers);
     this.pacer = new Pacer(this.timers);

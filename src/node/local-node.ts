@@ -7,6 +7,7 @@ import type { Cluster } from '../core/cluster/cluster.ts';
 import { present } from '../base/assert.ts';
 import type { Discovery } from '../servers/discovery/discovery.ts';
 import type { UserAccess } from '../servers/access/user-access.ts';
+import { ProtectedMode } from '../servers/access/protected-mode.ts';
 import type { EtcdServer } from '../servers/etcd-api/etcd-server.ts';
 import type { ManagementServer } from '../servers/management/server.ts';
 import type { HttpServer } from '../servers/metrics/http-server.ts';
@@ -44,6 +45,7 @@ import type { StoreAccess } from '../api/store-access.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { TlsIdentity, TlsMaterial } from '../io/tls/tls-identity.ts';
 import { bindAny } from '../io/transport/bind.ts';
+import { TrustedHosts } from '../io/transport/trusted-hosts.ts';
 import { GossipSnapshot } from './gossip-snapshot.ts';
 import { HealthMonitor } from './health/health-monitor.ts';
 import { JobMonitor } from './health/job-monitor.ts';
@@ -71,6 +73,7 @@ import { openHttp } from './open-http.ts';
 import { identityHome, storedNodeId } from './security/open-security.ts';
 import { openHistory } from './open-history.ts';
 import { ownTags, type RunnerConfig } from './own-tags.ts';
+import { PeerFilter } from './peer-filter.ts';
 import { preloadPackages } from './preload-packages.ts';
 import { reloadNode } from './reload.ts';
 import { applyPendingRootPassword } from './security/root-password.ts';
@@ -107,6 +110,7 @@ export class LocalNode implements NodeRunner {
   #handle: LocalNodeHandle | undefined;
   #store: LocalStoreAccess | undefined;
   #access: UserAccess | undefined;
+  #trusted: TrustedHosts | undefined;
   #health: HealthMonitor | undefined;
   #jobs: JobMonitor | undefined;
   #history: History | undefined;
@@ -177,6 +181,7 @@ export class LocalNode implements NodeRunner {
       throw error;
     });
     this.#given = given;
+    this.#trusted?.recheck();
     if (problems.length + report.refused.length > 0) this.#onReloadFailed();
     return withProblems(report, problems);
   }
@@ -235,7 +240,15 @@ export class LocalNode implements NodeRunner {
 
     await preloadPackages(config, secured !== undefined);
     const loaded = await loadLargeSnapshot(storage.log);
+    const peers = new PeerFilter({
+      config,
+      isSecured: () => secured?.identity.plain === 'refused',
+      members: () => [...remembered, ...(this.#handle?.view().members ?? []).map(({ address }) => address)],
+      logger: this.#logger('network'),
+      now: () => clock.monotonic(),
+    });
     const sockets = await openSockets({
+      acceptsPeer: (host) => peers.accepts(host),
       config: () => this.#config,
       post: (input) => this.#loop?.post(input),
       closers: this.#closers,
@@ -401,12 +414,23 @@ export class LocalNode implements NodeRunner {
     const { history, close } = openHistory(handle, this.dataDir, this.#logger('history'));
     this.#history = history;
     this.#closers.push(close);
+    const trusted = new TrustedHosts({
+      members: () => handle.view().members,
+      subscribe: (listener) => handle.subscribe(listener),
+      networks: () => this.#given.trustedClients,
+      linkedHosts: () => links.sources(),
+      onRevoked: () => this.#access?.recheck(),
+      reportFailure: this.#failures.reporter('other'),
+    });
+    this.#trusted = trusted;
+    this.#closers.push(async () => trusted[Symbol.dispose]());
     this.#access = createUserAccess(this.#store, this.#config, this.dataDir, {
       identity: this.#secured?.identity,
       logger: this.#logger('access'),
       handle,
       history: this.#history,
       onConfirmed: (auth) => this.#secured?.onConfirmed(auth),
+      protectedMode: new ProtectedMode(trusted, handle, this.#logger('access')),
       closers: this.#closers,
     });
     this.#connectApplication(loop, handle);

@@ -16,6 +16,7 @@ import { SystemClock } from '../io/system-clock.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { AuditLog } from '../servers/access/audit-log.ts';
+import type { ProtectedMode } from '../servers/access/protected-mode.ts';
 import { type EnforcementMemory, UserAccess } from '../servers/access/user-access.ts';
 import type { NodeLoop } from './node-loop.ts';
 
@@ -30,10 +31,11 @@ export function createUserAccess(
     readonly handle: NodeHandle;
     readonly history: History | undefined;
     readonly onConfirmed: (auth: AuthView) => void;
+    readonly protectedMode?: ProtectedMode;
     readonly closers: (() => Promise<void>)[];
   },
 ): UserAccess {
-  const { identity, logger, handle, history, onConfirmed, closers } = parts;
+  const { identity, logger, handle, history, onConfirmed, protectedMode, closers } = parts;
   const clock = new SystemClock();
   const wall = (): number => clock.wall();
   if (identity === undefined) warnOfLostIdentity(store, logger);
@@ -63,6 +65,7 @@ export function createUserAccess(
     audit,
     onConfirmed,
     memory,
+    protectedMode,
   });
   store.onAuthChange(() => access.onLeaderKnown());
   handle.subscribe((event) => event.kind === 'leaderChanged' && event.leader !== undefined && access.onLeaderKnown());

@@ -18,7 +18,7 @@ import { UdpSocket } from '../io/transport/udp-socket.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ContainedFailures } from '../model/node/contained-failures.ts';
-import type { ConnectionBudget } from '../model/node/connection-budget.ts';
+import type { AdmitConnection, ConnectionBudget } from '../model/node/connection-budget.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 
 export interface NodeSockets {
@@ -51,12 +51,25 @@ export interface SocketsHost {
   readonly onSecured: (socket: Socket) => void;
   /** Called when changed certificate files for a standalone etcd are rejected. */
   readonly onReloadFailed: () => void;
+  /** Returns false if connections and packets from this address must be dropped. */
+  readonly acceptsPeer: (host: string) => boolean;
   readonly failures: ContainedFailures;
   readonly connections: ConnectionBudget;
 }
 
 export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
-  const { config, post, closers, now, logger, identity, gossipKeys, onSecured } = host;
+  const { config, post, closers, now, logger, identity, gossipKeys, onSecured, acceptsPeer } = host;
+  const gate = (listener: 'gossip' | 'peer'): AdmitConnection => {
+    const admit = host.connections.gate(listener);
+    return (socket) => {
+      if (acceptsPeer(socket.remoteAddress ?? '')) return admit(socket);
+      socket.destroy();
+      return false;
+    };
+  };
+  const receiver = (channel: 'gossip' | 'liveness') => (bytes: Uint8Array, from: Endpoint): void => {
+    if (acceptsPeer(from.host)) post({ kind: 'datagram', channel, from, bytes });
+  };
   const initial = config();
   const { endpoints, etcd: etcdConfig } = initial;
   const gossip = await bindGossip(
@@ -67,12 +80,12 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
       bytes: (stream, bytes) => post({ kind: 'streamBytes', stream, bytes }),
       closed: (stream, error) => post({ kind: 'streamClosed', stream, error }),
     },
-    (bytes, from) => post({ kind: 'datagram', channel: 'gossip', from, bytes }),
+    receiver('gossip'),
     {
       getAdvertisedHost: () => config().endpoints.serf.advertise.host,
       onSecured: identity && onSecured,
       ignoresProbes: () => gossipKeys().length > 0 || config().label !== '',
-      admit: host.connections.gate('gossip'),
+      admit: gate('gossip'),
     },
   );
   closers.push(
@@ -80,10 +93,8 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
     () => gossip.tcp[Symbol.asyncDispose](),
   );
   const secure = identity && new SecureDatagrams(identity, gossipKeys);
-  const onProbe = (bytes: Uint8Array, from: Endpoint): void =>
-    post({ kind: 'datagram', channel: 'liveness', from, bytes });
   const liveness = opensEndpoint(initial, 'liveness')
-    ? await bindAny('liveness-endpoint', endpoints.liveness, (at) => UdpSocket.bind(at, onProbe, secure))
+    ? await bindAny('liveness-endpoint', endpoints.liveness, (at) => UdpSocket.bind(at, receiver('liveness'), secure))
     : undefined;
   closers.push(async () => await liveness?.[Symbol.asyncDispose]());
   const links = new PeerLinks(
@@ -103,7 +114,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
   );
   closers.push(() => links[Symbol.asyncDispose]());
   if (opensEndpoint(initial, 'raft'))
-    await bindAny('raft-endpoint', endpoints.raft, (at) => links.listen(at, host.connections.gate('peer')));
+    await bindAny('raft-endpoint', endpoints.raft, (at) => links.listen(at, gate('peer')));
   const etcdOptions = etcdConfig && { ...etcdConfig, onReloadFailed: host.onReloadFailed };
   const etcd = etcdOptions && (await openEtcd(etcdOptions, (response) => post({ kind: 'etcd', response }), logger));
   closers.push(async () => etcd?.[Symbol.dispose]());

@@ -18,6 +18,7 @@ export async function openEtcdApi(
 ): Promise<EtcdServer> {
   const options = {
     ...dependencies,
+    isOpen: config.endpoints.client.isOpen,
     requestBytesMax: effectiveRequestBytesMax(config),
     progressIntervalMs: config.watchProgressNotifyInterval,
     clientPort: { tls12Ciphers: tls12Ciphers(config), requiresCertificate: config.clientCertAuth },

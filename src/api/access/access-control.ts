@@ -1,10 +1,15 @@
 /** The authorization interface that servers consult before they execute a caller's request. */
-import type { Caller, AccessRequirement, Refusal, Principal } from '../../model/security/access.ts';
+import type { Caller, AccessRequirement, Peer, Refusal, Principal } from '../../model/security/access.ts';
 import type { NodeId } from '../../model/ids.ts';
 
 export interface AccessControl {
-  /** True if access control is enforced, or if this is not yet known. If false, every caller has full access. */
+  /**
+   * True if credentials are required, or if this is not yet known. If false, every caller that is not restricted has
+   * full access.
+   */
   readonly isEnforced: boolean;
+  /** Returns true if protected mode applies to the peer, because the node is unsecured and does not trust its address. */
+  isRestricted(peer: Peer): boolean;
   /**
    * Returns the reason for denying the request, or undefined if it is allowed. It decides synchronously, based on this
    * node's copy of the users and roles. See {@link decide}.
@@ -84,6 +89,7 @@ export const ANONYMOUS: Principal = {
 /** An implementation of `AccessControl` that allows every request. */
 export const OPEN_ACCESS: AccessControl = {
   isEnforced: false,
+  isRestricted: () => false,
   refusal: () => undefined,
   settle: () => Promise.resolve(),
   userOf: () => undefined,
@@ -93,6 +99,11 @@ export const OPEN_ACCESS: AccessControl = {
   forStream: (caller) => caller,
   onChange: () => () => undefined,
 };
+
+/** Returns false if the peer has full access, so that a server can skip the checks. */
+export function needsChecks(access: AccessControl, peer: Peer): boolean {
+  return access.isEnforced || access.isRestricted(peer);
+}
 
 /** Returns true for the `operate` and `admin` permissions. */
 export function isPrivileged(need: AccessRequirement): boolean {

@@ -1,5 +1,6 @@
 /** The options for access control and auditing. */
-import { hostNames, matching } from '../option-values.ts';
+import type { IpNetwork } from '../../wire/memberlist/network.ts';
+import { hostNames, matching, networks } from '../option-values.ts';
 import { countOption, option, type OptionTable } from '../option.ts';
 
 export interface AccessOptions {
@@ -14,6 +15,11 @@ export interface AccessOptions {
   readonly consoleName?: string | readonly string[] | undefined;
   /** How long a token from a password login is valid, in seconds, from 1 to 86,400. Default: 86400. */
   readonly authTokenTtl?: number | undefined;
+  /**
+   * The networks, such as `10.0.1.0/24`, whose clients have full access to an unsecured node. Other clients can only
+   * read the cluster's status, unless they are on this machine or at a member's address. Default: none.
+   */
+  readonly trustedClients?: string | readonly string[] | undefined;
 }
 
 export interface AccessValues {
@@ -22,6 +28,7 @@ export interface AccessValues {
   readonly consoleName: readonly string[];
   /** The lifetime in seconds. */
   readonly authTokenTtl: number;
+  readonly trustedClients: readonly IpNetwork[];
 }
 
 export const ACCESS_OPTIONS: OptionTable<AccessValues> = {
@@ -31,6 +38,14 @@ export const ACCESS_OPTIONS: OptionTable<AccessValues> = {
     expected: 'a file',
     valueName: 'file',
     fallback: "the node's log",
+  }),
+  trustedClients: option(networks().default([]), {
+    group: 'Security',
+    text: "give clients in these networks, such as 10.0.1.0/24, full access to an unsecured node; other clients can only read the cluster's status",
+    expected: 'a network in CIDR notation, or a comma-separated list',
+    valueName: 'network',
+    fallback: "only this machine and the members' addresses",
+    isRepeatable: true,
   }),
   authTokenTtl: countOption([1, 86_400], 86_400, {
     group: 'Security',

@@ -17,6 +17,12 @@ export interface EndpointConfig {
    * back to any free port.
    */
   readonly isPortSet: boolean;
+  /**
+   * Set for the etcd endpoint if its option names a network address. As in etcd, all clients that can reach it are then
+   * served.
+   * @internal
+   */
+  readonly isOpen?: true;
   /** The advertised address. Port 0 means the port of the listen address. */
   readonly advertise: Endpoint;
   /**

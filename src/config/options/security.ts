@@ -281,7 +281,7 @@ export function exposureWarning(config: NodeConfig): string | undefined {
   const where = open.map((name) => `${name} on ${config.endpoints[name].bind.host}`).join(', ');
   const isBeingSecured = config.secure || config.token !== undefined || config.caFile !== undefined;
   const remedy = isBeingSecured ? 'run `funkctl secure` once all nodes have a certificate' : 'create it with --secure';
-  return `anyone who can reach these ports can control the cluster: ${remedy}, or use a firewall to restrict them to nodes and operators: ${where}`;
+  return `anyone who can reach these ports from a private network can join and control the cluster: ${remedy}, or use a firewall to restrict them to nodes and operators: ${where}`;
 }
 
 export function gossipKeyWarning({ caFile, encrypt, keyringFile }: NodeConfig): string | undefined {

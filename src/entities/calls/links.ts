@@ -117,7 +117,10 @@ export class Links {
         channel.send(encodeReply(id, reply, isOld));
       });
       jobs.set(id, job);
-      if (channel.isUnverified?.() !== true) host.receive(job, channel.isLimited === true);
+      const untrusted = channel.untrusted?.();
+      // Only nodes call this port, and one that has just joined is trusted as soon as gossip has brought the news.
+      if (untrusted !== undefined) job.reply({ kind: 'retry', payload: untrusted });
+      else if (channel.isUnverified?.() !== true) host.receive(job, channel.isLimited === true);
       else job.reply({ kind: 'retry', payload: `node ${placement.self} has had no leader since it started` });
     };
     return {

@@ -1,6 +1,6 @@
 /** Carries lines between nodes over TCP. In a secured cluster, it uses TLS with the nodes' certificates. */
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { type AddressInfo, connect, createServer, isIP, type Server, type Socket } from 'node:net';
 import { connect as connectTls, TLSSocket } from 'node:tls';
 import { identityOf } from '../../api/entity-services.ts';
 import { HandshakeTimeouts } from '../../io/handshake-timeouts.ts';
@@ -9,7 +9,9 @@ import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import type { Peer } from '../../model/security/access.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import { bindAny } from '../../io/transport/bind.ts';
-import { type Endpoint, formatEndpoint, type ServiceEndpoint } from '../../model/endpoint.ts';
+import { TrustedHosts, untrustedText } from '../../io/transport/trusted-hosts.ts';
+import { type Endpoint, formatEndpoint, isLoopback, isWildcard, type ServiceEndpoint } from '../../model/endpoint.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import type { FunkNode } from '../../node/library/funk-node.ts';
 import type { Channel, ChannelListener, EntityNetwork } from '../environment.ts';
 
@@ -19,6 +21,8 @@ const LINE_LENGTH_MAX = 2 * 1024 * 1024;
 const UNREAD_LENGTH_MAX = 256 * 1024 * 1024;
 const CONNECTIONS_MAX = 8_192;
 const HANDSHAKE_MS = 5_000;
+/** The delay limits the rate of warnings, and avoids them for a node that has just joined. */
+const WARNING_DELAY_MS = 5_000;
 const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 5_000 } as const;
 
 export class TcpNetwork implements EntityNetwork {
@@ -29,8 +33,12 @@ export class TcpNetwork implements EntityNetwork {
   #server: Server | undefined;
   #accept: SecureAccept | undefined;
   #connect: SecureConnect | undefined;
+  #trusted: TrustedHosts | undefined;
+  #warning: NodeJS.Timeout | undefined;
+  readonly #warn: (text: string) => void;
 
-  constructor(node: FunkNode, port: number | undefined) {
+  constructor(node: FunkNode, port: number | undefined, warn: (text: string) => void) {
+    this.#warn = warn;
     this.#node = node;
     this.#port = port;
   }
@@ -38,7 +46,7 @@ export class TcpNetwork implements EntityNetwork {
   async listen(accept: (channel: Channel) => ChannelListener): Promise<ServiceEndpoint> {
     const identity = identityOf(this.#node);
     const serve = (socket: Socket): void => {
-      const { identity: peer, lostAccess, mayBeRemoved } = peerOf(socket, identity);
+      const { address, identity: peer, lostAccess, mayBeRemoved } = peerOf(socket, identity);
       // Plaintext connections get here only while the node allows them.
       if (socket instanceof TLSSocket && peer?.kind !== 'node') return void this.#track(socket).destroy();
       // This listener runs before the one that reads the lines.
@@ -49,7 +57,8 @@ export class TcpNetwork implements EntityNetwork {
         isVerified ||= isVerifiedNode(peerOf(socket, identity));
         return !isVerified;
       };
-      this.#read(socket, accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited, isUnverified }), () => true);
+      const untrusted = peer === undefined ? () => this.#refusal(address) : () => undefined;
+      this.#read(socket, accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited, isUnverified, untrusted }), () => true);
       socket.resume();
     };
     const acceptPlain = (socket: Socket): void => {
@@ -77,7 +86,7 @@ export class TcpNetwork implements EntityNetwork {
   connect(to: Endpoint, listener: ChannelListener): Channel {
     this.#connect ??= new SecureConnect(identityOf(this.#node));
     const tls = this.#connect.options();
-    const socket = tls === undefined ? connect(to) : connectTls({ ...tls, ...to });
+    const socket = tls === undefined ? connect({ ...to, ...this.#sourceFor(to) }) : connectTls({ ...tls, ...to });
     socket.setNoDelay().setKeepAlive(true, SOCKET_OPTIONS.keepAliveInitialDelay);
     let isOpen = false;
     this.#handshakes.watch(socket, formatEndpoint(to), tls !== undefined, () =>
@@ -94,7 +103,34 @@ export class TcpNetwork implements EntityNetwork {
     this.#server?.close();
     this.#server = undefined;
     this.#accept?.[Symbol.dispose]();
+    this.#trusted?.[Symbol.dispose]();
+    this.#trusted = undefined;
+    clearTimeout(this.#warning);
     for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** Applies protected mode to a caller without a certificate. Users and their passwords do not apply to this port. */
+  #refusal(address: string): string | undefined {
+    const node = this.#node;
+    this.#trusted ??= new TrustedHosts({
+      members: () => node.members,
+      subscribe: (listener) => node.subscribe(listener),
+      networks: () => node.config.trustedClients,
+      reportFailure: (error) => this.#warn(`failed to check the trusted addresses: ${errorMessage(error)}`),
+    });
+    if (this.#trusted.includes(address)) return undefined;
+    this.#warning ??= setTimeout(() => {
+      this.#warning = undefined;
+      if (this.#trusted?.includes(address) === false) this.#warn(`refused a call: ${untrustedText(address)}`);
+    }, WARNING_DELAY_MS).unref();
+    return untrustedText(address);
+  }
+
+  /** On a machine with several addresses, the system may choose one that the other node does not know as a member's. */
+  #sourceFor({ host }: Endpoint): { localAddress?: string } {
+    const own = this.#node.config.endpoints.serf.bind.host;
+    const isUsable = !isWildcard(own) && !isLoopback(own) && !isLoopback(host) && isIP(own) === isIP(host);
+    return isUsable ? { localAddress: own } : {};
   }
 
   #track(socket: Socket): Socket {

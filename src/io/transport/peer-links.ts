@@ -191,6 +191,11 @@ export class PeerLinks implements AsyncDisposable {
     return listener.local;
   }
 
+  /** Returns the address from which each node has opened its link to this one. */
+  sources(): readonly { readonly node: NodeId; readonly host: string }[] {
+    return this.#replies.sources();
+  }
+
   /** The listen address, or undefined if the server is not listening. */
   get local(): Endpoint | undefined {
     return this.#listener?.local;

@@ -1,9 +1,10 @@
 /** Sends frames to nodes that have no Raft port, over the streams that those nodes have opened (raft.md 12.5). */
 import { DecodeError } from '../../base/errors.ts';
 import type { NodeProof } from '../../model/security/identity.ts';
-import { type MemberId, nodeIdOf } from '../../model/ids.ts';
+import { type MemberId, type NodeId, nodeIdOf } from '../../model/ids.ts';
 import { FrameCodec } from '../../wire/peer/frame-codec.ts';
 import type { GrpcCall } from '../grpc/grpc-call.ts';
+import { hostOf } from './trusted-hosts.ts';
 
 /** Further frames are dropped while a stream has this backlog. */
 const UNSENT_BYTES_MAX: number = 1024 * 1024;
@@ -25,6 +26,11 @@ export class ReplyStreams {
     return () => {
       if (this.#streams.get(member) === stream) this.#streams.delete(member);
     };
+  }
+
+  /** Returns the address from which each node has connected. */
+  sources(): { readonly node: NodeId; readonly host: string }[] {
+    return [...this.#streams].map(([member, { call }]) => ({ node: nodeIdOf(member), host: hostOf(call.peer.address) }));
   }
 
   /** Returns false if the frame was dropped. */

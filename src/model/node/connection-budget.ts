@@ -10,6 +10,7 @@ export type ListenerName = 'etcd' | 'management' | 'http' | 'serf_rpc' | 'gossip
 
 /** The part of `net.Socket` that the budget uses. */
 export interface BudgetedSocket {
+  readonly remoteAddress?: string | undefined;
   readonly bytesRead: number;
   readonly destroyed: boolean;
   destroy(): unknown;

@@ -11,6 +11,8 @@ export interface Peer {
   readonly address: string;
   /** The identity in the peer's certificate, or undefined if it has none. */
   readonly identity: Identity | undefined;
+  /** Set if the operator has opened the port to the network, as with `--listen-client-urls`. */
+  readonly isOnOpenPort?: true;
   /** Set if the certificate belongs to a removed node, in which case it is not accepted. */
   readonly removed?: Removal;
   /** Set if the certificate is this node's own. */
@@ -46,10 +48,18 @@ export const MANAGEMENT_ROLES: Readonly<Record<ManagementPermission, string>> = 
 };
 
 export type AccessRequirement =
-  /** The caller may be any user or node in the cluster. */
-  | { readonly kind: 'known' }
+  /**
+   * The caller may be any user or node in the cluster. `isStatus` marks a request that reveals no more than the `read`
+   * permission does, which protected mode therefore allows.
+   */
+  | { readonly kind: 'known'; readonly isStatus?: true }
   | { readonly kind: 'manage'; readonly permission: ManagementPermission }
   | { readonly kind: 'readKeys' | 'writeKeys'; readonly range: KeyRange };
+
+/** Returns true if protected mode allows the request from any address. It refuses all others. */
+export function isPublic(need: AccessRequirement): boolean {
+  return need.kind === 'manage' ? need.permission === 'read' : need.kind === 'known' && need.isStatus === true;
+}
 
 /** The authenticated user or node behind a caller, and its permissions. */
 export interface Principal {
@@ -73,11 +83,12 @@ export interface Refusal {
    *
    * - `unknown`: The caller has no valid certificate, token or password.
    * - `forbidden`: The caller is authenticated, but lacks permission.
-   * - `unverified`: The node requires a credential, but no leader has confirmed the state to check it against.
+   * - `untrusted`: The node is unsecured, and protected mode does not trust the caller's address.
+   * - `unverified`: The node cannot check the caller yet, for example because no leader has confirmed the users.
    * - `unready`: An unsecured node does not know yet whether the cluster has users. This is the only kind that a server
    *   may overrule, so that a cluster without users stays manageable without a leader.
    */
-  readonly kind: 'unknown' | 'forbidden' | 'unverified' | 'unready';
+  readonly kind: 'unknown' | 'forbidden' | 'untrusted' | 'unverified' | 'unready';
   /** A message that identifies the caller and the missing credential or permission. */
   readonly reason: string;
 }

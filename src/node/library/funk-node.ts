@@ -151,7 +151,7 @@ export class FunkNode implements AsyncDisposable {
       handle: () => this.#runner?.handle,
       isStopping: () => this.#stopRequested.signal.aborted,
       isExclusive: (ownership) => this.#ownerships?.isExclusive(ownership) === true,
-      warn: (text) => this.#report('warn', 'tasks', text),
+      warn: (text, event = 'tasks') => this.#report('warn', event, text),
     });
     provideStart(this, (listener) => {
       if (this.#runner?.handle === undefined) this.#startListeners.push(listener);

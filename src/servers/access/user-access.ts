@@ -1,4 +1,7 @@
-/** Access control based on the users, roles and tokens in the store. All of a node's servers share one instance. */
+/**
+ * Access control based on the users, roles and tokens in the store, or on the caller's address if the cluster requires
+ * no credentials. All of a node's servers share one instance.
+ */
 import { settledWithin } from '../../io/with-timeout.ts';
 import { whenBudgetAllows } from '../../io/pacing/job-queues.ts';
 import type { AccessControl, AuditRecord, Logins } from '../../api/access/access-control.ts';
@@ -7,11 +10,13 @@ import { toAccessError } from '../../api/access/access-errors.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
 import { changeAuth } from '../../api/access/auth-store.ts';
 import {
+  isPublic,
   MANAGEMENT_ROLES,
   NO_CREDENTIAL,
   type Caller,
   type ManagementPermission,
   type AccessRequirement,
+  type Peer,
   type Refusal,
   type Principal,
 } from '../../model/security/access.ts';
@@ -22,6 +27,7 @@ import type { AuditLog } from './audit-log.ts';
 import { type Credential, Credentials, explainUnusableToken } from './credentials.ts';
 import { TokenSigner } from './login-tokens.ts';
 import { Passwords } from './passwords.ts';
+import type { ProtectedMode } from './protected-mode.ts';
 import { UserPermissions, ROOT } from './user-permissions.ts';
 import { type SecurityStateOptions, SecurityStateTracker } from './security-state.ts';
 
@@ -56,6 +62,8 @@ export interface UserAccessOptions extends SecurityStateOptions {
   readonly ownId?: string;
   readonly memory?: EnforcementMemory | undefined;
   readonly audit?: AuditLog;
+  /** Without it, an unsecured node trusts every address. */
+  readonly protectedMode?: ProtectedMode | undefined;
 }
 
 /** On a node that does not replicate the store, a request waits for a refresh if the last one is older than this. */
@@ -109,11 +117,17 @@ export class UserAccess implements AccessControl, Logins {
     return () => this.#listeners.delete(listener);
   }
 
+  isRestricted(peer: Peer): boolean {
+    const { isSecured, protectedMode } = this.#options;
+    return !isSecured && protectedMode?.restricts(peer) === true;
+  }
+
   refusal(caller: Caller, need: AccessRequirement): Refusal | undefined {
     const { state } = this.#tracker;
     const isCurrent = state.kind === 'confirmed' && this.#isCurrent();
     if (!isCurrent) void this.#tracker.refresh();
-    if (!this.#requiresCredentials()) return isCurrent || isReadOnly(need) ? undefined : UNREADY;
+    if (!this.#requiresCredentials())
+      return this.#addressRefusal(caller, need) ?? (isCurrent || isReadOnly(need) ? undefined : UNREADY);
     const isTrusted = this.#trustedUser(caller) !== undefined;
     // A token or a password is valid on any connection.
     const lostAccess = caller.token === undefined || isTrusted ? caller.lostAccess?.() : undefined;
@@ -128,6 +142,14 @@ export class UserAccess implements AccessControl, Logins {
     if (state.kind === 'confirmed') return { kind: 'unknown', reason: describeAuthFailure(caller, state.view) };
     if (caller.token !== undefined || caller.identity !== undefined) return unverified(this.#tracker.failureCause);
     return { kind: 'unknown', reason: caller.removed === undefined ? NO_CREDENTIAL : removedText(caller.removed) };
+  }
+
+  /** Applies protected mode. Once passwords are enabled, a caller without one has as little access at any address. */
+  #addressRefusal(caller: Caller, need: AccessRequirement): Refusal | undefined {
+    if (isPublic(need) || !this.isRestricted(caller)) return undefined;
+    // The cluster may turn out to have users, and the caller to be one of them.
+    if (caller.token !== undefined && this.#view === undefined) return unverified(this.#tracker.failureCause);
+    return this.#options.protectedMode?.refusal(caller);
   }
 
   /**
@@ -177,6 +199,11 @@ export class UserAccess implements AccessControl, Logins {
   }
 
   async settle(caller: Caller, needs?: readonly AccessRequirement[]): Promise<void> {
+    if (needs !== undefined && !this.#requiresCredentials() && this.isRestricted(caller)) {
+      await this.#options.protectedMode?.waitForGossip(caller);
+      // The users make no difference to this caller, and reading them takes seconds during an outage.
+      if (caller.token === undefined && this.isRestricted(caller)) return;
+    }
     const isBrief = this.#tracker.hasReadFailed && needs?.every(({ kind }) => kind === 'manage') === true;
     await (isBrief ? settledWithin(this.#tracker.refresh(), OUTAGE_WAIT_MS) : this.#tracker.refresh());
     const view = this.#view;
@@ -217,6 +244,11 @@ export class UserAccess implements AccessControl, Logins {
   }
 
   record(caller: Caller, method: string, refusal: Refusal | undefined): void {
+    // Anyone on the network can cause these, so they must not displace the audit log and the event history.
+    if (!this.#requiresCredentials() && this.isRestricted(caller)) {
+      if (refusal?.kind === 'untrusted') this.#options.protectedMode?.log(caller, method);
+      return;
+    }
     const { user, node } = this.principalOf(caller);
     this.#options.audit?.add(caller, { user, node }, method, refusal);
   }

@@ -50,6 +50,7 @@ export interface ConsoleOptions extends VitalsSources {
 }
 
 const READ: AccessRequirement = { kind: 'manage', permission: 'read' };
+const KNOWN: AccessRequirement = { kind: 'known' };
 /**
  * The maximum number of open streams. The port accepts 128 connections, and this limit keeps most of them free for
  * scrapers and load balancers.
@@ -73,7 +74,7 @@ const NOT_FOUND: Result = { status: 404, body: 'not found; see /\n' };
 const NOT_ALLOWED: Result = { status: 405, body: 'only GET and HEAD are allowed\n' };
 const CALL_PATH = '/console/ask';
 /** The paths that return data, which only the console page may read. */
-const DATA_PATHS: readonly string[] = [
+export const DATA_PATHS: readonly string[] = [
   CALL_PATH,
   '/console/stream',
   '/console/caller',
@@ -84,6 +85,15 @@ const DATA_PATHS: readonly string[] = [
   '/console/keys',
   '/console/changed',
   '/console/events',
+];
+/** The data paths that protected mode allows from any address. Each call through `CALL_PATH` is checked separately. */
+const PUBLIC_PATHS: readonly string[] = [
+  CALL_PATH,
+  '/console/stream',
+  '/console/caller',
+  '/console/routing',
+  '/console/vitals',
+  '/console/own',
 ];
 const LOGIN_HELP =
   'To log in, reload this page and enter your token as the password, with any user name.\n' +
@@ -271,9 +281,10 @@ export class Console {
       if (foreign !== undefined) return unknownName(foreign);
       if (isForeignScript(headers)) return headers['sec-fetch-site'] === undefined ? OTHER_ORIGIN : CROSS_SITE;
     }
-    if (!this.#access.isEnforced) return undefined;
     const caller = this.#callerOf(request);
-    const refusal = await decide(this.#access, caller, [READ]);
+    const isGuarded = DATA_PATHS.includes(path) && !PUBLIC_PATHS.includes(path) && this.#access.isRestricted(caller);
+    if (!this.#access.isEnforced && !isGuarded) return undefined;
+    const refusal = await decide(this.#access, caller, isGuarded ? [READ, KNOWN] : [READ]);
     if (refusal === undefined && path === '/' && this.#access.userOf(caller) !== undefined)
       this.#access.record(caller, 'GET /', undefined);
     if (refusal === undefined || refusal.kind === 'unready') return undefined;

@@ -52,6 +52,8 @@ export class PageCalls {
   async callerOf(request: IncomingMessage, peer: Peer): Promise<PageCaller> {
     const { user = '', rights } = await this.#resolvePrincipal(request, peer);
     const { isEnforced } = this.#access;
+    const untrusted = this.#untrusted(request, peer);
+    if (untrusted !== undefined) return { isEnforced: false, user: '', rights: ['read'], why: untrusted };
     if (isEnforced) return { isEnforced, user, rights, why: '' };
     const mayChange = isLoopbackCaller(request);
     return { isEnforced, user: '', rights: mayChange ? ALL_PERMISSIONS : ['read'], why: mayChange ? '' : NO_ACTIONS };
@@ -69,7 +71,8 @@ export class PageCalls {
     if (node !== undefined && policy.console !== 'any-node')
       return problem(400, `${method} can only be called on the node that serves this page`);
     if (this.#callManagement === undefined) return problem(503, "this node's management port is disabled");
-    if (policy.mutates && !isLoopbackCaller(request)) {
+    // If protected mode refuses the call, the management server explains and logs that.
+    if (policy.mutates && !isLoopbackCaller(request) && this.#untrusted(request, peer) === undefined) {
       const { rights } = await this.#resolvePrincipal(request, peer);
       if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_PERMISSION : NO_ACTIONS);
     }
@@ -89,6 +92,13 @@ export class PageCalls {
     const caller = this.#identify(request, peer);
     const response = await this.#callManagement?.({ method: 'funk.v1.Node/GetStatus', request: {}, node, caller });
     return response?.kind === 'done' ? (response.response as { status?: Record<string, unknown> }).status : undefined;
+  }
+
+  /** Returns the explanation if protected mode limits the caller to reading. */
+  #untrusted(request: IncomingMessage, peer: Peer): string | undefined {
+    if (!this.#access.isRestricted(peer)) return undefined;
+    const refusal = this.#access.refusal(callerOf(peer, headerReader(request)), { kind: 'known' });
+    return refusal?.kind === 'untrusted' ? refusal.reason : undefined;
   }
 
   /**

@@ -7,6 +7,7 @@ import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
+import type { Peer } from '../../model/security/access.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import { CallTally } from '../../io/grpc/call-tally.ts';
 import { GrpcServer } from '../../io/grpc/grpc-server.ts';
@@ -37,6 +38,8 @@ export interface EtcdServerOptions {
   readonly access: AccessControl & Logins;
   /** The listen address. Port 0 selects any free port. */
   readonly endpoint: Endpoint;
+  /** Whether the operator has named that address, which exempts its clients from protected mode. */
+  readonly isOpen?: boolean | undefined;
   /** Renders the node's own metrics for the `/metrics` page. If this is undefined, the page is not served. */
   readonly metrics: (() => Promise<{ readonly contentType: string; readonly body: string }>) | undefined;
   /** The TLS identity, if the node is secured. */
@@ -65,6 +68,8 @@ export class EtcdServer {
   readonly #extraListeners: TcpListener[] = [];
   /** The servers that have only the health checks and metrics. */
   readonly #monitors: { readonly grpc: GrpcServer; readonly http: ReturnType<typeof createGateway> }[] = [];
+  /** The connections to addresses that the operator has named. */
+  readonly #onOpenPort: WeakSet<Socket> = new WeakSet();
   readonly #grpc: GrpcServer;
   readonly #http: ReturnType<typeof createGateway>;
   readonly #unsubscribe: readonly (() => void)[];
@@ -94,6 +99,7 @@ export class EtcdServer {
       requestBytesMax,
       access,
       identity,
+      identify: (socket) => this.#identify(socket, identity),
       reportFailure: failures.reporter('etcd_http'),
     });
     this.#grpc = new GrpcServer({
@@ -103,7 +109,7 @@ export class EtcdServer {
       limits: { requestBytes: requestBytesMax },
       reportFailure: failures.reporter('etcd_grpc'),
     });
-    this.#listener = this.#createListener(this.#grpc, identity);
+    this.#listener = this.#createListener(this.#grpc, identity, options.isOpen === true);
     this.#unsubscribe = [
       store.onTurn(() => this.#grpc.flush()),
       handle.subscribe(({ kind }) => {
@@ -154,9 +160,9 @@ export class EtcdServer {
     this.#listener.take(socket);
   }
 
-  /** Serves clients on an additional address. */
+  /** Serves clients on an additional address, without protected mode. */
   async listenAlso(endpoint: Endpoint): Promise<void> {
-    await this.#addListener(this.#createListener(this.#grpc, this.#options.identity), endpoint);
+    await this.#addListener(this.#createListener(this.#grpc, this.#options.identity, true), endpoint);
   }
 
   /** Serves only the health checks and metrics on an additional address, without a login. */
@@ -166,7 +172,7 @@ export class EtcdServer {
     const http = createGateway({ ...shared, pages: createPages(this.#options, () => this.#renderMetrics(handle)) });
     const grpc = new GrpcServer({ ...shared, http, isPaced: true });
     this.#monitors.push({ grpc, http });
-    await this.#addListener(this.#createListener(grpc, usesTls ? identity : undefined), endpoint);
+    await this.#addListener(this.#createListener(grpc, usesTls ? identity : undefined, false), endpoint);
   }
 
   async #addListener(listener: TcpListener, endpoint: Endpoint): Promise<void> {
@@ -174,15 +180,23 @@ export class EtcdServer {
     this.#extraListeners.push(listener);
   }
 
-  #createListener(server: GrpcServer, identity: TlsIdentity | undefined): TcpListener {
+  #createListener(server: GrpcServer, identity: TlsIdentity | undefined, isOpen: boolean): TcpListener {
     const { admit, clientPort } = this.#options;
     return new TcpListener({
       admit,
       // HTTP/1.1 can be listed first, because gRPC clients offer only `h2`.
       tls: { identity, protocols: ['http/1.1', 'h2'], clientPort },
       keepAlive: { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
-      accept: (socket) => server.accept(socket, peerOf(socket, identity)),
+      accept: (socket) => {
+        if (isOpen) this.#onOpenPort.add(socket);
+        server.accept(socket, this.#identify(socket, identity));
+      },
     });
+  }
+
+  #identify(socket: Socket, identity: TlsIdentity | undefined): Peer {
+    const peer = peerOf(socket, identity);
+    return this.#onOpenPort.has(socket) ? { ...peer, isOnOpenPort: true } : peer;
   }
 
   async #renderMetrics(handle: NodeHandle): Promise<string> {

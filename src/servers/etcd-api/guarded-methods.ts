@@ -1,9 +1,9 @@
 /**
- * Wraps the etcd methods with access control. When authentication is enforced, each call is checked before it reaches
- * its method, which then accesses the store with the caller's permissions. Otherwise, the methods are called directly.
+ * Wraps the etcd methods with access control. Unless the caller has full access, each call is checked before it reaches
+ * its method, which then accesses the store with the caller's permissions.
  */
 import type { Methods } from '../../gen/etcd-messages.ts';
-import { type AccessControl, decide } from '../../api/access/access-control.ts';
+import { type AccessControl, decide, needsChecks } from '../../api/access/access-control.ts';
 import { callerOf } from '../../api/access/forwarded-caller.ts';
 import type { Caller, ManagementPermission, AccessRequirement } from '../../model/security/access.ts';
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
@@ -20,9 +20,10 @@ import type { CreateService, ServiceContext } from './service.ts';
  *
  * - `anybody`: no authentication is required.
  * - `user`: any authenticated user.
+ * - `status`: the same, but protected mode allows it from any address.
  * - `self`: the user named in the request, or a user who has the role named in the request.
  */
-type RequiredAccess = 'anybody' | 'user' | 'self' | ManagementPermission;
+type RequiredAccess = 'anybody' | 'status' | 'user' | 'self' | ManagementPermission;
 
 const REQUIRED_ACCESS: Readonly<Record<keyof Methods, RequiredAccess>> = {
   '/etcdserverpb.Auth/AuthEnable': 'admin',
@@ -56,10 +57,10 @@ const REQUIRED_ACCESS: Readonly<Record<keyof Methods, RequiredAccess>> = {
   '/etcdserverpb.Cluster/MemberAdd': 'admin',
   '/etcdserverpb.Cluster/MemberRemove': 'admin',
   '/etcdserverpb.Cluster/MemberUpdate': 'admin',
-  '/etcdserverpb.Cluster/MemberList': 'user',
+  '/etcdserverpb.Cluster/MemberList': 'status',
   '/etcdserverpb.Cluster/MemberPromote': 'admin',
-  '/etcdserverpb.Maintenance/Alarm': 'user',
-  '/etcdserverpb.Maintenance/Status': 'user',
+  '/etcdserverpb.Maintenance/Alarm': 'status',
+  '/etcdserverpb.Maintenance/Status': 'status',
   '/etcdserverpb.Maintenance/Defragment': 'admin',
   '/etcdserverpb.Maintenance/Hash': 'admin',
   '/etcdserverpb.Maintenance/HashKV': 'admin',
@@ -107,11 +108,16 @@ export function guardedMethods(
   const plain = createMethods(services, { ...context, storeFor: (call) => storesOfStreams.get(call) });
   const grants = new LeaseGrants();
   // Long-running calls that started before authentication was enforced are ended when it is enabled, which forces
-  // their clients to call again and be authenticated.
+  // their clients to call again and be authenticated. So are those from an address that is no longer trusted.
   const unchecked = new OpenCalls();
-  access.onChange(() => {
-    if (access.isEnforced) unchecked.endAll(NOW_ENFORCED);
-  });
+  access.onChange(() =>
+    unchecked.end(({ peer }) => {
+      if (!access.isRestricted(peer)) return access.isEnforced ? NOW_ENFORCED : undefined;
+      const caller = { ...peer, token: undefined };
+      const refusal = access.refusal(caller, { kind: 'known' });
+      return refusal?.kind === 'untrusted' ? new AccessError(refusal, caller).status : NOW_ENFORCED;
+    }),
+  );
   /** The result is not cached, because with thousands of callers a cache would fill the heap with long-lived garbage. */
   const methodFor = ({ path, method, createService }: Unguarded, call: GrpcCall, caller: Caller): GrpcMethod => {
     const store = new GuardedStore(context.store, access, caller, grants);
@@ -128,7 +134,7 @@ export function guardedMethods(
     const { path, method } = target;
     const sent = callerOf(call.peer, (name) => call.metadata.get(name));
     const caller = method.kind === 'stream' ? access.forStream(sent) : sent;
-    const go = (): void => allowed(need === undefined || !access.isEnforced ? method : methodFor(target, call, caller));
+    const go = (): void => allowed(need === undefined || !needsChecks(access, caller) ? method : methodFor(target, call, caller));
     let need: AccessRequirement | undefined;
     try {
       need = requiredPermission(path, request, access, caller);
@@ -161,7 +167,7 @@ export function guardedMethods(
       return {
         kind: 'unary',
         handle: (call, request) => {
-          if (!access.isEnforced) {
+          if (!needsChecks(access, call.peer)) {
             if (isLongRunning) unchecked.add(call);
             return method.handle(call, request);
           }
@@ -172,7 +178,7 @@ export function guardedMethods(
     return {
       kind: 'stream',
       open: (call) => {
-        if (!access.isEnforced) {
+        if (!needsChecks(access, call.peer)) {
           unchecked.add(call);
           return method.open(call);
         }
@@ -204,6 +210,11 @@ export function allowsAnonymous(path: keyof Methods): boolean {
   return REQUIRED_ACCESS[path] === 'anybody';
 }
 
+/** Returns what a caller needs before its request is read. */
+export function minimumAccess(path: keyof Methods): AccessRequirement {
+  return REQUIRED_ACCESS[path] === 'status' ? { kind: 'known', isStatus: true } : { kind: 'known' };
+}
+
 /** Returns the permission that a call requires, or undefined if anyone may make it. */
 function requiredPermission(
   path: keyof Methods,
@@ -213,8 +224,8 @@ function requiredPermission(
 ): AccessRequirement | undefined {
   const required = REQUIRED_ACCESS[path];
   if (required === 'anybody') return undefined;
-  if (required === 'user' || (required === 'self' && isAboutSelf(path, request, access, caller)))
-    return { kind: 'known' };
+  if (required === 'status' || required === 'user' || (required === 'self' && isAboutSelf(path, request, access, caller)))
+    return minimumAccess(path);
   return { kind: 'manage', permission: required === 'self' ? 'admin' : required };
 }
 

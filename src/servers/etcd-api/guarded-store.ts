@@ -1,12 +1,12 @@
 /**
- * A view of the store that is restricted to one caller's permissions, for clusters that enforce authentication.
+ * A view of the store that is restricted to one caller's permissions, for callers without full access.
  * Services use it exactly like the store itself, so every request is checked in one place regardless of its method,
  * including nested transactions, previous values, and keys attached to a lease.
  */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { unreachable } from '../../base/assert.ts';
-import { type AccessControl, decide, firstRefusal } from '../../api/access/access-control.ts';
+import { type AccessControl, decide, firstRefusal, needsChecks } from '../../api/access/access-control.ts';
 import { leasesOf, permissionsForOperation } from '../../api/access/key-permissions.ts';
 import type { StoreAccess, StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
 import type { Caller, AccessRequirement, Refusal } from '../../model/security/access.ts';
@@ -61,7 +61,7 @@ export class GuardedStore implements StoreAccess {
   }
 
   submit(request: StoreRequest, responded: (response: StoreResponse) => void, reader?: Reader): void {
-    if (!this.#access.isEnforced) return this.#store.submit(request, responded, reader);
+    if (!needsChecks(this.#access, this.#caller)) return this.#store.submit(request, responded, reader);
     const failed = (error: unknown): StoreResponse => {
       this.#store.reportFailure?.(error, `checking permissions for ${request.kind}`);
       return { kind: 'unknown', reason: 'internal error' };
@@ -203,9 +203,11 @@ export class AccessError extends EtcdError {
   }
 }
 
-export function toEtcdMessage({ kind }: Refusal, { token, identity }: Caller): string {
+export function toEtcdMessage({ kind, reason }: Refusal, { token, identity }: Caller): string {
   if (kind === 'unready' || kind === 'unverified') return 'etcdserver: no leader';
   if (kind === 'forbidden') return AUTH_ERRORS.permissionDenied;
+  // The remedy is part of the message, because `etcdctl` and most clients do not show trailers.
+  if (kind === 'untrusted') return `${AUTH_ERRORS.permissionDenied}: ${reason}`;
   // On `invalidToken`, clients log in again and retry the request.
   return token === undefined && identity === undefined ? AUTH_ERRORS.userEmpty : AUTH_ERRORS.invalidToken;
 }
@@ -213,7 +215,7 @@ export function toEtcdMessage({ kind }: Refusal, { token, identity }: Caller): s
 function requirementsForRequest(request: StoreRequest): readonly AccessRequirement[] {
   switch (request.kind) {
     case 'store':
-      return request.operation === FRESH_READ.operation ? KNOWN : permissionsForOperation(request.operation);
+      return request.operation === FRESH_READ.operation ? STATUS : permissionsForOperation(request.operation);
     case 'hash':
     case 'changeAlarm':
     case 'changeAuth':
@@ -233,6 +235,7 @@ function requirementsForRequest(request: StoreRequest): readonly AccessRequireme
 }
 
 const KNOWN: readonly AccessRequirement[] = [{ kind: 'known' }];
+const STATUS: readonly AccessRequirement[] = [{ kind: 'known', isStatus: true }];
 const ADMIN: readonly AccessRequirement[] = [{ kind: 'manage', permission: 'admin' }];
 
 /**

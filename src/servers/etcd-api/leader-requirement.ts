@@ -42,7 +42,7 @@ export class LeaderRequirement {
       };
       const rejectAll = (): void => {
         this.#rejects = 'all';
-        if (this.#isLeaderless()) this.#streams.endAll(NO_LEADER);
+        if (this.#isLeaderless()) this.#streams.end(() => NO_LEADER);
       };
       this.#timers = [setTimeout(rejectUnary, UNARY_GRACE_MS).unref(), setTimeout(rejectAll, STREAM_GRACE_MS).unref()];
     }

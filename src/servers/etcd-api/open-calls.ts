@@ -1,4 +1,4 @@
-/** Tracks long-running calls, so that the server can end all of them at once. */
+/** Tracks long-running calls, so that the server can end them when their callers lose access. */
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 
@@ -19,10 +19,12 @@ export class OpenCalls {
     this.#sizeMax = 2 * this.#calls.size + SWEEP_THRESHOLD_MIN;
   }
 
-  /** Ends the calls, and notifies their methods as if the clients had canceled them. */
-  endAll(status: GrpcStatus): void {
+  /** Ends the calls for which `statusOf` returns a status, and notifies their methods as if they had been canceled. */
+  end(statusOf: (call: GrpcCall) => GrpcStatus | undefined): void {
     for (const call of this.#calls) {
-      if (call.isOver) continue;
+      const status = call.isOver ? undefined : statusOf(call);
+      if (call.isOver || status !== undefined) this.#calls.delete(call);
+      if (status === undefined) continue;
       const { onCancel } = call;
       call.end(status);
       try {
@@ -31,6 +33,5 @@ export class OpenCalls {
         call.fail(error);
       }
     }
-    this.#calls.clear();
   }
 }

@@ -33,13 +33,13 @@ const CODES: ReadonlyMap<string, Code> = new Map<string, Code>([
   [AUTH_ERRORS.rootNotFound, 'failedPrecondition'],
   [AUTH_ERRORS.rootHasNoRole, 'failedPrecondition'],
   [AUTH_ERRORS.notEnabled, 'failedPrecondition'],
-  [AUTH_ERRORS.permissionDenied, 'permissionDenied'],
   [AUTH_ERRORS.invalidToken, 'unauthenticated'],
   [NO_LEADER, 'unavailable'],
 ]);
 
 /** Returns the status code for one of etcd's error messages. */
 export function codeOf(text: string): Code {
+  if (text.startsWith(AUTH_ERRORS.permissionDenied)) return 'permissionDenied';
   return CODES.get(text) ?? 'invalidArgument';
 }
 

@@ -1,6 +1,6 @@
 /** Executes `funk.v1.Kv` requests, checking the caller's permissions for the keys that each one reads and writes. */
 import { toAccessError } from '../../api/access/access-errors.ts';
-import { decide, firstRefusal } from '../../api/access/access-control.ts';
+import { decide, firstRefusal, needsChecks } from '../../api/access/access-control.ts';
 import { permissionsForKvRequest, permissionsForResult } from '../../api/access/key-permissions.ts';
 import { type KvDone, ReplyGoneError, SessionExpiredError } from '../../api/kv/kv-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -28,7 +28,7 @@ const openedAt: WeakMap<NodeHandle, number> = new WeakMap();
 /** Works like the handle's `kv` method, but can also reject with the errors in `access-errors.ts`. */
 export function callKv(context: Context, caller: Caller, request: KvRequest, options: KvOptions): Promise<KvDone> {
   const { handle, access } = context;
-  return access.isEnforced ? callChecked(context, caller, request, options) : callNode(handle, request, options);
+  return needsChecks(access, caller) ? callChecked(context, caller, request, options) : callNode(handle, request, options);
 }
 
 function callNode(handle: NodeHandle, request: KvRequest, { delivery, ...options }: KvOptions): Promise<KvDone> {

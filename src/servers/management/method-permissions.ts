@@ -7,18 +7,19 @@ import {
   ServerListenerBuilder,
 } from '@grpc/grpc-js';
 import { toAccessError } from '../../api/access/access-errors.ts';
-import { type AccessControl, decide, isPrivileged } from '../../api/access/access-control.ts';
-import type { Caller, AccessRequirement, Refusal } from '../../model/security/access.ts';
+import { type AccessControl, decide, isPrivileged, needsChecks } from '../../api/access/access-control.ts';
+import { type Caller, type AccessRequirement, isPublic, type Refusal } from '../../model/security/access.ts';
 import { findPolicy, indexByMethod, type Permission } from '../../api/management/methods.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
+import { peerText } from './peer-text.ts';
 
 /** The standard gRPC services have no generated types, so they are not in the method table. */
-const STANDARD_METHODS: ReadonlyMap<string, Permission> = indexByMethod<Permission>({
+const STANDARD_METHODS: ReadonlyMap<string, Permission | 'status'> = indexByMethod<Permission | 'status'>({
   // Health checks are public because they reveal only the node's state and its cluster's ID.
   'grpc.health.v1.Health': { Check: 'anybody', Watch: 'anybody', List: 'anybody' },
-  'grpc.reflection.v1.ServerReflection': { ServerReflectionInfo: 'known' },
-  'grpc.reflection.v1alpha.ServerReflection': { ServerReflectionInfo: 'known' },
+  'grpc.reflection.v1.ServerReflection': { ServerReflectionInfo: 'status' },
+  'grpc.reflection.v1alpha.ServerReflection': { ServerReflectionInfo: 'status' },
 });
 
 /**
@@ -30,6 +31,7 @@ export function permissionForMethod(path: string): AccessRequirement | undefined
   // An unknown method requires the highest permission.
   const permission = findPolicy(method)?.permission ?? STANDARD_METHODS.get(method) ?? 'admin';
   if (permission === 'anybody') return undefined;
+  if (permission === 'status') return { kind: 'known', isStatus: true };
   return permission === 'known' ? { kind: 'known' } : { kind: 'manage', permission };
 }
 
@@ -55,7 +57,7 @@ export async function authorizeMethod(
   caller: Caller,
   path: string,
 ): Promise<Refusal | undefined> {
-  const need = access.isEnforced ? permissionForMethod(path) : undefined;
+  const need = needsChecks(access, caller) ? permissionForMethod(path) : undefined;
   if (need === undefined) return undefined;
   const decided = await decide(access, caller, [need]);
   // Without a leader, an unsecured node cannot know whether the cluster has users. Allow the call, because a cluster
@@ -66,12 +68,17 @@ export async function authorizeMethod(
   return refusal;
 }
 
+function mayRefuse(access: AccessControl, need: AccessRequirement, call: ServerInterceptingCallInterface): boolean {
+  if (access.isEnforced) return true;
+  return !isPublic(need) && access.isRestricted({ address: peerText(call.getPeer()), identity: undefined });
+}
+
 /** A request that arrives later than this after its headers needs a new confirmation, as the node may be cut off now. */
 const AUTHORIZED_MS = 250;
 
 /**
- * Creates an interceptor that rejects calls before their request is read or decoded. While authentication is not
- * enforced, calls pass through unchanged.
+ * Creates an interceptor that rejects calls before their request is read or decoded. Calls that need no check pass
+ * through unchanged.
  */
 export function createAuthInterceptor(
   access: AccessControl,
@@ -79,9 +86,9 @@ export function createAuthInterceptor(
   reportFailure: ReportFailure,
 ): ServerInterceptor {
   return ({ path, requestStream }, call) => {
-    const need = access.isEnforced ? permissionForMethod(path) : undefined;
+    const need = permissionForMethod(path);
     // Return the call unwrapped if no check is needed. The cast only satisfies the return type.
-    if (need === undefined) return call as ServerInterceptingCall;
+    if (need === undefined || !mayRefuse(access, need, call)) return call as ServerInterceptingCall;
     let caller: Caller | undefined;
     let authorizedAt = 0;
     const fail = (error: unknown): void => {

@@ -29,6 +29,7 @@ import type { LocalCaller } from '../../api/local-calls.ts';
 import type { AttachApplication } from './handlers/own.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { whileAllowed } from './method-permissions.ts';
+import { peerText } from './peer-text.ts';
 import type { MapHistory } from './map-history.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { Protos } from '../../api/management/protos.ts';
@@ -251,16 +252,6 @@ export function failStream(
 /** Logs and counts an error, unless it is one of the expected errors listed in `status.ts`. */
 export function reportIfUnexpected(context: HandlerContext, method: string, error: unknown): void {
   if (!isExpectedError(error)) context.reportFailure(error, method);
-}
-
-/**
- * Formats the caller's `host:port`. An IPv4-mapped address is written as IPv4, and an IPv6 address is enclosed in
- * brackets.
- */
-export function peerText(peer: string): string {
-  const colon = peer.lastIndexOf(':');
-  const host = peer.slice(0, colon).replace(/^::ffff:(?=\d+\.)/i, '');
-  return host.includes(':') && !host.startsWith('[') ? `[${host}]${peer.slice(colon)}` : `${host}${peer.slice(colon)}`;
 }
 
 /** Identifies the caller of a unary or streaming method. `identity` is this node's TLS identity. */

@@ -38,11 +38,15 @@ export class Lan implements AsyncDisposable {
 
   /** Runs a Node.js program on a machine, whose host name is `pc1`, `pc2` and so on. */
   spawn(at: number, args: readonly string[]): SpawnedProcess {
+    return this.spawnProgram(at, process.execPath, args);
+  }
+
+  spawnProgram(at: number, executable: string, args: readonly string[]): SpawnedProcess {
     const cwd = this.home(at);
     mkdirSync(cwd, { recursive: true });
     const hosts = this.#hasDebianHosts ? 'mount --bind "$HOME.hosts" /etc/hosts; ' : '';
     const script = `${hosts}hostname pc${at}; exec "$@"`;
-    const named = ['unshare', '--uts', '--mount', 'sh', '-ec', script, 'sh', process.execPath, ...args];
+    const named = ['unshare', '--uts', '--mount', 'sh', '-ec', script, 'sh', executable, ...args];
     const inNamespace = ['ip', 'netns', 'exec', namespaceOf(this.namespaces.prefix, at), ...named];
     const [program = '', ...command] = [...(this.wrappers.get(at) ?? []), ...inNamespace];
     const spawned = new SpawnedProcess(program, command, {

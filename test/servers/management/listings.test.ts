@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shards/shard-settings.ts';
 import { backup } from '../../../src/servers/management/handlers/maintenance.ts';
-import { peerText } from '../../../src/servers/management/rpc.ts';
+import { peerText } from '../../../src/servers/management/peer-text.ts';
 import { encodeBackup } from '../../../src/wire/raft/backup-file.ts';
 import { fakeMember, fakeMemberId, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';

@@ -47,7 +47,7 @@ export function SecurityView(): JSX.Element {
       {caller.why !== '' && <p class="why">{caller.why}.</p>}
       {!caller.isEnforced && (
         <p class="why">
-          Anyone who can reach this cluster's ports can read and change it. To require credentials, use{' '}
+          This cluster trusts its own machines, and any machine on the local network can join it. To require credentials, use{' '}
           <code>--secure</code>. The Security page of the manual explains how to secure a running cluster, one node at a
           time.
         </p>

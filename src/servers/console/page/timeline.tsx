@@ -24,7 +24,7 @@ export function Timeline(): JSX.Element {
   const { store } = usePageContext();
   const { past, viewedAt } = usePageState();
   const labels = useNodeLabels();
-  const reported = useHistory(past.at(-1)?.clusterState.wall ?? 0);
+  const { reported, problem } = useHistory(past.at(-1)?.clusterState.wall ?? 0);
   const first = past[0]?.clusterState.wall ?? 0;
   const last = past.at(-1)?.clusterState.wall ?? 0;
   const events = useMemo(
@@ -76,7 +76,8 @@ export function Timeline(): JSX.Element {
           <output>{viewedAt === undefined ? 'now' : clockText(viewedAt)}</output>
         </label>
       )}
-      {events.length === 0 && <p class="quiet">No events yet.</p>}
+      {problem !== undefined && <p class="quiet">Earlier events are unavailable: {problem}</p>}
+      {events.length === 0 && problem === undefined && <p class="quiet">No events yet.</p>}
       <ol tabIndex={0} aria-labelledby="timeline">
         {lines}
       </ol>
@@ -130,7 +131,8 @@ function EventLine({ event, text, isNewDay, isPressed, onChoose }: LineProps): J
  * Returns the node's events, oldest first, and refetches them whenever `changes` changes. The list is empty until the
  * node has reported any.
  */
-function useHistory(changes: number): readonly ReportedEvent[] {
+function useHistory(changes: number): { readonly reported: readonly ReportedEvent[]; readonly problem: string | undefined } {
+  const [problem, setProblem] = useState<string>();
   const [events, setEvents] = useState<readonly ReportedEvent[]>([]);
   const fetchedAt = useRef<number | undefined>(undefined);
   useEffect(() => {
@@ -140,10 +142,11 @@ function useHistory(changes: number): readonly ReportedEvent[] {
       const sinceMs = fetchedAt.current === undefined ? 0 : Math.ceil(now - fetchedAt.current) + OVERLAP_MS;
       const response = await fetchFromNode<{ events: ReportedEvent[] }>(`console/events?since=${sinceMs}&limit=500`);
       fetchedAt.current = now;
+      setProblem(undefined);
       setEvents((known) => withEvents(known, response.events));
     };
-    // The banner at the top already reports that the node is unreachable.
-    const readQuietly = (): void => void read().catch(() => undefined);
+    // Once the history has been read, the banner at the top is enough to report that the node is unreachable.
+    const readQuietly = (): void => void read().catch((error: Error) => fetchedAt.current === undefined && setProblem(error.message));
     const soon = setTimeout(readQuietly, fetchedAt.current === undefined ? 0 : REFETCH_DELAY_MS);
     const timer = setInterval(readQuietly, POLL_INTERVAL_MS);
     document.addEventListener('visibilitychange', readQuietly);
@@ -153,5 +156,5 @@ function useHistory(changes: number): readonly ReportedEvent[] {
       clearInterval(timer);
     };
   }, [changes]);
-  return events;
+  return { reported: events, problem };
 }

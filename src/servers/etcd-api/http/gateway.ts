@@ -7,7 +7,7 @@
  * which browsers add to every such request and other clients do not.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
-import { type AccessControl, decide, OPEN_ACCESS } from '../../../api/access/access-control.ts';
+import { type AccessControl, decide, needsChecks, OPEN_ACCESS } from '../../../api/access/access-control.ts';
 import { AUTHENTICATE, checkPageAccess } from '../../../api/access/page-access.ts';
 import { callerOf } from '../../../api/access/forwarded-caller.ts';
 import { contained } from '../../../model/node/contained-failures.ts';
@@ -18,7 +18,7 @@ import type { GrpcMethod, GrpcMethods } from '../../../io/grpc/grpc-call.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 import { type GrpcStatus, INTERNAL_ERROR, STATUS } from '../../../io/grpc/status.ts';
 import { endWithError, EtcdError } from '../etcd-error.ts';
-import { allowsAnonymous } from '../guarded-methods.ts';
+import { allowsAnonymous, minimumAccess } from '../guarded-methods.ts';
 import { AccessError } from '../guarded-store.ts';
 import { HttpCall, type HttpCallOptions } from './http-call.ts';
 import { sendError } from './http-errors.ts';
@@ -153,7 +153,7 @@ async function respond(
   if (method === undefined)
     return call.end({ code: STATUS.unimplemented, message: `unknown method ${path.slice(path.lastIndexOf('/') + 1)}` });
   const { access = OPEN_ACCESS } = options;
-  if (access.isEnforced && !allowsAnonymous(path)) await authenticate(call, access, method.kind);
+  if (needsChecks(access, call.peer) && !allowsAnonymous(path)) await authenticate(call, access, method.kind);
   const body = await read();
   if (body === undefined || call.isOver) return;
   const messages = parseBody(path, body, options.requestBytesMax ?? DEFAULT_LIMITS.requestBytes);
@@ -166,7 +166,7 @@ async function respond(
 async function authenticate(call: HttpCall, access: AccessControl, kind: GrpcMethod['kind']): Promise<void> {
   const sent = callerOf(call.peer, (name) => call.metadata.get(name));
   const caller = kind === 'stream' ? access.forStream(sent) : sent;
-  const refusal = await decide(access, caller, [{ kind: 'known' }]);
+  const refusal = await decide(access, caller, [minimumAccess(call.path)]);
   if (refusal === undefined) return;
   access.record(caller, call.path.slice(1), refusal);
   throw new AccessError(refusal, caller);

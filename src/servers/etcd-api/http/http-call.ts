@@ -3,6 +3,7 @@ import type { Peer } from '../../../model/security/access.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
 import type { CallTally } from '../../../io/grpc/call-tally.ts';
 import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
@@ -27,6 +28,8 @@ const UNREAD: GrpcStatus = { code: STATUS.resourceExhausted, message: 'the clien
 export interface HttpCallOptions {
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
+  /** Identifies the remote end of a connection. Default: by its certificate. */
+  readonly identify?: (socket: Socket) => Peer;
   readonly reportFailure: ReportFailure;
 }
 
@@ -59,7 +62,7 @@ export class HttpCall implements GrpcCall {
     path: keyof Methods,
     request: IncomingMessage,
     response: ServerResponse,
-    { identity, reportFailure }: HttpCallOptions,
+    { identity, identify, reportFailure }: HttpCallOptions,
     tally?: CallTally,
   ) {
     this.#tally = tally;
@@ -67,7 +70,7 @@ export class HttpCall implements GrpcCall {
     this.#reportFailure = reportFailure;
     this.path = path;
     this.metadata = toMetadata(request);
-    this.peer = peerOf(request.socket, identity);
+    this.peer = identify?.(request.socket) ?? peerOf(request.socket, identity);
     this.#response = response;
     this.#isStream = METHODS[path].streams !== '';
     response.on('close', () => {

@@ -1,5 +1,5 @@
 /** Implements funk.v1.Operations. */
-import { decide } from '../../../api/access/access-control.ts';
+import { decide, needsChecks } from '../../../api/access/access-control.ts';
 import { toAccessError } from '../../../api/access/access-errors.ts';
 import { queryEventHistory } from '../../../api/event-query.ts';
 import { OutcomeUnknownError, RefusedError } from '../../../api/handle-errors.ts';
@@ -108,7 +108,7 @@ function entityHandler(name: keyof typeof ENTITY_REQUEST_KINDS): EntityHandler {
   return async ({ handle, access, forwarder, protos, manageEntities }, call) => {
     const service = call.request.service || 'entities';
     const request = toEntityRequest(ENTITY_REQUEST_KINDS[name], call.request);
-    const refusal = access.isEnforced
+    const refusal = needsChecks(access, call.caller)
       ? await decide(access, call.caller, [requirementOf(service, request)])
       : undefined;
     if (refusal !== undefined) {
