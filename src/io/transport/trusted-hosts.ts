@@ -41,6 +41,8 @@ export class TrustedHosts implements Disposable {
   readonly #cached: Set<string> = new Set();
   /** When each member that has recently left did so, oldest first. */
   readonly #leftAt: Map<string, number> = new Map();
+  /** The address of each member's latest link, which stays trusted while the link is closed. */
+  readonly #sources: Map<string, string> = new Map();
   readonly #unsubscribe: () => void;
   #timer: NodeJS.Timeout | undefined;
 
@@ -86,7 +88,11 @@ export class TrustedHosts implements Disposable {
       .filter(({ name, status, raft }) => status !== 'left' || raft !== '' || (this.#leftAt.get(name) ?? since) > since);
     const hosts = new Set(members.map(({ address }) => address.host));
     const names = new Set(members.map(({ name }) => name));
-    for (const { node, host } of this.#options.linkedHosts?.() ?? []) if (names.has(node)) hosts.add(host);
+    for (const { node, host } of this.#options.linkedHosts?.() ?? []) this.#sources.set(node, host);
+    for (const [node, host] of this.#sources) {
+      if (names.has(node)) hosts.add(host);
+      else this.#sources.delete(node);
+    }
     return hosts;
   }
 

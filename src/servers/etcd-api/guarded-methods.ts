@@ -134,7 +134,12 @@ export function guardedMethods(
     const { path, method } = target;
     const sent = callerOf(call.peer, (name) => call.metadata.get(name));
     const caller = method.kind === 'stream' ? access.forStream(sent) : sent;
-    const go = (): void => allowed(need === undefined || !needsChecks(access, caller) ? method : methodFor(target, call, caller));
+    const go = (): void => {
+      if (need !== undefined && needsChecks(access, caller)) return allowed(methodFor(target, call, caller));
+      // The caller may have got full access while the call was waiting.
+      if (method.kind === 'stream' || LONG_RUNNING.includes(path)) unchecked.add(call);
+      allowed(method);
+    };
     let need: AccessRequirement | undefined;
     try {
       need = requiredPermission(path, request, access, caller);

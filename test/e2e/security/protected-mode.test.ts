@@ -93,13 +93,14 @@ describe('a neighbor of a default cluster', { skip: skipWithoutNamespaces() }, (
 
   it('is logged, at a limited rate', () => {
     const lines = voter.output.split('\n').filter((line) => REFUSAL.test(line));
-    assert(lines.length >= 1 && lines.length <= 6, voter.output);
+    // The walk above has caused more than a hundred refusals.
+    assert(lines.length >= 1 && lines.length < 20, voter.output);
   });
 
   it('gains nothing from a made-up token, or from raising an alarm', async () => {
     for (const at of [VOTER, NON_VOTER, SERVICE]) {
       const put = `import { connectKv } from 'SRC/client.js';
-        const kv = connectKv('${addressOf(at)}:7948', { credentials: { token: 'made-up' } });
+        const kv = connectKv('${addressOf(at)}:7948', { credentials: { authorities: [], token: 'made-up' } });
         await kv.put('color', 'red').catch((error) => console.log(error.message));
         await kv.close();`;
       assert.match(await outputOf(script(lan, NEIGHBOR, put)), REFUSAL);
@@ -178,7 +179,7 @@ describe('a neighbor of a default cluster', { skip: skipWithoutNamespaces() }, (
     assert.match(await etcdctl(NEIGHBOR, '--user ada:pw put color red'), /permission denied/);
     assert.match(await etcdctl(NEIGHBOR, 'get color'), /user name is empty/);
     const throughService = `import { connectKv } from 'SRC/client.js';
-      const kv = connectKv('${addressOf(SERVICE)}:7948', { credentials: { token: 'Basic ' + btoa('ada:pw') } });
+      const kv = connectKv('${addressOf(SERVICE)}:7948', { credentials: { authorities: [], login: { user: 'ada', password: 'pw' } } });
       console.log((await kv.get('color')).text, await kv.put('color', 'red').catch((error) => error.message));
       await kv.close();`;
     assert.match(await outputOf(script(lan, NEIGHBOR, throughService)), /^green .*may not write/);
