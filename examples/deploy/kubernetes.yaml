@@ -82,6 +82,8 @@ spec:
             - --join=membership:7946
             - --bootstrap-expect=3
             - --min-voters=3
+            # These clients may use keys and take backups. Narrow this to your pod network.
+            - --trusted-clients=10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10,fc00::/7
             - --deployment=$(REVISION)
           env:
             - name: POD_NAME

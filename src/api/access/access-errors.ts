@@ -8,7 +8,7 @@ export class UnknownCallerError extends FunkError {
   readonly code = 'FUNK_UNKNOWN_CALLER';
 }
 
-/** The caller is authenticated but does not have the required permission. */
+/** The caller does not have the required permission, or protected mode does not trust its address. */
 export class ForbiddenError extends FunkError {
   readonly code = 'FUNK_FORBIDDEN';
 }

@@ -34,8 +34,8 @@ import { DEFAULT_PORTS } from './endpoints.ts';
 
 export interface ClientOptions {
   /**
-   * The listen address for etcd clients and recipes, as `host:port` or `:port`. Default: port 2379 on the `interface`
-   * address, or any free port if that one is in use.
+   * The listen address for etcd clients and recipes, as `host:port` or `:port`. With a host, an unsecured node serves
+   * all clients that can reach it. Default: port 2379 on the `interface` address, or any free port if that one is in use.
    */
   readonly clientEndpoint?: EndpointOption | undefined;
   /**
@@ -108,7 +108,7 @@ const HOUR_MS = 3_600_000;
 
 export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
   clientEndpoint: endpointOption(bindEndpoint().optional(), {
-    text: 'listen address for etcd clients (gRPC, and JSON over HTTP)',
+    text: 'listen address for etcd clients (gRPC, and JSON over HTTP); naming a network address opens it to all clients that can reach it',
     expected: 'host:port, :port or a single http://host:port URL',
     fallback: `port ${DEFAULT_PORTS.client} on the selected interface, or a free port if that one is in use`,
     alias: 'listen-client-urls',

@@ -71,7 +71,10 @@ export interface SecurityOptions {
   readonly label?: string | undefined;
   /** Accepts gossip without the label, for a node behind a proxy that checks and removes it. Default: false. */
   readonly skipInboundLabelCheck?: boolean | undefined;
-  /** Restricts gossip to addresses in these networks, such as `10.0.0.0/8`. Default: any address. */
+  /**
+   * Restricts gossip to addresses in these networks, such as `10.0.0.0/8`. Default: any address if the node is secured,
+   * and otherwise its own links, private ranges and the addresses in `join`.
+   */
   readonly cidrsAllowed?: string | readonly string[] | undefined;
 }
 
@@ -174,10 +177,10 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
   cidrsAllowed: option(networks().default([]), {
     group: 'Security',
-    text: 'gossip only with addresses in these networks, such as 10.0.0.0/8',
+    text: 'gossip only with addresses in these networks, such as 10.0.0.0/8, even if they are public',
     expected: 'a network in CIDR notation, or a comma-separated list',
     valueName: 'network',
-    fallback: 'all networks',
+    fallback: 'all networks if the node is secured, and otherwise its own links, private ranges and the addresses in --join',
     isRepeatable: true,
   }),
 };

@@ -9,6 +9,7 @@ import type { Caller, ManagementPermission, AccessRequirement } from '../../mode
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { decodeMessage } from '../../wire/etcd/message-codec.ts';
+import { denyIfHealthy, isHealthCheck } from './endpoint-health.ts';
 import { endWithError, EtcdError } from './etcd-error.ts';
 import { AccessError, GuardedStore } from './guarded-store.ts';
 import { LeaseGrants } from './lease-grants.ts';
@@ -153,6 +154,8 @@ export function guardedMethods(
       if (isChange) access.record(caller, path.slice(1), undefined);
       return go();
     }
+    if (isHealthCheck(path, request) && access.refusal(caller, need)?.kind === 'untrusted')
+      return denyIfHealthy(context.store, call);
     decide(access, caller, [need])
       .then((refusal) => {
         if (call.isOver) return;

@@ -15,7 +15,7 @@ import { until } from '../../support/until.ts';
 import { EtcdLoadClient, RenewedKey, type ObservedValue, WatchedLog } from '../kv/support/etcd-clients.ts';
 import { KvLoad } from '../support/kv-load.ts';
 import { LockContenders } from '../kv/support/lock-contenders.ts';
-import { addressOf, heal, namespaceOf, split } from '../support/network-namespaces.ts';
+import { addressOf, heal, namespaceOf, split, TEST_CLIENTS } from '../support/network-namespaces.ts';
 import {
   freshClusterName,
   type LogLine,
@@ -101,7 +101,7 @@ function start(at: number): NodeProcess {
     cluster,
     interface: addressOf(at),
     wrap,
-    args: [...args, '--shards', '30', '--raft-profile', 'fast'],
+    args: [...args, '--shards', '30', '--raft-profile', 'fast', '--trusted-clients', TEST_CLIENTS],
   });
 }
 

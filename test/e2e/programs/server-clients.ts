@@ -3,7 +3,7 @@
  * namespace (network-namespaces.ts). Its arguments are the namespace prefix and the example's name.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { createConnection } from 'node:net';
@@ -11,6 +11,8 @@ import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
+import { promisify } from 'node:util';
+import { FUNKCTL } from '../support/node-process.ts';
 import { connectManagement } from '../../../src/client.ts';
 import { expectedShard } from '../../support/expected-shard.ts';
 import { addressOf, namespaceOf } from '../support/network-namespaces.ts';
@@ -176,9 +178,9 @@ async function checkChatBursts(): Promise<void> {
   const listeners = await connectAll();
   await deliver(1_000, listeners);
   for (const { socket } of listeners.splice(6)) socket.terminate();
-  const client = await connectManagement(`${addressOf(2)}:7948`);
-  await Promise.all([deliver(10_000, listeners), client.drain().then(() => client.undrain())]);
-  client.close();
+  const funkctl = (verb: string): Promise<unknown> =>
+    promisify(execFile)('ip', ['netns', 'exec', namespaceOf(prefix, 2), process.execPath, FUNKCTL, verb]);
+  await Promise.all([deliver(10_000, listeners), funkctl('drain').then(() => funkctl('undrain'))]);
 }
 
 async function checkChat(): Promise<void> {

@@ -171,6 +171,8 @@ describe('a neighbor of a default cluster', { skip: skipWithoutNamespaces() }, (
     const etcdctl = (at: number, command: string): Promise<string> =>
       outputOf(lan.spawnProgram(at, 'etcdctl', ['--endpoints', `${addressOf(NON_VOTER)}:2379`, ...command.split(' ')]));
     assert.match(await etcdctl(NEIGHBOR, 'get color'), REFUSAL);
+    assert.match(await etcdctl(NEIGHBOR, 'endpoint health'), /is healthy/);
+    assert.match(await etcdctl(NEIGHBOR, 'member list'), /started/);
     const users = ['user add root:pw', 'user grant-role root root', 'user add ada:pw', 'role add colors'];
     for (const command of [...users, 'role grant-permission colors read color', 'user grant-role ada colors'])
       await etcdctl(VOTER, command);

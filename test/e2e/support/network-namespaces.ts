@@ -8,6 +8,8 @@ import { skipWithout } from '../../peers/peer.ts';
 import { removeAbandonedNamespaces } from '../../tools/leftovers.ts';
 
 export const MIDDLE = '10.91.0.254';
+/** The value of `--trusted-clients` for nodes that a test calls from the bridge's namespace. */
+export const TEST_CLIENTS: string = `${MIDDLE}/32,${addressOf6(254)}/128`;
 const MIDDLE_MAC = '02:00:0a:5b:00:fe';
 
 /** Returns the reason that namespaces are unavailable on this machine, or false if they are available. */

@@ -10,6 +10,7 @@ import { type ClusterCredentials, connectManagement, type ManagementClient } fro
 import { budget } from '../../budget.ts';
 import { SpawnedProcess } from '../../support/spawned-process.ts';
 import { tempDir } from '../../support/temp-dir.ts';
+import { TEST_CLIENTS } from './network-namespaces.ts';
 
 export const MAIN: string = fileURLToPath(new URL('../../../cmd/funknode/main.js', import.meta.url));
 /**
@@ -90,6 +91,7 @@ export class NodeProcess extends SpawnedProcess {
     if (options.interface !== null) args.push('--interface', options.interface ?? '127.0.0.1');
     if (options.dataDir !== null && options.dataDir !== undefined) args.push('--data-dir', options.dataDir);
     args.push(...(options.args ?? ['--zeroconf']));
+    if (options.netns !== undefined) args.push('--trusted-clients', TEST_CLIENTS);
     const inside = options.netns === undefined ? (options.wrap ?? []) : ['ip', 'netns', 'exec', options.netns];
     const [command, ...rest] = [...inside, process.execPath, ...args];
     super(command as string, rest, { name: options.id, env: { ...process.env, ...options.env }, endsOn: 'exit' });

@@ -17,7 +17,7 @@ import {
 import { PeerProcess } from '../../../peers/peer.ts';
 import { tempDir } from '../../../support/temp-dir.ts';
 import { until } from '../../../support/until.ts';
-import { addressOf, namespaceOf } from '../../support/network-namespaces.ts';
+import { addressOf, namespaceOf, TEST_CLIENTS } from '../../support/network-namespaces.ts';
 import { SmallDisk } from '../../support/small-disk.ts';
 
 export const PACKAGE: string =
@@ -133,6 +133,7 @@ export class MonitoredCluster implements AsyncDisposable {
       quotaBackendBytes: memoryBytes === undefined ? QUOTA_BYTES : undefined,
       // Otherwise, a node would get no shards for minutes after a few states.
       flapHold: '0ms',
+      trustedClients: TEST_CLIENTS,
       token: this.isEmbedded ? join(this.directory, 'token') : undefined,
       ...this.#setup.options?.(at),
       ...options,
