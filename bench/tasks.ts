@@ -36,7 +36,7 @@ class Application {
   state: TaskNodeState = { running: 0, startedAt: 0, stoppedAt: 0, assignedAt: 0, isLeader: false };
 
   constructor(mode: string, keys: number, options: object) {
-    const all = { shardHash: 'murmur3', flapHold: '0ms', ...options };
+    const all = { flapHold: '0ms', ...options };
     this.program = new Program([process.execPath, PROGRAM, mode, String(keys), JSON.stringify(all)], (line) => {
       if (line.startsWith('{')) this.state = JSON.parse(line) as TaskNodeState;
     });

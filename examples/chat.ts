@@ -39,7 +39,6 @@ interface Client {
 
 const node = new FunkNode({
   clusterName: 'chat',
-  shardHash: 'murmur3',
   zeroconf: true,
   interface: process.env['NIC'] ?? '127.0.0.1',
   minVoters: process.env['NIC'] === undefined ? undefined : 3,

@@ -17,7 +17,6 @@ const signal = AbortSignal.timeout(120_000);
 
 const common: NodeOptions = {
   clusterName: `clients-${process.pid}`,
-  shardHash: 'murmur3',
   interface: HOST,
   inMemory: true,
 };

@@ -11,7 +11,6 @@ const STEP_TIMEOUT_MS = 20_000;
 
 const common: NodeOptions = {
   clusterName: `embed-${process.pid}`,
-  shardHash: 'murmur3',
   interface: '127.0.0.1',
   inMemory: true,
 };

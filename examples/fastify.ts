@@ -12,7 +12,6 @@ const DRAIN_MS = process.env['NODE_ENV'] === 'production' ? 10_000 : 0;
 const port = Number(process.env['PORT'] ?? 8080);
 const node = new FunkNode({
   clusterName: 'fastify',
-  shardHash: 'murmur3',
   zeroconf: true,
   interface: process.env['NIC'] ?? '127.0.0.1',
   minVoters: process.env['NIC'] === undefined ? undefined : 3,

@@ -16,7 +16,6 @@ const POLL_INTERVAL_MS = 20;
 
 const common: NodeOptions = {
   clusterName: `hand-over-${process.pid}`,
-  shardHash: 'murmur3',
   interface: '127.0.0.1',
   inMemory: true,
   shards: SHARDS.length,

@@ -17,7 +17,6 @@ const NAMES = ['ada', 'grace', 'alan', 'donald'];
 
 const common: NodeOptions = {
   clusterName: `routing-${process.pid}`,
-  shardHash: 'murmur3',
   interface: HOST,
   inMemory: true,
 };

@@ -47,7 +47,6 @@ async function onRelease(shards: readonly ShardId[]): Promise<void> {
 const node = new FunkNode(
   {
     clusterName: values.cluster,
-    shardHash: 'murmur3',
     nodeId: values.name,
     interface: values.interface,
     zeroconf: true,

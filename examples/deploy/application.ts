@@ -16,7 +16,6 @@ const stopRequested = once(process, 'SIGTERM');
 const node = new FunkNode(
   {
     clusterName: 'shop',
-    shardHash: 'murmur3',
     nodeId: process.env['POD_NAME'],
     deployment: process.env['REVISION'],
     join: 'shop-nodes:7946',

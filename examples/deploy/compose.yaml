@@ -6,8 +6,6 @@ x-node: &node
   image: funknode
   command:
     - --cluster-name=compose
-    # Omit this for an existing cluster that has the default hash.
-    - --shard-hash=murmur3
     - --join=node1:7946,node2:7946,node3:7946
     - --bootstrap-expect=3
     - --min-voters=3

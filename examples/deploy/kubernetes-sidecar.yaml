@@ -70,7 +70,6 @@ spec:
           restartPolicy: Always
           args:
             - --cluster-name=shop
-            - --shard-hash=murmur3
             - --node-id=$(POD_NAME)
             - --deployment=$(REVISION)
             - --join=shop-nodes:7946

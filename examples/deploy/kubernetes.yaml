@@ -76,8 +76,6 @@ spec:
           image: funknode
           args:
             - --cluster-name=membership
-            # Omit this for an existing cluster that has the default hash.
-            - --shard-hash=murmur3
             - --node-id=$(POD_NAME)
             - --join=membership:7946
             - --bootstrap-expect=3

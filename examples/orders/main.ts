@@ -39,10 +39,7 @@ function onFailure(error: NodeFailedError): void {
 }
 
 const settings: NodeOptions = JSON.parse(NODE_SETTINGS);
-const node = new FunkNode(
-  { clusterName: 'orders', shardHash: 'murmur3', waitForApp: true, ...settings },
-  { logger: console, onFailure },
-);
+const node = new FunkNode({ clusterName: 'orders', waitForApp: true, ...settings }, { logger: console, onFailure });
 const shop = openShop(node, backOffice);
 await node.start();
 const { app, routing } = createApp(node, shop);

@@ -30,7 +30,6 @@ async function startService(t: TestContext): Promise<Service> {
   }
 
   const cluster = await startCluster({
-    nodeOptions: { shardHash: 'murmur3' },
     setup: (node) => void urls.set(node, serve(node)),
   });
   t.after(() => cluster.stop());

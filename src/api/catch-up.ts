@@ -2,6 +2,7 @@
 import { CATCH_UP_QUERY } from '../model/kv/catch-up-query.ts';
 import { NoLeaderError } from './kv/kv-errors.ts';
 import type { CallOptions, NodeHandle } from './node-handle.ts';
+import { staleBackupText } from '../model/text/recovery-advice.ts';
 
 /** Resolves when the node has applied every entry that was committed before the call. */
 export async function catchUp(handle: Pick<NodeHandle, 'kv' | 'view'>, options?: CallOptions): Promise<void> {
@@ -13,11 +14,4 @@ export async function catchUp(handle: Pick<NodeHandle, 'kv' | 'view'>, options?:
     if (!(cause instanceof NoLeaderError)) throw cause;
     throw new NoLeaderError(staleBackupText(handle.view().id, cause.message), { cause });
   }
-}
-
-export function staleBackupText(node: string, reason: string): string {
-  return (
-    `no backup was taken, because node ${node} may lack acknowledged writes (${reason}): ` +
-    'use another node, or run "funkctl backup --stale" to save the data that this one has'
-  );
 }

@@ -103,8 +103,9 @@ describe('the directories of two unsecured clusters', () => {
 
   it('start, merge and restart if both are empty, beginning with the higher fencing tokens', async () => {
     await using machine = new Machine();
-    await runIn(machine, 1);
-    await runIn(machine, 2, { starts: 3 });
+    // The first has the longer log, but tokens start at the time of creation.
+    await runIn(machine, 1, { starts: 3 });
+    await runIn(machine, 2);
     for (let round = 0; round < 2; round++) {
       const first = await machine.start();
       if (round === 0) assert.equal(directoryOf(first), machine.slot(2));

@@ -1,7 +1,7 @@
 /** `funkctl backup`: saves the replicated state to a checksummed file. */
-import { staleBackupText } from '../../../src/api/catch-up.ts';
 import type { ManagementClient } from '../../../src/client.ts';
 import { type BackupSummary, storeInParts } from '../../../src/io/storage/backup-store.ts';
+import { staleBackupText } from '../../../src/model/text/recovery-advice.ts';
 import { withReplica } from '../any-node.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';

@@ -72,8 +72,9 @@ function precedes(one: Candidate, other: Candidate): boolean {
   if (ours?.creation === undefined) return false;
   // An application that stores no keys may have been using the empty cluster before the other one was created.
   if (hasData(one)) return ours.creation.createdMs <= theirs.creation.createdMs;
-  // Keys keep their shards, and fencing tokens, which are log indexes, do not fall.
-  return ours.shardHash === theirs.shardHash && ours.shardCount === theirs.shardCount && ours.index >= theirs.index;
+  // Keys keep their shards, and fencing tokens do not fall.
+  const hasSameLayout = ours.shardHash === theirs.shardHash && ours.shardCount === theirs.shardCount;
+  return hasSameLayout && (ours.nextEpoch ?? 0) >= (theirs.nextEpoch ?? 0);
 }
 
 function hasData({ logs }: Candidate): boolean {

@@ -71,12 +71,12 @@ describe('funknode --zeroconf on three machines', { skip: skipWithoutNamespaces(
 
   it('with --min-voters 3, creates no cluster while multicast is blocked, and says why', async () => {
     await using lan = new Lan(3);
-    const rule = 'chain c { type filter hook input priority 0; ip daddr 224.0.0.0/4 drop; }';
-    for (const at of MACHINES) nft(lan, at, `table ip multicast { ${rule}; }`);
+    const rule = 'chain c { type filter hook input priority 0; udp dport 5353 drop; }';
+    for (const at of MACHINES) nft(lan, at, `table inet mdns { ${rule}; }`);
     const nodes = MACHINES.map((at) => lan.start(at, ['--min-voters', '3']));
     for (const node of nodes) await logs(node, /has found no other, and 3 are expected.* may block multicast/);
     for (const { output } of nodes) assert.doesNotMatch(output, /state Operational/);
-    for (const at of MACHINES) nft(lan, at, 'delete table ip multicast');
+    for (const at of MACHINES) nft(lan, at, 'delete table inet mdns');
     await lan.expect(1, 'check', THREE_VOTERS);
     for (const { output } of nodes) assert.doesNotMatch(output, /same name/);
   });

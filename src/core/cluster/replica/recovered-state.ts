@@ -12,7 +12,7 @@ import type { Revision } from '../../../model/kv/kv.ts';
 import type { Configuration, LogId, RecoveredLog } from '../../../model/cluster/log.ts';
 import { type ImageInParts, PART_BYTES } from '../../../model/cluster/snapshot-parts.ts';
 import type { ShardHash } from '../../../model/shards/shard-map.ts';
-import { MapState } from '../../sharding/sharding.ts';
+import { MapState, nextEpoch } from '../../sharding/sharding.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { decodeShardCommand } from '../../../wire/sharding/map-entry.ts';
 import { ImageDecoder, ImageStream } from './image-stream.ts';
@@ -69,9 +69,11 @@ export interface LogSummary {
   readonly index: LogIndex;
   /** Whether the cluster has stored a key or changed its shard settings. */
   readonly hasData: boolean;
-  /** The hash and the number of shards are known only if the snapshot is small, as that of an empty cluster is. */
+  /** This and the following fields are known only if the snapshot is small, as that of an empty cluster is. */
   readonly shardHash?: ShardHash;
   readonly shardCount?: number | undefined;
+  /** The lowest fencing token that the next shard map can assign. */
+  readonly nextEpoch?: LogIndex;
 }
 
 /** Summarizes a log without loading a large snapshot. */
@@ -82,7 +84,8 @@ export function summarizeLog(log: RecoveredLog): LogSummary {
   const { state, map } = replay(log);
   const hasData = !state.isStoreUnused || map.settings.version > 0;
   const shardCount = map.active?.shardCount ?? state.creation?.shardCount;
-  return { ...outline, hasData, shardHash: state.shardHash, shardCount };
+  const epoch = nextEpoch(map.active, index + 1, state.epochFloor);
+  return { ...outline, hasData, shardHash: state.shardHash, shardCount, nextEpoch: epoch };
 }
 
 /**

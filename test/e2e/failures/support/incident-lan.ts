@@ -11,7 +11,7 @@ import { SmallDisk } from '../../support/small-disk.ts';
 
 export const MACHINES = [1, 2, 3] as const;
 export const TIMEOUT_MS = 180_000;
-const OPTIONS = ['--cluster-name', 'lab', '--min-voters', '3', '--shard-hash', 'murmur3'];
+const OPTIONS = ['--cluster-name', 'lab'];
 /** A busy test machine delays event loops, which is not the incident under test. */
 const CHECK = ['check', '--loop-delay', '1m:1m'];
 
