@@ -173,7 +173,7 @@ async function continueQueue(
 
 async function continueReminders({ findings, what }: Check, shared: recipes.Coordination): Promise<void> {
   const queue = shared.queue('reminders');
-  for (const id of ['waiting/1', 'delayed/1 🔑', 'dead/1']) {
+  for (const id of ['waiting/1', 'delayed/1 🔑']) {
     await queue.put('a duplicate', { id });
     await queue.put('a delayed duplicate', { id, delayMs: 1 });
   }
@@ -187,6 +187,14 @@ async function continueReminders({ findings, what }: Check, shared: recipes.Coor
   findings.same(`${what}: ID of a delayed item`, items[3]?.id, 'delayed/1 🔑');
   const { waiting, delayed, active, failed } = await queue.counts();
   findings.same(`${what}: only the dead letter remains`, [waiting, delayed, active, failed], [0, 0, 0, 1]);
+  await queue.put('the ID of a dead letter', { id: 'dead/1' });
+  const [reused] = await consume(queue, 1);
+  const deadIds = (await queue.failed()).map(({ id }) => id);
+  findings.same(
+    `${what}: a dead letter's ID is free`,
+    [reused?.text, deadIds],
+    ['the ID of a dead letter', ['dead/1']],
+  );
 }
 
 /** Only the stored timetable can tell a process with other times which runs were planned. */

@@ -111,6 +111,7 @@ describe('a mixed-version cluster', () => {
 
   it('discards a feature that an isolated leader enabled, and continues with an older node', () => {
     const play = (simulation: Simulation): number => {
+      for (const machine of simulation.machines) machine.settings = { shardHash: 'crc64' };
       form(simulation);
       const alone = leaderOf(simulation);
       split(simulation, [alone]);

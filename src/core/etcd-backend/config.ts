@@ -20,9 +20,9 @@ export interface EtcdLogConfig {
   mayLead(): boolean;
   /**
    * Returns the ID for a new cluster and the first command in its log. It is called if there is no log under the
-   * prefix.
+   * prefix. If it returns a string instead, the node stops with that reason.
    */
-  newCluster(): { readonly clusterId: ClusterId; readonly command: Uint8Array };
+  newCluster(): { readonly clusterId: ClusterId; readonly command: Uint8Array } | string;
   /** The etcd endpoints, for use in messages. */
   readonly where: string;
 }

@@ -368,6 +368,11 @@ export class EtcdLog implements RaftStatusView {
     this.#counters.electionsWon += 1;
     const lastIndex = this.#tail.lastIndex;
     const creation = lastIndex === NO_INDEX ? this.#config.newCluster() : undefined;
+    if (typeof creation === 'string') {
+      effects.push({ kind: 'stop', reason: creation });
+      this.#isStopped = true;
+      return;
+    }
     const creates = creation === undefined ? undefined : (this.#clusterId ?? creation.clusterId);
     const writer = new LogWriter(
       { term, lastIndex, creates },

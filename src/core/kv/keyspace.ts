@@ -36,6 +36,14 @@ import { COST } from './work-costs.ts';
 export const FIRST_REVISION = 1;
 export { KEY_OVERHEAD_BYTES };
 
+/**
+ * Returns true for a revision that only an earlier cluster can have issued. A client that resumes there must learn that
+ * its keys are gone, whereas one that starts at revision 1 has none.
+ */
+export function isBeforeCreation(revision: Revision, firstRevision: Revision): boolean {
+  return revision > FIRST_REVISION && revision < firstRevision;
+}
+
 const DELETION = { value: EMPTY_BYTES, createRevision: 0, version: 0, lease: NO_LEASE } as const;
 
 export class Keyspace {

@@ -445,7 +445,7 @@ export class Kv {
     this.watchers.onReplaced();
   }
 
-  /** Replaces the state with an empty store, in which reads and watches can start at any revision from 1. */
+  /** Replaces the state with an empty store, in which reads and watches can also start at revision 1. */
   clear(firstRevision: Revision = FIRST_REVISION): void {
     this.#alarms = [];
     this.#auth = new Auth();

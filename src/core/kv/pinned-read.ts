@@ -50,6 +50,7 @@ export class PinnedRead implements PinnedLists {
   readonly revision: Revision;
   /** The compacted revision when the read started. */
   readonly compacted: Revision;
+  readonly firstRevision: Revision;
   /** The work that the current step may do. The caller sets it before each step. */
   readonly work: Work = { left: 0 };
   isReleased = false;
@@ -67,6 +68,7 @@ export class PinnedRead implements PinnedLists {
     this.#keys = keys;
     this.revision = keys.revision;
     this.compacted = keys.compacted;
+    this.firstRevision = keys.firstRevision;
     this.#writtenBefore = keys.written;
     this.#oldest = keys.revision;
     this.#unpin = keys.keepFrom(keys.revision + 1);

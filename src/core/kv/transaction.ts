@@ -27,7 +27,7 @@ import {
 import { KV_KEY_BYTES_MAX } from '../../wire/kv/limits.ts';
 import { validateStoreRequest } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
-import { KEY_OVERHEAD_BYTES, type Keyspace } from './keyspace.ts';
+import { isBeforeCreation, KEY_OVERHEAD_BYTES, type Keyspace } from './keyspace.ts';
 import type { ResultBudget } from './result-budget.ts';
 import { COST, SLICE_WORK } from './work-costs.ts';
 
@@ -133,12 +133,12 @@ function* measure(keys: Keyspace, step: Step, scope: Required<ReadScope>): Steps
 
 /** Returns an error message if the revision cannot be read, or undefined if it can. */
 export function validateRevision(
-  { revision: now, compacted }: Pick<Keyspace, 'revision' | 'compacted'>,
+  { revision: now, firstRevision, compacted }: Pick<Keyspace, 'revision' | 'firstRevision' | 'compacted'>,
   revision = 0,
 ): string | undefined {
   if (revision === 0) return undefined;
   if (revision > now) return STORE_ERRORS.futureRevision;
-  return revision < compacted ? STORE_ERRORS.compacted : undefined;
+  return revision < compacted || isBeforeCreation(revision, firstRevision) ? STORE_ERRORS.compacted : undefined;
 }
 
 export function invalid(reason: string): Refused {

@@ -13,7 +13,7 @@ import type { Steps, Work } from '../../base/steps.ts';
 import { withLazyArray } from '../../model/kv/item-list.ts';
 import type { KeyValue, KvEvent, Revision } from '../../model/kv/kv.ts';
 import type { WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
-import type { Keyspace } from './keyspace.ts';
+import { isBeforeCreation, type Keyspace } from './keyspace.ts';
 import type { WatchId, WatchOutput } from './messages.ts';
 import { EVENTS, PackedList } from './packed-list.ts';
 import type { StoredEvent } from './stored-event.ts';
@@ -125,7 +125,9 @@ export class Watchers {
     const next = request.startRevision === 0 ? this.#published + 1 : request.startRevision;
     const watch: Watch = { id, group: this.#groups.join(request), state: 'paused', next };
     this.#watches.set(id, watch);
-    this.#activate(watch);
+    const { compacted, firstRevision } = this.#keys();
+    if (isBeforeCreation(next, firstRevision)) this.#endAsCompacted([id], Math.max(compacted, firstRevision));
+    else this.#activate(watch);
   }
 
   close(id: WatchId): void {

@@ -55,7 +55,7 @@ export type ClusterIdentityStep =
   | { readonly kind: 'forget' }
   | ({ readonly kind: 'requestClaim' } & ClaimRequest)
   /** Quarantine this node's data and join the other cluster. */
-  | { readonly kind: 'abandon'; readonly into: ClusterId }
+  | { readonly kind: 'abandon'; readonly into: ClusterId; readonly hasHigherTokens?: true }
   /** Ask a former voter, which has become a member of another cluster, whether it has abandoned this one. */
   | { readonly kind: 'queryFormer'; readonly member: MemberId }
   | { readonly kind: 'conflict'; readonly conflict: Conflict }
@@ -417,8 +417,9 @@ export class ClusterIdentity {
     const isSafeToAbandon = isAlone || (isCertain && seenMs >= ABANDON_DELAY_MS);
     // Wait until the other cluster's fencing tokens are higher, because a store that has seen this cluster's tokens
     // would reject lower ones.
-    const isAbove = winner.lowestEpoch > ours.highestEpoch || seenMs >= EPOCH_TIMEOUT_MS;
-    if (isSafeToAbandon && isAbove && !ours.hasKeys) return { kind: 'abandon', into: winner.clusterId };
+    const isAbove = winner.lowestEpoch > ours.highestEpoch;
+    if (isSafeToAbandon && !ours.hasKeys && (isAbove || seenMs >= EPOCH_TIMEOUT_MS))
+      return { kind: 'abandon', into: winner.clusterId, ...(!isAbove && { hasHigherTokens: true }) };
     if (this.#others.yielded?.to === winner.clusterId) return undefined;
     const node = peers.all().find((peer) => peer.clusterId === winner.clusterId)?.node;
     if (node === undefined) return undefined;

@@ -19,7 +19,7 @@ import type { PeerResponse } from '../../../wire/peer/peer-message.ts';
 import { type StandaloneEtcdConfig, ownTiming } from '../config.ts';
 import { outlineOf } from '../../../model/cluster/log.ts';
 import type { ClusterContext } from '../context.ts';
-import { notify } from '../effects.ts';
+import { notify, warn } from '../effects.ts';
 import { OwnMember } from '../own-member.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Peer } from '../peers/peers.ts';
@@ -97,6 +97,7 @@ export class ClusterJoin {
         this.#yieldTo(step.kind === 'yield' ? step.yielded : undefined, now, effects);
         return;
       case 'abandon':
+        if (step.hasHigherTokens === true) warn(higherTokensText(step.into), effects);
         this.#abandon(step.into, now, effects);
         return;
       case 'queryFormer':
@@ -263,11 +264,11 @@ export class ClusterJoin {
   #openShared(etcd: StandaloneEtcdConfig, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, peers, random, ownMember } = this.#context;
     const { self, replica } = ownMember;
-    if (config.kind === 'voter' && this.#stopForWrongClock(now, effects)) return;
-    const newCluster = (): ReturnType<EtcdLogConfig['newCluster']> => ({
-      clusterId: mintClusterId(random),
-      command: encodeCommand({ kind: 'create', ...this.#creationRecord(now) }),
-    });
+    const newCluster = (): ReturnType<EtcdLogConfig['newCluster']> =>
+      this.#findClockProblem(now) ?? {
+        clusterId: mintClusterId(random),
+        command: encodeCommand({ kind: 'create', ...this.#creationRecord(now) }),
+      };
     const mayLead = (): boolean => config.kind === 'voter' && !replica.state.isExcluded(self);
     const onFound = (address: string, at: MonotonicMs): void => {
       const endpoint = parseEndpoint(address);
@@ -310,18 +311,19 @@ export class ClusterJoin {
     };
   }
 
-  /** Returns true if the node stops, because the tokens of a cluster that it creates could be lower than earlier ones. */
-  #stopForWrongClock(now: MonotonicMs, effects: ClusterEffect[]): boolean {
-    if (this.#context.config.creation.raisesTokens !== true || isPlausibleTime(this.#context.wallMs(now))) return false;
-    const reason =
+  /** Returns the reason to stop, if the tokens of a cluster that this node creates could be lower than earlier ones. */
+  #findClockProblem(now: MonotonicMs): string | undefined {
+    const { config } = this.#context;
+    if (config.creation.raisesTokens !== true || isPlausibleTime(this.#context.wallMs(now))) return undefined;
+    return (
       "a new cluster derives its fencing tokens from the current time, but this machine's clock is wrong: set the " +
-      'clock and start again, or pass --raise-tokens=false to start the tokens at 1';
-    effects.push({ kind: 'stop', reason, exitCode: 78 });
-    return true;
+      'clock and start again, or pass --raise-tokens=false to start the tokens at 1'
+    );
   }
 
   #create(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#stopForWrongClock(now, effects)) return;
+    const reason = this.#findClockProblem(now);
+    if (reason !== undefined) return void effects.push({ kind: 'stop', reason, exitCode: 78 });
     const log = logOfNewCluster(this.#context.ownMember.self, this.#creationRecord(now));
     const clusterId = mintClusterId(this.#context.random);
     this.#pending = { clusterId, log };
@@ -333,4 +335,11 @@ export class ClusterJoin {
     ownMember.setClusterId(clusterId, now, effects);
     ownMember.replica.open(ownMember.self, log, now, effects);
   }
+}
+
+function higherTokensText(winner: ClusterId): string {
+  return (
+    `this node has issued higher fencing tokens than cluster ${winner}, which has not raised its own in time. If a ` +
+    "database has seen them and now rejects that cluster's writes, upgrade all nodes and force-create a new cluster from it"
+  );
 }

@@ -111,13 +111,13 @@ describe('an old laptop with a key and another hash', () => {
       const simulation = new Simulation(quietOptions(1, { shards: SHARDS }), new Trace());
       const laptop = simulation.addMachine('voter');
       laptop.votersMin = laptopMin;
+      laptop.settings = { shardHash: 'crc64' };
       form(simulation);
       put(simulation, laptop, 'k');
       simulation.crash(laptop, 'poweredOff');
       const production = addMachines(simulation, machines);
       for (const machine of production) {
         machine.votersMin = machines === 3 ? 3 : 0;
-        machine.settings = { shardHash: 'murmur3' };
         simulation.start(machine);
       }
       mustBecome(simulation, 'creation', () => missing(simulation) ?? missingVoters(simulation), 60_000);

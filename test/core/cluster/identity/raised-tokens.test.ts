@@ -34,9 +34,9 @@ function write(simulation: Simulation, machine: Machine, key: string): number {
   return response.revision;
 }
 
-function keysSinceRevision1(simulation: Simulation, { process }: Machine): string[] {
+function keysSince(simulation: Simulation, { process }: Machine, startRevision = 1): string[] {
   const seen: string[] = [];
-  process?.watches.watch({ ...EVERYTHING, startRevision: 1 }, (outcome) => {
+  process?.watches.watch({ ...EVERYTHING, startRevision }, (outcome) => {
     seen.push(...(outcome.kind === 'events' ? outcome.events.map(({ kv }) => fromUtf8(kv.key)) : [outcome.kind]));
   });
   simulation.run(500);
@@ -75,6 +75,10 @@ describe('a cluster that is created again', () => {
       mustBecome(simulation, 'a new cluster', () => (serves(fresh) ? undefined : 'none'), 10_000);
       assert.ok(Math.min(...epochs(simulation)) > before.epoch, `seed ${seed}`);
       assert.ok(write(simulation, fresh, 'lock') > before.revision, `seed ${seed}`);
+      // A client that has cached the old keys must list them again.
+      assert.deepEqual(keysSince(simulation, fresh, before.revision + 1), ['compacted']);
+      const read = callStore(simulation, fresh, store(getOperation('lock', before.revision)));
+      assert.match(describeOutcome(read), /compacted/);
     }
   });
 
@@ -87,14 +91,33 @@ describe('a cluster that is created again', () => {
     simulation.crash(first, 'killed');
     for (const machine of [first, simulation.addMachine('non-voter')]) simulation.start(machine);
     whole(simulation, 'the newcomer', 20_000);
-    for (const machine of simulation.machines) assert.deepEqual(keysSinceRevision1(simulation, machine), keys);
+    for (const machine of simulation.machines) assert.deepEqual(keysSince(simulation, machine), keys);
     assert.equal(valueIn(callStore(simulation, first, store(getOperation('key-0', 1)))), undefined);
     assert.equal(
       describeOutcome(callStore(simulation, first, { kind: 'compact', revision: revisions[5] ?? 0 })),
       'done',
     );
-    assert.deepEqual(keysSinceRevision1(simulation, first), ['compacted']);
+    assert.deepEqual(keysSince(simulation, first), ['compacted']);
   });
+});
+
+describe('a voter whose clock has never been set', () => {
+  for (const hasEtcd of [false, true])
+    it(`joins a cluster ${hasEtcd ? 'in a standalone etcd' : 'with Raft'}, but creates none`, () => {
+      for (const isFirst of [true, false]) {
+        const options = quietOptions(1, { votersWanted: 3, shards: SHARDS, raisesTokens: true, hasEtcd });
+        const simulation = new Simulation(options, new Trace());
+        if (!isFirst) {
+          simulation.addMachine('voter');
+          form(simulation);
+        }
+        const unset = simulation.addMachine('voter');
+        unset.settings = { startedWallMs: 0 };
+        simulation.start(unset);
+        if (isFirst) assert.throws(() => simulation.run(10_000), /this machine's clock is wrong/);
+        else mustBecome(simulation, 'serving', () => (serves(unset) ? undefined : 'not yet'), 20_000);
+      }
+    });
 });
 
 describe('an older cluster to which a newer one yields', () => {
@@ -121,7 +144,7 @@ describe('an older cluster to which a newer one yields', () => {
     simulation.run(15_000);
     assert.ok(!serves(stray) && Math.min(...epochs(simulation)) > highest);
     assert.ok(write(simulation, first, 'after') > token);
-    assert.deepEqual(keysSinceRevision1(simulation, first), ['before', 'after']);
+    assert.deepEqual(keysSince(simulation, first), ['before', 'after']);
   });
 
   it('wins against a single voter with keys, although the newer cluster has the higher tokens', () => {
@@ -148,6 +171,7 @@ describe('an older cluster to which a newer one yields', () => {
     simulation.network.heal();
     mustBecome(simulation, 'one cluster', () => missing(simulation), 60_000);
     assert.match(warnings.join('\n'), new RegExp(`higher fencing tokens.* ${outdated.nodeId} .*upgrade it`));
+    assert.match(warnings.join('\n'), /this node has issued higher fencing tokens/);
     simulation.crash(outdated, 'killed');
     outdated.reads = LAST_FEATURE;
     simulation.start(outdated);
