@@ -1,16 +1,19 @@
 /** Tests the README's LAN cluster, on machines with their own addresses and host names, and without other options. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { budget } from '../../budget.ts';
 import type { SpawnedProcess } from '../../support/spawned-process.ts';
 import { until } from '../../support/until.ts';
-import { Lan, logs, pressCtrlC } from '../support/lan.ts';
+import { BUILD, Lan, logs, pressCtrlC } from '../support/lan.ts';
 import { addressOf, namespaceOf, skipWithoutNamespaces } from '../support/network-namespaces.ts';
 
 const MACHINES = [1, 2, 3] as const;
 const THREE_VOTERS = /1 of 3 voters can fail/;
+const FOUND_NOBODY = /has found no other, and 3 are expected.* may block multicast/;
 const ORDERS: readonly (readonly number[])[] = [
   [1, 2, 3],
   [3, 1, 2],
@@ -32,6 +35,38 @@ async function get(lan: Lan, at: number, path: string): Promise<string> {
 function nft(lan: Lan, at: number, input: string): void {
   execFileSync('ip', ['netns', 'exec', namespaceOf(lan.namespaces.prefix, at), 'nft', '-f', '-'], { input });
 }
+
+function blockMdns(lan: Lan): () => void {
+  const chain = 'chain c { type filter hook input priority 0; udp dport 5353 drop; }';
+  for (const at of MACHINES) nft(lan, at, `table inet mdns { ${chain}; }`);
+  return () => {
+    for (const at of MACHINES) nft(lan, at, 'delete table inet mdns');
+  };
+}
+
+/** Runs the README's program, with the change that its comment gives for several machines. */
+function startRelay(lan: Lan, at: number): SpawnedProcess {
+  const readme = readFileSync(join(BUILD.root, 'README.md'), 'utf8');
+  const [, program = ''] = /`relay\.mjs`.*?```js\n(.*?)```/s.exec(readme) ?? [];
+  mkdirSync(join(lan.home(at), 'node_modules'), { recursive: true });
+  symlinkSync(BUILD.root, join(lan.home(at), 'node_modules', 'funknode'));
+  writeFileSync(join(lan.home(at), 'relay.mjs'), program.replace("interface: '127.0.0.1'", 'minVoters: 3'));
+  return lan.spawn(at, ['relay.mjs']);
+}
+
+describe("the README's relay on three machines", { skip: skipWithoutNamespaces() }, () => {
+  it('runs no partition while multicast is blocked, says why, and then runs all of them', async () => {
+    await using lan = new Lan(3);
+    const unblock = blockMdns(lan);
+    const relays = MACHINES.map((at) => startRelay(lan, at));
+    const partitions = (): Set<string> => new Set(relays.flatMap(({ output }) => output.match(/partition \d+/g) ?? []));
+    for (const relay of relays) await logs(relay, FOUND_NOBODY);
+    assert.equal(partitions().size, 0);
+    unblock();
+    await until('all partitions run', () => partitions().size === 32, 60_000);
+    await lan.expect(1, '--cluster-name relay check', THREE_VOTERS);
+  });
+});
 
 describe('funknode --zeroconf on three machines', { skip: skipWithoutNamespaces() }, () => {
   it('serves, and starts again with any two machines after they were switched off in any order', async () => {
@@ -71,12 +106,11 @@ describe('funknode --zeroconf on three machines', { skip: skipWithoutNamespaces(
 
   it('with --min-voters 3, creates no cluster while multicast is blocked, and says why', async () => {
     await using lan = new Lan(3);
-    const rule = 'chain c { type filter hook input priority 0; udp dport 5353 drop; }';
-    for (const at of MACHINES) nft(lan, at, `table inet mdns { ${rule}; }`);
+    const unblock = blockMdns(lan);
     const nodes = MACHINES.map((at) => lan.start(at, ['--min-voters', '3']));
-    for (const node of nodes) await logs(node, /has found no other, and 3 are expected.* may block multicast/);
+    for (const node of nodes) await logs(node, FOUND_NOBODY);
     for (const { output } of nodes) assert.doesNotMatch(output, /state Operational/);
-    for (const at of MACHINES) nft(lan, at, 'delete table inet mdns');
+    unblock();
     await lan.expect(1, 'check', THREE_VOTERS);
     for (const { output } of nodes) assert.doesNotMatch(output, /same name/);
   });
