@@ -32,6 +32,11 @@ export function decodeValue(text: string): unknown {
   return text.includes('{"$":') ? revive(parsed) : parsed;
 }
 
+/** Returns true if an encoded value contains `NaN` or an invalid date. In a string, the quotes would be escaped. */
+export function containsNaN(text: string): boolean {
+  return text.includes('{"$":"number","v":"NaN"}');
+}
+
 type Path = (string | number)[];
 
 function encode(value: unknown, path: Path, bytesMax: number): string {

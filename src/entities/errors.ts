@@ -30,7 +30,7 @@ export type EntityErrorCode =
   | 'FUNK_TOO_LARGE'
   /** The owner does not have the class or the method. */
   | 'FUNK_UNKNOWN_METHOD'
-  /** The state, an argument or the result contains a value that cannot be copied. */
+  /** The state, an argument or the result contains a value that cannot be copied, or the state would get `NaN`. */
   | 'FUNK_UNSUPPORTED_VALUE';
 
 /**

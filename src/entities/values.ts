@@ -2,7 +2,7 @@
 import { EncodingError, encodeValue as encode } from '../api/value-codec.ts';
 import { EntityError } from './errors.ts';
 
-export { decodeValue, REFERENCE_PROTOTYPE } from '../api/value-codec.ts';
+export { containsNaN, decodeValue, REFERENCE_PROTOTYPE } from '../api/value-codec.ts';
 
 /** Encodes a value of at most `bytesMax` bytes, or throws an `EntityError` that refers to the value as `name`. */
 export function encodeValue(value: unknown, name: string, bytesMax: number): string {

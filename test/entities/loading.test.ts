@@ -225,6 +225,35 @@ describe('a field that is added to the initial state', () => {
     assert.deepEqual([await account.id(), await account.withdraw(10), ids > id], [id, 79, true]);
   });
 
+  it('fails a calculation instead of saving NaN if it is nested', async (t) => {
+    class Account extends Entity {
+      state = { balance: 100, terms: {} as { fee: number } };
+      withdraw(amount: number): number {
+        this.state.balance -= amount;
+        return this.state.balance;
+      }
+    }
+    class WithFee extends Account {
+      override state = { balance: 100, terms: { fee: 1 } };
+      override withdraw(amount: number): number {
+        return super.withdraw(amount + this.state.terms.fee);
+      }
+    }
+    class Repaired extends WithFee {
+      onActivate(): void {
+        this.state.terms.fee ??= 1;
+      }
+    }
+    recordWarnings(t);
+    const { cluster, on } = await startEntities(t, { Account }, { size: 1 });
+    await on(cluster.leader).get(Account, 'a').withdraw(10);
+    await assert.rejects(entities(cluster.leader, { Account: WithFee }).get(WithFee, 'a').withdraw(10), {
+      code: 'FUNK_UNSUPPORTED_VALUE',
+      message: /^the state's property balance cannot be saved: it is NaN/,
+    });
+    assert.equal(await entities(cluster.leader, { Account: Repaired }).get(Repaired, 'a').withdraw(10), 79);
+  });
+
   it('does not change a state that is not a plain object', async (t) => {
     const { cluster, on } = await startEntities(t, { Bag }, EVICTING);
     const bag = on(cluster.leader).get(Bag, 'a');
@@ -271,6 +300,42 @@ describe('a field that is added to the initial state', () => {
         assert.deepEqual(await bag.read(), Object.fromEntries(model), `seed ${TEST_SEED}, ${round}, ${step}`);
       }
     }
+  });
+});
+
+describe('NaN in the state', () => {
+  it('fails the call that would introduce it, wherever it is', async (t) => {
+    const { cluster, on } = await startEntities(t, { Bag }, { size: 1 });
+    const bag = on(cluster.leader).get(Bag, 'a');
+    const state = {
+      text: '{"$":"number","v":"NaN"}',
+      tagged: { $: 'number', v: 'NaN' },
+      limit: Number.POSITIVE_INFINITY,
+    };
+    await bag.replace(state);
+    for (const [value, place] of [
+      [Number.NaN, 'the state'],
+      [{ items: [{ count: Number.NaN }] }, "the state's property count"],
+      [{ stock: new Map([['tea', Number.NaN]]) }, "the state's property tea"],
+      [{ due: new Date(Number.NaN) }, "the state's property due"],
+      [new Set([Number.NaN]), 'the state'],
+    ] as const)
+      await assert.rejects(bag.replace(value), { message: new RegExp(`^${place} cannot be saved`) });
+    assert.deepEqual(await bag.read(), state);
+  });
+
+  it('does not block an entity that was saved with it, until it has been repaired', async (t) => {
+    class Damaged extends Bag {
+      override state = { balance: Number.NaN };
+    }
+    const { cluster, on } = await startEntities(t, { Bag: Damaged }, EVICTING);
+    await on(cluster.leader).get(Damaged, 'a').set('first', 2);
+    await cluster.advance(200);
+    const bag = entities(cluster.leader, { Bag }).get(Bag, 'a');
+    await bag.set('first', 3);
+    assert.deepEqual(await bag.read(), { balance: Number.NaN, first: 3 });
+    await bag.set('balance', 0);
+    await assert.rejects(bag.set('balance', Number.NaN), { code: 'FUNK_UNSUPPORTED_VALUE' });
   });
 });
 

@@ -25,10 +25,10 @@ import { findResult, type Receipts, wasBusy, withReceipt } from '../store/receip
 import type { EntityRuntime } from '../runtime.ts';
 import { decodeError, encodeError } from '../calls/sent-errors.ts';
 import { loadState } from '../store/loaded-state.ts';
-import { checkState, encodeState } from '../store/state.ts';
+import { checkState, encodeState, nanError } from '../store/state.ts';
 import { isRefusal } from '../store/store.ts';
 import { FencedError, StoredEntity } from '../store/stored-entity.ts';
-import { encodeValue } from '../values.ts';
+import { containsNaN, encodeValue } from '../values.ts';
 import { findMissingFields } from '../warnings.ts';
 
 type Step = 'activate' | 'call' | 'alarm';
@@ -52,6 +52,8 @@ export class Activation {
   #instance: Entity | undefined;
   /** The digest of the state after the last successful method. A copy would double the entity's memory. */
   #stateDigest = '';
+  /** Whether that state contains `NaN`. Methods cannot introduce it, but an entity that has it must remain usable. */
+  #hasNaN = false;
   #initialFields: readonly string[] = [];
 
   constructor(runtime: EntityRuntime, entity: string) {
@@ -307,8 +309,10 @@ export class Activation {
     if (!('onActivate' in Class.prototype))
       this.#runtime.warnings.checkFields(this.entity, instance, run.missingFields);
     this.#initialFields = initialFields;
+    const text = encodeState(state, initialFields);
     // New fields count as a change, because an initial value such as a random ID would differ after the next load.
-    this.#stateDigest = hasNewFields ? fingerprint(saved) : this.#digestOf(instance);
+    this.#stateDigest = fingerprint(hasNewFields ? saved : text);
+    this.#hasNaN = containsNaN(text);
     this.#instance = instance;
     return instance;
   }
@@ -328,12 +332,15 @@ export class Activation {
     const isSameAlarm = step !== 'alarm' && alarmAt === gate.alarm?.[0];
     if (stateDigest === this.#stateDigest && isSameAlarm) return false;
     if (!isDestroyed) checkState(value, state, settings.stateBytesMax);
+    const hasNaN = containsNaN(state);
+    if (hasNaN && !this.#hasNaN) throw nanError(value);
     if (step === 'call') gate.receipts = withReceipt(gate.receipts, run.job.receiptId, result, wall());
     // The clock matters only for a row that has been removed, or that version 0.4.0 has saved.
     const number = Math.max(gate.stored.alarmNumber + 1, Math.floor(wall()));
     gate.commit(state, isSameAlarm ? gate.alarm : alarmAt === undefined ? undefined : [alarmAt, number]);
     gate.afterSave(result.length, (failure) => failure ?? counts.saves++);
     this.#stateDigest = stateDigest;
+    this.#hasNaN = hasNaN;
     if (isDestroyed) this.#discardInstance();
     return true;
   }

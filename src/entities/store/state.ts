@@ -83,6 +83,23 @@ export function checkState(state: unknown, text: string, bytesMax: number): void
   checkProperties(state);
 }
 
+/** Returns the error for a state that contains `NaN` or an invalid date. */
+export function nanError(state: unknown): EntityError {
+  const isInvalid = (value: unknown): boolean => Number.isNaN(types.isDate(value) ? value.getTime() : value);
+  let key: unknown;
+  walk(state, (value) => {
+    if (ArrayBuffer.isView(value)) return false;
+    key ??= (types.isMap(value) ? [...value] : Object.entries(value)).find(([, member]) => isInvalid(member))?.[0];
+    return key === undefined;
+  });
+  const place = typeof key === 'string' ? `the state's property ${key}` : 'the state';
+  return new EntityError(
+    'FUNK_UNSUPPORTED_VALUE',
+    `${place} cannot be saved: it is NaN or an invalid date, or contains one; ` +
+      'check whether a calculation has used a missing argument, or a field that the saved state lacks',
+  );
+}
+
 /** Returns the state as a reload would restore it. */
 export function copyState(state: unknown): unknown {
   const text = encodeState(state);
