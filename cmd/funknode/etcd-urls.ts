@@ -100,12 +100,9 @@ function tcpUrls({ value, place }: Setting, { problems, warnings }: Findings): s
 
 function warnOfScheme(urls: readonly string[], { place }: Setting, given: Given, { warnings }: Findings): void {
   const isSecured = given.has('caFile') || given.has('secure') || given.has('token');
-  const mismatched = urls.find((url) => url.startsWith(isSecured ? 'http:' : 'https:'));
-  if (mismatched === undefined) return;
-  const outcome = isSecured
-    ? 'is plaintext in etcd, but here it requires TLS, because this node is secured'
-    : 'is NOT encrypted unless this node already has a certificate: see --trusted-ca-file and --secure';
-  warnings.push(`${place}: ${mismatched} ${outcome}`);
+  const plain = urls.find((url) => url.startsWith('http:'));
+  if (isSecured && plain !== undefined)
+    warnings.push(`${place}: ${plain} is plaintext in etcd, but here it requires TLS, because this node is secured`);
 }
 
 function append(given: Given, key: OptionKey, from: Setting, urls: readonly string[]): void {

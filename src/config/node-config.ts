@@ -31,6 +31,7 @@ import {
   endpointConfig,
   type EndpointConfig,
   type EndpointName,
+  httpsListenUrl,
   livenessNameWarning,
   ownNameWarning,
   portClashes,
@@ -93,6 +94,11 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   readonly wantedInterface?: string | undefined;
   /** The host that is published in place of the interface's address, if there is one. */
   readonly advertisedHost?: string | undefined;
+  /**
+   * A listen address that was given as an https URL, and therefore requires a certificate.
+   * @internal
+   */
+  readonly httpsUrl?: string;
   readonly wantsShards: boolean;
   /** The parent directory of the default data directories: `$XDG_STATE_HOME` or `~/.local/state`. */
   readonly dataRoot: string;
@@ -167,8 +173,10 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
     typeof chosen === 'string' ? { name: undefined, address: '127.0.0.1', chosenBy: 'loopback' } : chosen;
   const releaseTimeout = values.releaseTimeout ?? ((options.ackTimeout ?? undefined) === undefined ? undefined : 0);
   const isTimingAdaptive = values.lease === undefined && (options.raftProfile ?? undefined) === undefined;
+  const httpsUrl = httpsListenUrl(given);
   const config = {
     ...complete({ ...values, releaseTimeout }, on, { host, kind: kindOf(values, options) }),
+    ...(httpsUrl !== undefined && { httpsUrl }),
     isTimingAdaptive,
     ...(isTimingAdaptive && { leaseMs: DEFAULT_TIMING.leaseMs }),
     ...(releaseTimeout !== values.releaseTimeout && { isReleaseTimeoutImplied: true }),

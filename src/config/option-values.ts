@@ -158,7 +158,7 @@ export function advertisedEndpoint(): Schema<Endpoint> {
 
 /**
  * Extends `parse` to accept a URL and a list with one entry, which is how etcd and Easegress specify endpoints. The
- * scheme is ignored, because the cluster determines whether TLS is used.
+ * scheme is dropped, because the cluster determines whether TLS is used. See also `httpsListenUrl`.
  */
 function endpoint(parse: (text: string) => Endpoint | undefined): Schema<Endpoint> {
   return new Schema<Endpoint>((value) => {

@@ -58,10 +58,18 @@ it('a trusted CA makes client certificates mandatory, as in etcd', () => {
     assert.equal(configOf(sources).clientCertAuth, true);
 });
 
-it('unread variables and an https URL without certificates are reported', () => {
-  const argv = ['--listen-client-urls', 'https://127.0.0.1:2379'];
-  const { warnings } = loadTestSettings({ argv, environment: { ETCD_CERT_FILE: 'c', ETCD_VERSION: '3' } });
-  assert.match(warnings.join('\n'), /NOT encrypted.*\nETCD_CERT_FILE: .*--env-prefix ETCD/);
+it('unread variables are reported', () => {
+  const { warnings } = loadTestSettings({ environment: { ETCD_CERT_FILE: 'c', ETCD_VERSION: '3' } });
+  assert.match(warnings.join('\n'), /^ETCD_CERT_FILE: .*--env-prefix ETCD/);
+});
+
+it('an https URL in any position asks for TLS', () => {
+  const url = 'https://127.0.0.1:2390';
+  for (const flag of ['--listen-client-urls', '--listen-client-http-urls'])
+    for (const urls of [url, `http://10.0.0.1:2391,${url}`])
+      assert.equal(configOf({ argv: [flag, urls] }).httpsUrl, url);
+  assert.equal(configOf({ argv: ['--listen-peer-urls', url] }).httpsUrl, url);
+  assert.equal(configOf({ argv: ['--listen-client-urls', 'http://127.0.0.1:2390'] }).httpsUrl, undefined);
 });
 
 it('`funknode config` prints structured values', () => {

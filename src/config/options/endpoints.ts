@@ -185,6 +185,15 @@ export function ownNameWarning(config: NodeConfig, isOwnName: (host: string) => 
   return `/etc/hosts maps ${at.host} to loopback, so other machines cannot reach ${formatEndpoint(at)}: use an IP address or 0.0.0.0`;
 }
 
+/** Returns the first listen address that is an https URL. It reads the raw options, because parsing drops the scheme. */
+export function httpsListenUrl(options: Readonly<Record<string, unknown>>): string | undefined {
+  return Object.keys(options)
+    .filter((key) => key.endsWith('Endpoint') || key === 'extraClientEndpoints')
+    .flatMap((key) => options[key])
+    .flatMap((value) => (typeof value === 'string' ? value.split(/[\s,]+/) : []))
+    .find((address) => address.startsWith('https:'));
+}
+
 export function opensEndpoint(config: Pick<NodeConfig, 'doors'>, name: EndpointName): boolean {
   return config.doors.has(name);
 }

@@ -136,6 +136,11 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   }
   if (token !== undefined) return await join(start, directory, token);
   if (!config.secure) {
+    if (config.httpsUrl !== undefined)
+      throw new ConfigError([
+        `the listen URL ${config.httpsUrl} requires TLS, but this node has no certificate: ` +
+          'use --secure, --token, or --ca-file with --cert-file and --key-file, or change the URL to http',
+      ]);
     if (config.plainConnections === 'refused') return undefined;
     throw new ConfigError([
       'plain-connections: this node has no certificate yet: ' +

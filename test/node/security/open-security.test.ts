@@ -47,6 +47,16 @@ async function refused(start: SecurityStart, text: RegExp): Promise<void> {
 }
 
 describe('a node’s identity', () => {
+  it('is required for listening on an https URL', async () => {
+    const url = 'https://127.0.0.1:2379';
+    for (const options of [{ clientEndpoint: url }, { httpEndpoint: url }, { extraClientEndpoints: [url] }]) {
+      const config = resolveNodeConfig({ interface: '127.0.0.1', ...options });
+      await refused(securityStartFor('no-tls', { config }), /https:.*2379 requires TLS, but this node has no cert/);
+      await openSecurity(securityStartFor('tls'));
+      assert.notEqual(await openSecurity(securityStartFor('tls', { config })), undefined);
+    }
+  });
+
   it('is created once for a new cluster, and loaded on later starts with or without the option', async () => {
     const first = await openSecurity(securityStartFor('made'));
     const [own] = first?.identity.material.certificate.split(/(?<=END CERTIFICATE-----\n)/) ?? [];
