@@ -4,7 +4,7 @@
 import { resolve } from 'node:path';
 import { ConfigError, type NodeConfig, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { thisHost } from '../../src/config/host-interface.ts';
-import { nearestName } from '../../src/config/nearest-name.ts';
+import { isMisspelling, nearestName } from '../../src/config/nearest-name.ts';
 import {
   environmentName,
   OPTION_KEYS,
@@ -190,11 +190,10 @@ function fromEnvironment(
     }
     const spelling = names.get(PREFIX + name);
     if (spelling === undefined) {
-      const nearest = nearestName(
-        name,
-        [...names.keys()].map((known) => known.slice(PREFIX.length)),
-      );
-      warnings.push(
+      const known = [...names.keys()].map((one) => one.slice(PREFIX.length));
+      const nearest = nearestName(name, known);
+      // Other variables may not be meant as settings. Kubernetes, for example, sets some for a service named funknode.
+      (nearest !== undefined && isMisspelling(name, nearest) ? problems : warnings).push(
         `${variable}: unknown setting${nearest === undefined ? '' : `; did you mean ${prefix}${nearest}?`}`,
       );
       continue;
@@ -223,7 +222,10 @@ function fromFile(
         problems.push(`${place}: ${name} has no value: set one, or use null for the default`);
       else if (lacks === 'all' && optionMeta(spelling.key).mayBeEmpty !== true)
         warnings.push(`${place}: ${name} has no value: using the default`);
-      else if (lacks === 'part') warnings.push(`${place}: ${name} has a key or an item without a value`);
+      else if (lacks === 'part')
+        (requiresExplicitValue(spelling.key) ? problems : warnings).push(
+          `${place}: ${name} has a key or an item without a value`,
+        );
       if (value === undefined) continue;
       addSetting(found, problems, name, { value, source: 'file', place: `${place}: ${name}` });
       continue;
@@ -234,12 +236,20 @@ function fromFile(
   return found;
 }
 
-/**
- * Returns true for options that must not silently fall back to their default, which would select another cluster or
- * disable gossip encryption.
- */
+/** With their defaults, a node would use another cluster, other data or another network, or could serve alone. */
+const CLUSTER_DEFINING_KEYS: readonly OptionKey[] = [
+  'clusterName',
+  'dataDir',
+  'interface',
+  'etcdEndpoints',
+  'etcdPrefix',
+  'minVoters',
+  'bootstrapExpect',
+];
+
+/** Returns true for options that must not fall back to their default because a template has left them empty. */
 function requiresExplicitValue(key: OptionKey): boolean {
-  return key === 'clusterName' || optionMeta(key).group === 'Security';
+  return CLUSTER_DEFINING_KEYS.includes(key) || optionMeta(key).group === 'Security';
 }
 
 /**

@@ -77,3 +77,8 @@ export function nearestName(given: string, known: Iterable<string>): string | un
   if (meant === undefined) return closestName(given, known);
   return [...known].find((name) => splitWords(name).join('-') === meant);
 }
+
+/** Returns true if `given` differs from `name` only by typos, unlike another tool's name for the option. */
+export function isMisspelling(given: string, name: string): boolean {
+  return closestName(given, [name]) !== undefined;
+}

@@ -82,7 +82,7 @@ describe('setting sources', () => {
   });
 
   it('read lists, maps, booleans and numbers from YAML exactly as written', () => {
-    const yaml = 'join: [a:1, b]\ntag: {zone: a, rack: 07}\nnode-id: 0123\nzeroconf: true\ndata-dir:\n';
+    const yaml = 'join: [a:1, b]\ntag: {zone: a, rack: 07}\nnode-id: 0123\nzeroconf: true\ndata-dir: ~\n';
     const config = configOf({ yaml });
     assert.deepEqual(config.join, ['a:1', 'b']);
     assert.deepEqual(
@@ -123,13 +123,21 @@ describe('invalid settings', () => {
     );
   });
 
-  it('cause only a warning for unknown environment variables, because Kubernetes sets some automatically', () => {
-    const { warnings, problems } = loadTestSettings({
-      environment: { FUNKNODE_SERVICE_HOST: 'x', FUNKNODE_VOTRES: '3', FUNKNODE_JOIN: '' },
-    });
-    assert.deepEqual(problems, []);
-    assert.deepEqual(warnings.length, 2);
-    assert.match(warnings.join('\n'), /FUNKNODE_VOTRES: unknown setting; did you mean FUNKNODE_VOTERS\?/);
+  it('include a misspelled environment variable', () => {
+    assert.deepEqual(problemsOf({ environment: { FUNKNODE_CLUSTERNAME: 'shop', FUNKNODE_TOKN: 'x' } }), [
+      'FUNKNODE_CLUSTERNAME: unknown setting; did you mean FUNKNODE_CLUSTER_NAME?',
+      'FUNKNODE_TOKN: unknown setting; did you mean FUNKNODE_TOKEN?',
+    ]);
+  });
+
+  it('cause only a warning for other unknown variables, such as those that Kubernetes sets for a service', () => {
+    const services = ['FUNKNODE', 'FUNKNODE_HTTP', 'FUNKNODE_HEADLESS'];
+    const suffixes = ['SERVICE_HOST', 'SERVICE_PORT', 'SERVICE_PORT_GRPC', 'PORT', 'PORT_7948_TCP_ADDR', 'VERSION'];
+    const names = services.flatMap((service) => suffixes.map((suffix) => `${service}_${suffix}`));
+    const environment = { ...Object.fromEntries(names.map((name) => [name, 'x'])), FUNKNODE_JOIN: '' };
+    const { warnings, problems } = loadTestSettings({ environment });
+    assert.deepEqual([problems, warnings.length], [[], names.length]);
+    assert.ok(warnings.includes('FUNKNODE_HTTP_PORT: unknown setting; did you mean FUNKNODE_HTTP_ENDPOINT?'));
   });
 });
 
@@ -214,6 +222,15 @@ describe('a setting without a value', () => {
     assert.equal(problems.length, 2);
     for (const problem of problems) assert.match(problem, / has no value: .*null for the default$/);
     assert.equal(configOf({ yaml: 'cluster-name: null\nencrypt: ~\n' }).clusterName, 'clusterfunk');
+  });
+
+  it('is rejected if the default would use other data or another network, or let the node serve alone', () => {
+    for (const name of ['data-dir', 'interface', 'etcd-endpoints', 'etcd-prefix', 'min-voters', 'bootstrap-expect'])
+      assert.match(loadTestSettings({ yaml: `${name}:\n` }).problems.join(), new RegExp(`${name} has no value: set`));
+  });
+
+  it('is rejected as an item of the allowed networks', () => {
+    assert.match(problemsOf({ yaml: 'cidrs-allowed:\n  -\n' }).join(), /cidrs-allowed has a key or an item without/);
   });
 
   it('causes a warning in other cases, and must still have a known name', () => {
