@@ -2,6 +2,8 @@
  * The interface that servers, tools and the application use to access a running node. It passes only values and
  * promises, so the node can run in another thread.
  */
+import { booleanValue, type Check, optional } from '../base/arguments.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { JoinName } from '../model/gossip/join-name.ts';
@@ -21,6 +23,12 @@ import type { NodeStats } from '../model/node/node-stats.ts';
 import { catchUp } from './catch-up.ts';
 import type { KvDone } from './kv/kv-errors.ts';
 import type { PermitRequest, RequestResult, RequestInput, RequestName } from './node-requests.ts';
+
+/** `ask` checks the values of `signal`, `replay` and `leaderWaitMs`. */
+const CALL_OPTIONS: Check = optional(optionFields({}, ['signal']));
+const JOIN_OPTIONS: Check = optional(optionFields({}, ['signal', 'replay']));
+const KV_OPTIONS: Check = optional(optionFields({}, ['signal', 'leaderWaitMs']));
+const BACKUP_OPTIONS: Check = optional(optionFields({ stale: optional(booleanValue) }, ['signal']));
 
 export interface CallOptions {
   /** Aborts the call, which then rejects with the signal's reason. The request may still take effect. */
@@ -122,7 +130,7 @@ export abstract class NodeHandle {
    * addresses that responded, and rejects with JoinFailedError if none did.
    */
   join(addresses: readonly Endpoint[], options?: JoinOptions): Promise<number> {
-    return this.ask('join', { addresses, replay: options?.replay ?? false }, options);
+    return askChecked(this, 'join', { addresses, replay: options?.replay ?? false }, options, JOIN_OPTIONS);
   }
 
   /**
@@ -130,7 +138,7 @@ export abstract class NodeHandle {
    * which case no tags are changed.
    */
   setTags(tags: ReadonlyMap<string, string | undefined>, options?: CallOptions): Promise<void> {
-    return this.ask('setTags', { tags }, options);
+    return askChecked(this, 'setTags', { tags }, options);
   }
 
   /**
@@ -138,7 +146,7 @@ export abstract class NodeHandle {
    * promise resolves with that outcome instead of rejecting.
    */
   gossip(request: GossipRequest, options?: CallOptions): Promise<GossipOutcome> {
-    return this.ask('gossip', { request }, options);
+    return askChecked(this, 'gossip', { request }, options);
   }
 
   /**
@@ -146,7 +154,7 @@ export abstract class NodeHandle {
    * NotLeaderError, UnknownNodeError, AlreadyMemberError or RefusedError.
    */
   addNode(node: NodeId, options?: CallOptions): Promise<void> {
-    return this.ask('addNode', { node }, options);
+    return askChecked(this, 'addNode', { node }, options);
   }
 
   /**
@@ -154,7 +162,7 @@ export abstract class NodeHandle {
    * the leader. Rejects with the same errors as `addNode`.
    */
   removeNode(node: NodeId, options?: CallOptions): Promise<void> {
-    return this.ask('removeNode', { node }, options);
+    return askChecked(this, 'removeNode', { node }, options);
   }
 
   /**
@@ -162,7 +170,7 @@ export abstract class NodeHandle {
    * over.
    */
   stepDown(options?: CallOptions): Promise<void> {
-    return this.ask('stepDown', {}, options);
+    return askChecked(this, 'stepDown', {}, options);
   }
 
   /**
@@ -171,7 +179,7 @@ export abstract class NodeHandle {
    * the drain is canceled. Aborting the call does not cancel the drain.
    */
   drain(options?: CallOptions): Promise<void> {
-    return this.ask('drain', {}, options);
+    return askChecked(this, 'drain', {}, options);
   }
 
   /**
@@ -179,7 +187,7 @@ export abstract class NodeHandle {
    * Rejects with RefusedError if the node is stopping.
    */
   undrain(options?: CallOptions): Promise<void> {
-    return this.ask('undrain', {}, options);
+    return askChecked(this, 'undrain', {}, options);
   }
 
   /**
@@ -190,7 +198,7 @@ export abstract class NodeHandle {
    * is missing, or shards are moving. Retry the call after an OutcomeUnknownError.
    */
   takeRestartPermit(permit: PermitRequest, options?: CallOptions): Promise<void> {
-    return this.ask('takePermit', permit, options);
+    return askChecked(this, 'takePermit', permit, options);
   }
 
   /**
@@ -198,7 +206,7 @@ export abstract class NodeHandle {
    * not held. Rejects with NotLeaderError, or with RefusedError if someone else holds the permit.
    */
   releaseRestartPermit(holder: string, options?: CallOptions): Promise<void> {
-    return this.ask('releasePermit', { holder }, options);
+    return askChecked(this, 'releasePermit', { holder }, options);
   }
 
   /** @deprecated Use {@link releaseRestartPermit}. */
@@ -218,7 +226,7 @@ export abstract class NodeHandle {
    * before the promise settles, and never modify the response's bytes.
    */
   kv(request: KvRequest, options?: CallOptions & KvWaitOptions): Promise<KvDone> {
-    return this.ask('kv', { request, leaderWaitMs: options?.leaderWaitMs }, options);
+    return askChecked(this, 'kv', { request, leaderWaitMs: options?.leaderWaitMs }, options, KV_OPTIONS);
   }
 
   /**
@@ -226,7 +234,7 @@ export abstract class NodeHandle {
    * be called on the leader. If no plan is possible, it rejects with a RefusedError that gives the reason.
    */
   planShards(request: ShardWhatIf, options?: CallOptions): Promise<ShardPlanReport> {
-    return this.ask('planShards', { question: request }, options);
+    return askChecked(this, 'planShards', { question: request }, options);
   }
 
   /**
@@ -234,7 +242,7 @@ export abstract class NodeHandle {
    * Rejects with RefusedError, in which case nothing has changed.
    */
   configureShards(change: ShardSettingsChange, options?: CallOptions): Promise<ShardSettings> {
-    return this.ask('configureShards', { change }, options);
+    return askChecked(this, 'configureShards', { change }, options);
   }
 
   /**
@@ -242,6 +250,7 @@ export abstract class NodeHandle {
    * Rejects with NoLeaderError if no leader confirms that, and with RefusedError if the node has no state yet.
    */
   async backup(options?: BackupOptions): Promise<Backup> {
+    BACKUP_OPTIONS(options, 'options');
     if (options?.stale !== true) await catchUp(this, options);
     return await this.ask('copy', {}, options);
   }
@@ -264,4 +273,20 @@ export interface Discovered {
    * The names given to `--join`, each with the addresses that it resolved to. These addresses also appear in `gossip`.
    */
   readonly named?: readonly JoinName[];
+}
+
+/** Rejects unknown options. `ask` itself allows them, because a server passes its whole call as the options. */
+function askChecked<Name extends RequestName>(
+  handle: NodeHandle,
+  name: Name,
+  input: RequestInput<Name>,
+  options: CallOptions | undefined,
+  check: Check = CALL_OPTIONS,
+): Promise<RequestResult<Name>> {
+  try {
+    check(options, 'options');
+  } catch (error) {
+    return Promise.reject(error);
+  }
+  return handle.ask(name, input, options);
 }
