@@ -261,6 +261,7 @@ describe('the Serf agent RPC', { timeout: 60_000 }, () => {
   });
 
   it("sends a query's responses after accepting it, and reports a rejection as an error", async () => {
+    let endQuery = (): void => undefined;
     const setup = await serve(undefined, (request) => {
       if (request.kind !== 'query') return Promise.resolve({ kind: 'refused', reason: 'no such query' });
       if (request.parameters.name === 'bad') return Promise.resolve({ kind: 'refused', reason: 'too long' });
@@ -268,15 +269,17 @@ describe('the Serf agent RPC', { timeout: 60_000 }, () => {
       setup.handle.emit({ kind: 'queryAck', query, from: 'n1' });
       setup.handle.emit({ kind: 'queryResponse', query: query + 1, from: 'n9', payload: new Uint8Array(0) });
       return new Promise((resolve) => {
-        setTimeout(() => {
+        endQuery = () => {
           setup.handle.emit({ kind: 'queryEnded', query });
           resolve({ kind: 'queryEnded', acks: 1, responses: 0 });
-        }, 20);
+        };
       });
     });
     const client = new Client(setup);
     client.send(HELLO, encode(2, 'query', { Name: 'bad' }), encode(3, 'query', { Name: 'good', Timeout: 5_000_000 }));
     client.send(encode(4, 'query', { Name: '_serf_x' }));
+    await client.until('the last rejection', (values) => values.some((value) => value['Seq'] === 4));
+    endQuery();
     await client.until('the end', (values) => values.some((value) => value['Type'] === 'done'));
     const errors = client.values.filter((value) => 'Error' in value).map((value) => [value['Seq'], value['Error']]);
     assert.deepEqual(errors, [
