@@ -90,6 +90,7 @@ export type {
   ShardSettingsChange,
   ShardStretch,
 } from './client/client-shards.ts';
+export { secretCredentials } from './client/secret-credentials.ts';
 export { withDelta } from './api/management/map-delta.ts';
 export type { ClusterState, ClusterPicture, ClusterSource, SeenMember } from './model/node/cluster-source.ts';
 export type { Endpoint } from './model/endpoint.ts';

@@ -68,6 +68,7 @@ const PUBLIC = [
   'src/servers/discovery/',
   'src/client/client-errors.ts',
   'src/client/login.ts',
+  'src/client/secret-credentials.ts',
   'src/io/package-version.ts',
   'src/io/platform/',
   'src/io/runtime.ts',

@@ -1,6 +1,6 @@
 /**
- * Connects to a node with the appropriate credential. A credential given in the options takes precedence over one
- * stored by `funkctl login` or by the cluster's first node.
+ * Connects to a node with the appropriate credential. A credential given in the options takes precedence over the secret
+ * in the environment, and that over one stored by `funkctl login` or by the cluster's first node.
  */
 import {
   CallRefusedError,
@@ -12,6 +12,7 @@ import {
   UnreachableError,
 } from '../../src/client.ts';
 import { credentialExpiry, findCredential, renewLogin, type SeenCluster } from '../../src/client/login.ts';
+import { defaultCredentials } from '../../src/client/secret-credentials.ts';
 import {
   CredentialFileError,
   readCredentials,
@@ -63,6 +64,9 @@ export async function connectAt(
     asUser === undefined ? connectOptions : { ...connectOptions, credentials: { authorities: [], ...asUser } };
   if (files !== undefined)
     return await connectManagement(at, { ...connectOptions, credentials: { ...readTlsFiles(files), ...asUser } });
+  const fromSecret = defaultCredentials();
+  if (fromSecret !== undefined)
+    return await connectManagement(at, { ...connectOptions, credentials: { ...fromSecret, ...asUser } });
   const { credentials, damaged } = readCredentials();
   for (const problem of damaged) printNotice(`funkctl: ${printable(problem)}`);
   // A user without credentials most likely has an unsecured cluster, so connect directly instead of probing for TLS
@@ -123,12 +127,13 @@ function refuseDowngrade(at: Endpoint, credentials: readonly StoredCredential[],
   );
 }
 
-function noCredential(at: Endpoint, { hasOwnCa }: SecuredCluster, cause?: unknown): NoCredentialError {
+function noCredential(at: Endpoint, { hasOwnCa, hasSecret }: SecuredCluster, cause?: unknown): NoCredentialError {
   const address = formatEndpoint(at);
   const what = `${address} is a node of a secured cluster for which you have no credential`;
+  const login = `log in with "funkctl --endpoint ${shellWord(address)} login" and a token, which an administrator can create with "funkctl token create NAME"`;
   const advice = hasOwnCa
     ? "specify --ca-file, --cert-file and --key-file, with a certificate signed by the nodes' CA"
-    : `log in with "funkctl --endpoint ${shellWord(address)} login" and a token, which an administrator can create with "funkctl token create NAME"; ${RECOVERY_ADVICE}`;
+    : hasSecret ? `set FUNKNODE_SECRET or FUNKNODE_SECRET_FILE, or ${login}` : `${login}; ${RECOVERY_ADVICE}`;
   return new NoCredentialError(`${what}: ${advice}`, { cause });
 }
 

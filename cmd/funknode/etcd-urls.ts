@@ -99,7 +99,7 @@ function tcpUrls({ value, place }: Setting, { problems, warnings }: Findings): s
 }
 
 function warnOfScheme(urls: readonly string[], { place }: Setting, given: Given, { warnings }: Findings): void {
-  const isSecured = given.has('caFile') || given.has('secure') || given.has('token');
+  const isSecured = (['caFile', 'secure', 'token', 'secret', 'secretFile'] as const).some((key) => given.has(key));
   const mismatched = urls.find((url) => url.startsWith(isSecured ? 'http:' : 'https:'));
   if (mismatched === undefined) return;
   const outcome = isSecured

@@ -52,6 +52,7 @@ export interface Sources {
 }
 
 const PREFIX = 'FUNKNODE_';
+const SECRET_VARIABLES: readonly string[] = ['FUNKNODE_SECRET', 'FUNKNODE_SECRET_FILE'];
 /**
  * Variables that have the prefix but are not settings: the path of the settings file, and variables that the tests use.
  */
@@ -147,13 +148,15 @@ export function resolveSettings(settings: Settings): NodeConfig {
   const options = Object.fromEntries([...settings.given].map(([key, { value }]) => [key, value]));
   return resolveNodeConfig(options, {
     host: thisHost(),
+    // The settings already include the variables.
+    environment: {},
     places: new Map([...settings.given].map(([key, { place }]) => [key, place])),
     problems: settings.problems,
     nameOf: (key) => `--${optionName(key)}`,
   });
 }
 
-function fromFlags(flags: readonly GivenFlag[], { etcdOnly }: Findings): Map<OptionKey, Setting> {
+function fromFlags(flags: readonly GivenFlag[], { problems, etcdOnly }: Findings): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
   for (const { key, flag, value } of flags) {
     const setting = { value, source: 'flag', place: flag, name: flag.slice('--'.length) } as const;
@@ -161,6 +164,8 @@ function fromFlags(flags: readonly GivenFlag[], { etcdOnly }: Findings): Map<Opt
       etcdOnly.set(setting.name, setting);
       continue;
     }
+    if (key === 'secret')
+      problems.push(`${flag}: other users can see flags in the process list: set FUNKNODE_SECRET, or use --secret-file`);
     const before = found.get(key);
     // Repeatable options collect all values. For other options, the last value wins, so that users can override a
     // script's flags by appending their own.
@@ -179,9 +184,11 @@ function fromEnvironment(
   const prefixes = environmentPrefix === undefined ? [PREFIX] : [PREFIX, `${environmentPrefix}_`];
   const names = new Map([...SPELLINGS.values()].map((spelling) => [environmentName(spelling.name), spelling]));
   for (const [variable, value] of Object.entries(environment)) {
-    // Ignore empty variables, because scripts and Compose files pass unset variables as empty strings.
+    // Ignore empty variables, because scripts and Compose files pass unset variables as empty strings. An empty
+    // secret is an error instead, because the node would run unsecured.
     const prefix = prefixes.find((one) => variable.startsWith(one));
-    if (prefix === undefined || value === undefined || value === '') continue;
+    if (prefix === undefined || value === undefined) continue;
+    if (value === '' && !SECRET_VARIABLES.includes(variable)) continue;
     const name = variable.slice(prefix.length);
     if (OTHER_VARIABLES.includes(PREFIX + name)) continue;
     if (etcdOption(flagName(name)) !== undefined) {

@@ -22,8 +22,8 @@ export interface ConnectOptions {
    */
   readonly signal?: AbortSignal;
   /**
-   * The credentials for a secured cluster, as returned by `readCredential`. Default: none, in which case the connection
-   * is not encrypted.
+   * The credentials for a secured cluster, as returned by `readCredential`. Default: those of the secret in
+   * `FUNKNODE_SECRET` or `FUNKNODE_SECRET_FILE`. Without either, the connection is not encrypted.
    */
   readonly credentials?: ClusterCredentials;
 }

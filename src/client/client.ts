@@ -63,6 +63,7 @@ import { OperationsClient } from './operations-client.ts';
 import { CallRefusedError, InvalidEndpointError } from './client-errors.ts';
 import type { Protos } from '../api/management/protos.ts';
 import { type CallableMethod, callUnary } from '../api/management/unary-call.ts';
+import { withDefaultCredentials } from './secret-credentials.ts';
 
 /** The default port of a management endpoint. */
 export const MANAGEMENT_PORT: number = 7948;
@@ -78,7 +79,7 @@ export async function connectManagement(
   options: ConnectOptions = {},
 ): Promise<ManagementClient> {
   checkCall({ endpoint: addressCheck, options: CONNECT_OPTIONS }, endpoint, options);
-  return new ManagementClient(await openConnection(managementEndpoint(endpoint), options));
+  return new ManagementClient(await openConnection(managementEndpoint(endpoint), withDefaultCredentials(options)));
 }
 
 export function managementEndpoint(endpoint: string | Endpoint): Endpoint {

@@ -38,6 +38,7 @@ import type { ShardKey, ShardNumbering } from '../model/shards/shard-hash.ts';
 import type { ShardMap } from '../model/shards/shard-map.ts';
 import { guardListener } from '../api/guarded-calls.ts';
 import { SystemRandom } from '../io/system-random.ts';
+import { defaultCredentials } from './secret-credentials.ts';
 
 /** The reader was closed, or its node stopped, while a call was waiting. */
 export class ReaderClosedError extends FunkError {
@@ -51,8 +52,8 @@ export interface ReaderOptions {
    */
   readonly clusterName?: string;
   /**
-   * The credentials for a secured cluster, as returned by `readCredential`. Default: none, in which case the connection
-   * is not encrypted.
+   * The credentials for a secured cluster, as returned by `readCredential`. Default: those of the secret in
+   * `FUNKNODE_SECRET` or `FUNKNODE_SECRET_FILE`. Without either, the connection is not encrypted.
    */
   readonly credentials?: ClusterCredentials;
 }
@@ -360,11 +361,12 @@ export function openClusterReader(addresses: string | readonly string[], options
     return formatEndpoint(endpoint);
   });
   if (contacts.length === 0) throw new InvalidEndpointError('no address was given');
+  const credentials = options.credentials ?? defaultCredentials();
   const watch = new ClusterWatch({
     contacts: () => contacts,
     random: new SystemRandom(),
     clusterName: options.clusterName,
-    credentials: () => options.credentials,
+    credentials: () => credentials,
   });
   watch.start();
   return new ClusterReader({

@@ -9,6 +9,8 @@ import type { ClusterCredentials } from './client-options.ts';
 import { clientCertificateProblem } from './tls-failure.ts';
 import { NO_CREDENTIAL } from '../model/security/access.ts';
 import { shellWord } from '../model/text/printed-text.ts';
+import { isSecretDomain } from '../model/security/identity.ts';
+import { isFromSecret } from './secret-credentials.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;
 
@@ -29,9 +31,12 @@ export async function credentialProblem(
   const where = 'path' in (credentials ?? {}) ? ` in ${String((credentials as { path?: unknown }).path)}` : '';
   const again = `log in again with "funkctl --endpoint ${shellWord(formatEndpoint(at))} login" and a new token`;
   const presented = await fetchPresentedNode(at, AbortSignal.timeout(PROBE_TIMEOUT_MS)).catch(() => undefined);
+  if (isFromSecret(credentials) && presented?.chain[0] !== undefined && !signerOf(presented.chain[0], authorities))
+    return refused(`${formatEndpoint(at)} belongs to a secured cluster that does not use this client's secret`);
   if (domain === undefined && presented !== undefined)
     return refused(
       `${formatEndpoint(at)} belongs to a secured cluster, but the client has no credentials: ` +
+        (isSecretDomain(presented.domain) ? 'set FUNKNODE_SECRET, or ' : '') +
         'pass readCredential(FILE), where FILE is the file written by "funkctl login"',
     );
   if (presented === undefined || presented.domain !== domain) return undefined;

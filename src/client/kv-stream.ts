@@ -35,14 +35,15 @@ import { fromKvResponseMessage } from '../api/management/kv-replies.ts';
 import { toKvRequestMessage } from '../api/management/kv-requests.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import { loadProtos, type Protos } from '../api/management/protos.ts';
+import { defaultCredentials } from './secret-credentials.ts';
 
 /** The maximum encoded size of a protobuf field tag plus a numeric value. */
 const FIELD_BYTES_MAX = 12;
 
 export interface ConnectKvOptions {
   /**
-   * The credentials for a secured cluster, as returned by `readCredential`. Default: none, in which case the connection
-   * is not encrypted.
+   * The credentials for a secured cluster, as returned by `readCredential`. Default: those of the secret in
+   * `FUNKNODE_SECRET` or `FUNKNODE_SECRET_FILE`. Without either, the connection is not encrypted.
    */
   readonly credentials?: ClusterCredentials;
 }
@@ -342,7 +343,7 @@ export function connectKv(
     return one;
   });
   if (parsed.length === 0) throw new InvalidEndpointError('no endpoint was specified');
-  const stream = new KvStream(parsed, options.credentials);
+  const stream = new KvStream(parsed, options.credentials ?? defaultCredentials());
   return new KvClient(
     (request, options) => stream.send(request, options),
     () => stream[Symbol.dispose](),

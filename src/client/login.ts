@@ -13,6 +13,7 @@ import { NodeNotReachedError, fetchPresentedNode } from '../io/tls/presented-ca.
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { certificateByToken, requestRenewedCertificate } from './certificate-request.ts';
 import { managementEndpoint } from './client.ts';
+import { isSecretDomain } from '../model/security/identity.ts';
 
 const USER_SUBJECT = { nodeId: '', hosts: [], clusterName: '' };
 
@@ -81,6 +82,8 @@ export type SeenCluster =
       readonly kind: 'secured';
       readonly credential: StoredCredential | undefined;
       readonly hasOwnCa: boolean;
+      /** Whether the cluster is secured with a secret. */
+      readonly hasSecret: boolean;
       /**
        * Whether the cluster still trusts the credential's CA. `exchanging` means that a rotation is in progress, so the
        * credential should be renewed. `exchanged` means that the CA is no longer trusted.
@@ -96,7 +99,7 @@ export async function findCredential(endpoint: string | Endpoint, options: Login
     const { credentials } = readCredentials();
     const credential = credentials.find((one) => domain !== undefined && one.domain === domain);
     const authority = credential === undefined ? 'valid' : caStatus(credential, chain);
-    return { kind: 'secured', credential, hasOwnCa: domain === undefined, authority };
+    return { kind: 'secured', credential, hasOwnCa: domain === undefined, hasSecret: isSecretDomain(domain), authority };
   } catch (error) {
     if (error instanceof NodeNotReachedError)
       return { kind: 'notSecured', silence: error.hasAnswered ? undefined : error.message };

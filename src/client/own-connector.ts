@@ -9,6 +9,7 @@ import { CurrentCredentials } from './current-credentials.ts';
 import { type DuplexCall, openConnection, openDuplexCall } from './management-calls.ts';
 import { identifyNode } from './node-identity.ts';
 import { whenOutdated } from './outdated-certificate.ts';
+import { withDefaultCredentials } from './secret-credentials.ts';
 
 export type OwnStream = DuplexCall<OwnRequest, OwnResponse__Output>;
 
@@ -25,9 +26,10 @@ export interface OwnConnector {
 
 export function grpcConnector(
   endpoint: Endpoint,
-  { signal: _first, ...options }: ConnectOptions,
+  { signal: _first, ...given }: ConnectOptions,
   logger: Logger,
 ): OwnConnector {
+  const options = withDefaultCredentials(given);
   const credentials = new CurrentCredentials(options.credentials, { nodes: () => [endpoint] });
   const home = new HomeCluster({
     endpoints: () => [endpoint],

@@ -19,6 +19,7 @@ import {
   propertyName,
   readOption,
 } from './option-table.ts';
+import { findSecrets, unreadSecurityVariables } from './security-sources.ts';
 import { kindOf, openEndpoints, serviceProblems } from './service-node.ts';
 import { compactionProblems, requestSizeWarning } from './options/client.ts';
 import { quotaWarning } from './store-quota.ts';
@@ -120,6 +121,11 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   /** The Serf agent RPC settings, or undefined if it is disabled. */
   readonly serfRpc: SerfRpcConfig | undefined;
   readonly eventHandlers: readonly HandlerSpec[];
+  /**
+   * The reasons to refuse the start if the node turns out to have no certificate.
+   * @internal
+   */
+  readonly problemsIfUnsecured?: readonly string[];
 }
 
 /**
@@ -130,6 +136,8 @@ export interface ResolveContext {
   readonly host?: Host;
   /** Where each option was set, for error messages, such as `--voters` or `node.yaml:4:13: voters`. Default: none. */
   readonly places?: ReadonlyMap<OptionKey, string>;
+  /** The variables from which to read the secret if no option secures the node. Default: `process.env`. */
+  readonly environment?: Readonly<Record<string, string | undefined>>;
   /** Problems that were found earlier, to be reported together with the new ones. Default: none. */
   readonly problems?: readonly string[];
   /** Returns the name to use in error messages for an option that is not in `places`. Default: the property name. */
@@ -158,7 +166,11 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
     problems.push(`${name}: there is no such option${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
   }
   const read = applyCreationOptions(withoutOwnName(readAll({ ...options }, placeOf, problems), host), options);
-  const values = { ...read, interface: read.interface ?? impliedAddress(read) ?? advertisedInterface(read, host) };
+  const { environment = process.env } = context;
+  const secrets = findSecrets(read, environment, placeOf);
+  if (typeof secrets === 'string') problems.push(secrets);
+  const secret = typeof secrets === 'string' ? undefined : secrets;
+  const values = { ...read, secret, interface: read.interface ?? impliedAddress(read) ?? advertisedInterface(read, host) };
   const chosen = firstInterface(values.interface, host, values.cidrsAllowed);
   if (typeof chosen === 'string') {
     problems.push(`${placeOf('interface')}: "${values.interface}" is not an address or an interface; ${chosen}`);
@@ -170,6 +182,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   const config = {
     ...complete({ ...values, releaseTimeout }, on, { host, kind: kindOf(values, options) }),
     isTimingAdaptive,
+    problemsIfUnsecured: unreadSecurityVariables(environment),
     ...(isTimingAdaptive && { leaseMs: DEFAULT_TIMING.leaseMs }),
     ...(releaseTimeout !== values.releaseTimeout && { isReleaseTimeoutImplied: true }),
   };

@@ -29,6 +29,7 @@ import {
   ownLogProblem,
 } from '../config/config-error.ts';
 import { opensEndpoint, withInterface } from '../config/options/endpoints.ts';
+import { usesBuiltInCa } from '../config/options/security.ts';
 import { type HostInterface, thisHost } from '../config/host-interface.ts';
 import { followsPeers, onPeersNetwork } from '../config/peer-network.ts';
 import { idPrefixOf } from '../config/service-node.ts';
@@ -355,6 +356,8 @@ export class LocalNode implements NodeRunner {
     });
     this.#closers.push(async () => await secured?.[Symbol.asyncDispose]());
     this.#secured = secured;
+    const { problemsIfUnsecured = [] } = this.#config;
+    if (secured === undefined && problemsIfUnsecured.length > 0) throw new ConfigError(problemsIfUnsecured);
     const problem = secured && openRpcProblem(this.#config);
     if (problem !== undefined) throw new ConfigError([problem]);
     this.#config = secured?.config ?? this.#config;
@@ -539,8 +542,8 @@ export class LocalNode implements NodeRunner {
   }
 
   async #openStorage(): Promise<NodeStorage> {
-    const { kind, inMemory, caFile, secure, token } = this.#config;
-    const issuer = secure || token !== undefined ? 'cluster' : undefined;
+    const { kind, inMemory, caFile } = this.#config;
+    const issuer = usesBuiltInCa(this.#config) ? 'cluster' : undefined;
     const opened = await CurrentStorage.open({
       ...this.#config,
       inMemory: inMemory || kind !== 'voter',

@@ -80,7 +80,7 @@ function warnOfLostIdentity(store: LocalStoreAccess, logger: Logger): void {
     unsubscribe();
     const text =
       'this data belongs to a secured cluster, but the certificates are missing, so no one can ' +
-      "log in: restore this node's tls/ directory to its data directory, or start it with " +
+      "log in: set the cluster's secret, restore this node's tls/ directory to its data directory, or start it with " +
       '--secure, which creates new certificates for the whole cluster';
     logger.log('warn', 'security', { text });
   };

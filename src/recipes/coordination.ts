@@ -57,7 +57,7 @@ export interface CoordinationOptions {
   readonly ttlMs?: number;
   /**
    * The credentials for a remote secured cluster, as returned by `readCredential` from `funknode/client`. Default:
-   * none.
+   * those of the secret in `FUNKNODE_SECRET` or `FUNKNODE_SECRET_FILE`, if there is one.
    */
   readonly credentials?: ClusterCredentials;
   /**

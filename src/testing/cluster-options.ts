@@ -131,7 +131,7 @@ const FIXED = { interface: '127.0.0.1', thread: 'caller', gossipCompression: fal
 
 export function resolveTestNodeConfig(options: TestNodeOptions, index: number): NodeConfig {
   const { nodeId = `node-${index}`, flapHold = 0, raftProfile = 'fast' } = options;
-  return resolveNodeConfig({ ...options, nodeId, flapHold, raftProfile, ...FIXED }, { host: HOST });
+  return resolveNodeConfig({ ...options, nodeId, flapHold, raftProfile, ...FIXED }, { host: HOST, environment: {} });
 }
 
 function isSupported(key: string): boolean {

@@ -24,6 +24,7 @@ import { describeNodes, readMembers } from '../host-names.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs } from '../output.ts';
 import { promptSecret, readSecretInput } from '../secret-input.ts';
+import { exportableCredentials, isFromSecret } from '../../../src/client/secret-credentials.ts';
 
 // `funkctl login` and `logout`: store and delete this machine's credential for a secured cluster.
 
@@ -121,7 +122,7 @@ export async function showCaller(options: GlobalOptions): Promise<void> {
   ]);
   if (options.json) return printJson(response);
   const { isEnforced, user, nodeId, shown, rights, roles, keys } = response;
-  const certificate = shown === 'certificate' ? credentials?.certificate : undefined;
+  const certificate = shown === 'certificate' && !isFromSecret(credentials) ? credentials?.certificate : undefined;
   // The cluster reports the expiry time only for tokens.
   const endsInMs =
     certificate === undefined ? response.endsInMs : credentialExpiry({ certificate }).endsAt - Date.now();
@@ -150,7 +151,7 @@ export async function writeCertificate(directory: string, options: GlobalOptions
     await client.whoAmI();
     return client.credentials;
   });
-  const credential = readCredentials().credentials.find(
+  const credential = isFromSecret(presented) ? exportableCredentials() : readCredentials().credentials.find(
     ({ domain }) => domain !== undefined && domain === presented?.domain,
   );
   if (credential === undefined)

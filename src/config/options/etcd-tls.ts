@@ -3,6 +3,7 @@ import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey } from '../option-table.ts';
 import { choice, matching, paths } from '../option-values.ts';
 import { type Option, option, type OptionTable, switchOption } from '../option.ts';
+import { usesBuiltInCa } from './security.ts';
 
 export interface EtcdTlsOptions {
   /** The PEM file with the CAs that issue nodes' certificates. Default: `caFile`. */
@@ -110,7 +111,7 @@ export function etcdTlsProblems(config: NodeConfig, placeOf: (key: OptionKey) =>
     problems.push(
       `${placeOf('cipherSuites')}: none of these is supported: add an ECDHE suite with AES-GCM, or set ${placeOf('tlsMinVersion')} to TLS1.3`,
     );
-  const isSecured = config.caFile !== undefined || config.secure || config.token !== undefined;
+  const isSecured = config.caFile !== undefined || usesBuiltInCa(config);
   if (!isSecured && config.listenMetricsUrls.some((url) => url.startsWith('https:')))
     problems.push(`${placeOf('listenMetricsUrls')}: an https URL requires ${files}`);
   return problems;

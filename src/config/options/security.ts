@@ -1,7 +1,8 @@
 /**
- * The options for securing a cluster, either with the built-in CA and tokens or with the user's own certificates, and
- * for user-supplied gossip keys.
+ * The options for securing a cluster, with a secret, with the built-in CA and tokens, or with the user's own
+ * certificates, and for user-supplied gossip keys.
  */
+import { parseSecrets, SECRET_FORM, type Secrets } from '../../io/cluster-secret.ts';
 import { isLoopback } from '../../model/endpoint.ts';
 import { parseIpAddress } from '../../wire/memberlist/address.ts';
 import { LABEL_BYTES_MAX } from '../../wire/memberlist/guard.ts';
@@ -12,11 +13,19 @@ import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { choice, gossipKey, matching, networks } from '../option-values.ts';
 import { type Option, option, type OptionAlias, type OptionTable, switchOption } from '../option.ts';
+import { Refusal, Schema } from '../schema.ts';
 import { type EndpointName, opensEndpoint } from './endpoints.ts';
 
 type PlainConnections = 'sent' | 'accepted' | 'refused';
 
 export interface SecurityOptions {
+  /**
+   * Secures the cluster with a secret that all of its nodes have at every start. Generate it with
+   * `openssl rand -base64 32`. Default: `FUNKNODE_SECRET`, unless another option secures the node.
+   */
+  readonly secret?: string | undefined;
+  /** The file that contains `secret`. Default: `FUNKNODE_SECRET_FILE`, unless another option secures the node. */
+  readonly secretFile?: string | undefined;
   /**
    * Creates a secured cluster, which uses TLS on every port and requires a credential for every request. Set it when
    * starting the first node for the first time. That node saves a credential for the `root` user where `funkctl` can
@@ -43,8 +52,8 @@ export interface SecurityOptions {
   /** Enables TLS on the management port only. Requires `certFile` and `keyFile`, without `caFile`. Default: false. */
   readonly tls?: boolean | undefined;
   /**
-   * How to treat unencrypted connections while a running cluster migrates to your own certificates. With `sent`, the
-   * node connects without TLS and accepts connections with or without it. With `accepted`, it connects with TLS and
+   * How to treat unencrypted connections while a running cluster migrates to a secret or your own certificates.
+   * With `sent`, the node connects without TLS and accepts connections with or without it. With `accepted`, it connects with TLS and
    * still accepts both. With `refused`, it allows only TLS. Default: `refused`.
    */
   readonly plainConnections?: 'sent' | 'accepted' | 'refused' | undefined;
@@ -76,6 +85,9 @@ export interface SecurityOptions {
 }
 
 export interface SecurityValues {
+  /** The cluster's secret, from any source. A second one is accepted while the secret is being changed. */
+  readonly secret: readonly [string] | readonly [string, string] | undefined;
+  readonly secretFile: string | undefined;
   /** Creates a secured cluster. It has no effect on a node that already has an identity. */
   readonly secure: boolean;
   /**
@@ -88,8 +100,8 @@ export interface SecurityValues {
   /** Enables TLS on the management port only, if `caFile` is not set. */
   readonly tls: boolean;
   /**
-   * The initial migration stage for a node that uses the user's own certificates. It is ignored if the node has already
-   * advanced to a later stage.
+   * The initial migration stage for a node that uses a secret or the user's own certificates. It is ignored if the node
+   * has already advanced to a later stage.
    */
   readonly plainConnections: PlainConnections;
   /** The secret gossip key. */
@@ -102,7 +114,27 @@ export interface SecurityValues {
   readonly cidrsAllowed: readonly IpNetwork[];
 }
 
+const SECRETS: Schema<Secrets> = new Schema((value) => {
+  const secrets = typeof value === 'string' ? parseSecrets(value) : '';
+  return typeof secrets === 'string' ? new Refusal(secrets) : secrets;
+});
+
 export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
+  secret: option(SECRETS.optional(), {
+    group: 'Security',
+    text: 'secure the cluster with this secret, which all nodes need at every start; generate it with `openssl rand -base64 32`. Set it as FUNKNODE_SECRET or in the settings file. The flag is rejected, because other users can see it in the process list',
+    expected: SECRET_FORM,
+    valueName: 'secret',
+    fallback: 'none',
+    isSecret: true,
+  }),
+  secretFile: option(matching(/^.+$/).optional(), {
+    group: 'Security',
+    text: 'secure the cluster with the secret in this file',
+    expected: 'a file',
+    valueName: 'file',
+    fallback: 'none',
+  }),
   secure: switchOption(false, {
     group: 'Security',
     text: 'create a secured cluster, with TLS on every port and a credential required for every request. Use this option for the initial start of the first node, which then prints the command for adding other nodes. On a node that belongs to an existing cluster, this option starts securing that cluster',
@@ -132,7 +164,7 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
   plainConnections: option(choice(['refused', 'accepted', 'sent']).default('refused'), {
     group: 'Security',
-    text: 'how to treat plaintext connections while migrating a running cluster to your own certificates. With "sent", the node connects in plaintext and accepts both plaintext and TLS. With "accepted", it connects with TLS and still accepts both. With "refused", it allows only TLS. `funkctl secure` completes the migration',
+    text: 'how to treat plaintext connections while migrating a running cluster to a secret or your own certificates. With "sent", the node connects in plaintext and accepts both plaintext and TLS. With "accepted", it connects with TLS and still accepts both. With "refused", it allows only TLS. `funkctl secure` completes the migration',
     expected: 'refused, accepted or sent',
     valueName: 'stage',
     fallback: 'refused',
@@ -193,6 +225,11 @@ function fileOption(
   return option(matching(/^.+$/).optional(), { group: 'Security', ...meta, ...(aliases && { aliases }) });
 }
 
+/** Returns true if the options give the node a certificate from the cluster's own CA. */
+export function usesBuiltInCa({ secret, secure, token }: NodeConfig): boolean {
+  return secret !== undefined || secure || token !== undefined;
+}
+
 export function securityProblems(
   config: NodeConfig,
   values: OptionValues,
@@ -221,13 +258,17 @@ export function securityProblems(
     problems.push(
       `${secure ? first : second}: cannot be used with ${placeOf('certFile')}: use either the built-in CA or your own`,
     );
+  const secret = placeOf(config.secretFile === undefined ? 'secret' : 'secretFile');
+  const other = secure ? first : token !== undefined ? second : given > 0 ? own : undefined;
+  if (config.secret !== undefined && other !== undefined)
+    problems.push(`${secret} and ${other} secure a node in different ways: use one or the other, not both`);
   if (secure && token !== undefined)
     problems.push(`${first} creates a cluster, and ${second} joins one: use one or the other, not both`);
   if (secure && config.kind !== 'voter')
     problems.push(`${first}: only a voter can create a cluster, but ${placeOf('role')} is ${config.kind}`);
-  if ((secure || token !== undefined) && values.etcdEndpoints.length > 0)
+  if (usesBuiltInCa(config) && values.etcdEndpoints.length > 0)
     problems.push(
-      `${secure ? first : second}: cannot be used with ${placeOf('etcdEndpoints')}, which cannot store users and tokens; use your own certificates instead, with ${placeOf('certFile')}`,
+      `${secure ? first : token === undefined ? secret : second}: cannot be used with ${placeOf('etcdEndpoints')}, which cannot store users and tokens; use your own certificates instead, with ${placeOf('certFile')}`,
     );
   return problems;
 }
@@ -279,7 +320,7 @@ export function exposureWarning(config: NodeConfig): string | undefined {
   );
   if (open.length === 0) return undefined;
   const where = open.map((name) => `${name} on ${config.endpoints[name].bind.host}`).join(', ');
-  const isBeingSecured = config.secure || config.token !== undefined || config.caFile !== undefined;
+  const isBeingSecured = usesBuiltInCa(config) || config.caFile !== undefined;
   const remedy = isBeingSecured ? 'run `funkctl secure` once all nodes have a certificate' : 'create it with --secure';
   return `anyone who can reach these ports can control the cluster: ${remedy}, or use a firewall to restrict them to nodes and operators: ${where}`;
 }

@@ -3,6 +3,7 @@
  * voter's files can issue a new credential, even while the node is running.
  */
 import { checkCall, text } from '../../base/arguments.ts';
+import { isSecretDomain } from '../../model/security/identity.ts';
 import { issueCertificate, newKeyPair } from '../tls/certificate-authority.ts';
 import type { Credential } from '../tls/credential-file.ts';
 import { IdentityDirectory } from '../tls/identity-directory.ts';
@@ -30,6 +31,10 @@ export function adminCredential(directory: string): Credential {
       `${identity.path} does not exist: ${directory} is not the data directory of a node in a secured cluster`,
     );
   const { authority, material } = kept;
+  if (authority === undefined && isSecretDomain(material.domain))
+    throw new NothingToRecoverError(
+      `${identity.path} belongs to a cluster with a secret: set FUNKNODE_SECRET, with which funkctl acts as ${ROOT}`,
+    );
   if (authority === undefined)
     throw new NothingToRecoverError(
       `${identity.path} does not contain the CA key, which only voters have: use a voter's data directory`,

@@ -1,6 +1,7 @@
 /** Runs event handler and check commands with `/bin/sh -c`, or with `cmd.exe` on Windows. */
 import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { win32 } from 'node:path';
+import { SECRET_VARIABLE } from '../cluster-secret.ts';
 import { ignoring } from './system-error.ts';
 
 /** With these variables, a command could report to systemd in the node's name (sd_notify(3)). */
@@ -8,8 +9,10 @@ const WITHOUT_SYSTEMD = { NOTIFY_SOCKET: undefined, WATCHDOG_USEC: undefined, WA
 
 /** Starts a command in a shell. Like `spawn`, it throws or emits `error` if the shell cannot be started. */
 export function spawnShell(command: string, options: Pick<SpawnOptions, 'env' | 'stdio'>): ChildProcess {
-  if (process.platform === 'win32') return spawn(command, { ...options, shell: true, windowsHide: true });
-  const env = { ...(options.env ?? process.env), ...WITHOUT_SYSTEMD };
+  // Commands never get the cluster's secret. On Windows, the variable's name can have any case.
+  const inherited = Object.entries(options.env ?? process.env).filter(([name]) => name.toUpperCase() !== SECRET_VARIABLE);
+  const env = { ...Object.fromEntries(inherited), ...WITHOUT_SYSTEMD };
+  if (process.platform === 'win32') return spawn(command, { ...options, env, shell: true, windowsHide: true });
   // The shell leads a new process group, so that its children can be killed with it.
   return spawn('/bin/sh', ['-c', command], { ...options, env, detached: true });
 }

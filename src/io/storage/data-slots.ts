@@ -53,8 +53,8 @@ export interface SlotOptions {
   /** If it is set, only this node's directories and unused ones are considered. */
   readonly nodeId?: NodeId | undefined;
   /**
-   * Where the options say that the node's certificate comes from: the `cluster` with `secure` or `token`, or the
-   * operator's `files`. Without either, the node may still find one in its directory.
+   * Where the options say that the node's certificate comes from: the `cluster` with `secret`, `secure` or `token`,
+   * or the operator's `files`. Without either, the node may still find one in its directory.
    */
   readonly certificate?: 'cluster' | 'files' | undefined;
 }
@@ -181,8 +181,8 @@ function mostUpToDateVoter(
 }
 
 /**
- * Leaves out the directories of unsecured clusters if there is a secured one. Otherwise, a node with `secure` or `token`
- * is securing a running cluster.
+ * Leaves out the directories of unsecured clusters if there is a secured one. Otherwise, a node whose certificate
+ * comes from the cluster is securing a running cluster.
  */
 function withoutUnsecured(paths: readonly string[], all: readonly string[]): readonly string[] {
   if (!all.some(hasCertificate)) return paths;
@@ -200,7 +200,7 @@ function refuseBesideSecured(all: readonly string[], held: readonly SlotChoice[]
   if (secured === undefined) return;
   throw new IdentityMismatchError(
     `the node in ${secured} belongs to a secured cluster with this name, which a new node cannot join without a token: ` +
-      'set --token to a token from "funkctl token create", or use a different --cluster-name for a separate cluster',
+      'set FUNKNODE_SECRET to its secret or --token to a token from "funkctl token create", or use a different --cluster-name for a separate cluster',
   );
 }
 

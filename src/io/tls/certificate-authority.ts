@@ -13,7 +13,7 @@ import {
 } from 'node:crypto';
 import { utf8 } from '../../base/bytes.ts';
 import { FunkError } from '../../base/errors.ts';
-import { identityUri, type Identity } from '../../model/security/identity.ts';
+import { identityUri, type Identity, isSecretDomain } from '../../model/security/identity.ts';
 import { parseIpAddress } from '../../wire/memberlist/address.ts';
 import {
   bitString,
@@ -43,6 +43,8 @@ export const BACKDATE_MS: number = DAY_MS;
  * than a certificate's lifetime, so that a voter whose clock is behind by this much still issues valid certificates.
  */
 const CA_BACKDATE_MS = 60 * DAY_MS;
+/** A CA that is derived from a secret has no creation time. */
+const SECRET_CA_VALIDITY = { startsAt: Date.UTC(2025, 0), endsAt: Date.UTC(2125, 0) };
 const HOSTS_MAX = 64;
 const DNS_NAME = /^(?=.{1,253}$)[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,62})(?:\.[A-Za-z0-9_-]{1,63})*$/;
 /** The hosts that clients on the same machine connect to. */
@@ -104,7 +106,8 @@ export function newKeyPair(): KeyPair {
 
 /** Generates a trust domain of 16 hex digits. */
 export function newDomain(): string {
-  return randomBytes(8).toString('hex');
+  const domain = randomBytes(8).toString('hex');
+  return isSecretDomain(domain) ? newDomain() : domain;
 }
 
 /** Creates a CA. `former` is the CA that the new one will replace, if any. */
@@ -112,26 +115,33 @@ export function createCa(domain: string, now: number, former?: CertificateAuthor
   const { privateKey, publicKey } = newKeyPair();
   // During a rotation, both CAs have the same domain. The random suffix lets verifiers find the right one by name.
   const name = commonName(`funknode ${domain} ${randomBytes(4).toString('hex')}`);
-  const content = {
-    issuer: name,
-    subject: name,
-    publicKey,
-    startsAt: now - CA_BACKDATE_MS,
-    endsAt: now + CA_LIFETIME_MS,
-    extensions: [
-      // There is no path length constraint, because this CA also signs the next one.
-      extension(EXTENSION.basicConstraints, sequence(booleanTrue()), true),
-      // Bits 5 and 6 are keyCertSign and cRLSign.
-      extension(EXTENSION.keyUsage, bitString(Uint8Array.of(0b0000_0110), 1), true),
-      extension(EXTENSION.subjectKeyId, octets(computeKeyId(publicKey))),
-    ],
-  };
+  const content = { ...caContent(name, publicKey), startsAt: now - CA_BACKDATE_MS, endsAt: now + CA_LIFETIME_MS };
   const authority = { certificate: signCertificate(privateKey, content), key: privateKey };
   if (former === undefined) return authority;
   const signer = new X509Certificate(former.certificate);
   const issuer = commonName(commonNameOf(signer));
   const extensions = [...content.extensions, authorityKeyId(signer)];
   return { ...authority, bridge: signCertificate(former.key, { ...content, issuer, extensions }) + former.certificate };
+}
+
+/**
+ * Returns the CA for a key that is derived from a secret. Each call gives a different certificate, because serial numbers
+ * and ECDSA signatures are random. Verifiers treat them as one CA, because they have the same name and key.
+ */
+export function secretCa(domain: string, { privateKey, publicKey }: KeyPair): CertificateAuthority {
+  const content = { ...caContent(commonName(`funknode ${domain}`), publicKey), ...SECRET_CA_VALIDITY };
+  return { certificate: signCertificate(privateKey, content), key: privateKey };
+}
+
+function caContent(name: Uint8Array, publicKey: Uint8Array): Omit<Content, 'startsAt' | 'endsAt'> {
+  const extensions = [
+    // There is no path length constraint, because this CA also signs the next one.
+    extension(EXTENSION.basicConstraints, sequence(booleanTrue()), true),
+    // Bits 5 and 6 are keyCertSign and cRLSign.
+    extension(EXTENSION.keyUsage, bitString(Uint8Array.of(0b0000_0110), 1), true),
+    extension(EXTENSION.subjectKeyId, octets(computeKeyId(publicKey))),
+  ];
+  return { issuer: name, subject: name, publicKey, extensions };
 }
 
 /**

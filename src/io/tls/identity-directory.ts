@@ -9,6 +9,8 @@
  * gossip-keys.json    the gossip keys in Serf's format; key changes are saved here
  * UNFINISHED          present if the node has secured its cluster, but authentication is not enforced yet
  * ```
+ *
+ * A node with a secret has only the first two.
  */
 import { X509Certificate } from 'node:crypto';
 import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs';
@@ -83,6 +85,15 @@ export class IdentityDirectory {
     const authority = this.#readCa(CA_FILE);
     const nextAuthority = this.#readCa(NEXT_CA_FILE);
     return { identity, material: { certificate, key, authorities, domain }, authority, nextAuthority };
+  }
+
+  /** The certificate's trust domain, if it can be read. Unlike {@link read}, it is safe beside the directory's node. */
+  get storedDomain(): string | undefined {
+    try {
+      return parseCertificateIdentity(this.#text(NODE))?.domain;
+    } catch {
+      return undefined;
+    }
   }
 
   /** Whether the node has secured its cluster, but authentication is not enforced yet. */

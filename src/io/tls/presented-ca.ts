@@ -6,6 +6,7 @@ import type { X509Certificate } from 'node:crypto';
 import { connect, type TLSSocket } from 'node:tls';
 import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { mayBeOneCluster } from '../../model/security/identity.ts';
 import { identityIn } from './secure-names.ts';
 import { fingerprintOf } from './token-text.ts';
 
@@ -97,7 +98,7 @@ export async function fetchPresentedCa(
   const named = domainNamedIn(own);
   if (named === undefined || identityIn(own.toLegacyObject(), named)?.kind !== 'node')
     throw new WrongAuthorityError(`the server at ${where} is not a cluster node`);
-  if (domain !== undefined && named !== domain)
+  if (domain !== undefined && !mayBeOneCluster(named, domain))
     throw new WrongAuthorityError(
       `the node at ${where} belongs to a different cluster than this node's data: ` +
         'omit --token, or use an empty --data-dir to join as a new node',

@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net';
 import type { Peer } from '../../model/security/access.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
-import { type Identity, type NodeProof, parseIdentityUri } from '../../model/security/identity.ts';
+import { type Identity, mayBeOneCluster, type NodeProof, parseIdentityUri } from '../../model/security/identity.ts';
 import { removedText } from '../../model/cluster/removal.ts';
 import { isForServers, type PresentedCertificate } from './node-certificates.ts';
 import { verifiedCertificateOf } from './retained-certificate.ts';
@@ -32,7 +32,8 @@ export function identityIn(
     .map(parseIdentityUri)
     .filter((identity) => identity !== undefined);
   const [identity] = named;
-  return named.length === 1 && identity?.domain === domain ? identity : undefined;
+  if (identity === undefined || named.length > 1 || !mayBeOneCluster(identity.domain, domain)) return undefined;
+  return { ...identity, domain };
 }
 
 /** Identifies the remote peer on a connection. `identity` belongs to the node that accepted the connection. */

@@ -3,6 +3,7 @@
  * the cluster's CA, so that the bearer can authenticate the server before revealing the secret.
  */
 import { createHash, randomBytes, timingSafeEqual, X509Certificate } from 'node:crypto';
+import { isSecretDomain } from '../../model/security/identity.ts';
 
 const PREFIX = 'fnk1';
 /** The base32 alphabet of RFC 4648 §6, in lowercase. */
@@ -69,10 +70,15 @@ export function parseToken(text: string): TokenParts | string {
   return { fingerprint, id, secret };
 }
 
-/** Returns the first 128 bits of a certificate's SHA-256 hash, in base32. */
+/**
+ * Returns the first 128 bits of a certificate's SHA-256 hash, in base32. A CA that is derived from a secret has a
+ * different certificate on each node, so its public key is hashed instead.
+ */
 export function fingerprintOf(certificate: string | X509Certificate): string {
-  const { raw } = typeof certificate === 'string' ? new X509Certificate(certificate) : certificate;
-  return encode(createHash('sha256').update(raw).digest().subarray(0, FINGERPRINT_BYTES));
+  const parsed = typeof certificate === 'string' ? new X509Certificate(certificate) : certificate;
+  const isDerived = isSecretDomain(/^CN=funknode (\w+)$/.exec(parsed.subject)?.[1]);
+  const bytes = isDerived ? parsed.publicKey.export({ type: 'spki', format: 'der' }) : parsed.raw;
+  return encode(createHash('sha256').update(bytes).digest().subarray(0, FINGERPRINT_BYTES));
 }
 
 export function hashOfSecret(secret: Uint8Array): string {

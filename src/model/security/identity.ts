@@ -32,6 +32,21 @@ export interface NodeProof {
 const RANKS: Readonly<Record<NodeKind, number>> = { 'non-member': 0, 'non-voter': 1, voter: 2 };
 const FORM = /^spiffe:\/\/([0-9a-f]{16})\/(?:node\/(voter|non-voter|non-member)|(user))\/([^/?#]+?)(?:\/(\d{1,15}))?$/;
 
+/** The start of every trust domain that is derived from a secret. Other domains are random, and never have it. */
+export const SECRET_DOMAIN_PREFIX = '5ec2e7';
+
+export function isSecretDomain(domain: string | undefined): boolean {
+  return domain?.startsWith(SECRET_DOMAIN_PREFIX) === true;
+}
+
+/**
+ * Returns true if two domains can belong to one cluster. A cluster has two while its secret is being changed, so only
+ * the trusted CAs separate clusters with secrets.
+ */
+export function mayBeOneCluster(a: string, b: string): boolean {
+  return a === b || (isSecretDomain(a) && isSecretDomain(b));
+}
+
 /** Returns true if a node whose certificate was issued for `role` may take the role `wanted`. */
 export function allowsRole(role: NodeKind, wanted: NodeKind): boolean {
   return RANKS[role] >= RANKS[wanted];

@@ -1,7 +1,5 @@
 /** Reports the conditions that need an operator to an application that embeds a node. */
 import { configWarnings, type NodeConfig } from '../../config/node-config.ts';
-import { environmentName, optionName } from '../../config/option-table.ts';
-import { parseSwitch } from '../../config/option-values.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
@@ -40,24 +38,6 @@ export function processWarningLogger(stopping?: AbortSignal): Logger {
   return logger;
 }
 
-/** The options that secure a node, and how to pass their variables. */
-const SECURING_OPTIONS = [
-  ['secure', 'secure: true'],
-  ['token', 'token: process.env.FUNKNODE_TOKEN'],
-  ['caFile', 'caFile, certFile and keyFile'],
-] as const;
-
-/** Returns a warning for each variable that would have secured the `funknode` program, unless an option does so. */
-function ignoredSecurityWarnings(config: NodeConfig, environment: NodeJS.ProcessEnv): string[] {
-  if (SECURING_OPTIONS.some(([key]) => Boolean(config[key]))) return [];
-  return SECURING_OPTIONS.flatMap(([key, options]) => {
-    const variable = environmentName(optionName(key));
-    const value = environment[variable] ?? '';
-    if (value === '' || parseSwitch(value) === false) return [];
-    return `${variable} is set, but this node is not secured, because an embedded node ignores environment variables; pass { ${options} } to new FunkNode()`;
-  });
-}
-
 interface ObservedNode {
   readonly config: NodeConfig;
   readonly dataDir: string | undefined;
@@ -82,8 +62,7 @@ export class OperatorWarnings {
   onStarted(): void {
     const { config } = this.#node;
     const isSecured = isSecuredNode(this.#node.view());
-    const ignored = isSecured ? [] : ignoredSecurityWarnings(config, process.env);
-    for (const text of [...ignored, ...configWarnings(config, { isSecured })])
+    for (const text of configWarnings(config, { isSecured }))
       this.#logger.log('warn', 'setting', { text });
   }
 

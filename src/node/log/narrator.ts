@@ -256,11 +256,11 @@ export class Narrator implements Disposable {
  */
 const DROP_MESSAGES: Readonly<Record<string, string>> = {
   noKeyFits:
-    "dropped gossip encrypted with a key that this node does not have; compare the nodes' keys with funkctl keys list",
+    "dropped gossip encrypted with a key that this node does not have; compare the nodes' secrets, or their keys with funkctl keys list",
   notEncrypted:
-    'dropped unencrypted gossip because this node requires encryption; start all nodes with --token, or with the same gossip key',
+    'dropped unencrypted gossip because this node requires encryption; start all nodes with the secret, with --token, or with the same gossip key',
   encrypted:
-    'dropped encrypted gossip because this node has no key; join a secured cluster with --token, and any other cluster with its gossip key',
+    'dropped encrypted gossip because this node has no key; join a secured cluster with its secret or --token, and any other cluster with its gossip key',
   labelled: 'dropped gossip with a different --label',
   unlabelled: "dropped gossip without this node's --label",
   'addressed to another member': 'dropped a message for the node that previously had this address',

@@ -34,7 +34,7 @@ const POLL_INTERVAL_MS = 5_000;
 
 export interface FollowerDependencies {
   readonly security: NodeSecurity;
-  /** It is undefined if the certificates come from the operator's CA, which funknode does not rotate. */
+  /** It is undefined if the certificates come from a secret or the operator's CA, which are not rotated. */
   readonly renewal: Pick<CertificateRenewal, 'renew'> | undefined;
   readonly handle: Pick<NodeHandle, 'view' | 'setTags'>;
   readonly store: StoreAccess;

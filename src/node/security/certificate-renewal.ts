@@ -47,6 +47,7 @@ export class CertificateRenewal implements Disposable {
   #addressAttempts: number | undefined;
   /** The CA that must sign the certificate. It is specified because a lagging voter would sign with the previous CA. */
   #signer: string | undefined;
+  #since: number | undefined;
   #pendingRenewal: Promise<boolean> = Promise.resolve(true);
 
   constructor(deps: RenewalDependencies) {
@@ -76,6 +77,12 @@ export class CertificateRenewal implements Disposable {
     // Serialize renewals, because if two ran concurrently, the older certificate could be installed last.
     this.#pendingRenewal = this.#pendingRenewal.then(() => this.#renew());
     return this.#pendingRenewal;
+  }
+
+  /** Renews the certificate with a new `since`. The node must have the CA's key. */
+  renewSince(since: number): Promise<boolean> {
+    this.#since = since;
+    return this.renew();
   }
 
   async #renew(): Promise<boolean> {
@@ -141,8 +148,9 @@ export class CertificateRenewal implements Disposable {
     const identity = parseCertificateIdentity(security.identity.material.certificate);
     const authority = security.keys.signing;
     const signer = this.#signer;
+    const since = this.#since === undefined ? {} : { since: this.#since };
     if (authority !== undefined && identity !== undefined)
-      return ownCertificate(authority, identity, { config: config(), now: now(), lifetimeMs });
+      return ownCertificate(authority, { ...identity, ...since }, { config: config(), now: now(), lifetimeMs });
     const isWanted = ({ material }: IssuedCertificate): boolean =>
       signer === undefined || signerOf(material.certificate, [signer]) !== undefined;
     const { material } = await requestCertificateFromVoter({ ...this.#deps, signal: this.#stop.signal }, isWanted);

@@ -10,6 +10,7 @@ import { fingerprintOf } from '../../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_EP_SERF } from '../../model/gossip/tags.ts';
+import { isSecretDomain } from '../../model/security/identity.ts';
 
 /** The time to wait before investigating a node. Joining normally takes a second or two. */
 const JOIN_GRACE_MS = 10_000;
@@ -17,6 +18,7 @@ const INVESTIGATED_MAX = 64;
 const ADVICE =
   'Keep one of the two clusters: stop each node of the other, and start it with an ' +
   'empty --data-dir and a --token from "funkctl token create"';
+const SECRET_ADVICE = 'Give all nodes the same secret, and an empty --data-dir to those that have formed another cluster';
 
 export interface ForeignClustersOptions {
   readonly handle: Pick<NodeHandle, 'view'>;
@@ -64,7 +66,8 @@ export class ForeignClusters implements Disposable {
       const isResponse =
         error instanceof WrongAuthorityError || (error instanceof NodeNotReachedError && error.hasAnswered);
       if (signal.aborted || !isResponse) return;
-      const text = `${formatEndpoint(at)} belongs to another cluster named ${clusterName}, which ${what}. ${ADVICE}`;
+      const advice = isSecretDomain(identity.material.domain) ? SECRET_ADVICE : ADVICE;
+      const text = `${formatEndpoint(at)} belongs to another cluster named ${clusterName}, which ${what}. ${advice}`;
       logger.log('warn', 'security', { text });
     }
   }

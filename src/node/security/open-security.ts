@@ -1,6 +1,6 @@
 /**
- * Establishes a node's identity at startup. The identity is read from the data directory, created for a new cluster, or
- * issued by a cluster in exchange for a token.
+ * Establishes a node's identity at startup. The identity is read from the data directory, created for a new cluster,
+ * derived from the cluster's secret, or issued by a cluster in exchange for a token.
  */
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ConfigError } from '../../config/config-error.ts';
 import { readGossipKeys } from '../../config/gossip-keys.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
+import type { Secrets } from '../../io/cluster-secret.ts';
 import { runningProcess } from '../../io/storage/directory-lock.ts';
 import { decideAmongSiblings } from '../../io/storage/sibling-slots.ts';
 import {
@@ -24,12 +25,13 @@ import { CurrentIdentity } from '../../io/tls/current-identity.ts';
 import { isReadableByAll } from '../../io/platform/files.ts';
 import { IdentityDirectory, parseCertificateIdentity, type StoredIdentity } from '../../io/tls/identity-directory.ts';
 import { OwnCertificateError, type OwnCertificateFiles, OwnCertificates } from '../../io/tls/own-certificates.ts';
+import { deriveDomain, deriveTrust } from '../../io/tls/secret-trust.ts';
 import type { PlainConnections, TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { fingerprintOf, parseToken } from '../../io/tls/token-text.ts';
 import { readUserFile, SECRET_BYTES_MAX } from '../../io/user-file.ts';
 import type { GossipChecks } from '../../core/swim/swim.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import { type Identity, allowsRole } from '../../model/security/identity.ts';
+import { type Identity, allowsRole, isSecretDomain } from '../../model/security/identity.ts';
 import { type ClusterId, type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { Configuration } from '../../model/cluster/log.ts';
 import type { Logger } from '../../model/ports/logger.ts';
@@ -108,6 +110,13 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     return await own({ caFile, certFile, keyFile, peerTrustedCaFile, peerCertFile, peerKeyFile }, start);
   const directory = dataDir === undefined ? undefined : new IdentityDirectory(dataDir);
   const kept = directory?.read();
+  if (config.secret !== undefined) return await fromSecret(config.secret, start, directory, kept);
+  // A node that has joined with a token has stored the gossip keys.
+  if (directory !== undefined && isSecretDomain(kept?.identity.domain) && !existsSync(directory.gossipKeysFile))
+    throw new ConfigError([
+      `secret: ${directory.path} belongs to a cluster with a secret, which this node needs at every start: ` +
+        'set FUNKNODE_SECRET or FUNKNODE_SECRET_FILE',
+    ]);
   // The token's file may be deleted once the node has joined.
   const isNeeded = (given: string): boolean => kept === undefined || isToken(given) || existsSync(given);
   const token =
@@ -118,7 +127,12 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     for (const text of directory.restrictPermissions()) logger.log('warn', 'security', { text });
     checkIdentityOwner(directory, kept, start);
     checkWayBack(directory, start);
-    await waitUntilValid(directory, kept, start);
+    // A voter can replace its own certificate, but not the CA.
+    const remedy =
+      kept.authority === undefined
+        ? `move ${directory.path} away and start the node with a new --token`
+        : 'stop all nodes, move tls/ out of each data directory, and follow "Replacing all certificates" in docs/guides/certificates.md; the data is kept';
+    await waitUntilValid(start, (kept.authority ?? kept.material).certificate, { path: directory.path, remedy });
     // Either the cluster rotated its CA while this node was down, or the token is for a different cluster.
     if (token !== undefined && !matchesTrustedCa(token, kept)) return await rejoin(start, directory, token, kept);
     const unusableReason = findCertificateProblem(kept, start);
@@ -139,7 +153,7 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     if (config.plainConnections === 'refused') return undefined;
     throw new ConfigError([
       'plain-connections: this node has no certificate yet: ' +
-        'use --secure on the first node of the cluster, and --token on the others',
+        'set FUNKNODE_SECRET, or use --secure on the first node of the cluster and --token on the others',
     ]);
   }
   if (clusterId === undefined) {
@@ -169,6 +183,52 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     await checkNoSecuredSibling(config, siblings);
     return create();
   });
+}
+
+/**
+ * Issues a new certificate at every start. The data directory gets neither the CA's key nor the gossip key. Of the stored
+ * certificate, only `since` is kept, so that a restart does not undo the node's removal.
+ */
+async function fromSecret(
+  secrets: Secrets,
+  start: SecurityStart,
+  directory: IdentityDirectory | undefined,
+  kept: StoredIdentity | undefined,
+): Promise<NodeSecurity> {
+  const { config, nodeId, dataDir, now } = start;
+  if (kept !== undefined && !isSecretDomain(kept.identity.domain))
+    throw new ConfigError([
+      `secret: ${directory?.path} belongs to a cluster that was secured without a secret: start the node without ` +
+        'one, or stop all nodes and move tls/ out of each data directory; the data is kept',
+    ]);
+  const { authority, authorities, domain, gossipKeys } = deriveTrust(secrets);
+  await waitUntilValid(start, authority.certificate);
+  const since = kept?.identity.kind === 'node' && kept.identity.nodeId === nodeId ? kept.identity.since : undefined;
+  // A lower role would not restrict a node that has the CA's key.
+  const identity: Identity = { kind: 'node', domain, role: 'voter', nodeId, ...(since !== undefined && { since }) };
+  const material = { ...ownCertificate(authority, identity, { config, now: now() }), authorities, domain };
+  const save = (): void => directory?.create({ material, authority: undefined }, []);
+  if (kept !== undefined || dataDir === undefined || config.dataDir !== undefined) save();
+  else
+    await decideAmongSiblings(dataDir, async (siblings) => {
+      await checkSiblingsShareSecret(secrets, siblings);
+      save();
+    });
+  const plain = await fetchSecuringRound(start, material);
+  return { ...secured({ ...start, plain }, undefined, { identity, material, authority }, gossipKeys), directory };
+}
+
+/** Throws if a running node with a default directory has other certificates, because the directories would get mixed up. */
+async function checkSiblingsShareSecret(secrets: Secrets, siblings: readonly string[]): Promise<void> {
+  const domains = secrets.map(deriveDomain);
+  for (const path of siblings) {
+    const domain = new IdentityDirectory(path).storedDomain;
+    if (domain === undefined || domains.includes(domain) || (await runningProcess(path)) === undefined) continue;
+    throw new ConfigError([
+      `secret: the node in ${path} has the same cluster name, but not the same secret: ` +
+        'correct the secret, or use a different --cluster-name for a separate cluster',
+    ]);
+  }
 }
 
 /**
@@ -280,7 +340,7 @@ export function hostsOf({ endpoints, interface: on }: NodeConfig): readonly stri
   return [...new Set(hosts)].filter((host) => /^[\w.:-]+$/.test(host) && host !== '0.0.0.0' && host !== '::');
 }
 
-/** Issues a certificate for this node using its local CA key. Only voters can do this. */
+/** Issues a certificate for this node using its local CA key, which only voters and nodes with a secret have. */
 export function ownCertificate(
   authority: CertificateAuthority,
   identity: Identity,
@@ -368,12 +428,10 @@ function checkIdentityOwner(
  * the network later. Rejects with the signal's abort reason.
  */
 async function waitUntilValid(
-  { path }: IdentityDirectory,
-  { authority, material }: StoredIdentity,
   { now, logger, signal }: SecurityStart,
+  certificate: string,
+  stored?: { readonly path: string; readonly remedy: string },
 ): Promise<void> {
-  // A voter can replace its own certificate, but not the CA.
-  const certificate = authority?.certificate ?? material.certificate;
   const startsAt = Date.parse(new X509Certificate(certificate).validFrom);
   const clock = now();
   if (clock >= startsAt) return;
@@ -381,13 +439,9 @@ async function waitUntilValid(
     `this machine's clock shows ${new Date(clock).toISOString()}, which is before this ` +
     "node's certificate becomes valid: waiting until the clock is set";
   logger.log('warn', 'security', { text });
-  const remedy =
-    authority === undefined
-      ? `move ${path} away and start the node with a new --token`
-      : 'stop all nodes, move tls/ out of each data directory, and follow "Replacing all certificates" in docs/guides/certificates.md; the data is kept';
-  if (clock > CLOCK_UNSET_BEFORE)
+  if (stored !== undefined && clock > CLOCK_UNSET_BEFORE)
     logger.log('warn', 'security', {
-      text: `if the clock is correct, the certificate in ${path} was issued by a node whose clock was ahead: wait until ${new Date(startsAt).toISOString()}, or ${remedy}`,
+      text: `if the clock is correct, the certificate in ${stored.path} was issued by a node whose clock was ahead: wait until ${new Date(startsAt).toISOString()}, or ${stored.remedy}`,
     });
   while (now() < startsAt) await sleep(CLOCK_POLL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
 }

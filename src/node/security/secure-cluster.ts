@@ -45,7 +45,7 @@ export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
   let timer: NodeJS.Timeout | undefined;
   const check = (): void => {
     const { leader, id } = handle.view();
-    // With user-supplied certificates, every voter runs this code, so restrict the work to the leader.
+    // With a secret or user-supplied certificates, every voter runs this code, so restrict the work to the leader.
     const isWanted = cluster.security.isUnfinished ? leader !== undefined : leader === id;
     const awaitsOtherNodes = isPrepared && identity.plain !== 'refused';
     if (isInProgress || isStopped || !isWanted || awaitsOtherNodes) return;
@@ -93,12 +93,14 @@ async function prepare(cluster: SecuredCluster): Promise<string | undefined> {
   const { users } = await readAuth(store);
   const root = users.find(({ name }) => name === ROOT);
   const { identity } = security;
-  const authority = security.keys.signing;
+  // The holders of a secret issue their own credentials.
+  const hasSecret = security.config.secret !== undefined;
+  const authority = hasSecret ? undefined : security.keys.signing;
   if (!security.isUnfinished && root?.roles.includes(ROOT) === true) return undefined;
   const credential = authority && saveRootCredential(rootCredential(authority, cluster), cluster);
   if (root === undefined) await changeAuth(store, { kind: 'addUser', user: ROOT, passwordHash: '' });
   if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
-  if (identity.plain !== 'refused') {
+  if (identity.plain !== 'refused' && !hasSecret) {
     const text =
       `the ${ROOT} user's credential is ` +
       `${credential === undefined ? 'a certificate that you issue' : `in ${credential}`}; ` +
@@ -115,9 +117,13 @@ async function enforce({ security, store, logger }: SecuredCluster, credential: 
   if (isEnabled && !security.isUnfinished) return;
   if (!isEnabled) await changeAuth(store, { kind: 'enable' });
   directory?.finish();
+  const proof =
+    security.config.secret === undefined
+      ? `presents a certificate from your CA with the common name ${ROOT}`
+      : 'has its secret';
   const who =
     credential === undefined
-      ? `anyone who presents a certificate from your CA with the common name ${ROOT} has full access`
+      ? `anyone who ${proof} has full access`
       : `the ${ROOT} user's credential is in ${credential}`;
   logger.log('info', 'secured', { text: `the cluster is secured: ${who}`, ...(credential && { credential }) });
 }

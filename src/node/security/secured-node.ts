@@ -19,6 +19,7 @@ import { CertificateRenewal } from './certificate-renewal.ts';
 import { checkClock } from '../clock-check.ts';
 import { ForeignClusters } from './foreign-clusters.ts';
 import { GossipKeys } from './gossip-keys.ts';
+import { followJoinRevision } from './join-revision.ts';
 import { LocalNodeHandle } from '../local-node-handle.ts';
 import { LocalStoreAccess } from '../local-store-access.ts';
 import type { NodeLoop } from '../node-loop.ts';
@@ -190,6 +191,7 @@ export class SecuredNode implements AsyncDisposable {
   run({ handle, loop, access, config }: RunningDependencies): void {
     const parts = { security: this.#security, handle, logger: this.#logger, now: this.#now };
     const { identity, isUnfinished, own, gossipChecksForRound } = this.#security;
+    const hasSecret = this.config.secret !== undefined;
     // A node that was removed while it was down never receives the removal entry, or any later changes to users.
     let refusal: string | undefined;
     const onRefused = (reason: string | undefined): void => {
@@ -199,8 +201,8 @@ export class SecuredNode implements AsyncDisposable {
     };
     const follow = (): void => {
       // Other nodes drop a non-member's requests (`sender-permissions.ts`) once they see its certificate. A node's
-      // certificate from a user-supplied CA is treated as a voter's certificate.
-      const isLimited = config().kind === 'non-member' && identity.material.domain !== undefined;
+      // certificate from a secret or a user-supplied CA is treated as a voter's certificate.
+      const isLimited = config().kind === 'non-member' && identity.material.domain !== undefined && !hasSecret;
       loop.keysRefusal = isLimited && identity.plain !== 'sent' ? NO_KEY_ACCESS : refusal;
     };
     follow();
@@ -230,22 +232,24 @@ export class SecuredNode implements AsyncDisposable {
     // User-supplied certificates are renewed by another program.
     if (own === undefined) this.#renewal = new CertificateRenewal({ ...parts, config, lifetimeMs: this.#lifetimeMs });
     else this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
+    const onJoined = hasSecret && this.#renewal ? followJoinRevision(handle, identity, this.#renewal) : undefined;
     this.#follower = new CaFollower({
       ...parts,
       handle: trusted,
       peers: this.#peers,
       gossipKeys: this.#gossipKeysOf(loop),
-      renewal: this.#renewal,
+      renewal: hasSecret ? undefined : this.#renewal,
       config,
       store,
       onRefused,
       onRead: (auth) => {
+        if (auth !== undefined) onJoined?.(auth.revision);
         this.#onRead(auth, store, handle);
         access.onRead(auth);
       },
     });
     // With `--client-cert-auth`, the operator enables authentication, as in etcd.
-    if (isUnfinished || (own !== undefined && !config().clientCertAuth))
+    if (isUnfinished || hasSecret || (own !== undefined && !config().clientCertAuth))
       this.#endSecuring = secureOnceLeaderKnown({ ...parts, store });
   }
 

@@ -13,6 +13,7 @@ import {
 import { FunkError } from '../../base/errors.ts';
 import { CREDENTIALS } from '../../client/client-arguments.ts';
 import type { ClusterCredentials } from '../../client/client-options.ts';
+import { defaultCredentials } from '../../client/secret-credentials.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import { type LocalProcesses, localProcesses } from '../../io/platform/local-processes.ts';
 import type { ClusterTls } from '../../io/tls/secure-options.ts';
@@ -33,7 +34,8 @@ export interface StoreAddress extends EtcdCertificateFiles {
   readonly password?: string;
   /**
    * Credentials for a secured funknode cluster, as returned by `readCredential` in `funknode/client`. Use them instead
-   * of certificate files. Default: none.
+   * of certificate files. Default: those of the secret in `FUNKNODE_SECRET` or `FUNKNODE_SECRET_FILE`, unless there are
+   * certificate files or an endpoint starts with `http://`.
    */
   readonly credentials?: ClusterCredentials;
 }
@@ -105,7 +107,12 @@ export function resolveSource(source: StoreSource, credentials?: ClusterCredenti
     typeof source === 'string' ? { endpoints: [source] } : 'endpoints' in source ? source : { endpoints: source };
   if (credentials !== undefined && given.credentials !== undefined)
     throw new InvalidArgumentError('pass source.credentials or options.credentials, not both');
-  const resolved = resolveAddress({ ...given, ...(credentials && { credentials }) });
+  // Files or a plaintext URL mean that the store is not the cluster whose secret is in the environment.
+  const isExplicit =
+    (given.credentials ?? given.caFile ?? given.certFile) !== undefined ||
+    given.endpoints.some((endpoint) => endpoint.startsWith('http://'));
+  const chosen = credentials ?? (isExplicit ? undefined : defaultCredentials());
+  const resolved = resolveAddress({ ...given, ...(chosen && { credentials: chosen }) });
   return () => resolved;
 }
 

@@ -6,6 +6,10 @@ import type { Identity } from '../../model/security/identity.ts';
 import { verifySecret, parseToken } from '../../io/tls/token-text.ts';
 import { passwordMark, readLoginToken } from './login-tokens.ts';
 import type { Passwords } from './passwords.ts';
+import { isSecretDomain } from '../../model/security/identity.ts';
+import { ROOT } from './user-permissions.ts';
+
+const SECRET_HOLDER: AuthUser = { name: ROOT, roles: [ROOT], passwordHash: '', since: 0 };
 
 export type Credential = {
   readonly shown: 'certificate' | 'token' | 'password';
@@ -93,6 +97,9 @@ export class Credentials {
     if (token !== undefined) return this.#resolveToken(token, view);
     if (identity?.kind === 'node') return { kind: 'node', identity, shown: 'certificate', endsAt: undefined };
     if (identity === undefined) return undefined;
+    // Clients that start together with a cluster can be faster than the leader that creates the `root` user.
+    if (identity.user === ROOT && identity.since === undefined && isSecretDomain(identity.domain))
+      return { kind: 'user', user: SECRET_HOLDER, shown: 'certificate', endsAt: undefined };
     const found = asUser(view, identity.user, 'certificate', undefined);
     return found?.kind === 'user' && belongsToUser(identity, found.user) ? found : undefined;
   }

@@ -25,7 +25,7 @@ import {
   belongsToUser,
   removalOf,
 } from '../../../model/security/auth.ts';
-import { type Identity, allowsRole } from '../../../model/security/identity.ts';
+import { type Identity, allowsRole, isSecretDomain } from '../../../model/security/identity.ts';
 import { type ClusterId, isNodeId } from '../../../model/ids.ts';
 import type { NodeView } from '../../../model/node/node-view.ts';
 import { removedText } from '../../../model/cluster/removal.ts';
@@ -227,6 +227,10 @@ export function exchangeAuthority(
       "this cluster's certificates are signed by your own CA: add the new CA to the --ca-file " +
         'on all nodes, then replace their certificates, then remove the old CA',
     );
+  if (isSecretDomain(domain))
+    throw new RefusedError(
+      'this cluster derives its CA from its secret: follow "Changing the secret" in docs/guides/security.md',
+    );
   return atLeader(context, call, protos.security.ExchangeAuthority, async () => {
     const { caRotation } = await readAuth(store);
     return await step({ store, issuer, domain, view: handle.view() }, call.request, caRotation);
@@ -316,7 +320,7 @@ export async function finishSecuring(
 ): Promise<FinishSecuringResponse> {
   if (securing === undefined)
     throw new RefusedError(
-      'this node has no certificate: restart one node with --secure first, and the others with --token',
+      'this node has no certificate: restart all nodes with a secret, or one with --secure first, and the others with --token',
     );
   if (securing.notReady !== undefined) {
     await access.settle(caller);
