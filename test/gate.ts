@@ -111,6 +111,8 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/security/any-node-access',
   'e2e/security/unsaved-access-rules',
   'e2e/security/server-name',
+  'e2e/security/secret',
+  'e2e/security/secret-applications',
   'examples/demo',
   'e2e/applications/example-servers',
   'e2e/entities/entity-commands',

@@ -133,7 +133,9 @@ function noCredential(at: Endpoint, { hasOwnCa, hasSecret }: SecuredCluster, cau
   const login = `log in with "funkctl --endpoint ${shellWord(address)} login" and a token, which an administrator can create with "funkctl token create NAME"`;
   const advice = hasOwnCa
     ? "specify --ca-file, --cert-file and --key-file, with a certificate signed by the nodes' CA"
-    : hasSecret ? `set FUNKNODE_SECRET or FUNKNODE_SECRET_FILE, or ${login}` : `${login}; ${RECOVERY_ADVICE}`;
+    : hasSecret
+      ? `set FUNKNODE_SECRET or FUNKNODE_SECRET_FILE, or ${login}`
+      : `${login}; ${RECOVERY_ADVICE}`;
   return new NoCredentialError(`${what}: ${advice}`, { cause });
 }
 

@@ -165,7 +165,9 @@ function fromFlags(flags: readonly GivenFlag[], { problems, etcdOnly }: Findings
       continue;
     }
     if (key === 'secret')
-      problems.push(`${flag}: other users can see flags in the process list: set FUNKNODE_SECRET, or use --secret-file`);
+      problems.push(
+        `${flag}: other users can see flags in the process list: set FUNKNODE_SECRET, or use --secret-file`,
+      );
     const before = found.get(key);
     // Repeatable options collect all values. For other options, the last value wins, so that users can override a
     // script's flags by appending their own.

@@ -9,6 +9,9 @@ x-node: &node
     - --join=node1:7946,node2:7946,node3:7946
     - --bootstrap-expect=3
     - --min-voters=3
+  # To secure the cluster, run `echo "FUNKNODE_SECRET=$(openssl rand -base64 32)" > secret.env`, and enable this line.
+  # Prometheus then needs the job for secured clusters in docs/guides/monitoring.md.
+  # env_file: secret.env
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]
@@ -16,7 +19,7 @@ x-node: &node
   # This also restarts the node after exit code 0, with which it exits on `funknode --signal-upgrade`.
   restart: unless-stopped
   healthcheck:
-    test: [CMD-SHELL, 'wget -q -O /dev/null "http://$$(hostname -i):7950/readyz"']
+    test: [CMD-SHELL, 'funkctl status | grep -q "^State: *Operational"']
     interval: 10s
     start_period: 30s
 

@@ -1,4 +1,5 @@
 # Runs an application that embeds a node, such as application.ts. Set the name of its image below, and run:
+# openssl rand -base64 32 | kubectl create secret generic shop --from-file secret=/dev/stdin
 # kubectl apply -f examples/deploy/kubernetes-application.yaml
 apiVersion: v1
 kind: Service
@@ -66,6 +67,8 @@ spec:
         - name: shop
           image: shop
           env:
+            - name: FUNKNODE_SECRET
+              valueFrom: { secretKeyRef: { name: shop, key: secret } }
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: REVISION
@@ -79,12 +82,12 @@ spec:
             periodSeconds: 2
             failureThreshold: 60
           livenessProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
           # There is no CPU limit, because a leader that is throttled for 0.7 s loses its own lease.

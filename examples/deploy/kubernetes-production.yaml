@@ -51,6 +51,9 @@ spec:
                   file=/backups/$(date +%F-%H%M%S).backup
                   funkctl --endpoint membership:7948 backup "$file"
                   find /backups -maxdepth 1 -name '*.backup' -mtime +7 -delete
+              env:
+                - name: FUNKNODE_SECRET
+                  valueFrom: { secretKeyRef: { name: membership, key: secret } }
               volumeMounts:
                 - { name: backups, mountPath: /backups }
           volumes:

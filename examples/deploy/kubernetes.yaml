@@ -1,5 +1,6 @@
 # Runs three voters. Push the image built from examples/deploy/Containerfile to your registry, set its name below, and
 # run:
+# openssl rand -base64 32 | kubectl create secret generic membership --from-file secret=/dev/stdin
 # kubectl apply -f examples/deploy/kubernetes.yaml
 apiVersion: v1
 kind: Service
@@ -82,6 +83,8 @@ spec:
             - --min-voters=3
             - --deployment=$(REVISION)
           env:
+            - name: FUNKNODE_SECRET
+              valueFrom: { secretKeyRef: { name: membership, key: secret } }
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             # This changes with each update of the StatefulSet, and with each `kubectl rollout restart`.
@@ -90,16 +93,16 @@ spec:
           ports:
             - { name: http, containerPort: 7950 }
           startupProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 60
           livenessProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
           lifecycle:

@@ -10,10 +10,13 @@ export class UnreachableError extends FunkError {
 
 /** The server accepted the connection, and closed it without sending anything. */
 export class TurnedAwayError extends UnreachableError {
-  constructor(address: string, cause: unknown) {
+  constructor(address: string, cause: unknown, { hasSecret = false }: { readonly hasSecret?: boolean } = {}) {
     super(
       `cannot connect to ${address}: it closed the connection without responding, as a node does at its connection ` +
-        'limit; try another node, or see funknode_node_connections in its metrics',
+        'limit; try another node, or see funknode_node_connections in its metrics' +
+        (hasSecret
+          ? '. An unsecured node does the same to a client with a secret: if it is one, unset FUNKNODE_SECRET'
+          : ''),
       { cause },
     );
     this.name = 'UnreachableError';

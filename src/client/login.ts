@@ -99,7 +99,13 @@ export async function findCredential(endpoint: string | Endpoint, options: Login
     const { credentials } = readCredentials();
     const credential = credentials.find((one) => domain !== undefined && one.domain === domain);
     const authority = credential === undefined ? 'valid' : caStatus(credential, chain);
-    return { kind: 'secured', credential, hasOwnCa: domain === undefined, hasSecret: isSecretDomain(domain), authority };
+    return {
+      kind: 'secured',
+      credential,
+      hasOwnCa: domain === undefined,
+      hasSecret: isSecretDomain(domain),
+      authority,
+    };
   } catch (error) {
     if (error instanceof NodeNotReachedError)
       return { kind: 'notSecured', silence: error.hasAnswered ? undefined : error.message };

@@ -22,6 +22,7 @@ import {
 import { type ConnectOptions, authorizationMetadata } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 import { serverCertificateProblem } from './tls-failure.ts';
+import { isFromSecret } from './secret-credentials.ts';
 
 const TCP_TIMEOUT_MS = 3_000;
 /** A node that has accepted the connection may have thousands of handshakes to do first. */
@@ -55,7 +56,8 @@ export async function openConnection(
     if (problem !== undefined) throw problem;
     const tlsProblem = hasFailed ? await serverCertificateProblem(endpoint, presented) : undefined;
     if (tlsProblem !== undefined) throw new UnverifiedServerError(connection.address, tlsProblem, error);
-    if (wasTurnedAway(client)) throw new TurnedAwayError(connection.address, error);
+    if (wasTurnedAway(client))
+      throw new TurnedAwayError(connection.address, error, { hasSecret: isFromSecret(presented) });
     throw new UnreachableError(`cannot connect to ${connection.address}`, { cause: error });
   } finally {
     options.signal?.removeEventListener('abort', onAbort);

@@ -3,8 +3,10 @@ import { checkCall, InvalidArgumentError, text } from '../base/arguments.ts';
 import { environmentSecrets, parseSecrets, SECRET_FORM, type Secrets } from '../io/cluster-secret.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { CERTIFICATE_LIFETIME_MS, issueCertificate, newKeyPair } from '../io/tls/certificate-authority.ts';
+import { parseCertificateIdentity } from '../io/tls/identity-directory.ts';
 import { deriveTrust } from '../io/tls/secret-trust.ts';
 import type { TlsMaterial } from '../io/tls/tls-identity.ts';
+import { isSecretHolder } from '../model/security/identity.ts';
 import type { ClusterCredentials } from './client-options.ts';
 
 /** A client's key exists only in the memory of a process that also has the secret, so it needs no renewal. */
@@ -53,7 +55,7 @@ export function withDefaultCredentials<Options extends { readonly credentials?: 
 }
 
 export function isFromSecret(credentials: Partial<ClusterCredentials> | undefined): boolean {
-  return credentials !== undefined && 'isFromSecret' in credentials;
+  return isSecretHolder(parseCertificateIdentity(credentials?.certificate ?? ''));
 }
 
 function readEnvironment(): Secrets | undefined {
@@ -62,10 +64,10 @@ function readEnvironment(): Secrets | undefined {
   return secrets;
 }
 
-function rootCredentials(secrets: Secrets, lifetimeMs: number): TlsMaterial & { readonly isFromSecret: true } {
+function rootCredentials(secrets: Secrets, lifetimeMs: number): TlsMaterial {
   const { authority, authorities, domain } = deriveTrust(secrets);
   const { privateKey: key, publicKey } = newKeyPair();
   const identity = { kind: 'user', domain, user: 'root' } as const;
   const certificate = issueCertificate(authority, { identity, publicKey, now: new SystemClock().wall(), lifetimeMs });
-  return { certificate, key, authorities, domain, isFromSecret: true };
+  return { certificate, key, authorities, domain };
 }

@@ -7,7 +7,6 @@ import { clusterTls, serverNameError } from '../io/tls/secure-options.ts';
 import { parseCas } from '../io/tls/trust-anchors.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { ClusterCredentials } from './client-options.ts';
-import { isFromSecret } from './secret-credentials.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;
 
@@ -34,8 +33,7 @@ export function serverCertificateProblem(
     });
     const timer = setTimeout(() => socket.destroy(), PROBE_TIMEOUT_MS).unref();
     socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => {
-      const advice = `check that the node is secured${isFromSecret(credentials) ? ', or unset FUNKNODE_SECRET' : ''}`;
-      if (code.startsWith('ERR_SSL_')) resolve(`the TLS handshake failed (${code}): ${advice}`);
+      if (code.startsWith('ERR_SSL_')) resolve(`the TLS handshake failed (${code}): check that the node is secured`);
     });
     socket.once('close', () => {
       clearTimeout(timer);

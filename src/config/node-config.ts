@@ -170,7 +170,11 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   const secrets = findSecrets(read, environment, placeOf);
   if (typeof secrets === 'string') problems.push(secrets);
   const secret = typeof secrets === 'string' ? undefined : secrets;
-  const values = { ...read, secret, interface: read.interface ?? impliedAddress(read) ?? advertisedInterface(read, host) };
+  const values = {
+    ...read,
+    secret,
+    interface: read.interface ?? impliedAddress(read) ?? advertisedInterface(read, host),
+  };
   const chosen = firstInterface(values.interface, host, values.cidrsAllowed);
   if (typeof chosen === 'string') {
     problems.push(`${placeOf('interface')}: "${values.interface}" is not an address or an interface; ${chosen}`);

@@ -24,7 +24,10 @@ export function parseSecrets(text: string): Secrets | string {
   if (parts.some(({ length }) => length < LENGTH_MIN)) return `it is shorter than ${LENGTH_MIN} characters`;
   // An application may log its node's configuration.
   const hidden = { value: () => '(hidden)' };
-  const concealed = Object.defineProperties(parts, { toJSON: hidden, [Symbol.for('nodejs.util.inspect.custom')]: hidden });
+  const concealed = Object.defineProperties(parts, {
+    toJSON: hidden,
+    [Symbol.for('nodejs.util.inspect.custom')]: hidden,
+  });
   return concealed as unknown as Secrets;
 }
 

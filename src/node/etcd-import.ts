@@ -32,7 +32,10 @@ export function readEtcdSnapshot(path: string, options: EtcdSnapshotOptions = {}
     options,
   );
   const { clusterName, shardHash = DEFAULT_SHARD_HASH } = options;
-  const config = resolveNodeConfig({ clusterName, shardHash, interface: LOOPBACK, inMemory: true }, { environment: {} });
+  const config = resolveNodeConfig(
+    { clusterName, shardHash, interface: LOOPBACK, inMemory: true },
+    { environment: {} },
+  );
   const identity = { nodeId: randomHex(randomBytes) as NodeId, dataId: randomHex(randomBytes) as DataId };
   const timing = ownTiming(toClusterConfig(config, identity, { host: LOOPBACK, port: 0 }, NO_START));
   const settings = { clusterName: config.clusterName, shardCount: config.shards, shardHash: config.shardHash, timing };

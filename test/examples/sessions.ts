@@ -254,13 +254,27 @@ export const SESSIONS: readonly Session[] = [
     steps: [
       { page: RECOVERY, block: /^sudo systemctl start funknode\n$/u, before: 'background stop n1 KILL' },
       { page: SERVERS, block: /^sudo systemctl enable --now funknode\n$/u, before: 'background stop n1 KILL' },
+    ],
+  },
+  {
+    name: 'a shared secret',
+    nodes: 0,
+    only: { security: 'plain', because: 'it secures its own cluster' },
+    steps: [
       {
         page: SERVERS,
-        block: 'funknode recover admin',
-        before: 'background stop n1 KILL; rm -r .config/funkctl',
-        after: `grep -q ^fnk1- etc/funknode.token && test "$(stat -c %a etc/funknode.token)" = 600`,
-        only: { security: 'secured', because: 'it creates credentials' },
+        block: 'openssl rand',
+        before: 'mkdir -p etc',
+        after: 'test "$(stat -c %a etc/funknode.secret)" = 600',
       },
+      {
+        page: SECURITY,
+        block: 'export FUNKNODE_SECRET',
+        replace: { 'openssl rand -base64 32': 'cat etc/funknode.secret', 'funknode --': 'exec funknode --' },
+        background: 'shop',
+        after: "background await shop 'the cluster is secured'",
+      },
+      { page: SERVERS, block: 'funkctl login', replace: { 'sudo ': '' }, after: 'funkctl kv put secured yes' },
     ],
   },
   {

@@ -160,21 +160,21 @@ describe("an embedded node's log", () => {
 });
 
 describe('a security variable in the environment of an embedded node', () => {
-  const cases: readonly (readonly [variable: string, value: string, options: NodeOptions, isWarned: boolean])[] = [
+  const cases: readonly (readonly [variable: string, value: string, options: NodeOptions, isRefused: boolean])[] = [
+    ['FUNKNODE_CA_FILE', 'ca.crt', {}, true],
     ['FUNKNODE_SECURE', 'true', {}, true],
     ['FUNKNODE_TOKEN', 'top-secret', { thread: 'own' }, true],
     ['FUNKNODE_SECURE', 'false', {}, false],
     ['FUNKNODE_TOKEN', '', {}, false],
     ['FUNKNODE_SECURE', 'true', { secure: true, inMemory: false }, false],
   ];
-  for (const [variable, value, options, isWarned] of cases)
-    it(`${isWarned ? 'causes a' : 'causes no'} warning: ${variable}=${value} ${JSON.stringify(options)}`, async (test) => {
-      const warnings = captureWarnings(test);
+  for (const [variable, value, options, isRefused] of cases)
+    it(`${isRefused ? 'prevents' : 'allows'} the start: ${variable}=${value} ${JSON.stringify(options)}`, async (test) => {
+      captureWarnings(test);
       process.env[variable] = value;
       test.after(() => delete process.env[variable]);
-      await runNode(options.secure ? { ...options, dataDir: tempDir('log') } : options);
-      const about = warnings().filter((text) => text.startsWith(`${variable} is set, but this node is not secured`));
-      assert.equal(about.length, Number(isWarned));
-      assert.doesNotMatch(warnings().join(), /top-secret/);
+      const run = runNode(options.secure ? { ...options, dataDir: tempDir('log') } : options);
+      const message = new RegExp(`^${variable} is set, but this node would not be secured(?!.*top-secret)`);
+      await (isRefused ? assert.rejects(run, { code: 'FUNK_BAD_CONFIG', message }) : run);
     });
 });

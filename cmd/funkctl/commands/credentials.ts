@@ -151,9 +151,9 @@ export async function writeCertificate(directory: string, options: GlobalOptions
     await client.whoAmI();
     return client.credentials;
   });
-  const credential = isFromSecret(presented) ? exportableCredentials() : readCredentials().credentials.find(
-    ({ domain }) => domain !== undefined && domain === presented?.domain,
-  );
+  const credential = isFromSecret(presented)
+    ? exportableCredentials()
+    : readCredentials().credentials.find(({ domain }) => domain !== undefined && domain === presented?.domain);
   if (credential === undefined)
     throw new ExitError(
       EXIT_REFUSED,

@@ -261,7 +261,7 @@ export function securityProblems(
   const secret = placeOf(config.secretFile === undefined ? 'secret' : 'secretFile');
   const other = secure ? first : token !== undefined ? second : given > 0 ? own : undefined;
   if (config.secret !== undefined && other !== undefined)
-    problems.push(`${secret} and ${other} secure a node in different ways: use one or the other, not both`);
+    problems.push(`${secret} and ${other}: use one or the other, not both`);
   if (secure && token !== undefined)
     problems.push(`${first} creates a cluster, and ${second} joins one: use one or the other, not both`);
   if (secure && config.kind !== 'voter')

@@ -10,7 +10,9 @@ const WITHOUT_SYSTEMD = { NOTIFY_SOCKET: undefined, WATCHDOG_USEC: undefined, WA
 /** Starts a command in a shell. Like `spawn`, it throws or emits `error` if the shell cannot be started. */
 export function spawnShell(command: string, options: Pick<SpawnOptions, 'env' | 'stdio'>): ChildProcess {
   // Commands never get the cluster's secret. On Windows, the variable's name can have any case.
-  const inherited = Object.entries(options.env ?? process.env).filter(([name]) => name.toUpperCase() !== SECRET_VARIABLE);
+  const inherited = Object.entries(options.env ?? process.env).filter(
+    ([name]) => name.toUpperCase() !== SECRET_VARIABLE,
+  );
   const env = { ...Object.fromEntries(inherited), ...WITHOUT_SYSTEMD };
   if (process.platform === 'win32') return spawn(command, { ...options, env, shell: true, windowsHide: true });
   // The shell leads a new process group, so that its children can be killed with it.

@@ -39,6 +39,12 @@ export function isSecretDomain(domain: string | undefined): boolean {
   return domain?.startsWith(SECRET_DOMAIN_PREFIX) === true;
 }
 
+/** Returns true for the identity that a client derives from a secret. A token's certificate for `root` has a `since`. */
+export function isSecretHolder(identity: Identity | undefined): boolean {
+  if (identity?.kind !== 'user') return false;
+  return identity.user === 'root' && identity.since === undefined && isSecretDomain(identity.domain);
+}
+
 /**
  * Returns true if two domains can belong to one cluster. A cluster has two while its secret is being changed, so only
  * the trusted CAs separate clusters with secrets.

@@ -62,8 +62,7 @@ export class OperatorWarnings {
   onStarted(): void {
     const { config } = this.#node;
     const isSecured = isSecuredNode(this.#node.view());
-    for (const text of configWarnings(config, { isSecured }))
-      this.#logger.log('warn', 'setting', { text });
+    for (const text of configWarnings(config, { isSecured })) this.#logger.log('warn', 'setting', { text });
   }
 
   onEvent(event: NodeEvent): void {

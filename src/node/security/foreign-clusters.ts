@@ -18,7 +18,8 @@ const INVESTIGATED_MAX = 64;
 const ADVICE =
   'Keep one of the two clusters: stop each node of the other, and start it with an ' +
   'empty --data-dir and a --token from "funkctl token create"';
-const SECRET_ADVICE = 'Give all nodes the same secret, and an empty --data-dir to those that have formed another cluster';
+const SECRET_ADVICE =
+  'Give all nodes the same secret, and an empty --data-dir to those that have formed another cluster';
 
 export interface ForeignClustersOptions {
   readonly handle: Pick<NodeHandle, 'view'>;

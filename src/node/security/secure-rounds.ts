@@ -238,7 +238,10 @@ function findBlocker(member: MemberView, round: PlainConnections): readonly [str
 /** The reasons why a node is not ready, each with its remedy. */
 const BLOCKERS = {
   certificate: ['without a certificate', 'restart with the secret or a --token from "funkctl token create"'],
-  down: ['down, and without a certificate', 'start with the secret or --token, or remove with "funkctl node rm" if permanently lost'],
+  down: [
+    'down, and without a certificate',
+    'start with the secret or --token, or remove with "funkctl node rm" if permanently lost',
+  ],
   silent: ['not reachable', 'start with the secret or --token, or remove with "funkctl node rm" if permanently lost'],
   agent: ['Serf agents', 'stop them until the cluster is secured, then give them its gossip key'],
   // A restarted node can own shards before gossip reports its return.

@@ -417,7 +417,9 @@ async function adviseTls({ endpoints }: ResolvedSource): Promise<string> {
     () => true,
     () => false,
   );
-  return isSecured ? `; ${formatEndpoint(at)} requires TLS: pass credentials, or caFile, certFile and keyFile, or set FUNKNODE_SECRET and omit "http://"` : '';
+  return isSecured
+    ? `; ${formatEndpoint(at)} requires TLS: pass credentials, or caFile, certFile and keyFile, or set FUNKNODE_SECRET and omit "http://"`
+    : '';
 }
 
 /** Returns the start of the error message for endpoints that do not serve the etcd API. */

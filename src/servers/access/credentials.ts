@@ -6,7 +6,7 @@ import type { Identity } from '../../model/security/identity.ts';
 import { verifySecret, parseToken } from '../../io/tls/token-text.ts';
 import { passwordMark, readLoginToken } from './login-tokens.ts';
 import type { Passwords } from './passwords.ts';
-import { isSecretDomain } from '../../model/security/identity.ts';
+import { isSecretHolder } from '../../model/security/identity.ts';
 import { ROOT } from './user-permissions.ts';
 
 const SECRET_HOLDER: AuthUser = { name: ROOT, roles: [ROOT], passwordHash: '', since: 0 };
@@ -98,8 +98,7 @@ export class Credentials {
     if (identity?.kind === 'node') return { kind: 'node', identity, shown: 'certificate', endsAt: undefined };
     if (identity === undefined) return undefined;
     // Clients that start together with a cluster can be faster than the leader that creates the `root` user.
-    if (identity.user === ROOT && identity.since === undefined && isSecretDomain(identity.domain))
-      return { kind: 'user', user: SECRET_HOLDER, shown: 'certificate', endsAt: undefined };
+    if (isSecretHolder(identity)) return { kind: 'user', user: SECRET_HOLDER, shown: 'certificate', endsAt: undefined };
     const found = asUser(view, identity.user, 'certificate', undefined);
     return found?.kind === 'user' && belongsToUser(identity, found.user) ? found : undefined;
   }

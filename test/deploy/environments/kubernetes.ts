@@ -1,6 +1,6 @@
 /**
- * Follows docs/guides/kubernetes.md: the StatefulSet without and with TLS, and the Deployments of applications. Each
- * has a namespace in the same cluster. Every scenario leaves its pods as it found them, so that any can run alone.
+ * Follows docs/guides/kubernetes.md: the StatefulSet with a secret and with certificates, and the Deployments of
+ * applications. Each has a namespace in the same cluster. Every scenario leaves its pods as it found them, so that any can run alone.
  */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -40,6 +40,9 @@ async function underLoad<Report>(command: readonly string[], action: () => Promi
   const container = {
     name: 'load',
     image: 'shop',
+    env: [
+      { name: 'FUNKNODE_SECRET', valueFrom: { secretKeyRef: { name: 'membership', key: 'secret', optional: true } } },
+    ],
     command: ['node', '--no-warnings', ...command],
     // Without a request, the pod gets almost no CPU time on a busy machine.
     resources: { requests: { cpu: '200m' } },
@@ -137,7 +140,7 @@ const evict = (pod: string): string =>
 
 const TLS_MOUNT = { name: 'tls', mountPath: '/tls' };
 
-/** Creates the Secrets, and edits the manifests as the guide's section "Add TLS" says. */
+/** Creates the Secrets, and edits the manifests as the guide's section "Use your own certificates" says. */
 async function addTls(): Promise<void> {
   const newKey = '-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -noenc -days 2';
   await sh(`openssl req -x509 ${newKey} -subj /CN=ca -keyout ca.key -out ca.crt
@@ -168,22 +171,22 @@ async function addTls(): Promise<void> {
         if (!document.hasIn(path)) document.setIn(path, document.createNode([]));
         for (const item of items) document.addIn(path, item);
       };
+      assert.equal(document.getIn([...container, 'env', 0, 'name']), 'FUNKNODE_SECRET');
+      document.deleteIn([...container, 'env', 0]);
       append([...pod, 'volumes'], { name: 'tls', secret: { secretName: 'membership-tls' } });
       append([...container, 'volumeMounts'], TLS_MOUNT);
       append([...container, 'env'], ...variables);
       if (kind === 'CronJob') continue;
       append([...container, 'args'], ...flags);
       append([...container, 'env'], gossipKey);
-      for (const probe of ['startupProbe', 'livenessProbe', 'readinessProbe'])
-        document.setIn([...container, probe, 'httpGet', 'scheme'], 'HTTPS');
     }
     writeFileSync(file, documents.map(String).join(''));
   }
 }
 
 async function deployVoters(hasTls: boolean): Promise<void> {
-  if (hasTls) await addTls();
-  const [apply = '', status = ''] = guideBlock(GUIDE, 'deploy/kubernetes.yaml').split('\n');
+  const [createSecret = '', apply = '', status = ''] = guideBlock(GUIDE, 'deploy/kubernetes.yaml').split('\n');
+  await (hasTls ? addTls() : sh(createSecret));
   await sh(`${apply}; kubectl apply -f examples/deploy/kubernetes-production.yaml`);
   await hasVoters(3);
   assert.match(await sh(status), /Operational/u);
@@ -199,7 +202,7 @@ async function deployVoters(hasTls: boolean): Promise<void> {
 
 await startKubernetes();
 
-for (const variant of ['plain', 'tls']) {
+for (const variant of ['secret', 'tls']) {
   const voters = namespace(variant, () => deployVoters(variant === 'tls'));
 
   voters('ten rollouts lose no lock and no write', (t) =>

@@ -14,7 +14,7 @@ type Servers = readonly [SystemdServer, SystemdServer, SystemdServer];
 const SERVERS = 'servers.md';
 const BACKUPS = 'backup-restore.md';
 const SETTINGS = '/etc/funknode.yaml';
-const TOKEN = '/etc/funknode.token';
+const SECRET = '/etc/funknode.secret';
 const START = 'sudo systemctl enable --now funknode';
 const WAIT_MS = 180_000;
 
@@ -44,35 +44,26 @@ async function untilHealthy(servers: readonly SystemdServer[], kind: Kind): Prom
   for (const server of servers) await untilPrinted(server, check, /State: +Operational.*Voters: +3: 1 can fail/su);
 }
 
-async function startPlain(servers: Servers): Promise<void> {
-  for (const server of servers) await server.write(SETTINGS, settings('bootstrap-expect: 5'));
+async function start(servers: Servers, moreSettings = ''): Promise<void> {
+  for (const server of servers) await server.write(SETTINGS, `${settings('bootstrap-expect: 5')}\n${moreSettings}\n`);
   // One at a time, because `systemctl start` must not wait for the other nodes.
   for (const server of servers) await server.run(START);
 }
 
 async function startSecured(servers: Servers): Promise<void> {
-  const [first] = servers;
-  await first.write(SETTINGS, settings('secure: true'));
-  await first.run(guideBlock(SERVERS, 'token create'));
-  await joinWithToken(servers);
-}
-
-async function joinWithToken(servers: Servers): Promise<void> {
   const [first, ...others] = servers;
-  for (const server of others) await first.copyTo(server, TOKEN);
+  await first.run(guideBlock(SERVERS, 'openssl rand'));
+  for (const server of others) await first.copyTo(server, SECRET);
   await onEach(servers, guideCode(SERVERS, 'chown funknode'));
-  for (const server of servers) await server.write(SETTINGS, settings('token: '));
-  for (const server of others) await server.run(START);
-  assert.deepEqual(await onEach(servers, `stat -c %a ${TOKEN}`), ['600\n', '600\n', '600\n']);
-  await untilHealthy([first], 'secured');
-  await onEach(servers, `sudo rm ${TOKEN}`);
-  await onEach(others, guideCode(SERVERS, 'recover admin'));
+  assert.deepEqual(await onEach(servers, `stat -c %a ${SECRET}`), ['600\n', '600\n', '600\n']);
+  await start(servers, guideCode(SERVERS, 'secret-file: '));
+  for (const server of servers) await untilPrinted(server, guideBlock(SERVERS, 'funkctl login'), /root/u);
 }
 
 async function install(servers: Servers, kind: Kind): Promise<void> {
   await onEach(servers, guideBlock(SERVERS, 'npm install -g'));
   await onEach(servers, guideBlock(SERVERS, 'funknode.service'));
-  await (kind === 'plain' ? startPlain(servers) : startSecured(servers));
+  await (kind === 'plain' ? start(servers) : startSecured(servers));
   await untilHealthy(servers, kind);
 }
 
@@ -196,13 +187,11 @@ for (const kind of ['plain', 'secured'] as const)
     if (kind === 'secured')
       scenario('secured: a restore after all disks were lost', async () => {
         const servers = await cluster();
-        const [first] = servers;
+        const [first, ...others] = servers;
         await stopWithBackup(servers);
         await onEach(servers, 'sudo rm -r /var/lib/funknode');
-        await first.write(SETTINGS, settings('token: ').replace(/^token: .*$/mu, 'secure: true'));
         await first.run(guideBlock(BACKUPS, 'restore cluster.backup'));
-        await first.run(guideBlock(SERVERS, 'token create'));
-        await joinWithToken(servers);
+        await onEach(others, 'sudo systemctl start funknode');
         await assertRestored(servers);
       });
   });

@@ -109,7 +109,7 @@ describe('a secured cluster', () => {
     assert.deepEqual([early.code, early.out], [1, '']);
     assert.match(
       early.err,
-      /not all nodes are ready: without a certificate: n2 on \S+ \(127\S+\) \(restart with a --token/,
+      /not all nodes are ready: without a certificate: n2 on \S+ \(127\S+\) \(restart with the secret or a --token/,
     );
     assert.match(done(await ask('status')), /Secured: +not yet: without a certificate: n2/);
 

@@ -75,8 +75,8 @@ describe('securing a running cluster', () => {
     cluster.add('serf', undefined, 'left');
     const first = cluster.rounds.get('a') ?? assert.fail();
     const unready = [
-      'without a certificate: b at 10.0.0.1:7946 (restart with a --token from "funkctl token create")',
-      'down, and without a certificate: c at 10.0.0.1:7946 (start with --token, or remove with "funkctl node rm" if permanently lost)',
+      'without a certificate: b at 10.0.0.1:7946 (restart with the secret or a --token from "funkctl token create")',
+      'down, and without a certificate: c at 10.0.0.1:7946 (start with the secret or --token, or remove with "funkctl node rm" if permanently lost)',
     ];
     assert.deepEqual(first.notReady, unready);
     await assert.rejects(first.finish(signal), /not all nodes are ready: without a certificate: b .*: c /);
