@@ -64,7 +64,7 @@ export async function connectAt(
     asUser === undefined ? connectOptions : { ...connectOptions, credentials: { authorities: [], ...asUser } };
   if (files !== undefined)
     return await connectManagement(at, { ...connectOptions, credentials: { ...readTlsFiles(files), ...asUser } });
-  const fromSecret = defaultCredentials();
+  const fromSecret = readSecretCredentials();
   if (fromSecret !== undefined)
     return await connectManagement(at, { ...connectOptions, credentials: { ...fromSecret, ...asUser } });
   const { credentials, damaged } = readCredentials();
@@ -96,6 +96,15 @@ export async function connectAt(
   );
   await renewIfDue(credential, at, seen.authority);
   return client;
+}
+
+/** An unusable secret is a usage error, which ends the search for a node. */
+function readSecretCredentials(): ClusterCredentials | undefined {
+  try {
+    return defaultCredentials();
+  } catch (error) {
+    throw new ExitError(EXIT_USAGE, errorMessage(error), { cause: error });
+  }
 }
 
 function probeCluster(at: Endpoint, timeoutMs = PROBE_TIMEOUT_MS): ReturnType<typeof findCredential> {

@@ -193,6 +193,9 @@ function fromEnvironment(
     if (value === '' && !SECRET_VARIABLES.includes(variable)) continue;
     const name = variable.slice(prefix.length);
     if (OTHER_VARIABLES.includes(PREFIX + name)) continue;
+    // Event handlers would inherit a variable with another prefix.
+    if (name === 'SECRET' && prefix !== PREFIX)
+      problems.push(`${variable}: the secret is read only from ${PREFIX}SECRET`);
     if (etcdOption(flagName(name)) !== undefined) {
       etcdOnly.set(flagName(name), { value, source: 'environment', place: variable });
       continue;

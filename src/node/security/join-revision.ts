@@ -9,6 +9,9 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { announcedCertificate } from '../../model/security/node-certificate.ts';
 import type { CertificateRenewal } from './certificate-renewal.ts';
 
+/** The largest `since` that fits into an identity's URI. */
+const SINCE_MAX: number = 10 ** 15 - 1;
+
 /**
  * Follows the announced revisions until the returned function is called with one that a leader has confirmed to this
  * node. From then on, the certificate keeps its `since`, so that a later removal revokes it.
@@ -20,17 +23,25 @@ export function followJoinRevision(
 ): (confirmed: number) => void {
   if (parseCertificateIdentity(identity.material.certificate)?.since !== undefined) return () => undefined;
   let since = 0;
-  const raise = (revision: number): void => {
-    if (revision <= since || handle.view().isRemoved === true) return;
+  let isConfirmed = false;
+  const renew = (revision: number): void => {
     since = revision;
     void renewal.renewSince(since);
   };
+  const onAnnounced = (tags: ReadonlyMap<string, string>): void => {
+    const { validAt } = announcedCertificate(tags);
+    const isUsable = Number.isInteger(validAt) && validAt > since && validAt <= SINCE_MAX;
+    if (isUsable && handle.view().isRemoved !== true) renew(validAt);
+  };
   const unsubscribe = handle.subscribe((event) => {
-    if ('member' in event) raise(announcedCertificate(event.member.tags).validAt);
+    if ('member' in event) onAnnounced(event.member.tags);
   });
-  for (const { tags } of handle.view().members) raise(announcedCertificate(tags).validAt);
+  for (const { tags } of handle.view().members) onAnnounced(tags);
   return (confirmed) => {
+    if (isConfirmed) return;
+    isConfirmed = true;
     unsubscribe();
-    if (since === 0) raise(confirmed);
+    // A member of an earlier cluster may have announced a revision that no removal would reach.
+    if (since === 0 || since > confirmed) renew(confirmed);
   };
 }

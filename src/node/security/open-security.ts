@@ -203,17 +203,19 @@ async function fromSecret(
     ]);
   const { authority, authorities, domain, gossipKeys } = deriveTrust(secrets);
   await waitUntilValid(start, authority.certificate);
-  const since = kept?.identity.kind === 'node' && kept.identity.nodeId === nodeId ? kept.identity.since : undefined;
+  const stored = kept?.identity.kind === 'node' && kept.identity.nodeId === nodeId ? kept.identity : undefined;
+  const since = stored?.since;
   // A lower role would not restrict a node that has the CA's key.
   const identity: Identity = { kind: 'node', domain, role: 'voter', nodeId, ...(since !== undefined && { since }) };
   const material = { ...ownCertificate(authority, identity, { config, now: now() }), authorities, domain };
   const save = (): void => directory?.create({ material, authority: undefined }, []);
-  if (kept !== undefined || dataDir === undefined || config.dataDir !== undefined) save();
-  else
+  if (kept === undefined && dataDir !== undefined && config.dataDir === undefined)
     await decideAmongSiblings(dataDir, async (siblings) => {
       await checkSiblingsShareSecret(secrets, siblings);
       save();
     });
+  // An ordinary restart writes nothing, so that it works on a full disk.
+  else if (stored?.domain !== domain) save();
   const plain = await fetchSecuringRound(start, material);
   return { ...secured({ ...start, plain }, undefined, { identity, material, authority }, gossipKeys), directory };
 }

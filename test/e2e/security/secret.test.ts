@@ -138,6 +138,7 @@ it('the program, funkctl and every client read the variable, and handlers do not
   assert.match((await funkctl(node, 'status')).stderr, /does not use this client's secret/);
   process.env['FUNKNODE_SECRET'] = '';
   assert.match((await funknode('config')).stderr, /FUNKNODE_SECRET: .*it is empty/);
+  assert.equal((await funkctl(node, 'status')).code, 2);
   delete process.env['FUNKNODE_SECRET'];
   assert.match((await funkctl(node, 'status')).stderr, /you have no credential: set FUNKNODE_SECRET/);
   assert.match((await funknode('config', '--secret', secret)).stderr, /--secret: other users can see flags/);
@@ -198,6 +199,30 @@ it('a removed node stays rejected after a restart, until it is readmitted', asyn
   assert.equal(cluster.node('n4').tls?.cert, tls?.cert);
   await admin.addNode('n4');
   await cluster.node('n4').ready(CALL);
+});
+
+it("a machine with an empty disk takes a removed node's ID, and can be removed in turn", async () => {
+  await using cluster = new Cluster();
+  const secret = newSecret();
+  await cluster.create({ secret });
+  using admin = await cluster.admin(secret);
+  for (const disk of ['first', 'second']) {
+    const node = await cluster.restart('n4', { secret, dataDir: tempDir(disk) });
+    await node.ready(CALL);
+    const { ca: authorities = [], cert: certificate = '', key = '' } = node.tls ?? {};
+    const useCertificate = async (): Promise<unknown> => {
+      using client = await connectManagement(admin.address, { credentials: { authorities, certificate, key } });
+      return await client.status();
+    };
+    await useCertificate();
+    await admin.removeNode('n4');
+    const isRejected = (): Promise<boolean> =>
+      useCertificate().then(
+        () => false,
+        (error: Error) => /removed/.test(error.message),
+      );
+    await until('the certificate is rejected', isRejected, E2E_TIMEOUT_MS);
+  }
 });
 
 it('the secret changes in three rolling restarts, after which the old one gives no access', async () => {
