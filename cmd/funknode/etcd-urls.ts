@@ -99,7 +99,7 @@ function tcpUrls({ value, place }: Setting, { problems, warnings }: Findings): s
 }
 
 function warnOfScheme(urls: readonly string[], { place }: Setting, given: Given, { warnings }: Findings): void {
-  const isSecured = given.has('caFile') || given.has('secure') || given.has('token');
+  const isSecured = (['caFile', 'secure', 'token', 'secret', 'secretFile'] as const).some((key) => given.has(key));
   const plain = urls.find((url) => url.startsWith('http:'));
   if (isSecured && plain !== undefined)
     warnings.push(`${place}: ${plain} is plaintext in etcd, but here it requires TLS, because this node is secured`);

@@ -1,0 +1,47 @@
+/**
+ * Gives a new node with a secret the `since` that a token's certificate gets from the cluster. Without it, the node
+ * could not take the ID of a removed node. Voters announce their auth revision through gossip, which reaches the node
+ * even while its certificate is rejected.
+ */
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { parseCertificateIdentity } from '../../io/tls/identity-directory.ts';
+import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
+import { announcedCertificate } from '../../model/security/node-certificate.ts';
+import type { CertificateRenewal } from './certificate-renewal.ts';
+
+/** The largest `since` that fits into an identity's URI. */
+const SINCE_MAX: number = 10 ** 15 - 1;
+
+/**
+ * Follows the announced revisions until the returned function is called with one that a leader has confirmed to this
+ * node. From then on, the certificate keeps its `since`, so that a later removal revokes it.
+ */
+export function followJoinRevision(
+  handle: Pick<NodeHandle, 'view' | 'subscribe'>,
+  identity: Pick<TlsIdentity, 'material'>,
+  renewal: Pick<CertificateRenewal, 'renewSince'>,
+): (confirmed: number) => void {
+  if (parseCertificateIdentity(identity.material.certificate)?.since !== undefined) return () => undefined;
+  let since = 0;
+  let isConfirmed = false;
+  const renew = (revision: number): void => {
+    since = revision;
+    void renewal.renewSince(since);
+  };
+  const onAnnounced = (tags: ReadonlyMap<string, string>): void => {
+    const { validAt } = announcedCertificate(tags);
+    const isUsable = Number.isInteger(validAt) && validAt > since && validAt <= SINCE_MAX;
+    if (isUsable && handle.view().isRemoved !== true) renew(validAt);
+  };
+  const unsubscribe = handle.subscribe((event) => {
+    if ('member' in event) onAnnounced(event.member.tags);
+  });
+  for (const { tags } of handle.view().members) onAnnounced(tags);
+  return (confirmed) => {
+    if (isConfirmed) return;
+    isConfirmed = true;
+    unsubscribe();
+    // A member of an earlier cluster may have announced a revision that no removal would reach.
+    if (since === 0 || since > confirmed) renew(confirmed);
+  };
+}
