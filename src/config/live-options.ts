@@ -7,7 +7,14 @@ import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from './option-ta
  * The options that take effect on a reload. Keyring and certificate files are also reread, but changing their paths
  * requires a restart.
  */
-const LIVE = ['logLevel', 'tag', 'shardWeight', 'leaderPriority', 'eventHandler', 'trustedClients'] as const satisfies OptionKey[];
+const LIVE = [
+  'logLevel',
+  'tag',
+  'shardWeight',
+  'leaderPriority',
+  'eventHandler',
+  'trustedClients',
+] as const satisfies OptionKey[];
 
 /** Returns `before`, updated with the options in `next` that a running node can apply. */
 export function withLiveOptions(before: NodeConfig, next: NodeConfig): NodeConfig {

@@ -248,7 +248,11 @@ function readAll(
 function complete(
   values: OptionValues,
   on: HostInterface,
-  { host, kind, isClientPortOpen }: { readonly host: Host; readonly kind: NodeKind; readonly isClientPortOpen: boolean },
+  {
+    host,
+    kind,
+    isClientPortOpen,
+  }: { readonly host: Host; readonly kind: NodeKind; readonly isClientPortOpen: boolean },
 ): NodeConfig {
   const advertised = advertisedHost(values, host);
   const endpoint = (name: EndpointName): EndpointConfig => endpointConfig(name, values, on, advertised);

@@ -104,7 +104,8 @@ export class EntityRuntime implements EntityService {
     const simulated = (Reflect.get(node, CREATE_ENVIRONMENT) as CreateEnvironment | undefined)?.();
     this.timers = simulated?.timers ?? SYSTEM_TIMERS;
     this.wall = simulated?.wall ?? (() => CLOCK.wall());
-    this.network = simulated?.network ?? new TcpNetwork(node, port, (text) => taskHostOf(node)?.warn(text, 'protectedMode'));
+    this.network =
+      simulated?.network ?? new TcpNetwork(node, port, (text) => taskHostOf(node)?.warn(text, 'protectedMode'));
     this.#openMapSource = simulated?.openMapSource ?? (() => node.openReader());
     this.batcher = new WriteBatcher(this.store, this.timers);
     this.pacer = new Pacer(this.timers);

@@ -67,9 +67,11 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
       return false;
     };
   };
-  const receiver = (channel: 'gossip' | 'liveness') => (bytes: Uint8Array, from: Endpoint): void => {
-    if (acceptsPeer(from.host)) post({ kind: 'datagram', channel, from, bytes });
-  };
+  const receiver =
+    (channel: 'gossip' | 'liveness') =>
+    (bytes: Uint8Array, from: Endpoint): void => {
+      if (acceptsPeer(from.host)) post({ kind: 'datagram', channel, from, bytes });
+    };
   const initial = config();
   const { endpoints, etcd: etcdConfig } = initial;
   const gossip = await bindGossip(

@@ -57,7 +57,8 @@ export async function reloadNode(
       applied = { ...applied, ...restored };
     }
   if (live.includes('eventHandler')) deps.onHandlers(applied);
-  for (const key of live) if (key === 'logLevel' || key === 'eventHandler' || key === 'trustedClients') changed.push(optionText(key, next));
+  for (const key of live)
+    if (key === 'logLevel' || key === 'eventHandler' || key === 'trustedClients') changed.push(optionText(key, next));
   await readKeys(deps, { changed, refused });
   await readCertificates(deps.secured, { changed, refused });
   return { report: { changed, refused, needsRestart: fixed }, given: applied };

@@ -10,7 +10,12 @@ function createFilter(options: Partial<PeerFilterOptions> = {}): { filter: PeerF
     log: (_level, _event, { text }) => void warnings.push(String(text)),
     child: () => logger,
   };
-  const defaults = { config: { join: [], networksAllowed: [] }, isSecured: () => false, members: () => [], now: () => 0 };
+  const defaults = {
+    config: { join: [], networksAllowed: [] },
+    isSecured: () => false,
+    members: () => [],
+    now: () => 0,
+  };
   return { filter: new PeerFilter({ ...defaults, logger, ...options }), warnings };
 }
 
@@ -24,7 +29,10 @@ describe('PeerFilter', () => {
   });
 
   it('accepts members, --cidrs-allowed, and the hosts of --join and its URLs', async () => {
-    const { networksAllowed } = resolveNodeConfig({ interface: '127.0.0.1', cidrsAllowed: '127.0.0.0/8,2001:db8::/64' });
+    const { networksAllowed } = resolveNodeConfig({
+      interface: '127.0.0.1',
+      cidrsAllowed: '127.0.0.0/8,2001:db8::/64',
+    });
     const { filter } = createFilter({
       config: { join: ['203.0.113.1:7946', 'http://203.0.113.2:2380'], networksAllowed },
       members: () => [{ host: '203.0.113.3', port: 7946 }],

@@ -126,7 +126,10 @@ export async function showCaller(options: GlobalOptions): Promise<void> {
   // The cluster reports the expiry time only for tokens.
   const endsInMs =
     certificate === undefined ? response.endsInMs : credentialExpiry({ certificate }).endsAt - Date.now();
-  if (!isEnforced) return printLine('This cluster is not secured: its own machines and --trusted-clients have full access, and others can read its status.');
+  if (!isEnforced)
+    return printLine(
+      'This cluster is not secured: its own machines and --trusted-clients have full access, and others can read its status.',
+    );
   const ends = endsInMs === 0 ? '' : `, which expires in ${formatDuration(endsInMs)}`;
   printPairs([
     nodeId === '' ? ['User', user === '' ? 'none' : printable(user)] : ['Node', printable(nodeId)],

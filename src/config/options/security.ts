@@ -212,7 +212,8 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
     text: 'gossip only with addresses in these networks, such as 10.0.0.0/8, even if they are public',
     expected: 'a network in CIDR notation, or a comma-separated list',
     valueName: 'network',
-    fallback: 'all networks if the node is secured, and otherwise its own links, private ranges and the addresses in --join',
+    fallback:
+      'all networks if the node is secured, and otherwise its own links, private ranges and the addresses in --join',
     isRepeatable: true,
   }),
 };
@@ -324,7 +325,9 @@ export function exposureWarning(config: NodeConfig): string | undefined {
   if (open.length === 0) return undefined;
   const where = open.map((name) => `${name} on ${config.endpoints[name].bind.host}`).join(', ');
   const isBeingSecured = usesBuiltInCa(config) || config.caFile !== undefined;
-  const remedy = isBeingSecured ? 'run `funkctl secure` once all nodes have a certificate' : 'create it with --secure';
+  const remedy = isBeingSecured
+    ? 'run `funkctl secure` once all nodes have a certificate'
+    : 'give all nodes the same secret in FUNKNODE_SECRET';
   return `anyone who can reach these ports from a private network can join and control the cluster: ${remedy}, or use a firewall to restrict them to nodes and operators: ${where}`;
 }
 

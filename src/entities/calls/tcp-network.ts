@@ -58,7 +58,11 @@ export class TcpNetwork implements EntityNetwork {
         return !isVerified;
       };
       const untrusted = peer === undefined ? () => this.#refusal(address) : () => undefined;
-      this.#read(socket, accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited, isUnverified, untrusted }), () => true);
+      this.#read(
+        socket,
+        accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited, isUnverified, untrusted }),
+        () => true,
+      );
       socket.resume();
     };
     const acceptPlain = (socket: Socket): void => {

@@ -30,7 +30,10 @@ export class ReplyStreams {
 
   /** Returns the address from which each node has connected. */
   sources(): { readonly node: NodeId; readonly host: string }[] {
-    return [...this.#streams].map(([member, { call }]) => ({ node: nodeIdOf(member), host: hostOf(call.peer.address) }));
+    return [...this.#streams].map(([member, { call }]) => ({
+      node: nodeIdOf(member),
+      host: hostOf(call.peer.address),
+    }));
   }
 
   /** Returns false if the frame was dropped. */

@@ -59,7 +59,10 @@ export class TrustedHosts implements Disposable {
     if (this.#cached.has(host)) return true;
     if (!this.#isTrusted(host, this.#memberHosts())) return false;
     if (this.#cached.size < CACHED_MAX) this.#cached.add(host);
-    this.#timer ??= setInterval(contained(this.#options.reportFailure, 'checking the trusted addresses', () => this.recheck()), RECHECK_MS).unref();
+    this.#timer ??= setInterval(
+      contained(this.#options.reportFailure, 'checking the trusted addresses', () => this.recheck()),
+      RECHECK_MS,
+    ).unref();
     return true;
   }
 
@@ -85,7 +88,9 @@ export class TrustedHosts implements Disposable {
     // A voter that was stopped is a member until it is removed or replaced.
     const members = this.#options
       .members()
-      .filter(({ name, status, raft }) => status !== 'left' || raft !== '' || (this.#leftAt.get(name) ?? since) > since);
+      .filter(
+        ({ name, status, raft }) => status !== 'left' || raft !== '' || (this.#leftAt.get(name) ?? since) > since,
+      );
     const hosts = new Set(members.map(({ address }) => address.host));
     const names = new Set(members.map(({ name }) => name));
     for (const { node, host } of this.#options.linkedHosts?.() ?? []) this.#sources.set(node, host);

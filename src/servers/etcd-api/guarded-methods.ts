@@ -232,7 +232,11 @@ function requiredPermission(
 ): AccessRequirement | undefined {
   const required = REQUIRED_ACCESS[path];
   if (required === 'anybody') return undefined;
-  if (required === 'status' || required === 'user' || (required === 'self' && isAboutSelf(path, request, access, caller)))
+  if (
+    required === 'status' ||
+    required === 'user' ||
+    (required === 'self' && isAboutSelf(path, request, access, caller))
+  )
     return minimumAccess(path);
   return { kind: 'manage', permission: required === 'self' ? 'admin' : required };
 }

@@ -28,7 +28,9 @@ const openedAt: WeakMap<NodeHandle, number> = new WeakMap();
 /** Works like the handle's `kv` method, but can also reject with the errors in `access-errors.ts`. */
 export function callKv(context: Context, caller: Caller, request: KvRequest, options: KvOptions): Promise<KvDone> {
   const { handle, access } = context;
-  return needsChecks(access, caller) ? callChecked(context, caller, request, options) : callNode(handle, request, options);
+  return needsChecks(access, caller)
+    ? callChecked(context, caller, request, options)
+    : callNode(handle, request, options);
 }
 
 function callNode(handle: NodeHandle, request: KvRequest, { delivery, ...options }: KvOptions): Promise<KvDone> {

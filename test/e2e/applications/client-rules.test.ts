@@ -29,8 +29,9 @@ it('every client leaves a node that has no leader', {
   skip: skipWithoutNamespaces() || skipWithout('nft'),
 }, async () => {
   await using lan = new Lan(4);
-  const first = await lan.serve(1);
-  for (const at of [2, 3]) await lan.serve(at);
+  const trusted = ['--trusted-clients', `${addressOf(4)}/32`];
+  const first = await lan.serve(1, trusted);
+  for (const at of [2, 3]) await lan.serve(at, trusted);
   await lan.expect(1, 'check', /1 of 3 voters can fail/);
   const clients = lan.spawn(4, [CLIENTS, BUILD.root, ...[1, 2, 3].map(addressOf)]);
   const failures = async (): Promise<string[][]> =>

@@ -7,13 +7,14 @@ import { budget } from '../../budget.ts';
 import { until } from '../../support/until.ts';
 import { type Ended, HostedProgram } from '../../tools/hosted-program.ts';
 import { BUILD, BuiltCluster } from '../support/built-cluster.ts';
-import { Namespaces, namespaceOf, skipWithoutNamespaces } from '../support/network-namespaces.ts';
+import { addressOf, Namespaces, namespaceOf, skipWithoutNamespaces } from '../support/network-namespaces.ts';
 
 const ROUNDS = Number(process.env['ROUNDS'] ?? budget({ full: 2, long: 20 }));
-const COMMON = ['--zeroconf', '--voters', '3', '--raft-profile', 'steady'];
 /** The options of hosts 2 to 7: two more voters, a spare, a non-voter and two non-members. Host 8 has no node. */
 const ROLES = [[], [], [], ['--role', 'non-voter'], ['--role', 'non-member'], ['--service-name', 'web']];
 const HOSTS = ROLES.length + 2;
+const TRUSTED = ['--trusted-clients', `${addressOf(HOSTS)}/32`];
+const COMMON = ['--zeroconf', '--voters', '3', '--raft-profile', 'steady', ...TRUSTED];
 /** Each command, and a pattern for its output. */
 const READS: Readonly<Record<string, RegExp>> = {
   status: /Leader ID: +n\d/,

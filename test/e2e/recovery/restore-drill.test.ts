@@ -69,7 +69,8 @@ class Site extends Lan {
   }
 
   async expectColor(at: number, color: RegExp): Promise<void> {
-    await this.expect(1, `--endpoint ${addressOf(at)} kv get color`, color);
+    // The first machine has the credential, but is not a member of the copy.
+    await this.expect(this.#isSecured ? 1 : at, `--endpoint ${addressOf(at)} kv get color`, color);
   }
 }
 

@@ -38,7 +38,17 @@ class Site extends Lan {
   }
 
   launch(at: number, ...extra: string[]): SpawnedProcess {
-    const node = this.start(at, ['--min-voters', '3', '--data-dir', 'data', '--node-id', `n${at}`, ...extra]);
+    const trusted = this.#isSecured ? [] : ['--trusted-clients', `${addressOf(APPLICATION)}/32`];
+    const node = this.start(at, [
+      '--min-voters',
+      '3',
+      '--data-dir',
+      'data',
+      '--node-id',
+      `n${at}`,
+      ...trusted,
+      ...extra,
+    ]);
     this.nodes.set(at, node);
     return node;
   }

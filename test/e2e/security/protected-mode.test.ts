@@ -1,11 +1,14 @@
 /** Tests what another machine on the LAN, or on the internet, can do with an unsecured cluster. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { skipWithout } from '../../peers/peer.ts';
+import { IS_SOAK } from '../../budget.ts';
+import { programPath, skipWithout } from '../../peers/peer.ts';
+import { skipUnlessInstalled } from '../../peers/third-party.ts';
 import type { SpawnedProcess } from '../../support/spawned-process.ts';
 import { until } from '../../support/until.ts';
 import { BUILD, Lan, logs, pressCtrlC } from '../support/lan.ts';
@@ -21,7 +24,7 @@ const PUBLIC: readonly string[] = [
   ...named('7948 funk.v1.Node/', 'Owns GetShardMap LocateKey GetLoad GetShardDistribution PlanShards'),
   // An unsecured node issues no certificates.
   ...named('7948 funk.v1.Security/', 'WhoAmI IssueCertificate'),
-  ...named('7948 grpc.health.v1.Health/', 'Check Watch'),
+  ...named('7948 grpc.health.v1.Health/', 'Check Watch List'),
   ...named('7948 grpc.reflection.', 'v1.ServerReflection/ServerReflectionInfo'),
   ...named('7948 grpc.reflection.', 'v1alpha.ServerReflection/ServerReflectionInfo'),
   ...named('7950 ', '/ /healthz /readyz /metrics /metrics/clusterfunk /sd /status.json'),
@@ -77,16 +80,24 @@ describe('a neighbor of a default cluster', { skip: skipWithoutNamespaces() }, (
   });
   after(() => lan[Symbol.asyncDispose]());
 
+  async function walk(at: number, ...options: string[]): Promise<[call: string, outcome: string][]> {
+    const ports = at === SERVICE ? [] : ['--etcd'];
+    const output = await outputOf(lan.spawn(NEIGHBOR, [WALK, `--host=${addressOf(at)}`, ...ports, ...options]));
+    assert.match(output, /^\{/);
+    return Object.entries(JSON.parse(output) as Record<string, string>);
+  }
+  const servedOf = (outcomes: readonly [string, string][]): string[] =>
+    outcomes.flatMap(([call, outcome]) => (REFUSAL.test(outcome) ? [] : [call])).sort();
+  const publicOn = (at: number): string[] => [...PUBLIC, ...(at === SERVICE ? [] : PUBLIC_ON_ETCD_PORT)].sort();
+
   for (const [kind, at] of Object.entries({ voter: VOTER, 'non-voter': NON_VOTER, 'service node': SERVICE }))
     it(`can call only what is public on a ${kind}, and is told how to get access`, async () => {
-      const hasEtcdPort = at !== SERVICE;
-      const output = await outputOf(lan.spawn(NEIGHBOR, [WALK, addressOf(at), ...(hasEtcdPort ? ['etcd'] : [])]));
-      assert.match(output, /^\{/);
-      const outcomes = Object.entries(JSON.parse(output) as Record<string, string>);
-      const served = outcomes.filter(([, outcome]) => !REFUSAL.test(outcome)).map(([call]) => call);
-      assert.deepEqual(served.sort(), [...PUBLIC, ...(hasEtcdPort ? PUBLIC_ON_ETCD_PORT : [])].sort());
+      const outcomes = await walk(at);
+      const served = servedOf(outcomes);
+      assert.deepEqual(served, publicOn(at));
       for (const [call, outcome] of outcomes) {
-        if (served.includes(call)) assert.doesNotMatch(outcome, /^(PERMISSION|UNAUTH|INTERNAL|DEADLINE|40[13]|50)/, call);
+        if (served.includes(call))
+          assert.doesNotMatch(outcome, /^(PERMISSION|UNAUTH|INTERNAL|DEADLINE|40[13]|50)/, call);
         else assert.match(outcome, call.includes('/console/ask') ? /^409/ : /^(PERMISSION_DENIED|403) /, call);
       }
     });
@@ -98,13 +109,8 @@ describe('a neighbor of a default cluster', { skip: skipWithoutNamespaces() }, (
   });
 
   it('gains nothing from a made-up token, or from raising an alarm', async () => {
-    for (const at of [VOTER, NON_VOTER, SERVICE]) {
-      const put = `import { connectKv } from 'SRC/client.js';
-        const kv = connectKv('${addressOf(at)}:7948', { credentials: { authorities: [], token: 'made-up' } });
-        await kv.put('color', 'red').catch((error) => console.log(error.message));
-        await kv.close();`;
-      assert.match(await outputOf(script(lan, NEIGHBOR, put)), REFUSAL);
-    }
+    for (const at of [VOTER, NON_VOTER, SERVICE])
+      assert.deepEqual(servedOf(await walk(at, '--token=made-up')), publicOn(at));
     const alarm = { action: 'ACTIVATE', alarm: 'NOSPACE', memberID: '1' };
     assert.match(await request(lan, NEIGHBOR, `http://${addressOf(VOTER)}:2379/v3/maintenance/alarm`, alarm), REFUSAL);
   });
@@ -117,6 +123,24 @@ describe('a neighbor of a default cluster', { skip: skipWithoutNamespaces() }, (
       await lan.expect(NEIGHBOR, `--endpoint ${addressOf(at)} shards show 8123`, new RegExp(owner));
     for (const command of ['status', 'members', 'check', 'endpoints'])
       assert.doesNotMatch(await lan.run(NEIGHBOR, 'funkctl', command), /protected mode/, command);
+  });
+
+  // Only the soak installs grpcurl.
+  const skipGrpcurl =
+    IS_SOAK || programPath('grpcurl') ? skipUnlessInstalled({ conda: 'grpcurl' }) : 'grpcurl is not installed';
+  it("finds the leader and a key's owner with the README's grpcurl commands", { skip: skipGrpcurl }, async () => {
+    const [leader = ''] = await lan.expect(VOTER, 'leader', /^[0-9a-f]{16}$/m);
+    const [, owner = ''] = await lan.expect(VOTER, 'owner cart-17', /Owner: +([0-9a-f]{16})/);
+    for (const at of [VOTER, NON_VOTER, SERVICE]) {
+      const grpcurl = (method: string, ...options: string[]): Promise<string> =>
+        outputOf(lan.spawnProgram(NEIGHBOR, 'grpcurl', ['-plaintext', ...options, `${addressOf(at)}:7948`, method]));
+      assert.match(await grpcurl('funk.v1.Node/GetStatus'), new RegExp(`"leader_id": "${leader}"`));
+      assert.match(
+        await grpcurl('funk.v1.Node/LocateKey', '-d', '{"text": "cart-17"}'),
+        new RegExp(`"owner": "${owner}"`),
+      );
+      assert.match(await grpcurl('funk.v1.Kv/Range'), REFUSAL);
+    }
   });
 
   it('discovers and scrapes all nodes with Prometheus', { skip: skipWithout('prometheus') }, async () => {
@@ -198,7 +222,8 @@ describe('opening an unsecured node', { skip: skipWithoutNamespaces() }, () => {
     writeFileSync(file, `trusted-clients: ${addressOf(2)}/32\n`);
     const dualStack = ['--management-endpoint', '[::]:7948', '--http-endpoint', '[::]:7950'];
     await lan.serve(1, ['--config', file, ...dualStack]);
-    const put = (at: number): Promise<string> => lan.run(at, 'funkctl', '--endpoint', addressOf(1), 'kv', 'put', 'a', 'b');
+    const put = (at: number): Promise<string> =>
+      lan.run(at, 'funkctl', '--endpoint', addressOf(1), 'kv', 'put', 'a', 'b');
     assert.match(await put(2), /Revision/);
     assert.match(await put(3), refusalOf(addressOf(3)));
     assert.match(await request(lan, 2, `http://${addressOf(1)}:7950/console/keys`), /"count":1/);
@@ -218,6 +243,26 @@ describe('opening an unsecured node', { skip: skipWithoutNamespaces() }, () => {
     await logs(application, /lost/);
     assert.match(await put(2), refusalOf(addressOf(2)));
     assert.match(await put(3), /Revision/);
+  });
+
+  it('serves the neighbor once both have the secret that the refusal suggests', async () => {
+    await using lan = new Lan(3);
+    const put = (at: number): Promise<string> =>
+      lan.run(at, 'funkctl', '--endpoint', addressOf(1), 'kv', 'put', 'a', 'b');
+    const unsecured = await lan.serve(1);
+    assert.match(await put(2), refusalOf(addressOf(2)));
+    assert.match(await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'green'), /Revision/);
+    await pressCtrlC(unsecured);
+
+    const secret = `FUNKNODE_SECRET=${randomBytes(32).toString('base64')}`;
+    const withSecret = (at: number, ...args: string[]): SpawnedProcess =>
+      lan.spawnProgram(at, 'env', [secret, process.execPath, ...args]);
+    await logs(withSecret(1, BUILD.funknode, '--zeroconf', '--log-format', 'text'), /state Operational/);
+    assert.match(
+      await outputOf(withSecret(2, BUILD.funkctl, '--endpoint', addressOf(1), 'kv', 'get', 'color')),
+      /^green$/m,
+    );
+    assert.match(await put(3), /FUNKNODE_SECRET/);
   });
 
   it('opens only the etcd addresses that --listen-client-urls names', async () => {

@@ -1,7 +1,8 @@
 /**
- * A program that calls every gRPC method, etcd call and HTTP route of the node at the given address. It prints a JSON
+ * A program that calls every gRPC method, etcd call and HTTP route of the node at `--host`. It prints a JSON
  * object that maps each call to its error, or to `OK`.
  */
+import { parseArgs } from 'node:util';
 import { Client, credentials, Metadata, type ServiceDefinition, type ServiceError, status } from '@grpc/grpc-js';
 import { METHODS, findPolicy, indexByMethod } from '../../../src/api/management/methods.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
@@ -15,6 +16,7 @@ const TIMEOUT_MS = 15_000;
 const STANDARD_METHODS = [
   'grpc.health.v1.Health/Check',
   'grpc.health.v1.Health/Watch',
+  'grpc.health.v1.Health/List',
   'grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
   'grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo',
 ];
@@ -29,10 +31,15 @@ const PAGES: Readonly<Record<Exclude<HttpPath, 'other'>, string>> = {
   '/status.json': '/status.json',
 };
 const ETCD_PAGES = ['/version', '/health', '/livez', '/readyz', '/metrics'];
+const OPTIONS = { host: { type: 'string' }, etcd: { type: 'boolean' }, token: { type: 'string' } } as const;
+const { host = '', etcd: hasEtcdPort, token } = parseArgs({ options: OPTIONS }).values;
 /** A neighbor gains nothing by claiming to be a node or a proxy. */
-const CLAIMS: Readonly<Record<string, string>> = { 'x-forwarded-for': '127.0.0.1', 'funk-user': 'cm9vdA' };
+const CLAIMS: Readonly<Record<string, string>> = {
+  'x-forwarded-for': '127.0.0.1',
+  'funk-user': 'cm9vdA',
+  ...(token !== undefined && { authorization: `Bearer ${token}` }),
+};
 
-const [host = '', hasEtcdPort] = process.argv.slice(2);
 const outcomes: Record<string, string> = {};
 
 /** Calls a method of any kind, and resolves at its first response. */
@@ -73,7 +80,7 @@ for (const method of indexByMethod(METHODS).keys())
   if (findPolicy(method)?.console !== undefined)
     outcomes[`7950 /console/ask ${method}`] = await callHttp(7950, '/console/ask', { method, request: {} });
 
-if (hasEtcdPort !== undefined) {
+if (hasEtcdPort === true) {
   const etcd = new Client(`${host}:2379`, credentials.createInsecure());
   for (const path of Object.keys(ETCD_METHODS))
     outcomes[`2379 ${path.slice(1)}`] = await callGrpc(etcd, path, Buffer.alloc(0));

@@ -47,9 +47,9 @@ export function SecurityView(): JSX.Element {
       {caller.why !== '' && <p class="why">{caller.why}.</p>}
       {!caller.isEnforced && (
         <p class="why">
-          This cluster trusts its own machines, and any machine on the local network can join it. To require credentials, use{' '}
-          <code>--secure</code>. The Security page of the manual explains how to secure a running cluster, one node at a
-          time.
+          This cluster trusts its own machines, and any machine on the local network can join it. To require
+          credentials, give all nodes the same <code>FUNKNODE_SECRET</code>. The Security page of the manual explains
+          how to secure a running cluster, one node at a time.
         </p>
       )}
       {isAdmin && <UserList />}

@@ -131,7 +131,10 @@ function EventLine({ event, text, isNewDay, isPressed, onChoose }: LineProps): J
  * Returns the node's events, oldest first, and refetches them whenever `changes` changes. The list is empty until the
  * node has reported any.
  */
-function useHistory(changes: number): { readonly reported: readonly ReportedEvent[]; readonly problem: string | undefined } {
+function useHistory(changes: number): {
+  readonly reported: readonly ReportedEvent[];
+  readonly problem: string | undefined;
+} {
   const [problem, setProblem] = useState<string>();
   const [events, setEvents] = useState<readonly ReportedEvent[]>([]);
   const fetchedAt = useRef<number | undefined>(undefined);
@@ -146,7 +149,8 @@ function useHistory(changes: number): { readonly reported: readonly ReportedEven
       setEvents((known) => withEvents(known, response.events));
     };
     // Once the history has been read, the banner at the top is enough to report that the node is unreachable.
-    const readQuietly = (): void => void read().catch((error: Error) => fetchedAt.current === undefined && setProblem(error.message));
+    const readQuietly = (): void =>
+      void read().catch((error: Error) => fetchedAt.current === undefined && setProblem(error.message));
     const soon = setTimeout(readQuietly, fetchedAt.current === undefined ? 0 : REFETCH_DELAY_MS);
     const timer = setInterval(readQuietly, POLL_INTERVAL_MS);
     document.addEventListener('visibilitychange', readQuietly);

@@ -10,7 +10,7 @@ import { SpawnedProcess } from '../../../support/spawned-process.ts';
 import { tempDir } from '../../../support/temp-dir.ts';
 import { until } from '../../../support/until.ts';
 import { ROOT } from '../../../tools/source-tree.ts';
-import { addressOf, Namespaces, namespaceOf } from '../../support/network-namespaces.ts';
+import { addressOf, Namespaces, namespaceOf, TEST_CLIENTS } from '../../support/network-namespaces.ts';
 import { E2E_TIMEOUT_MS } from '../../support/node-process.ts';
 
 export const MACHINES: readonly number[] = [1, 2, 3];
@@ -93,6 +93,7 @@ export class Site implements AsyncDisposable {
       nodeId,
       dataDir: join(this.#directory, nodeId),
       token: this.#token,
+      trustedClients: TEST_CLIENTS,
       ...options,
     };
     return this.#spawn(at, [process.execPath, APPLICATION, BUILD.root, JSON.stringify(all), String(worker)], nodeId);
