@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { IS_SOAK } from '../../budget.ts';
-import { programPath, skipWithout } from '../../peers/peer.ts';
+import { skipWithout } from '../../peers/peer.ts';
 import { skipUnlessInstalled } from '../../peers/third-party.ts';
 import type { SpawnedProcess } from '../../support/spawned-process.ts';
 import { until } from '../../support/until.ts';
@@ -15,6 +15,7 @@ import { BUILD, Lan, logs, pressCtrlC } from '../support/lan.ts';
 import { addressOf, namespaceOf, skipWithoutNamespaces } from '../support/network-namespaces.ts';
 
 const WALK = fileURLToPath(new URL('../support/walk-ports.js', import.meta.url));
+const CHROMIUM = new URL('../management/support/chromium.js', import.meta.url).href;
 const TIMEOUT_MS = 60_000;
 
 /** Everything that is public. A new method or route must be refused, unless it is added here on purpose. */
@@ -125,9 +126,25 @@ describe('a neighbor of a default cluster', { skip: skipWithoutNamespaces() }, (
       assert.doesNotMatch(await lan.run(NEIGHBOR, 'funkctl', command), /protected mode/, command);
   });
 
-  // Only the soak installs grpcurl.
-  const skipGrpcurl =
-    IS_SOAK || programPath('grpcurl') ? skipUnlessInstalled({ conda: 'grpcurl' }) : 'grpcurl is not installed';
+  const skipChromium = IS_SOAK ? skipWithout('chromium') : 'only the soak installs Chromium';
+  it('sees the members in the console, and an explanation in place of the data', { skip: skipChromium }, async () => {
+    const program = `import { startChromium } from '${CHROMIUM}';
+      const browser = await startChromium();
+      const page = await (await browser.newContext({})).newPage();
+      const show = async (view, selector) => {
+        await page.goto('http://${addressOf(VOTER)}:7950/#/' + view);
+        console.log(view, await page.locator(selector).first().textContent());
+      };
+      await show('', 'text=pc${NON_VOTER}');
+      await show('', 'text=Earlier events are unavailable');
+      for (const view of ['keys', 'locks']) await show(view, '[aria-labelledby=' + view + '] [role=alert]');
+      await browser.close();`;
+    const output = await outputOf(script(lan, NEIGHBOR, program));
+    for (const start of [' Earlier events are unavailable:', 'keys', 'locks'])
+      assert.match(output, new RegExp(`^${start} ${REFUSAL.source}`, 'm'));
+  });
+
+  const skipGrpcurl = IS_SOAK ? skipUnlessInstalled({ conda: 'grpcurl' }) : 'only the soak installs grpcurl';
   it("finds the leader and a key's owner with the README's grpcurl commands", { skip: skipGrpcurl }, async () => {
     const [leader = ''] = await lan.expect(VOTER, 'leader', /^[0-9a-f]{16}$/m);
     const [, owner = ''] = await lan.expect(VOTER, 'owner cart-17', /Owner: +([0-9a-f]{16})/);
