@@ -18,8 +18,8 @@ Examples:
   funknode --zeroconf --interface 127.0.0.1
   # Three machines on the local network, discovered through mDNS
   funknode --zeroconf
-  # A secured cluster: the first node prints the command that adds the others
-  funknode --secure
+  # A secured cluster: every node gets the same "openssl rand -base64 32" output
+  funknode --zeroconf --secret-file funknode.secret
   # Join through known nodes, where mDNS is not available
   funknode --join db1:7946,db2:7946
 `;

@@ -12,12 +12,12 @@ const UNREAD_OPTIONS = [
 
 /** Returns the node's secrets, a problem, or undefined. Options take precedence over the environment. */
 export function findSecrets(
-  { secret, secretFile, secure, token, certFile }: OptionValues,
+  { secret, secretFile, secure, token, caFile }: OptionValues,
   environment: NodeJS.ProcessEnv,
   placeOf: (key: OptionKey) => string,
 ): Secrets | string | undefined {
   if (secretFile === undefined)
-    return secret ?? (secure || (token ?? certFile) !== undefined ? undefined : environmentSecrets(environment));
+    return secret ?? (secure || (token ?? caFile) !== undefined ? undefined : environmentSecrets(environment));
   if (secret !== undefined) return `${placeOf('secret')} and ${placeOf('secretFile')}: use one or the other, not both`;
   const secrets = readSecretFile(secretFile);
   return typeof secrets === 'string' ? `${placeOf('secretFile')}: ${secrets}` : secrets;

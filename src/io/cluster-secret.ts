@@ -1,5 +1,4 @@
 /** Reads and checks the secret that a cluster's nodes and clients share. No message contains any part of it. */
-import { existsSync } from 'node:fs';
 import { readUserFile, SECRET_BYTES_MAX } from './user-file.ts';
 
 export const SECRET_VARIABLE = 'FUNKNODE_SECRET';
@@ -15,8 +14,7 @@ export type Secrets = readonly [string] | readonly [string, string];
 /** Returns the secrets in `text`, or the reason why it is not {@link SECRET_FORM}. */
 export function parseSecrets(text: string): Secrets | string {
   const parts = text.split(',').map((part) => part.trim());
-  // A path is easy to guess.
-  if (existsSync(text)) return `it is a path, which belongs in ${SECRET_FILE_VARIABLE} or the secret-file option`;
+  if (parts.some(isPath)) return `it is a path, which belongs in ${SECRET_FILE_VARIABLE} or the secret-file option`;
   if (text.trim() === '') return 'it is empty';
   if (parts.length > 2) return 'it has more than one comma';
   if (!parts.every((part) => CHARACTERS.test(part)))
@@ -29,6 +27,15 @@ export function parseSecrets(text: string): Secrets | string {
     [Symbol.for('nodejs.util.inspect.custom')]: hidden,
   });
   return concealed as unknown as Secrets;
+}
+
+/**
+ * A path is easy to guess, whether or not it exists. The file system is not consulted, because a network mount or an audit
+ * log would see the secret. Base64 has slashes too, but also many capital letters.
+ */
+function isPath(text: string): boolean {
+  const isBase64 = /^[A-Za-z0-9/]+$/.test(text) && text.split(/[A-Z]/).length > 4;
+  return /^[\w.~:/\\-]+$/.test(text) && /[/\\]/.test(text) && !isBase64;
 }
 
 /** Returns the secrets in a file, or a problem. It omits the path, which may be a secret that was passed by mistake. */

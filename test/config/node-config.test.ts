@@ -287,7 +287,7 @@ describe('settings', () => {
   });
 
   it('name the remaining step while a running cluster is being secured', () => {
-    assert.match(configWarnings(resolve({})).join(), /create it with --secure/);
+    assert.match(configWarnings(resolve({})).join(), /set FUNKNODE_SECRET on all nodes/);
     assert.match(configWarnings(resolve({ secure: true })).join(), /run `funkctl secure` once all nodes/);
   });
 

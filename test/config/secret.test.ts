@@ -34,6 +34,11 @@ describe("a node's secret", () => {
     assert.equal(resolve({ secure: true }, { FUNKNODE_SECRET: SECRET }).secret, undefined);
   });
 
+  it('may look like a path, as base64 does', () => {
+    for (const secret of [`/${SECRET.slice(1)}`, '/q0S/0mUuHCvPz3o/7yXh1kq8a2Vd5Rg', `/${'a'.repeat(42)}=`])
+      assert.deepEqual(resolve({ secret }).secret, [secret]);
+  });
+
   it('does not appear in a printed configuration', () => {
     const config = resolve({}, { FUNKNODE_SECRET: SECRET });
     assert.ok(!`${inspect(config)}${JSON.stringify(config)}`.includes(SECRET));
@@ -45,6 +50,8 @@ describe("a node's secret", () => {
     [{ secret: `"${SECRET}"` }, {}, /a quote/],
     [{ secret: [SECRET, OTHER, OTHER].join() }, {}, /more than one comma/],
     [{ secret: file }, {}, /it is a path/],
+    [{}, { FUNKNODE_SECRET: '/run/secrets/a-file-that-was-not-mounted' }, /FUNKNODE_SECRET: .*it is a path/],
+    [{ tls: true, certFile: file, keyFile: file }, { FUNKNODE_SECRET: SECRET }, /secret and certFile: use one/],
     [{ secretFile: SECRET }, {}, /secretFile: the file cannot be read: ENOENT/],
     [{ secret: SECRET, secretFile: file }, {}, /not both/],
     [{ secret: SECRET, secure: true }, {}, /secret and secure: use one or the other/],

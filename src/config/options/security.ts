@@ -53,8 +53,8 @@ export interface SecurityOptions {
   readonly tls?: boolean | undefined;
   /**
    * How to treat unencrypted connections while a running cluster migrates to a secret or your own certificates.
-   * With `sent`, the node connects without TLS and accepts connections with or without it. With `accepted`, it connects with TLS and
-   * still accepts both. With `refused`, it allows only TLS. Default: `refused`.
+   * With `sent`, the node connects without TLS and accepts connections with or without it. With `accepted`, it connects
+   * with TLS and still accepts both. With `refused`, it allows only TLS. Default: `refused`.
    */
   readonly plainConnections?: 'sent' | 'accepted' | 'refused' | undefined;
   /**
@@ -321,7 +321,9 @@ export function exposureWarning(config: NodeConfig): string | undefined {
   if (open.length === 0) return undefined;
   const where = open.map((name) => `${name} on ${config.endpoints[name].bind.host}`).join(', ');
   const isBeingSecured = usesBuiltInCa(config) || config.caFile !== undefined;
-  const remedy = isBeingSecured ? 'run `funkctl secure` once all nodes have a certificate' : 'create it with --secure';
+  const remedy = isBeingSecured
+    ? 'run `funkctl secure` once all nodes have a certificate'
+    : 'set FUNKNODE_SECRET on all nodes';
   return `anyone who can reach these ports can control the cluster: ${remedy}, or use a firewall to restrict them to nodes and operators: ${where}`;
 }
 

@@ -11,6 +11,7 @@ import { ConfigError } from '../../config/config-error.ts';
 import { readGossipKeys } from '../../config/gossip-keys.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { Secrets } from '../../io/cluster-secret.ts';
+import { readMembership } from '../../io/storage/data-directory.ts';
 import { runningProcess } from '../../io/storage/directory-lock.ts';
 import { decideAmongSiblings } from '../../io/storage/sibling-slots.ts';
 import {
@@ -200,12 +201,13 @@ async function fromSecret(
   directory: IdentityDirectory | undefined,
   kept: StoredIdentity | undefined,
 ): Promise<NodeSecurity> {
-  const { config, nodeId, dataDir, now } = start;
+  const { config, nodeId, dataDir, now, logger } = start;
   if (kept !== undefined && !isSecretDomain(kept.identity.domain))
     throw new ConfigError([
       `secret: ${directory?.path} belongs to a cluster that was secured without a secret: start the node without ` +
         'one, or stop all nodes and move tls/ out of each data directory; the data is kept',
     ]);
+  for (const text of directory?.restrictPermissions() ?? []) logger.log('warn', 'security', { text });
   const { authority, authorities, domain, gossipKeys } = deriveTrust(secrets);
   await waitUntilValid(start, authority.certificate);
   const stored = kept?.identity.kind === 'node' && kept.identity.nodeId === nodeId ? kept.identity : undefined;
@@ -216,7 +218,7 @@ async function fromSecret(
   const save = (): void => directory?.create({ material, authority: undefined }, []);
   if (kept === undefined && dataDir !== undefined && config.dataDir === undefined)
     await decideAmongSiblings(dataDir, async (siblings) => {
-      await checkSiblingsShareSecret(secrets, siblings);
+      await checkSiblingsShareSecret(secrets, start, siblings);
       save();
     });
   // An ordinary restart writes nothing, so that it works on a full disk.
@@ -225,15 +227,28 @@ async function fromSecret(
   return { ...secured({ ...start, plain }, undefined, { identity, material, authority }, gossipKeys), directory };
 }
 
-/** Throws if a running node with a default directory has other certificates, because the directories would get mixed up. */
-async function checkSiblingsShareSecret(secrets: Secrets, siblings: readonly string[]): Promise<void> {
+/**
+ * Throws if a running node with a default directory has another secret or none. Otherwise, a reload that starts each new
+ * worker before it stops an old one would replace an unsecured cluster with an empty one.
+ */
+async function checkSiblingsShareSecret(
+  secrets: Secrets,
+  { config, clusterId }: SecurityStart,
+  siblings: readonly string[],
+): Promise<void> {
   const domains = secrets.map(deriveDomain);
+  const mayBeSecuring = clusterId !== undefined || config.plainConnections !== 'refused';
   for (const path of siblings) {
     const domain = new IdentityDirectory(path).storedDomain;
-    if (domain === undefined || domains.includes(domain) || (await runningProcess(path)) === undefined) continue;
+    // A sibling that has neither a certificate nor a cluster may be starting with the same secret.
+    const isCompatible =
+      domain === undefined ? mayBeSecuring || readMembership(path) === undefined : domains.includes(domain);
+    if (isCompatible || (await runningProcess(path)) === undefined) continue;
+    const remedy =
+      domain === undefined ? 'follow "Securing a running cluster" in docs/guides/security.md' : 'correct the secret';
     throw new ConfigError([
       `secret: the node in ${path} has the same cluster name, but not the same secret: ` +
-        'correct the secret, or use a different --cluster-name for a separate cluster',
+        `${remedy}, or use a different --cluster-name for a separate cluster`,
     ]);
   }
 }

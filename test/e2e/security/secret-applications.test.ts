@@ -98,6 +98,12 @@ const WAYS: Readonly<Record<string, (cluster: Applications) => Promise<SpawnedPr
     const all = await gossipAddresses();
     return MACHINES.map((one, at) => cluster.start(one, { join: all, serfEndpoint: all[at], bootstrapExpect: 3 }));
   },
+  join: async (cluster) => {
+    const all = await gossipAddresses();
+    return MACHINES.map((one, at) =>
+      cluster.start(one, { serfEndpoint: all[at], ...(at === 2 ? { bootstrap: true } : { join: all[2] }) }),
+    );
+  },
 };
 
 for (const [way, start] of Object.entries(WAYS))
@@ -174,4 +180,18 @@ it('workers of one machine return to their directories, and refuse one with anot
   assert.match(other.err, /has the same cluster name, but not the same secret/);
   await stop(workers);
   assert.equal(await cluster.untilOneCluster(start()), id);
+});
+
+it('a worker with a secret does not create an empty cluster beside unsecured ones, but takes over their data', async () => {
+  await using cluster = new Applications();
+  const plain = MACHINES.map(() => cluster.start('a', { zeroconf: true }, null));
+  const [address = ''] = await Promise.all(plain.map(addressOf));
+  using client = await connectManagement(address);
+  const { status } = await client.status();
+  const early = cluster.start('a', { zeroconf: true });
+  assert.equal(await early.exitCode(), 1);
+  assert.match(early.err, /but not the same secret: follow "Securing a running cluster"/);
+  await stop(plain);
+  const secured = MACHINES.map(() => cluster.start('a', { zeroconf: true }));
+  assert.equal(await cluster.untilOneCluster(secured), status.clusterId);
 });

@@ -124,6 +124,7 @@ it('the program, funkctl and every client read the variable, and handlers do not
   assert.equal((await (await node.client()).whoAmI()).user, 'root');
   assert.match((await funkctl(node, 'kv', 'get', 'order')).stdout, /^paid$/m);
   assert.match((await funkctl(node, 'certificate', 'rotate-ca')).stderr, /Changing the secret/);
+  assert.match((await funkctl(node, 'keys', 'install', newSecret())).stderr, /Changing the secret/);
 
   await funkctl(node, 'certificate', scratch.directory);
   const exported = new X509Certificate(readFileSync(join(scratch.directory, 'tls.crt')));
@@ -244,6 +245,24 @@ it('the secret changes in three rolling restarts, after which the old one gives 
   };
   await assert.rejects(outdated(), { status: 'UNAUTHENTICATED' });
   await assert.rejects(cluster.restart('n1', {}), /a cluster with a secret, which this node needs at every start/);
+});
+
+it('a cluster is secured, and its secret is replaced, by stopping all nodes', async () => {
+  await using cluster = new Cluster();
+  await cluster.create({});
+  await cluster.node('n1').kv.put('order', 'paid');
+  const [old, next] = [newSecret(), newSecret()];
+  for (const secret of [old, next]) {
+    await Promise.all(IDS.map((id) => cluster.node(id).stop()));
+    await Promise.all(IDS.map((id) => cluster.restart(id, { secret, minVoters: 3 })));
+    await cluster.untilVoting();
+    const address = addressOf(cluster.node('n2'), MANAGEMENT);
+    await using kv = connectKv(address, { credentials: secretCredentials(secret) });
+    assert.equal((await kv.get('order'))?.text, 'paid');
+    await using plain = connectKv(address);
+    await assert.rejects(plain.put('order', 'lost'));
+  }
+  await assert.rejects(cluster.admin(old), /does not use this client's secret/);
 });
 
 it('secures a running cluster, including a node that has no data', async () => {

@@ -1,4 +1,5 @@
 /** Implements the methods of funk.v1.Node that act through gossip. */
+import { isSecretDomain } from '../../../model/security/identity.ts';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { RefusedError } from '../../../api/handle-errors.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
@@ -97,9 +98,14 @@ export async function manageKeys(
   context: HandlerContext,
   call: UnaryCall<ManageKeysRequest__Output>,
 ): Promise<ManageKeysResponse> {
-  const { handle } = context;
+  const { handle, identity } = context;
   const operation = OPERATIONS.find((known) => known === call.request.operation);
   if (operation === undefined) throw new InvalidRequestError(`the operation must be one of ${OPERATIONS.join(', ')}`);
+  // A restarted node would derive the previous key again, and could not rejoin.
+  if (operation !== 'list' && isSecretDomain(identity?.material.domain))
+    throw new RefusedError(
+      'this cluster derives its gossip key from its secret: follow "Changing the secret" in docs/guides/security.md',
+    );
   const { key, relayFactor } = call.request;
   const request = { kind: 'keys', operation, relayFactor, ...(key === '' ? {} : { key }) } as const;
   const outcome = await handle.gossip(request, { signal: call.signal });
