@@ -53,8 +53,8 @@ export interface SecurityOptions {
   readonly tls?: boolean | undefined;
   /**
    * How to treat unencrypted connections while a running cluster migrates to a secret or your own certificates.
-   * With `sent`, the node connects without TLS and accepts connections with or without it. With `accepted`, it connects with TLS and
-   * still accepts both. With `refused`, it allows only TLS. Default: `refused`.
+   * With `sent`, the node connects without TLS and accepts connections with or without it. With `accepted`, it connects
+   * with TLS and still accepts both. With `refused`, it allows only TLS. Default: `refused`.
    */
   readonly plainConnections?: 'sent' | 'accepted' | 'refused' | undefined;
   /**
@@ -327,7 +327,7 @@ export function exposureWarning(config: NodeConfig): string | undefined {
   const isBeingSecured = usesBuiltInCa(config) || config.caFile !== undefined;
   const remedy = isBeingSecured
     ? 'run `funkctl secure` once all nodes have a certificate'
-    : 'give all nodes the same secret in FUNKNODE_SECRET';
+    : 'set FUNKNODE_SECRET on all nodes';
   return `anyone who can reach these ports from a private network can join and control the cluster: ${remedy}, or use a firewall to restrict them to nodes and operators: ${where}`;
 }
 
