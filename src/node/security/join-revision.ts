@@ -14,15 +14,15 @@ const SINCE_MAX: number = 10 ** 15 - 1;
 
 /**
  * Follows the announced revisions until the returned function is called with one that a leader has confirmed to this
- * node. From then on, the certificate keeps its `since`, so that a later removal revokes it.
+ * node. From then on, the certificate's `since` never rises, so that a later removal revokes it.
  */
 export function followJoinRevision(
   handle: Pick<NodeHandle, 'view' | 'subscribe'>,
   identity: Pick<TlsIdentity, 'material'>,
   renewal: Pick<CertificateRenewal, 'renewSince'>,
 ): (confirmed: number) => void {
-  if (parseCertificateIdentity(identity.material.certificate)?.since !== undefined) return () => undefined;
-  let since = 0;
+  const stored = parseCertificateIdentity(identity.material.certificate)?.since;
+  let since = stored;
   let isConfirmed = false;
   const renew = (revision: number): void => {
     since = revision;
@@ -30,8 +30,8 @@ export function followJoinRevision(
   };
   const onAnnounced = (tags: ReadonlyMap<string, string>): void => {
     const { validAt } = announcedCertificate(tags);
-    const isUsable = Number.isInteger(validAt) && validAt > since && validAt <= SINCE_MAX;
-    if (isUsable && handle.view().isRemoved !== true) renew(validAt);
+    const isUsable = Number.isInteger(validAt) && validAt > (since ?? 0) && validAt <= SINCE_MAX;
+    if (stored === undefined && isUsable && handle.view().isRemoved !== true) renew(validAt);
   };
   const unsubscribe = handle.subscribe((event) => {
     if ('member' in event) onAnnounced(event.member.tags);
@@ -41,7 +41,7 @@ export function followJoinRevision(
     if (isConfirmed) return;
     isConfirmed = true;
     unsubscribe();
-    // A member of an earlier cluster may have announced a revision that no removal would reach.
-    if (since === 0 || since > confirmed) renew(confirmed);
+    // A revision from before a restore, stored or announced, may be so high that no removal would reach it.
+    if (since === undefined || since > confirmed) renew(confirmed);
   };
 }

@@ -103,6 +103,22 @@ class Cluster implements AsyncDisposable {
   }
 }
 
+async function assertRemovalRevokes(admin: ManagementClient, node: FunkNode): Promise<void> {
+  const { ca: authorities = [], cert: certificate = '', key = '' } = node.tls ?? {};
+  const useCertificate = async (): Promise<unknown> => {
+    using client = await connectManagement(admin.address, { credentials: { authorities, certificate, key } });
+    return await client.status();
+  };
+  await useCertificate();
+  await admin.removeNode(node.id);
+  const isRejected = (): Promise<boolean> =>
+    useCertificate().then(
+      () => false,
+      (error: Error) => /removed/.test(error.message),
+    );
+  await until('the certificate is rejected', isRejected, E2E_TIMEOUT_MS);
+}
+
 it('the program, funkctl and every client read the variable, and handlers do not get it', async (test) => {
   await using scratch = new Scratch();
   const secret = newSecret();
@@ -210,19 +226,28 @@ it("a machine with an empty disk takes a removed node's ID, and can be removed i
   for (const disk of ['first', 'second']) {
     const node = await cluster.restart('n4', { secret, dataDir: tempDir(disk) });
     await node.ready(CALL);
-    const { ca: authorities = [], cert: certificate = '', key = '' } = node.tls ?? {};
-    const useCertificate = async (): Promise<unknown> => {
-      using client = await connectManagement(admin.address, { credentials: { authorities, certificate, key } });
-      return await client.status();
-    };
-    await useCertificate();
-    await admin.removeNode('n4');
-    const isRejected = (): Promise<boolean> =>
-      useCertificate().then(
-        () => false,
-        (error: Error) => /removed/.test(error.message),
-      );
-    await until('the certificate is rejected', isRejected, E2E_TIMEOUT_MS);
+    await assertRemovalRevokes(admin, node);
+  }
+});
+
+it('a node can be removed from a cluster with an older revision than its certificate, as after a restore', async () => {
+  const secret = newSecret();
+  const options = { secret, role: 'non-voter', dataDir: tempDir('kept') } as const;
+  for (const tokens of [10, 0]) {
+    await using cluster = new Cluster();
+    await cluster.create({ secret });
+    using admin = await cluster.admin(secret);
+    for (let count = 0; count < tokens; count++) await admin.createToken({ nodeRole: 'non-voter' });
+    // A restarted voter announces the current revision.
+    if (tokens > 0) await cluster.roll({ secret });
+    const node = await cluster.restart('n4', options);
+    await node.ready(CALL);
+    const isFromLaterRevision = (): boolean =>
+      Number(/\/n4\/(\d+)/.exec(new X509Certificate(node.tls?.cert ?? '').subjectAltName ?? '')?.[1]) >= 10;
+    if (tokens === 0) {
+      await until('the certificate is renewed', () => !isFromLaterRevision(), E2E_TIMEOUT_MS);
+      await assertRemovalRevokes(admin, node);
+    } else await until('the certificate has the revision', isFromLaterRevision, E2E_TIMEOUT_MS);
   }
 });
 
