@@ -15,7 +15,6 @@ import { until } from '../../support/until.ts';
 import { E2E_TIMEOUT_MS, FUNKCTL, freshClusterName, START } from '../support/node-process.ts';
 
 const PROGRAM = fileURLToPath(new URL('../programs/secret-application.js', import.meta.url));
-const STARTS = budget({ quick: 1, full: 20 });
 const MACHINES = ['a', 'b', 'c'];
 
 class Applications implements AsyncDisposable {
@@ -108,11 +107,12 @@ const WAYS: Readonly<Record<string, (cluster: Applications) => Promise<SpawnedPr
 
 for (const [way, start] of Object.entries(WAYS))
   it(`form one secured cluster in each simultaneous start: ${way}`, async (test) => {
-    for (let round = 0; round < STARTS; round++) {
+    const starts = budget({ quick: 1, full: way === 'zeroconf on three machines' ? 20 : 3, long: 20 });
+    for (let round = 0; round < starts; round++) {
       await using cluster = new Applications();
       await cluster.untilOneCluster(await start(cluster));
     }
-    test.diagnostic(`${STARTS} of ${STARTS} starts`);
+    test.diagnostic(`${starts} of ${starts} starts`);
   });
 
 it('survive a restart of all, a replaced machine, and a restore after all disks were lost', async () => {
