@@ -26,10 +26,10 @@ export class Warnings {
     }
   }
 
-  onAlarmReplaced(entity: string, how: 'postponed the' | 'canceled the due'): void {
-    const problem = `onActivate() has ${how} alarm of ${entity}, and it runs whenever the entity is loaded`;
-    this.#emit(entity, how, `${problem}; to keep the alarm, first check that this.alarm is undefined`, {
-      /** A process warning: `onActivate` has postponed an entity's alarm, or canceled one that was due. */
+  onDueAlarmCanceled(entity: string): void {
+    const problem = `onActivate() has canceled the due alarm of ${entity}, and it runs whenever the entity is loaded`;
+    this.#emit(entity, 'alarm', `${problem}; to keep the alarm, first check that this.alarm is undefined`, {
+      /** A process warning: `onActivate` has canceled an entity's alarm that was due. */
       code: 'FUNK_ALARM_REPLACED',
     });
   }

@@ -114,22 +114,50 @@ describe('an alarm that onActivate sets', () => {
     assert.deepEqual(warnings, []);
   });
 
-  it('causes one warning if it postpones the saved alarm, or cancels a due one', async (t) => {
+  it('does not postpone the saved alarm, however often the entity is loaded', async (t) => {
+    let loads = 0;
+    class Report extends Periodic {
+      override onActivate(): void {
+        loads += 1;
+        super.onActivate();
+      }
+    }
+    const warnings = recordWarnings(t);
+    const { cluster, on } = await startEntities(t, { Report }, EVICTING);
+    const report = on(cluster.leader).get(Report, 'a');
+    for (let round = 0; round < 7; round++) {
+      await report.rings();
+      await cluster.advance(450);
+    }
+    assert.ok(loads >= 7, `${loads} loads`);
+    assert.deepEqual([await report.rings(), warnings], [3, []]);
+  });
+
+  it('replaces a saved alarm that is later', async (t) => {
+    const { cluster, on } = await startEntities(t, { Periodic }, EVICTING);
+    const bell = on(cluster.leader).get(Periodic, 'a');
+    await bell.set(3_600_000);
+    await cluster.advance(500);
+    await bell.rings();
+    await cluster.advance(1_500);
+    assert.equal(await bell.rings(), 1);
+  });
+
+  it('causes one warning if it cancels a due alarm', async (t) => {
     class Silenced extends Bell {
       onActivate(): void {
         this.setAlarm(undefined);
       }
     }
     const warnings = recordWarnings(t);
-    const { cluster, on } = await startEntities(t, { Periodic, Silenced }, EVICTING);
+    const { cluster, on } = await startEntities(t, { Silenced }, EVICTING);
     const app = on(cluster.leader);
     for (let round = 0; round < 3; round++) {
-      await Promise.all([app.get(Periodic, 'a').rings(), app.get(Silenced, 'a').set(200)]);
+      await app.get(Silenced, 'a').set(200);
       await cluster.advance(500);
     }
-    assert.deepEqual([app.stats().alarms, warnings.length], [0, 2]);
+    assert.deepEqual([app.stats().alarms, warnings.length], [0, 1]);
     assert.match(`${warnings[0]}`, /^FUNK_ALARM_REPLACED .* canceled the due alarm of Silenced\/a/);
-    assert.match(`${warnings[1]}`, /^FUNK_ALARM_REPLACED .* postponed the alarm of Periodic\/a/);
   });
 });
 

@@ -280,7 +280,10 @@ export class Activation {
     return stored.alarmIds.take(job, alarm?.[1] ?? 0);
   }
 
-  /** Loading an entity must not cost it a due alarm, so a later time from `onActivate` applies after that alarm. */
+  /**
+   * An entity can be loaded at any time, and frequent loads would keep its alarm from ever running. A later time from
+   * `onActivate` therefore applies after the saved alarm.
+   */
   #afterActivate(run: MethodRun): void {
     const { gate, isDestroyed } = run;
     const { warnings, wall } = this.#runtime;
@@ -289,14 +292,14 @@ export class Activation {
     const wantedAt = isDestroyed ? undefined : run.alarmAt;
     const now = wall();
     if (savedAt === undefined) return;
-    if (savedAt > now) {
-      if (wantedAt !== undefined && wantedAt > savedAt + ALARM_DRIFT_MS)
-        warnings.onAlarmReplaced(this.entity, 'postponed the');
-    } else if (wantedAt === undefined) warnings.onAlarmReplaced(this.entity, 'canceled the due');
-    else {
-      if (wantedAt > Math.ceil(now)) gate.stored.nextAlarmAt = wantedAt;
-      run.alarmAt = savedAt;
+    const isDue = savedAt <= now;
+    if (wantedAt === undefined) {
+      if (isDue) warnings.onDueAlarmCanceled(this.entity);
+      return;
     }
+    const isLater = wantedAt > (isDue ? Math.ceil(now) : savedAt + ALARM_DRIFT_MS);
+    if (isLater) gate.stored.nextAlarmAt = wantedAt;
+    if (isLater || isDue) run.alarmAt = savedAt;
   }
 
   #instantiate(Class: EntityClass, run: MethodRun): Entity {

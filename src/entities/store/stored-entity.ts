@@ -81,7 +81,7 @@ export class StoredEntity {
   alarm: Alarm | undefined;
   /** The number of the latest alarm, which may have ended or may not be saved yet. */
   alarmNumber = 0;
-  /** The time that `onActivate` has set while the alarm was due. It takes effect when that alarm runs. */
+  /** A time after the alarm's that `onActivate` has set. It takes effect when that alarm runs. */
   nextAlarmAt: number | undefined;
   /** This is created on first use, because most entities have no alarm. */
   alarmIds: AlarmIds | undefined;
