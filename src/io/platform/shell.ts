@@ -14,6 +14,12 @@ export function spawnShell(command: string, options: Pick<SpawnOptions, 'env' | 
   return spawn('/bin/sh', ['-c', command], { ...options, env, detached: true });
 }
 
+/** Returns the variables whose values the shell would parse as part of the command. Only `cmd.exe` does that. */
+export function expandedVariables(command: string): string[] {
+  if (process.platform !== 'win32') return [];
+  return [...command.toUpperCase().matchAll(/%(\w+)(?=[%:])/g)].map(([, name]) => name as string);
+}
+
 /**
  * Kills a shell created by {@link spawnShell} and the processes that it started. Returns the error if the kill fails.
  * The system reports EPERM for another user's processes, and macOS also reports it for a group whose processes have

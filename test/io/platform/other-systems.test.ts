@@ -175,6 +175,16 @@ describe('process handling on Windows', () => {
     assert.equal(kill.mock.callCount(), 1);
   });
 
+  it('refuses an event handler whose command would contain the name of an event or a query', () => {
+    const resolve = (eventHandler: string) => resolveNodeConfig({ interface: '127.0.0.1', eventHandler });
+    const unsafe = ['user=log.exe %SERF_USER_EVENT%', 'log.exe %TEMP% "%serf_query_name:~0,8%"'];
+    simulate('linux');
+    for (const handler of unsafe) assert.equal(resolve(handler).eventHandlers.length, 1);
+    simulate('win32');
+    for (const handler of unsafe) assert.throws(() => resolve(handler), /would let the sender inject a command/);
+    assert.equal(resolve('log.exe %SERF_EVENT% SERF_USER_EVENT').eventHandlers.length, 1);
+  });
+
   for (const [event, argument] of [['SIGINT'], ['SIGBREAK'], ['SIGHUP'], ['message', 'shutdown']] as const)
     it(`stops gracefully on ${argument ?? event}`, async () => {
       simulate('win32');
