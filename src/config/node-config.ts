@@ -49,7 +49,7 @@ import { type GossipTuning, gossipTuning, type GossipTuningValues, tuningProblem
 import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
 import { exposureWarning, gossipKeyWarning, gossipProblems, securityProblems } from './options/security.ts';
 import { type SerfRpcConfig, toSerfRpcConfig, serfRpcProblems } from './options/serf-agent.ts';
-import { LEASE_MS, RELEASE_TIMEOUT_MS, releaseTimeWarning, toRaftConfig, toShardingConfig } from './options/shards.ts';
+import { LEASE_MS, toRaftConfig, toShardingConfig } from './options/shards.ts';
 import { storageProblems } from './options/storage.ts';
 import { tagProblems } from './options/tags.ts';
 import { etcdTlsProblems } from './options/etcd-tls.ts';
@@ -108,8 +108,6 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   readonly ackTimeoutMs: number;
   /** If it is absent or 0, a release has 80% of `ackTimeoutMs`. */
   readonly releaseTimeoutMs?: number;
-  /** Whether `ackTimeout` was set without `releaseTimeout`. */
-  readonly isReleaseTimeoutImplied?: boolean;
   readonly flapHoldMs: number;
   readonly restartGraceMs: number;
   /** The settings for a standalone etcd, or undefined if the nodes run Raft themselves. */
@@ -171,15 +169,13 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   }
   const on: HostInterface =
     typeof chosen === 'string' ? { name: undefined, address: '127.0.0.1', chosenBy: 'loopback' } : chosen;
-  const releaseTimeout = values.releaseTimeout ?? ((options.ackTimeout ?? undefined) === undefined ? undefined : 0);
   const isTimingAdaptive = values.lease === undefined && (options.raftProfile ?? undefined) === undefined;
   const httpsUrl = httpsListenUrl(given);
   const config = {
-    ...complete({ ...values, releaseTimeout }, on, { host, kind: kindOf(values, options) }),
+    ...complete(values, on, { host, kind: kindOf(values, options) }),
     ...(httpsUrl !== undefined && { httpsUrl }),
     isTimingAdaptive,
     ...(isTimingAdaptive && { leaseMs: DEFAULT_TIMING.leaseMs }),
-    ...(releaseTimeout !== values.releaseTimeout && { isReleaseTimeoutImplied: true }),
   };
   problems.push(...crossOptionProblems(config, values, placeOf, nameOf));
   if (problems.length > 0) throw new ConfigError(problems);
@@ -204,7 +200,6 @@ export function configWarnings(
     ownNameWarning(config, isOwnName),
     quotaWarning(config.quotaBackendBytes, memoryLimit()),
     requestSizeWarning(config),
-    releaseTimeWarning(config),
   ];
   return [...others.filter((text) => text !== undefined), ...shardingWarnings];
 }
@@ -243,7 +238,7 @@ function complete(
     dataRoot: host.stateHome,
     leaseMs: values.lease ?? LEASE_MS[values.raftProfile],
     ackTimeoutMs: values.ackTimeout,
-    releaseTimeoutMs: values.releaseTimeout ?? RELEASE_TIMEOUT_MS,
+    releaseTimeoutMs: values.releaseTimeout,
     flapHoldMs: values.flapHold,
     restartGraceMs: values.restartGrace,
     etcd: kind === 'non-member' ? undefined : toEtcdConfig(values),

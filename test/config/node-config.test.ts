@@ -269,14 +269,6 @@ describe('settings', () => {
     assert.match(emptyDirectoryProblem(resolve({ role: 'non-voter' })) ?? '', /needs a cluster to join/);
   });
 
-  it('warn if ackTimeout shortens the time for a release', () => {
-    const warnings = (options: object): string =>
-      configWarnings(resolve({ interface: 'lo', ackTimeout: '2s', ...options })).join();
-    assert.match(warnings({}), /1600 ms instead of 30 s .* set release-timeout/);
-    for (const options of [{ releaseTimeout: 0 }, { releaseTimeout: '30s' }, { ackTimeout: '40s' }, { noShards: true }])
-      assert.equal(warnings(options), '');
-  });
-
   it('warn about unprotected endpoints unless they are on loopback', () => {
     assert.deepEqual(configWarnings(resolve({ interface: '127.0.0.1' })), []);
     assert.match(configWarnings(resolve({})).join(), /serf on 192\.168\.1\.5/);

@@ -18,11 +18,11 @@ function listOwned(node: FunkNode): number[] {
 }
 
 describe('a slow release', () => {
-  it('has 30 s by default, and what an explicit ackTimeout allows otherwise', () => {
-    const timeouts = [{}, { ackTimeout: 500 }, { ackTimeout: 500, releaseTimeout: '1m' }].map(
+  it('has 30 s by default, even if ackTimeout is set', () => {
+    const timeouts = [{}, { ackTimeout: 500 }, { ackTimeout: 500, releaseTimeout: '1m' }, { releaseTimeout: 0 }].map(
       (options) => resolveNodeConfig({ interface: '127.0.0.1', ...options }).releaseTimeoutMs,
     );
-    assert.deepEqual(timeouts, [30_000, 0, 60_000]);
+    assert.deepEqual(timeouts, [30_000, 30_000, 60_000, 0]);
   });
 
   it('delays only its own shards, keeps the node ready, and hands over all state', async (t) => {

@@ -1,7 +1,7 @@
 /** The options that determine how many shards a node gets, and when it gives them up. */
 import type { Complete } from '../../base/complete.ts';
 import { RAFT_PROFILES, type RaftConfig, type RaftProfile } from '../../core/raft/config.ts';
-import { RELEASE_SHARE, type ShardingConfig, shardingConfig } from '../../core/sharding/config.ts';
+import { type ShardingConfig, shardingConfig } from '../../core/sharding/config.ts';
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shards/shard-settings.ts';
 import { TIMING_PROFILES } from '../../model/cluster/timing.ts';
 import { DEFAULT_TIMING } from '../../model/cluster/timing-steps.ts';
@@ -37,14 +37,13 @@ export interface ShardOptions {
   readonly noShards?: boolean | undefined;
   /**
    * How long the leader waits for a node to respond to a shard move. A node that takes longer loses its lease and all
-   * its shards. If you set it without `releaseTimeout`, the application has 80% of this time to release shards. Accepts
-   * milliseconds or a duration string, from 50 ms to 1 min. Default: 500 ms.
+   * its shards. Accepts milliseconds or a duration string, from 50 ms to 1 min. Default: 500 ms.
    */
   readonly ackTimeout?: DurationOption | undefined;
   /**
    * How long the application may take to release shards that are moving. The node keeps its lease and its other shards
    * in the meantime, and loses them if the application takes longer. It is never less than 80% of `ackTimeout`. Accepts
-   * milliseconds or a duration string, from 0 to 10 min. Default: 30 s, or 80% of `ackTimeout` if that is set.
+   * milliseconds or a duration string, from 0 to 10 min. Default: 30 s.
    */
   readonly releaseTimeout?: DurationOption | undefined;
   /**
@@ -70,8 +69,7 @@ export interface ShardValues {
   readonly clockDrift: number;
   readonly noShards: boolean;
   readonly ackTimeout: number;
-  /** If undefined, the default depends on whether `ackTimeout` was set. */
-  readonly releaseTimeout: number | undefined;
+  readonly releaseTimeout: number;
   readonly flapHold: number;
   readonly restartGrace: number;
 }
@@ -84,9 +82,6 @@ export const LEASE_MS: Readonly<Record<RaftProfile, number>> = {
   fast: TIMING_PROFILES.fast.leaseMs,
   steady: TIMING_PROFILES.steady.leaseMs,
 };
-
-/** The default for `--release-timeout`, unless `--ack-timeout` is set. */
-export const RELEASE_TIMEOUT_MS = 30_000;
 
 export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   shards: countOption([1, 65_535], DEFAULT_SHARD_COUNT, {
@@ -124,14 +119,11 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   noShards: switchOption(false, { group: 'Shards', text: 'do not assign shards to this node' }),
   ackTimeout: durationOption([50, 60_000], 500, {
     group: 'Shards',
-    text: 'how long the leader waits for a node to respond to a shard move; a node that takes longer loses its lease and all its shards. If it is set without --release-timeout, it also limits the release. A long lease can extend it to half the lease, up to 3s',
+    text: 'how long the leader waits for a node to respond to a shard move; a node that takes longer loses its lease and all its shards. A long lease can extend it to half the lease, up to 3s',
   }),
-  releaseTimeout: option(duration(0, 600_000).optional(), {
+  releaseTimeout: durationOption([0, 600_000], 30_000, {
     group: 'Shards',
     text: "how long a node's application may take to release shards that are moving, while the node keeps its lease and its other shards; it is never less than 80% of --ack-timeout",
-    expected: 'a duration from 0ms to 10m',
-    valueName: 'duration',
-    fallback: '30s, or 80% of --ack-timeout if that is set',
   }),
   flapHold: durationOption([0, 600_000], 5_000, {
     group: 'Shards',
@@ -142,14 +134,6 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
     text: "how long to reserve a node's shards after a graceful shutdown, so that they do not move during a quick restart. Requests for those shards wait in the meantime. If set to 0ms, other nodes take over the shards before the node stops",
   }),
 };
-
-/** Returns a warning if `--ack-timeout` has shortened the time for a release, which is rarely intended. */
-export function releaseTimeWarning(config: NodeConfig): string | undefined {
-  const releaseMs = Math.round(RELEASE_SHARE * config.ackTimeoutMs);
-  if (config.isReleaseTimeoutImplied !== true || !config.wantsShards || releaseMs >= RELEASE_TIMEOUT_MS)
-    return undefined;
-  return `ack-timeout is set without release-timeout, so the application has ${releaseMs} ms instead of ${RELEASE_TIMEOUT_MS / 1_000} s to release its shards: set release-timeout (releaseTimeout) as well`;
-}
 
 /** The Raft settings that no option sets. */
 type InternalRaftSetting =
