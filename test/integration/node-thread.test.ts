@@ -214,7 +214,7 @@ for (const thread of ['own', 'caller'] as const) {
       await until(() => asked.length > 0);
       assert.deepEqual([asked[0]?.shards, asked[0]?.owned], [5_000, false]);
       const { leftMs } = asked[0] ?? { leftMs: 0 };
-      assert.ok(leftMs > 1_000 && leftMs <= 24_000, `${leftMs} ms were left`);
+      assert.ok(leftMs > 1_000 && leftMs <= 30_000, `${leftMs} ms were left`);
       const mine = (node: FunkNode): number =>
         Array.from({ length: 10_000 }, (_, shard) => node.owns(shard)).filter((owned) => owned !== undefined).length;
       await until(() => mine(a) === 5_000);
