@@ -28,11 +28,12 @@ const HOOKS: Readonly<Record<string, FunkNodeHooks>> = {
 };
 const dataDir = join(tempDir('failing-node'), 'data');
 const node = new FunkNode({ bootstrap: true, interface: '127.0.0.1', shards: 8, dataDir }, HOOKS[application]);
-node.subscribe(async (event) => {
+node.subscribe((event) => {
   if (event.kind !== 'stopped' || application !== 'listener that exits') return;
-  await sleep(500);
-  console.log('cleaned up');
-  process.exit(event.exitCode);
+  setTimeout(() => {
+    console.log('cleaned up');
+    process.exit(event.exitCode);
+  }, 500);
 });
 await node.start();
 await node.ready();
