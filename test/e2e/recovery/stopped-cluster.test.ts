@@ -158,7 +158,7 @@ describe('a cluster that was replaced', { skip: skipWithoutNamespaces() || skipW
         await site.expectEtcdctl(LOST, 'get app/color', /^Error/m, 1);
         await site.expectEtcdctl(LOST, 'get app/color --consistency=s', /^old$/m);
         await site.expectEtcdctl([2], 'endpoint status', SUPERSEDED);
-        await site.expectEtcdctl([2], 'snapshot save stopped.db', /saved/);
+        await site.expectEtcdctl([2], 'snapshot save stopped.db', /no backup was taken/, 5);
         for (const build of builds) await expectStaleService(site, 2, build);
         await rechecked;
 
