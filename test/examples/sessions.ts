@@ -577,6 +577,11 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
     block: 'proxy_pass',
     because: 'test/e2e/management/standard-clients.test.ts runs it',
   },
+  {
+    page: 'docs/reference/network.md',
+    block: 'kv get color',
+    because: 'it needs a second machine; test/e2e/security/protected-mode.test.ts runs it',
+  },
   { page: 'docs/internals/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
   { page: 'docs/internals/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
   {
