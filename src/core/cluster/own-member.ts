@@ -150,11 +150,11 @@ export class OwnMember {
       voters: configuration.voters.length,
       learners: configuration.learners.length,
       // Entries that have not been applied yet may contain keys.
-      hasKeys: lastIndex > state.appliedIndex || !state.isStoreUnused || sharding.settings.version > 0,
+      hasKeys: lastIndex > state.appliedIndex || !state.isStoreEmpty || sharding.settings.version > 0,
       contents: this.#context.boundary.own.contents,
       mapIndex: map?.version ?? 0,
       highestEpoch: map?.committedAt ?? 0,
-      revision: state.isStoreUnused ? 0 : state.kv.revision,
+      revision: state.isStoreEmpty ? 0 : state.kv.revision,
       // If there is no map yet, the first one will be committed after the current end of the log.
       lowestEpoch:
         map?.epochs.reduce((least, epoch) => Math.min(least, epoch), map.committedAt) ??

@@ -75,6 +75,12 @@ export class Auth {
     return this.#revision > FIRST_REVISION;
   }
 
+  /** Whether it has nothing but the `root` user without a password, which a secured cluster creates automatically. */
+  get hasOnlyRoot(): boolean {
+    const hasOthers = this.#users.size + this.#roles.size + this.#tokens.size + this.#shutOut.length > 1;
+    return !hasOthers && this.#caRotation === undefined && this.#users.get(ROOT)?.passwordHash === '';
+  }
+
   /** The checksum of the whole auth state. */
   get sum(): number {
     return this.#sum;

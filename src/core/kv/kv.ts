@@ -196,6 +196,12 @@ export class Kv {
     return this.#timeMs === 0 && this.#keys.revision === revision;
   }
 
+  /** Whether the store has been secured, and has received nothing else. */
+  get hasOnlyRoot(): boolean {
+    const keys = this.#keys;
+    return this.#auth.hasOnlyRoot && keys.revision === keys.firstRevision && keys.leases.size === 0;
+  }
+
   /** Returns how long the least recently used session has been idle at `nowMs`, or 0 if there are no sessions. */
   idleMs(nowMs: number): number {
     const oldest = this.#sessions.oldestActiveMs;

@@ -312,3 +312,30 @@ it('does not replace the certificates of a cluster that was secured without a se
   await assert.rejects(cluster.restart('n1', { secret: newSecret() }), /was secured without a secret/);
   await (await cluster.restart('n1', {})).ready(CALL);
 });
+
+it('a cluster that has only its root user dissolves into one with the same secret', async () => {
+  const secret = newSecret();
+  const options = { clusterName: freshClusterName(), interface: '127.0.0.1', bootstrap: true, secret };
+  let securedCount = 0;
+  const logger: Logger = {
+    log: (_level, event) => void (securedCount += Number(event === 'secured')),
+    child: () => logger,
+  };
+  await using kept = new FunkNode({ ...options, dataDir: tempDir('kept') }, { logger });
+  await using empty = new FunkNode({ ...options, dataDir: tempDir('empty') }, { logger });
+  await Promise.all([kept.start(), empty.start()]);
+  await until('both clusters are secured', () => securedCount === 2, E2E_TIMEOUT_MS);
+  await kept.kv.put('order', 'paid', CALL);
+
+  await empty.handle.join(kept.view().members.map(({ address }) => address));
+  const hasMoved = (): boolean => empty.view().clusterId === kept.view().clusterId && empty.state === 'Operational';
+  await until('the empty cluster has dissolved', hasMoved, E2E_TIMEOUT_MS);
+  const address = empty.endpoints(MANAGEMENT).get(empty.id);
+  assert.ok(address !== undefined);
+  await using kv = await connectKv(`${address.host}:${address.port}`, { credentials: secretCredentials(secret) });
+  assert.equal((await kv.get('order', CALL))?.text, 'paid');
+  await assert.rejects(async () => {
+    await using stranger = await connectKv(`${address.host}:${address.port}`);
+    await stranger.get('order', CALL);
+  }, /secured cluster/);
+});

@@ -161,7 +161,7 @@ export class OwnStatus implements OwnCluster {
 
   #hasAppliedData(): boolean {
     const { replica, shardingDriver } = this.#context.ownMember;
-    return !replica.state.isStoreUnused || shardingDriver.sharding.settings.version > 0;
+    return !replica.state.isStoreEmpty || shardingDriver.sharding.settings.version > 0;
   }
 
   #modeFromLog(profile: ClusterProfile | undefined): MergeMode {

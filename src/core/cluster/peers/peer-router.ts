@@ -208,7 +208,7 @@ export class PeerRouter {
       if (replica.knownLeader(self, now).leader === undefined) return;
       const voters = replica.configuration.voters.length;
       respond(
-        { kind: 'description', clusterId: replica.clusterId, voters, isEmpty: replica.state.isStoreUnused },
+        { kind: 'description', clusterId: replica.clusterId, voters, isEmpty: replica.state.isStoreEmpty },
         effects,
       );
     } else if (request.subject === 'claim') {

@@ -165,6 +165,11 @@ export class ReplicatedState {
     return this.kv.isUntouched || this.kv.isUntouchedAt(floorsAt(this.#creation?.createdMs ?? 0).revision);
   }
 
+  /** Whether the cluster can be dissolved without losing anything that users have stored. */
+  get isStoreEmpty(): boolean {
+    return this.isStoreUnused || this.kv.hasOnlyRoot;
+  }
+
   /** The lowest epoch that a shard map can assign, or 0 if the log index alone determines it. */
   get epochFloor(): LogIndex {
     return this.#floors?.epoch ?? NO_INDEX;
