@@ -27,7 +27,7 @@ import { isNodeFull } from './busy-nodes.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
 import { identifyNode } from './node-identity.ts';
-import { hasNeverConnected, isSettingUp } from '../io/channels/channel.ts';
+import { hasNeverConnected, isSettingUp, wasTurnedAway } from '../io/channels/channel.ts';
 import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { KV_CHANNEL_OPTIONS, REQUEST_BYTES_MAX } from '../api/management/grpc-options.ts';
@@ -227,9 +227,11 @@ class KvStream implements Disposable {
     if (isNodeFull(error)) return this.#abandon(connection, error.message, new BusyError(status.details));
     const refusal = toAuthError(status);
     const isTlsError = refusal?.status === 'UNAUTHENTICATED' || /certificate|issuer/i.test(status.details);
-    const problem = isTlsError
-      ? await credentialProblem(connection.at, this.#credentials.value, status.details)
-      : undefined;
+    // A secured node closes a connection without TLS.
+    const problem =
+      isTlsError || wasTurnedAway(connection.client)
+        ? await credentialProblem(connection.at, this.#credentials.value, status.details)
+        : undefined;
     this.#abandon(connection, error.message, problem ?? refusal);
   }
 

@@ -8,6 +8,8 @@ import { NodeRun, scratchFolder } from './program-runs.ts';
 import { releasedBuildOrSkip } from './released-build.ts';
 
 const WAIT_MS = 120_000;
+/** Without this, older nodes cannot read a new cluster's log. */
+const LOW_TOKENS = '--raise-tokens=false';
 
 async function start(t: TestContext, build: Build, name: string, args: readonly string[]): Promise<NodeRun> {
   const common = ['--cluster-name', `hash-${process.pid}`, '--raft-profile', 'steady', '--data-dir', scratchFolder()];
@@ -25,7 +27,7 @@ for (const role of ['voter', 'non-voter'])
   it(`a ${role} of 0.5.0 takes no shards in a murmur3 cluster until it is upgraded`, async (t) => {
     const released = releasedBuildOrSkip(t, '0.5.0');
     if (released === undefined) return;
-    const fresh = await start(t, openBuild(ROOT), 'new', ['--bootstrap']);
+    const fresh = await start(t, openBuild(ROOT), 'new', ['--bootstrap', LOW_TOKENS]);
     await fresh.ready();
     const args = ['--join', fresh.gossip, '--role', role];
     const old = await start(t, released, 'old', args);
@@ -43,7 +45,7 @@ for (const role of ['voter', 'non-voter'])
 it('a cluster that was created with --shard-hash crc64 can be downgraded', async (t) => {
   const released = releasedBuildOrSkip(t, '0.5.0');
   if (released === undefined) return;
-  const fresh = await start(t, openBuild(ROOT), 'new', ['--bootstrap', '--shard-hash', 'crc64']);
+  const fresh = await start(t, openBuild(ROOT), 'new', ['--bootstrap', '--shard-hash', 'crc64', LOW_TOKENS]);
   await fresh.ready();
   const old = await start(t, released, 'old', ['--join', fresh.gossip]);
   await until('the older node has shards', async () => (await ownersAt(fresh)) === 'new,old', WAIT_MS);

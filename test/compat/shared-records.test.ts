@@ -71,7 +71,7 @@ it('version 0.6.0 keeps an entity whose results are due to be dropped, and its o
     ...(await importEntry<typeof entitiesApi>(build, './entities')),
   };
   const newer = { ...nodeApi, ...entitiesApi };
-  const options = { ...OPTIONS, clusterName: freshClusterName(), dataDir: tempDir('records') };
+  const options = { ...OPTIONS, clusterName: freshClusterName(), dataDir: tempDir('records'), raiseTokens: false };
   const errors: unknown[] = [];
   const open = async ({ FunkNode, Entity, entities }: typeof newer) => {
     class Cart extends Entity {

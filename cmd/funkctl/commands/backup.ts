@@ -1,9 +1,11 @@
 /** `funkctl backup`: saves the replicated state to a checksummed file. */
 import type { ManagementClient } from '../../../src/client.ts';
 import { type BackupSummary, storeInParts } from '../../../src/io/storage/backup-store.ts';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { staleBackupText } from '../../../src/model/text/recovery-advice.ts';
 import { withReplica } from '../any-node.ts';
-import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
+import { isLeaderless } from '../connection.ts';
+import { EXIT_REFUSED, ExitError, exitCodeOf } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine } from '../output.ts';
 
@@ -32,6 +34,10 @@ async function save(
   try {
     const pieces = client.backup({ signal: aborter.signal, stale });
     return await storeInParts(file, pieces, stale ? undefined : requireLeader);
+  } catch (error) {
+    // The usual explanation for a missing leader would replace this message, which names `--stale`.
+    if (!isLeaderless(error)) throw error;
+    throw new ExitError(exitCodeOf(error), printable(errorMessage(error)), { cause: error });
   } finally {
     process.off('SIGINT', onInterrupt).off('SIGTERM', onInterrupt);
   }

@@ -13,7 +13,7 @@ import type { Steps, Work } from '../../base/steps.ts';
 import { withLazyArray } from '../../model/kv/item-list.ts';
 import type { KeyValue, KvEvent, Revision } from '../../model/kv/kv.ts';
 import type { WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
-import { isBeforeCreation, type Keyspace } from './keyspace.ts';
+import { FIRST_REVISION, isBeforeCreation, type Keyspace } from './keyspace.ts';
 import type { WatchId, WatchOutput } from './messages.ts';
 import { EVENTS, PackedList } from './packed-list.ts';
 import type { StoredEvent } from './stored-event.ts';
@@ -126,7 +126,9 @@ export class Watchers {
     const watch: Watch = { id, group: this.#groups.join(request), state: 'paused', next };
     this.#watches.set(id, watch);
     const { compacted, firstRevision } = this.#keys();
-    if (isBeforeCreation(next, firstRevision)) this.#endAsCompacted([id], Math.max(compacted, firstRevision));
+    // A watch from revision 2, which is etcd's first write, cannot have seen any keys either.
+    const isResumed = next > FIRST_REVISION + 1 && isBeforeCreation(next, firstRevision);
+    if (isResumed) this.#endAsCompacted([id], Math.max(compacted, firstRevision));
     else this.#activate(watch);
   }
 

@@ -45,8 +45,9 @@ class Site extends Lan {
     return this.nodes.get(at) as SpawnedProcess;
   }
 
-  async startProduction(build: Build = BUILD): Promise<void> {
-    await logs(this.launch(1, ['--bootstrap', ...(this.#isSecured ? ['--secure'] : [])], build), /state Operational/);
+  async startProduction(build: Build = BUILD, extra: readonly string[] = []): Promise<void> {
+    const first = ['--bootstrap', ...extra, ...(this.#isSecured ? ['--secure'] : [])];
+    await logs(this.launch(1, first, build), /state Operational/);
     const token = this.#isSecured ? ['--token', ...(await this.expect(1, 'token create', /fnk1-\S+/))] : [];
     await Promise.all([2, 3, NON_VOTER].map((at) => logs(this.launch(at, token, build), /state Operational/)));
     await this.expect(1, 'check', /1 of 3 voters can fail/);
@@ -126,7 +127,8 @@ describe('a restore drill', { skip: skipWithoutNamespaces() }, () => {
       const released = releasedBuildOrSkip(t, '0.8.0');
       if (released === undefined) return;
       await using site = new Site('--zeroconf', false);
-      await site.startProduction(older === 'production' ? released : BUILD);
+      if (older === 'production') await site.startProduction(released);
+      else await site.startProduction(BUILD, ['--raise-tokens=false']);
       await site.startCopy([], older === 'production' ? BUILD : released);
       await sleep(OUTAGE_MS / 2);
       await site.run(1, 'funkctl', 'kv', 'put', 'color', 'red');

@@ -92,6 +92,7 @@ describe('a cluster that is created again', () => {
     for (const machine of [first, simulation.addMachine('non-voter')]) simulation.start(machine);
     whole(simulation, 'the newcomer', 20_000);
     for (const machine of simulation.machines) assert.deepEqual(keysSince(simulation, machine), keys);
+    assert.deepEqual(keysSince(simulation, first, 2), keys);
     assert.equal(valueIn(callStore(simulation, first, store(getOperation('key-0', 1)))), undefined);
     assert.equal(
       describeOutcome(callStore(simulation, first, { kind: 'compact', revision: revisions[5] ?? 0 })),
