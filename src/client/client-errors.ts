@@ -8,15 +8,15 @@ export class UnreachableError extends FunkError {
   readonly code = 'FUNK_UNREACHABLE';
 }
 
+export const UNSET_SECRET = 'if the cluster is unsecured, unset FUNKNODE_SECRET';
+
 /** The server accepted the connection, and closed it without sending anything. */
 export class TurnedAwayError extends UnreachableError {
   constructor(address: string, cause: unknown, { hasSecret = false }: { readonly hasSecret?: boolean } = {}) {
     super(
       `cannot connect to ${address}: it closed the connection without responding, as a node does at its connection ` +
         'limit; try another node, or see funknode_node_connections in its metrics' +
-        (hasSecret
-          ? '. An unsecured node does the same to a client with a secret: if it is one, unset FUNKNODE_SECRET'
-          : ''),
+        (hasSecret ? `. An unsecured node does the same to a client with a secret: ${UNSET_SECRET}` : ''),
       { cause },
     );
     this.name = 'UnreachableError';

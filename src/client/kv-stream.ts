@@ -25,7 +25,13 @@ import { type ClusterCredentials, authorizationMetadata } from './client-options
 import { credentialProblem } from './credential-problem.ts';
 import { isNodeFull } from './busy-nodes.ts';
 import { CurrentCredentials } from './current-credentials.ts';
-import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
+import {
+  CallRefusedError,
+  InvalidEndpointError,
+  TimedOutError,
+  UnreachableError,
+  UNSET_SECRET,
+} from './client-errors.ts';
 import { identifyNode } from './node-identity.ts';
 import { hasNeverConnected, isSettingUp, wasTurnedAway } from '../io/channels/channel.ts';
 import { HomeCluster } from '../io/channels/home-cluster.ts';
@@ -35,7 +41,7 @@ import { fromKvResponseMessage } from '../api/management/kv-replies.ts';
 import { toKvRequestMessage } from '../api/management/kv-requests.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import { loadProtos, type Protos } from '../api/management/protos.ts';
-import { defaultCredentials } from './secret-credentials.ts';
+import { defaultCredentials, isFromSecret } from './secret-credentials.ts';
 
 /** The maximum encoded size of a protobuf field tag plus a numeric value. */
 const FIELD_BYTES_MAX = 12;
@@ -227,12 +233,14 @@ class KvStream implements Disposable {
     if (isNodeFull(error)) return this.#abandon(connection, error.message, new BusyError(status.details));
     const refusal = toAuthError(status);
     const isTlsError = refusal?.status === 'UNAUTHENTICATED' || /certificate|issuer/i.test(status.details);
-    // A secured node closes a connection without TLS.
+    // A secured node closes a connection without TLS, and an unsecured node closes one with TLS.
+    const isTurnedAway = wasTurnedAway(connection.client);
     const problem =
-      isTlsError || wasTurnedAway(connection.client)
+      isTlsError || isTurnedAway
         ? await credentialProblem(connection.at, this.#credentials.value, status.details)
         : undefined;
-    this.#abandon(connection, error.message, problem ?? refusal);
+    const advice = isTurnedAway && isFromSecret(this.#credentials.value) ? `; ${UNSET_SECRET}` : '';
+    this.#abandon(connection, error.message + advice, problem ?? refusal);
   }
 
   /** Sends the next request to the next node. */

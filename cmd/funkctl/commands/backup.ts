@@ -5,9 +5,12 @@ import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { staleBackupText } from '../../../src/model/text/recovery-advice.ts';
 import { withReplica } from '../any-node.ts';
 import { isLeaderless } from '../connection.ts';
-import { EXIT_REFUSED, ExitError, exitCodeOf } from '../exit-codes.ts';
+import { EXIT_REFUSED, EXIT_TIMED_OUT, ExitError, exitCodeOf } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine } from '../output.ts';
+import { printable, printJson, printLine, printNotice } from '../output.ts';
+
+const TIMED_OUT =
+  'timed out, so no backup was taken: raise --timeout, or run "funkctl status" to see whether the node has a leader';
 
 export async function takeBackup(file: string, stale: boolean, options: GlobalOptions): Promise<void> {
   const backup = await withReplica(options, (client) => save(client, file, stale, options));
@@ -17,6 +20,7 @@ export async function takeBackup(file: string, stale: boolean, options: GlobalOp
   printLine(
     `${printable(file)}: ${size} from node ${printable(backup.takenBy)}, through index ${index} of term ${term}`,
   );
+  if (stale) printNotice('this backup may lack acknowledged writes, because of --stale');
 }
 
 /** Turns an interrupt into an error, so that the unfinished file is deleted. */
@@ -30,7 +34,7 @@ async function save(
   const onInterrupt = (): void => aborter.abort(new ExitError(EXIT_REFUSED, 'interrupted, so no backup was taken'));
   process.once('SIGINT', onInterrupt).once('SIGTERM', onInterrupt);
   const timeout = AbortSignal.timeout(timeoutMs);
-  timeout.addEventListener('abort', () => aborter.abort(timeout.reason));
+  timeout.addEventListener('abort', () => aborter.abort(new ExitError(EXIT_TIMED_OUT, TIMED_OUT)));
   try {
     const pieces = client.backup({ signal: aborter.signal, stale });
     return await storeInParts(file, pieces, stale ? undefined : requireLeader);

@@ -285,7 +285,7 @@ export async function configureShards(change: ShardSettingsChange, options: Glob
   printSettings(settings);
   if (change.resize?.kind === 'begin')
     printLine(
-      'Applications now get the shards of both sets. To switch the keys over, run funkctl shards resize --done.',
+      'Applications that prepare for a resize now get the new shards too. To switch the keys over, run funkctl shards resize --done.',
     );
 }
 
@@ -330,7 +330,7 @@ function printSettings(settings: ShardSettingsAnswer, shardHash?: string): void 
     ['Pinned', rules(settings.pins)],
     ['Avoided', rules(settings.avoided)],
     ['Excluded nodes', listed(settings.excluded.map(printable))],
-    ['Shard count', settings.nextShardCount === 0 ? 'unchanged' : `resizing to ${settings.nextShardCount}`],
+    ['Shard count', settings.nextShardCount === 0 ? 'no resize in progress' : `resizing to ${settings.nextShardCount}`],
     ...(shardHash === undefined ? [] : [['Shard hash', printable(shardHash)] satisfies [string, string]]),
     ['Version', String(settings.version)],
   ]);

@@ -8,7 +8,10 @@ export class UnknownCallerError extends FunkError {
   readonly code = 'FUNK_UNKNOWN_CALLER';
 }
 
-/** The caller does not have the required permission, or protected mode does not trust its address. */
+/**
+ * The caller does not have the required permission, or protected mode does not trust its address. A remote client gets
+ * it as the `reason` of a `CallRefusedError`.
+ */
 export class ForbiddenError extends FunkError {
   readonly code = 'FUNK_FORBIDDEN';
 }

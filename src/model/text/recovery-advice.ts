@@ -7,6 +7,7 @@ export const REJOIN_ADVICE: string =
 export function staleBackupText(node: string, reason: string): string {
   return (
     `no backup was taken, because node ${node} may lack acknowledged writes (${reason}): ` +
-    'use another node, or run "funkctl backup --stale" to save the data that this one has'
+    'use another node, or run "funkctl backup --stale" to save the data that this one has ' +
+    '("funknode backup save" on its machine, if it has had no leader since it restarted)'
   );
 }

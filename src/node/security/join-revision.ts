@@ -39,6 +39,12 @@ export function followJoinRevision(
   for (const { tags } of handle.view().members) onAnnounced(tags);
   return (confirmed) => {
     if (isConfirmed) return;
+    const { id, leader, configuration } = handle.view();
+    // A new node that has created its own cluster may still dissolve it, and join one that has removed its ID.
+    if (stored === undefined && leader === id && configuration.voters.length === 1) {
+      if (since === undefined) renew(confirmed);
+      return;
+    }
     isConfirmed = true;
     unsubscribe();
     // A revision from before a restore, stored or announced, may be so high that no removal would reach it.

@@ -5,7 +5,8 @@
 import type * as grpc from '@grpc/grpc-js';
 import { sleep } from '../../api/abortable.ts';
 import { backoffMs } from '../../base/backoff.ts';
-import { UnreachableError } from '../../client/client-errors.ts';
+import { UnreachableError, UNSET_SECRET } from '../../client/client-errors.ts';
+import { isFromSecret } from '../../client/secret-credentials.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import { fetchPresentedNode } from '../../io/tls/presented-ca.ts';
@@ -239,6 +240,7 @@ export class EtcdCalls {
 
   #adviseTls(address: ResolvedSource, reason: string): Promise<string> | string {
     if (/ECONNREFUSED|ENOTFOUND|the attempt timed out/.test(reason)) return '';
+    if (isFromSecret(address.credentials)) return adviseSecret(reason);
     const at = performance.now();
     if (this.#advice === undefined || at - this.#advice.at >= TLS_PROBE_EVERY_MS) {
       this.#advice = { text: adviseTls(address), at };
@@ -418,8 +420,14 @@ async function adviseTls({ endpoints }: ResolvedSource): Promise<string> {
     () => false,
   );
   return isSecured
-    ? `; ${formatEndpoint(at)} requires TLS: pass credentials, or caFile, certFile and keyFile, or set FUNKNODE_SECRET and omit "http://"`
+    ? `; ${formatEndpoint(at)} requires TLS: set FUNKNODE_SECRET, or pass credentials, or caFile, certFile and keyFile. An address that starts with "http://" never uses the secret`
     : '';
+}
+
+/** Explains OpenSSL's error to a client that has a secret. */
+function adviseSecret(reason: string): string {
+  if (reason.includes('wrong version number')) return `; the server does not use TLS: ${UNSET_SECRET}`;
+  return /self-signed|unable to (get|verify)/.test(reason) ? "; the cluster does not use this client's secret" : '';
 }
 
 /** Returns the start of the error message for endpoints that do not serve the etcd API. */

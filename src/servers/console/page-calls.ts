@@ -19,7 +19,7 @@ const REQUEST_BYTES_MAX = 64 * 1024;
 const REQUEST_DEPTH_MAX = 16;
 const ALL_PERMISSIONS: readonly ManagementPermission[] = ['read', 'operate', 'admin'];
 const NO_ACTIONS =
-  'Without --secure, the cluster can only be changed from its own machines: ' +
+  'An unsecured cluster can only be changed from its own machines: ' +
   'open http://127.0.0.1 on one of them, with the same port, or tunnel to it with ssh -L';
 
 const NO_PERMISSION = 'you have read-only access to the cluster';

@@ -123,7 +123,9 @@ async function expectStaleService(site: Site, at: number, build: Build): Promise
   const isCurrent = build.root === BUILD.root;
   assert.match(await funkctl('backup', ...(isCurrent ? [] : ['--require-leader']), file), /no backup was/);
   assert.equal(existsSync(`${site.home(SURVIVOR)}/${file}`), false);
-  await funkctl('backup', ...(isCurrent ? ['--stale'] : []), file);
+  // An older funkctl cannot ask for a stale backup.
+  if (!isCurrent) return;
+  await funkctl('backup', '--stale', file);
   assert.ok(readFileSync(`${site.home(SURVIVOR)}/${file}`).includes('app/color'));
 }
 

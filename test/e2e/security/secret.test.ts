@@ -13,7 +13,7 @@ import {
   ownShards,
   secretCredentials,
 } from '../../../src/client.ts';
-import { FunkNode, type Logger, type NodeOptions } from '../../../src/index.ts';
+import { type Endpoint, FunkNode, formatEndpoint, type Logger, type NodeOptions } from '../../../src/index.ts';
 import { coordination } from '../../../src/recipes.ts';
 import { freePort } from '../../support/ports.ts';
 import { tempDir } from '../../support/temp-dir.ts';
@@ -313,29 +313,56 @@ it('does not replace the certificates of a cluster that was secured without a se
   await (await cluster.restart('n1', {})).ready(CALL);
 });
 
-it('a cluster that has only its root user dissolves into one with the same secret', async () => {
-  const secret = newSecret();
-  const options = { clusterName: freshClusterName(), interface: '127.0.0.1', bootstrap: true, secret };
-  let securedCount = 0;
-  const logger: Logger = {
-    log: (_level, event) => void (securedCount += Number(event === 'secured')),
-    child: () => logger,
-  };
-  await using kept = new FunkNode({ ...options, dataDir: tempDir('kept') }, { logger });
-  await using empty = new FunkNode({ ...options, dataDir: tempDir('empty') }, { logger });
-  await Promise.all([kept.start(), empty.start()]);
-  await until('both clusters are secured', () => securedCount === 2, E2E_TIMEOUT_MS);
-  await kept.kv.put('order', 'paid', CALL);
+/** Starts a node that creates its own cluster, and resolves once that is secured. */
+async function startAlone(options: NodeOptions): Promise<FunkNode> {
+  let isSecured = false;
+  const logger: Logger = { log: (_level, event) => void (isSecured ||= event === 'secured'), child: () => logger };
+  const own = { interface: '127.0.0.1', bootstrap: true, dataDir: tempDir('alone') };
+  const node = new FunkNode({ ...own, ...options }, { logger });
+  await node.start();
+  await until('the cluster is secured', () => isSecured, E2E_TIMEOUT_MS);
+  return node;
+}
 
-  await empty.handle.join(kept.view().members.map(({ address }) => address));
-  const hasMoved = (): boolean => empty.view().clusterId === kept.view().clusterId && empty.state === 'Operational';
+async function joinAndDissolve(node: FunkNode, into: FunkNode): Promise<void> {
+  await node.handle.join(into.view().members.map(({ address }) => address));
+  const hasMoved = (): boolean => node.view().clusterId === into.view().clusterId && node.state === 'Operational';
   await until('the empty cluster has dissolved', hasMoved, E2E_TIMEOUT_MS);
-  const address = empty.endpoints(MANAGEMENT).get(empty.id);
-  assert.ok(address !== undefined);
-  await using kv = await connectKv(`${address.host}:${address.port}`, { credentials: secretCredentials(secret) });
-  assert.equal((await kv.get('order', CALL))?.text, 'paid');
-  await assert.rejects(async () => {
-    await using stranger = await connectKv(`${address.host}:${address.port}`);
-    await stranger.get('order', CALL);
-  }, /secured cluster/);
+}
+
+it('a cluster that has only its root user dissolves, even if the other has removed a node with its ID', async () => {
+  const options = { clusterName: freshClusterName(), secret: newSecret() };
+  await using kept = await startAlone(options);
+  await kept.kv.put('order', 'paid', CALL);
+  for (let round = 0; round < 2; round++) {
+    await using empty = await startAlone({ ...options, nodeId: 'spare' });
+    await joinAndDissolve(empty, kept);
+    assert.equal((await empty.kv.get('order', CALL))?.text, 'paid');
+    await kept.handle.removeNode(empty.id);
+  }
+});
+
+it('a client names a secret that is missing, wrong, or not needed', async () => {
+  await using secured = await startAlone({ clusterName: freshClusterName(), secret: newSecret() });
+  await using plain = new FunkNode({
+    clusterName: freshClusterName(),
+    interface: '127.0.0.1',
+    bootstrap: true,
+    inMemory: true,
+  });
+  await plain.start();
+  const other = { credentials: secretCredentials(newSecret()) };
+  const cases = [
+    [secured, {}, /set FUNKNODE_SECRET/],
+    [secured, other, /does not use this client's secret/],
+    [plain, other, /unset FUNKNODE_SECRET/],
+  ] as const;
+  const checks = cases.map(async ([node, options, cause]) => {
+    const at = (name: string): string => formatEndpoint(node.endpoints(name).get(node.id) as Endpoint);
+    await using kv = await connectKv(at(MANAGEMENT), options);
+    await assert.rejects(kv.get('order', { timeoutMs: 5_000 }), cause);
+    await using shared = coordination(at('client'), { namespace: 'shop', ...options });
+    await assert.rejects(shared.counter('orders').add(1), cause);
+  });
+  await Promise.all(checks);
 });

@@ -314,7 +314,7 @@ function expectedAdvice({ self, expect, isZeroconf, aliveOthers }: NodeStateInpu
   if (!isZeroconf) return `${more}: ${present}; start the others, or check their --join and --cluster-name`;
   const found = here.length === 1 ? `this node has found no other, and ${expect} are expected` : present;
   return (
-    `${more}: ${found}; start the others with the same --cluster-name. If they are running, the network may block ` +
-    'multicast (mDNS, UDP port 5353): list their addresses with --join'
+    `${more}: ${found}; start the others with the same --cluster-name and secret, if any. If they are running, the ` +
+    'network may block multicast (mDNS, UDP port 5353): list their addresses with --join'
   );
 }
