@@ -315,12 +315,12 @@ it('does not replace the certificates of a cluster that was secured without a se
 
 /** Starts a node that creates its own cluster, and resolves once that is secured. */
 async function startAlone(options: NodeOptions): Promise<FunkNode> {
-  let isSecured = false;
-  const logger: Logger = { log: (_level, event) => void (isSecured ||= event === 'secured'), child: () => logger };
+  const events = new Set<string>();
+  const logger: Logger = { log: (_level, event) => void events.add(event), child: () => logger };
   const own = { interface: '127.0.0.1', bootstrap: true, dataDir: tempDir('alone') };
   const node = new FunkNode({ ...own, ...options }, { logger });
   await node.start();
-  await until('the cluster is secured', () => isSecured, E2E_TIMEOUT_MS);
+  await until('the cluster is secured', () => events.has('secured'), E2E_TIMEOUT_MS);
   return node;
 }
 
