@@ -359,7 +359,7 @@ it('a client names a secret that is missing, wrong, or not needed', async () => 
   ] as const;
   const checks = cases.map(async ([node, options, cause]) => {
     const at = (name: string): string => formatEndpoint(node.endpoints(name).get(node.id) as Endpoint);
-    await using kv = await connectKv(at(MANAGEMENT), options);
+    await using kv = connectKv(at(MANAGEMENT), options);
     await assert.rejects(kv.get('order', { timeoutMs: 5_000 }), cause);
     await using shared = coordination(at('client'), { namespace: 'shop', ...options });
     await assert.rejects(shared.counter('orders').add(1), cause);
