@@ -123,6 +123,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
 
   connectKv: [['endpoints', '127.0.0.1:9', 'text array'], options],
   logIn: [['endpoint', '127.0.0.1:9', 'text'], ['token', 'x', 'text'], options],
+  secretCredentials: [['secret', 'x'.repeat(32), 'text']],
   readCredential: [['path', '/nowhere/file', 'text']],
   connectManagement: [['endpoint', '127.0.0.1:9', 'text'], options],
   ownShards: [['address', '127.0.0.1:9', 'text'], ['hooks', {}, 'undefined object'], options],

@@ -6,6 +6,7 @@
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { parseCertificateIdentity } from '../../io/tls/identity-directory.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
+import { nodeIdOf } from '../../model/ids.ts';
 import { announcedCertificate } from '../../model/security/node-certificate.ts';
 import type { CertificateRenewal } from './certificate-renewal.ts';
 
@@ -14,7 +15,8 @@ const SINCE_MAX: number = 10 ** 15 - 1;
 
 /**
  * Follows the announced revisions until the returned function is called with one that a leader has confirmed to this
- * node. From then on, the certificate's `since` never rises, so that a later removal revokes it.
+ * node. From then on, the certificate's `since` never rises, so that a later removal revokes it. The exception is a
+ * cluster's only voter, which cannot have been removed, and may still dissolve its cluster to join another.
  */
 export function followJoinRevision(
   handle: Pick<NodeHandle, 'view' | 'subscribe'>,
@@ -28,26 +30,29 @@ export function followJoinRevision(
     since = revision;
     void renewal.renewSince(since);
   };
+  const isFollowing = (): boolean => {
+    const { id, isRemoved, configuration } = handle.view();
+    const isOnlyVoter = configuration.voters.map(nodeIdOf).join() === id;
+    return stored === undefined && isRemoved !== true && (!isConfirmed || isOnlyVoter);
+  };
   const onAnnounced = (tags: ReadonlyMap<string, string>): void => {
     const { validAt } = announcedCertificate(tags);
     const isUsable = Number.isInteger(validAt) && validAt > (since ?? 0) && validAt <= SINCE_MAX;
-    if (stored === undefined && isUsable && handle.view().isRemoved !== true) renew(validAt);
+    if (isUsable && isFollowing()) renew(validAt);
   };
-  const unsubscribe = handle.subscribe((event) => {
-    if ('member' in event) onAnnounced(event.member.tags);
-  });
-  for (const { tags } of handle.view().members) onAnnounced(tags);
+  const readMembers = (): void => {
+    for (const { tags } of handle.view().members) onAnnounced(tags);
+  };
+  if (stored === undefined)
+    handle.subscribe((event) => {
+      if ('member' in event) onAnnounced(event.member.tags);
+    });
+  readMembers();
   return (confirmed) => {
     if (isConfirmed) return;
-    const { id, leader, configuration } = handle.view();
-    // A new node that has created its own cluster may still dissolve it, and join one that has removed its ID.
-    if (stored === undefined && leader === id && configuration.voters.length === 1) {
-      if (since === undefined) renew(confirmed);
-      return;
-    }
     isConfirmed = true;
-    unsubscribe();
     // A revision from before a restore, stored or announced, may be so high that no removal would reach it.
     if (since === undefined || since > confirmed) renew(confirmed);
+    readMembers();
   };
 }
