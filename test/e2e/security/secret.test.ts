@@ -16,6 +16,7 @@ import {
 import { type Endpoint, FunkNode, formatEndpoint, type Logger, type NodeOptions } from '../../../src/index.ts';
 import { coordination } from '../../../src/recipes.ts';
 import { freePort } from '../../support/ports.ts';
+import { itInSoak } from '../../support/soak-only.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 import { E2E_TIMEOUT_MS, freshClusterName, Scratch } from '../support/node-process.ts';
@@ -204,7 +205,7 @@ it('admits every role and tokens, but no node with another secret or none', asyn
   assert.deepEqual(namesAt('n1').sort(), ['guest', ...IDS, 'non-member', 'non-voter']);
 });
 
-it('a removed node stays rejected after a restart, until it is readmitted', async () => {
+itInSoak('a removed node stays rejected after a restart, until it is readmitted', async () => {
   await using cluster = new Cluster();
   const secret = newSecret();
   await cluster.create({ secret });
@@ -218,7 +219,7 @@ it('a removed node stays rejected after a restart, until it is readmitted', asyn
   await cluster.node('n4').ready(CALL);
 });
 
-it("a machine with an empty disk takes a removed node's ID, and can be removed in turn", async () => {
+itInSoak("a machine with an empty disk takes a removed node's ID, and can be removed in turn", async () => {
   await using cluster = new Cluster();
   const secret = newSecret();
   await cluster.create({ secret });
@@ -230,28 +231,31 @@ it("a machine with an empty disk takes a removed node's ID, and can be removed i
   }
 });
 
-it('a node can be removed from a cluster with an older revision than its certificate, as after a restore', async () => {
-  const secret = newSecret();
-  const options = { secret, role: 'non-voter', dataDir: tempDir('kept') } as const;
-  for (const tokens of [10, 0]) {
-    await using cluster = new Cluster();
-    await cluster.create({ secret });
-    using admin = await cluster.admin(secret);
-    for (let count = 0; count < tokens; count++) await admin.createToken({ nodeRole: 'non-voter' });
-    // A restarted voter announces the current revision.
-    if (tokens > 0) await cluster.roll({ secret });
-    const node = await cluster.restart('n4', options);
-    await node.ready(CALL);
-    const isFromLaterRevision = (): boolean =>
-      Number(/\/n4\/(\d+)/.exec(new X509Certificate(node.tls?.cert ?? '').subjectAltName ?? '')?.[1]) >= 10;
-    if (tokens === 0) {
-      await until('the certificate is renewed', () => !isFromLaterRevision(), E2E_TIMEOUT_MS);
-      await assertRemovalRevokes(admin, node);
-    } else await until('the certificate has the revision', isFromLaterRevision, E2E_TIMEOUT_MS);
-  }
-});
+itInSoak(
+  'a node can be removed from a cluster with an older revision than its certificate, as after a restore',
+  async () => {
+    const secret = newSecret();
+    const options = { secret, role: 'non-voter', dataDir: tempDir('kept') } as const;
+    for (const tokens of [10, 0]) {
+      await using cluster = new Cluster();
+      await cluster.create({ secret });
+      using admin = await cluster.admin(secret);
+      for (let count = 0; count < tokens; count++) await admin.createToken({ nodeRole: 'non-voter' });
+      // A restarted voter announces the current revision.
+      if (tokens > 0) await cluster.roll({ secret });
+      const node = await cluster.restart('n4', options);
+      await node.ready(CALL);
+      const isFromLaterRevision = (): boolean =>
+        Number(/\/n4\/(\d+)/.exec(new X509Certificate(node.tls?.cert ?? '').subjectAltName ?? '')?.[1]) >= 10;
+      if (tokens === 0) {
+        await until('the certificate is renewed', () => !isFromLaterRevision(), E2E_TIMEOUT_MS);
+        await assertRemovalRevokes(admin, node);
+      } else await until('the certificate has the revision', isFromLaterRevision, E2E_TIMEOUT_MS);
+    }
+  },
+);
 
-it('the secret changes in three rolling restarts, after which the old one gives no access', async () => {
+itInSoak('the secret changes in three rolling restarts, after which the old one gives no access', async () => {
   await using cluster = new Cluster();
   const [old, next] = [newSecret(), newSecret()];
   await cluster.create({ secret: old });
@@ -272,7 +276,7 @@ it('the secret changes in three rolling restarts, after which the old one gives 
   await assert.rejects(cluster.restart('n1', {}), /a cluster with a secret, which this node needs at every start/);
 });
 
-it('a cluster is secured, and its secret is replaced, by stopping all nodes', async () => {
+itInSoak('a cluster is secured, and its secret is replaced, by stopping all nodes', async () => {
   await using cluster = new Cluster();
   await cluster.create({});
   await cluster.node('n1').kv.put('order', 'paid');
@@ -330,17 +334,20 @@ async function joinAndDissolve(node: FunkNode, into: FunkNode): Promise<void> {
   await until('the empty cluster has dissolved', hasMoved, E2E_TIMEOUT_MS);
 }
 
-it('a cluster that has only its root user dissolves, even if the other has removed a node with its ID', async () => {
-  const options = { clusterName: freshClusterName(), secret: newSecret() };
-  await using kept = await startAlone(options);
-  await kept.kv.put('order', 'paid', CALL);
-  for (let round = 0; round < 2; round++) {
-    await using empty = await startAlone({ ...options, nodeId: 'spare' });
-    await joinAndDissolve(empty, kept);
-    assert.equal((await empty.kv.get('order', CALL))?.text, 'paid');
-    await kept.handle.removeNode(empty.id);
-  }
-});
+itInSoak(
+  'a cluster that has only its root user dissolves, even if the other has removed a node with its ID',
+  async () => {
+    const options = { clusterName: freshClusterName(), secret: newSecret() };
+    await using kept = await startAlone(options);
+    await kept.kv.put('order', 'paid', CALL);
+    for (let round = 0; round < 2; round++) {
+      await using empty = await startAlone({ ...options, nodeId: 'spare' });
+      await joinAndDissolve(empty, kept);
+      assert.equal((await empty.kv.get('order', CALL))?.text, 'paid');
+      await kept.handle.removeNode(empty.id);
+    }
+  },
+);
 
 it('a client names a secret that is missing, wrong, or not needed', async () => {
   await using secured = await startAlone({ clusterName: freshClusterName(), secret: newSecret() });
