@@ -190,7 +190,7 @@ export class ByteWriter {
     if (value < 0x80) return this.u8(value);
     let rest = value;
     while (rest >= 0x80) {
-      this.u8((rest % 0x80) | 0x80);
+      this.u8((rest & 0x7f) | 0x80);
       rest = Math.floor(rest / 0x80);
     }
     return this.u8(rest);

@@ -105,8 +105,8 @@ export class MessageWriter {
     this.#at -= size;
     let at = this.#at;
     let rest = value;
-    // Bitwise operators work on only 32 bits.
-    for (; rest >= 0x8000_0000; rest = Math.floor(rest / 0x80)) bytes[at++] = (rest % 0x80) | 0x80;
+    // Bitwise operators keep only the low 32 bits, so they can mask a larger number, but not shift it.
+    for (; rest >= 0x8000_0000; rest = Math.floor(rest / 0x80)) bytes[at++] = (rest & 0x7f) | 0x80;
     for (; rest >= 0x80; rest >>>= 7) bytes[at++] = (rest & 0x7f) | 0x80;
     bytes[at] = rest;
   }
