@@ -138,6 +138,12 @@ export class FakeNodeHandle extends NodeHandle {
     this.reports.push(report);
   }
 
+  reportWorkload(): void {}
+
+  isReleaseHookRunning(shard: ShardId): boolean {
+    return this.ownerships.isReleaseHookRunning(shard);
+  }
+
   readonly loads: ShardLoad[] = [];
 
   reportLoad(loads: readonly ShardLoad[]): void {

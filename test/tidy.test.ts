@@ -45,6 +45,8 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   tasks: 'base model io api node',
   testing: '*',
 };
+/** The interface between a node and what is built on it names types of both sides. It imports no values. */
+const NODE_HOST = 'src/api/node-host.ts';
 /** The only files of a core that other directories may import, besides the file named after the core. */
 const CORE_ENTRIES = ['messages', 'config', 'errors'];
 
@@ -180,7 +182,7 @@ function refusal(path: string, to: string): string | undefined {
   const other = folderOf(to);
   if (mine === undefined || mine === other) return undefined;
   if (other === undefined) return 'nothing inside imports a public entry';
-  const may = MAY_IMPORT[mine] ?? '';
+  const may = path === NODE_HOST ? '*' : (MAY_IMPORT[mine] ?? '');
   if (may !== '*' && !may.split(' ').includes(other)) return `${mine}/ may not import from ${other}/`;
   const core = /^core\/(.*)/.exec(other)?.[1];
   const isEntry = core === undefined || [core, ...CORE_ENTRIES].some((name) => to === `src/${other}/${name}.ts`);

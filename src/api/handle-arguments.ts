@@ -44,6 +44,8 @@ export const HANDLE_ARGUMENTS: MethodChecks<ReadingMethods> = {
     owns: 'inside',
     released: { version: count, states: optional(listOf(fields({ shard: count, bytes }))) },
     routed: { report: routingReport },
+    reportWorkload: { report: fields({ kind: text, stats: fields({}) }) },
+    isReleaseHookRunning: { shard: count },
     reportLoad: { loads: listOf(fields({ shard: count, load: shardLoad })) },
     confirmShardMap: { node: text, version: count },
     discovered: { found: fields({ gossip: listOf(endpoint), searched: booleanValue }) },

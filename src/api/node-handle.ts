@@ -14,6 +14,7 @@ import type { NodeEvent } from '../model/node/node-event.ts';
 import type { NodeView } from '../model/node/node-view.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { RoutingReport } from '../model/workloads/routing-report.ts';
+import type { WorkloadReport } from '../model/workloads/workload-report.ts';
 import type { KeyLayout } from '../model/shards/shard-hash.ts';
 import type { ShardLoad } from '../model/shards/shard-load.ts';
 import type { Ownership, ShardState } from '../model/shards/shard-map.ts';
@@ -94,6 +95,16 @@ export abstract class NodeHandle {
    * @internal
    */
   abstract routed(report: RoutingReport): void;
+  /**
+   * Updates this node's metrics with the totals of a task set or of entities.
+   * @internal
+   */
+  abstract reportWorkload(report: WorkloadReport): void;
+  /**
+   * Returns whether `onRelease` is running for the shard, even if its ownership has ended earlier.
+   * @internal
+   */
+  abstract isReleaseHookRunning(shard: ShardId): boolean;
   /**
    * Adds to the load of shards (ownership.md PL-10). Shards that do not exist are ignored. Each call wakes up the node,
    * so collect single requests with a `LoadCounter`.

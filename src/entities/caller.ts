@@ -4,7 +4,6 @@ import { onAbort } from '../api/abortable.ts';
 import { RequestTrace } from '../routing/shared/request-trace.ts';
 import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
-import { isReleaseHeld } from '../model/shards/held-ownership.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { EntityError } from './errors.ts';
 import { Lane } from './calls/lane.ts';
@@ -83,11 +82,11 @@ export class Caller {
    * entity of another would stop the whole service until its call timed out, so that call fails early.
    */
   #watchResize(): void {
-    const { placement, timers, node } = this.#runtime;
+    const { placement, timers, nodeHost } = this.#runtime;
     if (!placement.isEndingResize || this.#closed !== undefined) return;
     this.#resizeCheck ??= timers.after(RESIZE_CHECK_MS, () => {
       this.#resizeCheck = undefined;
-      if (placement.isEndingResize && isReleaseHeld(node))
+      if (placement.isEndingResize && nodeHost.ownerships()?.isReleaseHeld() === true)
         for (const call of [...this.#pending.values()]) call.onResizeBlocked();
       this.#watchResize();
     });

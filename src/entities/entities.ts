@@ -1,5 +1,5 @@
 /** The public interface of entities. */
-import { entityServicesOf } from '../api/entity-services.ts';
+import { hostOf } from '../api/node-host.ts';
 import type { EntityCounts } from '../model/workloads/entity-counts.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import type { CallOptions } from './caller.ts';
@@ -75,7 +75,7 @@ export function entities(
   options: EntitiesOptions = {},
 ): Entities {
   checkSetup(node, classes, options);
-  const running = entityServicesOf(node).get(toSettings(options).name) as EntityRuntime | undefined;
+  const running = hostOf(node).entityServices.get(toSettings(options).name) as EntityRuntime | undefined;
   running?.update(classes, options);
   return (running ?? new EntityRuntime(node, classes, options)).app;
 }

@@ -45,7 +45,3 @@ export interface Environment {
   readonly network: EntityNetwork;
   readonly openMapSource: () => Promise<MapSource>;
 }
-
-/** The property of a node in a test cluster that holds a {@link CreateEnvironment}. */
-export const CREATE_ENVIRONMENT: unique symbol = Symbol('funknode.entities.environment');
-export type CreateEnvironment = () => Environment;

@@ -1,4 +1,5 @@
 /** The options of `entities()`, with their checks and defaults. */
+import { findHost } from '../api/node-host.ts';
 import {
   callback,
   checkCall,
@@ -71,7 +72,7 @@ export function checkSetup(
 ): void {
   checkCall(
     {
-      node: kind('a FunkNode', (value) => isObject(value) && typeof value['owns'] === 'function'),
+      node: kind('a FunkNode', (value) => findHost(value) !== undefined),
       classes: recordOf(kind('a subclass of Entity', isEntityClass)),
       options: optionFields(OPTIONS),
     },

@@ -1,7 +1,6 @@
 /** Tracks where entities live, from the node's shard map and the endpoints that other nodes publish. */
 import { type ClusterState, publishedEndpoints } from '../model/node/cluster-source.ts';
 import type { Endpoint } from '../model/endpoint.ts';
-import { heldOwnership } from '../model/shards/held-ownership.ts';
 import type { NodeView } from '../model/node/node-view.ts';
 import { shardIn } from '../model/shards/shard-hash.ts';
 import type { ShardMap } from '../model/shards/shard-map.ts';
@@ -79,7 +78,7 @@ export class Placement {
     const ownership = this.#owns(shard, map.shardCount);
     if (ownership?.epoch === epoch) return this.#tenureOf(ownership, map);
     // A request or a method that holds up the release may be waiting for this very call.
-    const held = kind === 'alarm' ? undefined : heldOwnership(this.#runtime.node, shard);
+    const held = kind === 'alarm' ? undefined : this.#runtime.nodeHost.ownerships()?.findHeld(shard);
     if (held?.epoch === epoch && this.#isReleasing(held, map.shardCount)) return this.#tenureOf(held, map);
     const known = this.#tenures.get(shard);
     if (known?.ownership.epoch !== epoch || known.ownership.signal.aborted) return MOVED;

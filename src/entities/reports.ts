@@ -2,7 +2,6 @@
 import type { CumulativeBuckets } from '../base/histogram.ts';
 import type { EntityClassStats } from '../model/workloads/entity-counts.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import { NO_ROUTING } from '../model/workloads/routing-report.ts';
 import { classOf } from './calls/messages.ts';
 import type { EntityRuntime } from './runtime.ts';
 
@@ -13,18 +12,15 @@ export function startReports(runtime: EntityRuntime): () => void {
   let reported = '';
   let timer: Timer;
   const send = (): void => {
-    const entities = runtime.app.stats();
-    const entityClasses = readClasses(runtime);
-    const entityProblem = runtime.admission.problem;
-    const text = JSON.stringify([entities, entityClasses, entityProblem]);
-    if (text !== reported)
-      runtime.node.handle.routed({
-        ...NO_ROUTING,
-        service: runtime.settings.name,
-        entities,
-        entityClasses,
-        entityProblem,
-      });
+    const { settings, app, admission, node } = runtime;
+    const stats = {
+      service: settings.name,
+      counts: app.stats(),
+      classes: readClasses(runtime),
+      problem: admission.problem,
+    };
+    const text = JSON.stringify(stats);
+    if (text !== reported) node.handle.reportWorkload({ kind: 'entities', stats });
     reported = text;
   };
   const repeat = (): void => {

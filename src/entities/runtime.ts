@@ -1,6 +1,6 @@
 /** Connects the parts of the entity runtime to a node. They reach each other through this object's fields. */
 import { applicationErrorReporter } from '../api/application-errors.ts';
-import { type EntityService, entityServicesOf } from '../api/entity-services.ts';
+import { type EntityService, hostOf, type NodeHost } from '../api/node-host.ts';
 import { InvalidArgumentError } from '../base/arguments.ts';
 import { withoutContext } from '../io/no-context.ts';
 import { SystemClock } from '../io/system-clock.ts';
@@ -22,7 +22,7 @@ import { ClusterStore } from './store/cluster-store.ts';
 import { containCrashes } from './hosting/containment.ts';
 import type { Entities } from './entities.ts';
 import type { EntityClass } from './entity.ts';
-import { CREATE_ENVIRONMENT, type CreateEnvironment, type EntityNetwork, type MapSource } from './environment.ts';
+import type { EntityNetwork, MapSource } from './environment.ts';
 import { EntityError } from './errors.ts';
 import { Host } from './hosting/host.ts';
 import { Links } from './calls/links.ts';
@@ -35,7 +35,6 @@ import { PublicEntities } from './public-entities.ts';
 import { startReports } from './reports.ts';
 import { type EntityStore, WriteBatcher } from './store/store.ts';
 import { TcpNetwork } from './calls/tcp-network.ts';
-import { taskHostOf } from '../api/task-host.ts';
 import { Warnings } from './warnings.ts';
 
 const CLOCK = new SystemClock();
@@ -46,6 +45,7 @@ const LEADER_POLL_MS = 250;
 
 export class EntityRuntime implements EntityService {
   readonly node: FunkNode;
+  readonly nodeHost: NodeHost;
   /** Whether the node can own shards. Otherwise, it only makes calls, and needs no store. */
   readonly isHost: boolean;
   settings: Settings;
@@ -93,6 +93,7 @@ export class EntityRuntime implements EntityService {
     wrapStore: (store: EntityStore) => EntityStore = (store) => store,
   ) {
     this.node = node;
+    this.nodeHost = hostOf(node);
     this.isHost = node.config.wantsShards;
     this.#options = options;
     this.settings = toSettings(options);
@@ -101,11 +102,10 @@ export class EntityRuntime implements EntityService {
     this.clusterStore = new ClusterStore(node.kv, name);
     this.database = postgres === undefined || !this.isHost ? undefined : new PostgresStore(postgres, name);
     this.store = wrapStore(this.database ?? this.clusterStore);
-    const simulated = (Reflect.get(node, CREATE_ENVIRONMENT) as CreateEnvironment | undefined)?.();
+    const simulated = this.nodeHost.simulation?.createEntityEnvironment();
     this.timers = simulated?.timers ?? SYSTEM_TIMERS;
     this.wall = simulated?.wall ?? (() => CLOCK.wall());
-    this.network =
-      simulated?.network ?? new TcpNetwork(node, port, (text) => taskHostOf(node)?.warn(text, 'protectedMode'));
+    this.network = simulated?.network ?? new TcpNetwork(node, port);
     this.#openMapSource = simulated?.openMapSource ?? (() => node.openReader());
     this.batcher = new WriteBatcher(this.store, this.timers);
     this.pacer = new Pacer(this.timers);
@@ -113,7 +113,7 @@ export class EntityRuntime implements EntityService {
     this.admission = new Admission(this);
     this.classes.register(classes);
     if (this.isHost) containCrashes();
-    entityServicesOf(node).set(name, this);
+    this.nodeHost.entityServices.set(name, this);
     this.#unsubscribe = node.subscribe((event) => this.#onEvent(event));
     this.#refresh();
   }
@@ -169,7 +169,7 @@ export class EntityRuntime implements EntityService {
   close(reason: Error): Promise<void> {
     if (this.isClosed) return this.#closing ?? Promise.resolve();
     this.isClosed = true;
-    entityServicesOf(this.node).delete(this.settings.name);
+    this.nodeHost.entityServices.delete(this.settings.name);
     // These fail only if the node or the database is not running.
     const steps = [this.store.close(), this.#publish(), Promise.resolve(this.#mapSource?.close())];
     this.#closing = Promise.allSettled(steps).then(() => undefined);
@@ -248,7 +248,7 @@ export class EntityRuntime implements EntityService {
   }
 
   async #publishState(): Promise<void> {
-    const states = [...entityServicesOf(this.node).values()].map(({ state }) => state);
+    const states = [...this.nodeHost.entityServices.values()].map(({ state }) => state);
     await this.node.setTags({ [TAG_ENTITIES]: ENTITY_STATES.find((state) => states.includes(state)) });
   }
 

@@ -14,6 +14,7 @@ import type { NodeEvent } from '../model/node/node-event.ts';
 import type { NodeStats, PeerStats, StorageStats } from '../model/node/node-stats.ts';
 import type { NodeView } from '../model/node/node-view.ts';
 import type { RoutingReport } from '../model/workloads/routing-report.ts';
+import type { WorkloadReport } from '../model/workloads/workload-report.ts';
 import type { KeyLayout } from '../model/shards/shard-hash.ts';
 import type { ShardLoad } from '../model/shards/shard-load.ts';
 import type { Ownership, ShardState } from '../model/shards/shard-map.ts';
@@ -35,6 +36,7 @@ import { checkedInput, type RequestResult, type RequestInput, type RequestName }
 import type { NodeLoop } from './node-loop.ts';
 import { Ownerships } from './ownership/ownerships.ts';
 import { RoutingTally } from './routing-tally.ts';
+import { WorkloadTally } from './workload-tally.ts';
 import type { SystemClock } from '../io/system-clock.ts';
 import { contained, type ReportFailure } from '../model/node/contained-failures.ts';
 
@@ -71,6 +73,7 @@ export class LocalNodeHandle extends NodeHandle {
   /** Notifies the application's ownerships, also from the servers' handle, which calls the hooks. */
   #onAcquired: () => void = () => this.#ownerships.onAcquired();
   #routing: RoutingTally = new RoutingTally();
+  #workloads: WorkloadTally = new WorkloadTally();
   #reportFailure: ReportFailure | undefined;
   #membership: MembershipChanges | undefined;
   #reusesViews = false;
@@ -97,6 +100,7 @@ export class LocalNodeHandle extends NodeHandle {
   forServers(reportFailure: ReportFailure): LocalNodeHandle {
     const handle = new LocalNodeHandle(this.#loop, this.#clock, this.#io);
     handle.#routing = this.#routing;
+    handle.#workloads = this.#workloads;
     handle.#onAcquired = this.#onAcquired;
     handle.#reportFailure = reportFailure;
     handle.#membership = this.#membership;
@@ -134,6 +138,7 @@ export class LocalNodeHandle extends NodeHandle {
       peers: this.#io.peers(),
       loop: { ...this.#loop.stats },
       routing: this.#routing.stats(),
+      ...this.#workloads.stats(),
     };
   }
 
@@ -207,6 +212,14 @@ export class LocalNodeHandle extends NodeHandle {
 
   routed(report: RoutingReport): void {
     this.#routing.add(report);
+  }
+
+  reportWorkload(report: WorkloadReport): void {
+    this.#workloads.add(report);
+  }
+
+  isReleaseHookRunning(shard: ShardId): boolean {
+    return this.#ownerships.isReleaseHookRunning(shard);
   }
 
   reportLoad(loads: readonly ShardLoad[]): void {

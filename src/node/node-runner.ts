@@ -10,7 +10,7 @@ import type { TlsIdentity, TlsMaterial } from '../io/tls/tls-identity.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { ShardState } from '../model/shards/shard-map.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import type { ManageEntities } from '../api/entity-services.ts';
+import type { ManageEntities } from '../api/entity-pages.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { AcquireCall, ReleaseCall } from '../model/ports/shard-hooks.ts';
 import type { Ownerships } from './ownership/ownerships.ts';
@@ -34,9 +34,6 @@ export interface NodeRunnerHooks {
   /** Receives every event, in order. It must not throw. */
   readonly onEvent: (event: NodeEvent) => void;
 }
-
-/** The key that `funknode/testing` uses to pass a {@link CreateRunner} in a `FunkNode`'s hooks. */
-export const CREATE_RUNNER: unique symbol = Symbol('createRunner');
 
 export type CreateRunner = (config: NodeConfig, hooks: NodeRunnerHooks) => NodeRunner;
 

@@ -1,10 +1,8 @@
 /** Aggregates the reports from the application's routers into a bounded number of rows. */
 import { DestinationProblems } from '../model/workloads/destination-problems.ts';
-import type { EntityClassStats, EntityCounts } from '../model/workloads/entity-counts.ts';
 import type { RoutingStats } from '../model/node/node-stats.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/workloads/routing-report.ts';
 import type { Member } from '../model/gossip/member.ts';
-import type { TaskCounts } from '../model/workloads/task-sets.ts';
 
 /**
  * The maximum number of destination and method combinations across all services. Beyond this, requests are counted
@@ -23,9 +21,6 @@ export class RoutingTally {
   readonly #refusals: Map<string, Counted<{ service: string; reason: string }>> = new Map();
   readonly #waitCounts: number[] = ROUTING_WAIT_BOUNDS.map(() => 0);
   readonly #problems: DestinationProblems = new DestinationProblems();
-  readonly #entities: Map<string, { counts: EntityCounts; classes: readonly EntityClassStats[]; problem?: string }> =
-    new Map();
-  readonly #tasks: Map<string, TaskCounts> = new Map();
   /** The number of open routers for each service. */
   readonly #routers: Map<string, number> = new Map();
   #waitSum = 0;
@@ -51,14 +46,6 @@ export class RoutingTally {
         count,
       });
     for (const problem of report.troubles ?? []) this.#problems.add(problem);
-    if (report.entities !== undefined && (this.#entities.size < ROWS_MAX || this.#entities.has(service)))
-      this.#entities.set(service, {
-        counts: report.entities,
-        classes: report.entityClasses?.slice(0, ROWS_MAX) ?? [],
-        ...(report.entityProblem !== undefined && { problem: report.entityProblem }),
-      });
-    if (report.tasks !== undefined && (this.#tasks.size < ROWS_MAX || this.#tasks.has(service)))
-      this.#tasks.set(service, report.tasks);
     const routers = (this.#routers.get(service) ?? 0) + (report.routers ?? 0);
     if (routers <= 0) this.#routers.delete(service);
     else if (this.#routers.size < ROWS_MAX || this.#routers.has(service)) this.#routers.set(service, routers);
@@ -92,7 +79,6 @@ export class RoutingTally {
       return { le, count: below };
     });
     const troubles = this.#problems.rows();
-    const entities = [...this.#entities].map(([service, figures]) => ({ service, ...figures }));
     return {
       requests: [...this.#requests.values()].map((row) => ({ ...row })),
       refusals: [...this.#refusals.values()].map((row) => ({ ...row })),
@@ -102,8 +88,6 @@ export class RoutingTally {
       waits: { sum: this.#waitSum, count: this.#waitCount, buckets },
       ...(this.#routers.size > 0 && { services: [...this.#routers.keys()] }),
       ...(troubles.length > 0 && { troubles }),
-      ...(entities.length > 0 && { entities }),
-      ...(this.#tasks.size > 0 && { tasks: [...this.#tasks].map(([set, counts]) => ({ set, counts })) }),
     };
   }
 }

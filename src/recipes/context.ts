@@ -46,14 +46,6 @@ export interface ContextDependencies {
   readonly ttlSeconds: number;
 }
 
-/**
- * The key that a `funknode/testing` node uses to expose an {@link OpenContext}. It is needed because such a node has no
- * client endpoint to connect to.
- */
-export const OPEN_CONTEXT: unique symbol = Symbol('openContext');
-
-export type OpenContext = (options: Pick<ContextDependencies, 'namespace' | 'ttlSeconds'>) => Context;
-
 export class Context {
   readonly store: Store;
   /** A human-readable name for this process. It is stored as the value of the keys that the process holds. */

@@ -19,10 +19,11 @@ import { CREDENTIALS } from '../client/client-arguments.ts';
 import type { ClusterCredentials } from '../client/client-options.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import type { KvBytes } from '../api/kv/kv-arguments.ts';
+import { findHost } from '../api/node-host.ts';
 import { optionFields } from '../io/option-fields.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { barrier } from './locks/barrier.ts';
-import { Context, OPEN_CONTEXT, type OpenContext } from './context.ts';
+import { Context } from './context.ts';
 import { Counter } from './counter.ts';
 import type { CronTimes } from './schedule/cron.ts';
 import { type Leader, lead, leaders, type LeadOptions } from './locks/election.ts';
@@ -301,9 +302,8 @@ export function coordination(source: StoreSource, options: CoordinationOptions):
   if (namespace === '') throw new InvalidArgumentError('options.namespace must not be empty');
   const find = resolveSource(source, options.credentials);
   const settings = { namespace, ttlSeconds: Math.ceil(ttlMs / 1_000) };
-  const inTestCluster = (source as { readonly [OPEN_CONTEXT]?: OpenContext })[OPEN_CONTEXT]?.(settings);
   const context =
-    inTestCluster ??
+    findHost(source)?.simulation?.openRecipeContext(settings) ??
     new Context({
       store: new EtcdStore(find),
       clocks: new SystemClock(),

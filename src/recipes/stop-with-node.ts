@@ -1,7 +1,6 @@
 /** Stops a `Coordination` together with the embedded node that it was created on. */
 import { onAbort } from '../api/abortable.ts';
-import { type NodePart, partsOf } from '../api/node-parts.ts';
-import { taskHostOf } from '../api/task-host.ts';
+import { findHost, hostOf, type NodePart } from '../api/node-host.ts';
 import type { NodeView } from '../model/node/node-view.ts';
 import type { Context } from './context.ts';
 import { StopErrors } from './stop-errors.ts';
@@ -29,7 +28,7 @@ interface EmbeddedNode {
 
 /** Does nothing unless `source` is a `FunkNode`. */
 export function stopWithNode(source: unknown, context: Context, timeoutMs: number): void {
-  const parts = partsOf(source);
+  const parts = findHost(source)?.parts;
   if (parts === undefined || context.closing.aborted) return;
   const part = new CoordinationPart(source as EmbeddedNode, context, timeoutMs);
   parts.add(part);
@@ -64,7 +63,7 @@ class CoordinationPart implements NodePart {
     this.#startedAt = timers.now();
     work.stopTaking();
     // Tasks need the quorum for their last checkpoints.
-    if (!work.isIdle || (taskHostOf(this.#node)?.sets.size ?? 0) > 0) this.#quorum.announceWork();
+    if (!work.isIdle || hostOf(this.#node).taskSets.size > 0) this.#quorum.announceWork();
   }
 
   async finishWork(): Promise<void> {

@@ -1,14 +1,11 @@
 /** Checks the arguments of `runTasks`, and connects a task set to its node's start, stop, tags and metrics. */
 import { applicationErrorReporter, callHook } from '../api/application-errors.ts';
-import { type NodePart, partsOf } from '../api/node-parts.ts';
-import { whenStarted } from '../api/node-start.ts';
-import { type TaskHost, taskHostOf } from '../api/task-host.ts';
+import { findHost, hostOf, type NodeHost, type NodePart } from '../api/node-host.ts';
 import { timersOf } from '../api/timers-of.ts';
 import { callback, checkCall, InvalidArgumentError, kind, optional, text, wholeNumber } from '../base/arguments.ts';
 import type { FunkError } from '../base/errors.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import { NO_ROUTING } from '../model/workloads/routing-report.ts';
 import { TAG_TASKS } from '../model/gossip/tags.ts';
 import { formatTaskSets, TASK_SET_NAME, TASK_SETS_MAX } from '../model/workloads/task-sets.ts';
 import { errorMessage } from '../model/text/error-text.ts';
@@ -22,7 +19,7 @@ const KEYS_MAX = 100_000;
 const REPORT_DELAY_MS = 50;
 
 const ARGUMENTS = {
-  node: kind('a FunkNode from this version of funknode', (node) => taskHostOf(node) !== undefined),
+  node: kind('a FunkNode from this version of funknode', (node) => findHost(node) !== undefined),
   name: kind(
     '1 to 64 letters, digits, dots, underscores or hyphens',
     (name) => typeof name === 'string' && TASK_SET_NAME.test(name),
@@ -70,15 +67,15 @@ export function runTasks(
   options: TaskOptions<never> = {},
 ): NamedTaskSet {
   checkCall(ARGUMENTS, node, name, keys, task, options);
-  const host = taskHostOf(node) as TaskHost;
+  const host = hostOf(node);
   const count = typeof keys === 'number' ? keys : undefined;
   optional(wholeNumber(0, KEYS_MAX))(count, 'count');
   const initial = count === undefined ? checkedKeys(keys) : Array.from({ length: count }, (_, key) => key);
-  if (host.sets.has(name))
+  if (host.taskSets.has(name))
     throw new InvalidArgumentError(
       `this node already has a task set named ${name}: await its stop(), or use setKeys()`,
     );
-  if (host.sets.size >= TASK_SETS_MAX)
+  if (host.taskSets.size >= TASK_SETS_MAX)
     throw new InvalidArgumentError(`a node can have at most ${TASK_SETS_MAX} task sets: use one set with more keys`);
 
   const part = new TaskSetPart(node, host, { name, count, task: task as Task, ...(options as TaskOptions) });
@@ -119,13 +116,11 @@ interface Definition extends TaskOptions {
 
 class TaskSetPart implements NodePart {
   readonly runner: TaskRunner<number | string>;
-  readonly #node: FunkNode;
-  readonly #host: TaskHost;
+  readonly #host: NodeHost;
   #report: Timer | undefined;
   #stopping: Promise<void> | undefined;
 
-  constructor(node: FunkNode, host: TaskHost, { name, count, task, onError }: Definition) {
-    this.#node = node;
+  constructor(node: FunkNode, host: NodeHost, { name, count, task, onError }: Definition) {
     this.#host = host;
     const warn = applicationErrorReporter(`tasks ${name}`, undefined);
     this.runner = new TaskRunner({
@@ -143,10 +138,10 @@ class TaskSetPart implements NodePart {
   }
 
   start(keys: Iterable<number | string>): void {
-    this.#host.sets.set(this.runner.name, this.runner);
-    partsOf(this.#node)?.add(this);
+    this.#host.taskSets.set(this.runner.name, this.runner);
+    this.#host.parts.add(this);
     this.runner.setKeys(keys);
-    whenStarted(this.#node, () => {
+    this.#host.whenStarted(() => {
       this.#publishSets();
       this.#reportSoon();
     });
@@ -154,36 +149,31 @@ class TaskSetPart implements NodePart {
 
   stop(): Promise<void> {
     this.#stopping ??= this.runner.stop().then(() => {
-      if (partsOf(this.#node)?.delete(this) !== true) return;
-      this.#host.sets.delete(this.runner.name);
+      if (!this.#host.parts.delete(this)) return;
+      this.#host.taskSets.delete(this.runner.name);
       // The other nodes would report a stopping node that still owns shards.
       if (!this.#host.isStopping()) this.#publishSets();
     });
     return this.#stopping;
   }
 
-  /** The tasks continue, because their shards may stay for a long time, as while a load balancer is being notified. */
-  stopTakingWork(): void {}
-
+  /** Until now, the tasks continue, because their shards may stay for long, as while a load balancer is being notified. */
   finishWork(): Promise<void> {
     return this.stop();
   }
 
-  async awaitOtherNodes(): Promise<void> {}
-
-  async release(): Promise<void> {}
-
-  dispose(): void {}
-
   #publishSets(): void {
     const host = this.#host;
-    const tags = new Map([[TAG_TASKS, formatTaskSets([...host.sets.values()])]]);
+    const tags = new Map([[TAG_TASKS, formatTaskSets([...host.taskSets.values()])]]);
     host
       .handle()
       ?.setTags(tags)
       .catch((error: unknown) => {
         if ((error as Partial<FunkError>).code !== 'FUNK_STOPPED')
-          host.warn(`failed to publish the task sets, so other nodes may report them missing: ${errorMessage(error)}`);
+          host.warn(
+            'tasks',
+            `failed to publish the task sets, so other nodes may report them missing: ${errorMessage(error)}`,
+          );
       });
   }
 
@@ -192,7 +182,7 @@ class TaskSetPart implements NodePart {
     if (handle === undefined || this.#report !== undefined) return;
     this.#report = timersOf(handle).after(REPORT_DELAY_MS, () => {
       this.#report = undefined;
-      handle.routed({ ...NO_ROUTING, service: this.runner.name, tasks: this.runner.counts });
+      handle.reportWorkload({ kind: 'tasks', stats: { set: this.runner.name, counts: this.runner.counts } });
     });
     this.#report.keepAlive(false);
   }

@@ -3,15 +3,14 @@
  * compares the runs with the results of `owns`, so it does not depend on the order of events, or on receiving them all.
  */
 import { AsyncResource } from 'node:async_hooks';
-import type { HostedTaskSet, TaskHost } from '../api/task-host.ts';
+import type { HostedOwnerships, HostedTaskSet, NodeHost } from '../api/node-host.ts';
 import { timersOf } from '../api/timers-of.ts';
 import { backoffMs } from '../base/backoff.ts';
 import { settledWithin } from '../io/with-timeout.ts';
-import { SLOW_HOLD_MS } from '../model/shards/held-ownership.ts';
 import type { ShardId } from '../model/ids.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { type KeyLayout, shardIn } from '../model/shards/shard-hash.ts';
-import type { Ownership } from '../model/shards/shard-map.ts';
+import { type Ownership, SLOW_HOLD_MS } from '../model/shards/shard-map.ts';
 import type { TaskCounts } from '../model/workloads/task-sets.ts';
 import { type Task, TaskStoppedError, type TaskStopReason } from './task.ts';
 import { TaskRun } from './task-run.ts';
@@ -29,7 +28,7 @@ export interface RunnerOptions<Key extends number | string> {
   readonly name: string;
   readonly count: number | undefined;
   readonly task: Task<Key>;
-  readonly host: TaskHost;
+  readonly host: NodeHost;
   readonly releaseTimeoutMs: number;
   readonly onError: (error: unknown, key: Key) => void;
   readonly onCountsChange: () => void;
@@ -69,6 +68,11 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
 
   get counts(): TaskCounts {
     return { keys: this.#keys.size, running: this.#runs.size, failures: this.#failures };
+  }
+
+  /** It is used only for runs, which begin after the node has started. */
+  get #ownerships(): HostedOwnerships {
+    return this.#options.host.ownerships() as HostedOwnerships;
   }
 
   get #timers(): Timers {
@@ -153,11 +157,11 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
     if (this.#runs.has(key) || this.#restarts.get(key)?.timer !== undefined || !this.#keys.has(key)) return false;
     const ownership = this.#ownershipOf(key);
     if (ownership === undefined) return false;
-    const { task, host, onError, onCountsChange } = this.#options;
-    const run = this.#scope.runInAsyncScope(() => new TaskRun(key, ownership, this.#timers.now()));
+    const { task, onError, onCountsChange } = this.#options;
+    const run = this.#scope.runInAsyncScope(() => new TaskRun(key, ownership, this.#timers.now(), this.#ownerships));
     this.#runs.set(key, run);
     onCountsChange();
-    run.call(task, host).then(
+    run.call(task).then(
       () => this.#end(run, false),
       (error: unknown) => {
         this.#failures += 1;
@@ -194,9 +198,10 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
     const restart: Restart = { ownership, failures, timer };
     this.#restarts.set(key, restart);
     // A loop on `held()` may notice a loss before its signal does.
-    if (hasFailed || this.#hasWarnedOfReturn || !host.isExclusive(ownership)) return;
+    if (hasFailed || this.#hasWarnedOfReturn || !this.#ownerships.isExclusive(ownership)) return;
     this.#hasWarnedOfReturn = true;
     host.warn(
+      'tasks',
       `the task ${JSON.stringify(key)} of ${this.name} returned before its signal was aborted, so it is restarted after ` +
         'a second. To keep a task running, return a promise that stays pending until the signal is aborted.',
     );
@@ -215,11 +220,12 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
     }
     const slowMs = Math.min(SLOW_HOLD_MS, releaseTimeoutMs / 2);
     const isPrompt = this.#waitInBackground(allOver, slowMs);
-    if (await (host.inRealTime?.(isPrompt) ?? isPrompt)) return;
+    if (await (host.simulation?.inRealTime(isPrompt) ?? isPrompt)) return;
     const slow = runs.filter(({ phase }) => phase !== 'over').map(({ key }) => key);
     const named = slow.slice(0, KEYS_NAMED_MAX).map((key) => JSON.stringify(key));
     const more = slow.length > named.length ? ` and ${slow.length - named.length} more` : '';
     host.warn(
+      'tasks',
       `tasks of ${this.name} are still running ${slowMs / 1_000} s after their signal: ${named.join(', ')}${more}. ` +
         `After releaseTimeout (${releaseTimeoutMs / 1_000} s), their keys start again without waiting for them. ` +
         'Pass the signal to their waits and reads, and check whether their last write is stuck.',
@@ -229,7 +235,7 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
   }
 
   #reasonToStop({ key, ownership }: TaskRun<Key>): TaskStopReason {
-    if (!this.#options.host.isExclusive(ownership)) return 'lost';
+    if (!this.#ownerships.isExclusive(ownership)) return 'lost';
     if (this.#isStopped) return 'stopped';
     return this.#keys.has(key) ? 'moving' : 'removed';
   }

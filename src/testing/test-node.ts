@@ -1,13 +1,13 @@
 /** A `FunkNode` in a test cluster, together with the controls that the cluster uses for it. */
-import { type TaskHost, taskHostOf } from '../api/task-host.ts';
+import { hostOf } from '../api/node-host.ts';
 import { checkCall, optional } from '../base/arguments.ts';
 import type { NodeConfig } from '../config/node-config.ts';
-import { CREATE_ENVIRONMENT, type CreateEnvironment, type Environment } from '../entities/environment.ts';
+import type { Environment } from '../entities/environment.ts';
 import { FunkNode, type FunkNodeHooks } from '../node/library/funk-node.ts';
 import { HOOKS } from '../node/library/node-arguments.ts';
 import type { NodeLoop } from '../node/node-loop.ts';
-import { CREATE_RUNNER, type CreateRunner } from '../node/node-runner.ts';
-import { OPEN_CONTEXT, type OpenContext } from '../recipes/context.ts';
+import type { CreateRunner } from '../node/node-runner.ts';
+import type { ContextDependencies } from '../recipes/context.ts';
 import type { Clocks } from '../recipes/lease-clock.ts';
 import { type NodeSetup, refusePromise } from './cluster-options.ts';
 import { SimulatedEntityNetwork } from './entity-network.ts';
@@ -20,7 +20,7 @@ export class TestNode {
   readonly node: FunkNode;
   readonly environment: ProcessEnvironment;
   readonly contexts: Set<TestContext> = new Set();
-  readonly #hooks: FunkNodeHooks;
+  readonly #hooks: FunkNodeHooks = {};
   readonly #loop: Promise<NodeLoop>;
   #process: NodeProcess | undefined;
   #isEnded = false;
@@ -38,10 +38,13 @@ export class TestNode {
       if (this.#isEnded) process.end('the test cluster was stopped', 0);
       return process;
     };
-    this.#hooks = { [CREATE_RUNNER]: createRunner } as FunkNodeHooks;
     const node = new FunkNode(config, this.#hooks);
-    (taskHostOf(node) as TaskHost).inRealTime = (work) =>
-      environment.clusterClock.hold(work, new AbortController().signal);
+    hostOf(node).simulation = {
+      createRunner,
+      createEntityEnvironment: () => this.#createEntityEnvironment(),
+      openRecipeContext: (options) => this.#openContext(options, schedules),
+      inRealTime: (work) => environment.clusterClock.hold(work, new AbortController().signal),
+    };
     const stop = node.stop.bind(node);
     this.node = Object.defineProperties(node, {
       id: { value: environment.id },
@@ -53,8 +56,6 @@ export class TestNode {
           return environment.clusterClock.skip(stop());
         },
       },
-      [CREATE_ENVIRONMENT]: { value: (() => this.#createEntityEnvironment()) satisfies CreateEnvironment },
-      [OPEN_CONTEXT]: { value: ((options) => this.#openContext(options, schedules)) satisfies OpenContext },
     });
   }
 
@@ -119,7 +120,7 @@ export class TestNode {
     };
   }
 
-  #openContext(options: Parameters<OpenContext>[0], schedules: Schedules): TestContext {
+  #openContext(options: Pick<ContextDependencies, 'namespace' | 'ttlSeconds'>, schedules: Schedules): TestContext {
     const { clock, clusterClock } = this.environment;
     const context = new TestContext(
       { ...options, store: this.createStore(), clocks: clock, timers: clock },

@@ -2,7 +2,7 @@
  * Advances a test cluster by more time than can be simulated. The application's clock jumps from one alarm, scheduled
  * run or delayed queue item to the next. The nodes' own clocks do not jump, so leaders, shards and locks stay in place.
  */
-import { entityServicesOf } from '../api/entity-services.ts';
+import { hostOf } from '../api/node-host.ts';
 import type { EntityRuntime } from '../entities/runtime.ts';
 import type { LeaseId } from '../model/kv/kv.ts';
 import { decodeText, reading } from '../recipes/store/store.ts';
@@ -50,7 +50,7 @@ export class TimeJumps {
 
   get #runtimes(): EntityRuntime[] {
     const running = this.#cluster.nodes.filter(({ isActive }) => isActive);
-    const all = running.flatMap(({ node }) => [...entityServicesOf(node).values()] as EntityRuntime[]);
+    const all = running.flatMap(({ node }) => [...hostOf(node).entityServices.values()] as EntityRuntime[]);
     return all.filter(({ admission }) => admission.isAdmitted);
   }
 

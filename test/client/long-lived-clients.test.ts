@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { after, describe, it, mock } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, credentials as grpcCredentials, ServerCredentials } from '@grpc/grpc-js';
-import { identityOf, provideIdentity } from '../../src/api/entity-services.ts';
+import { hostOf, provideHost } from '../../src/api/node-host.ts';
 import {
   connectKv,
   connectManagement,
@@ -115,7 +115,7 @@ const tls = (): NonNullable<FunkNode['tls']> => voter.tls ?? assert.fail();
 
 function routedNode(id: string): RoutedNode {
   const routed = { handle: cluster.handle(id), tls: tls() };
-  provideIdentity(routed, () => identityOf(voter));
+  provideHost(routed, hostOf(voter));
   return routed;
 }
 
@@ -300,7 +300,7 @@ describe('at first', () => checkAll(1));
 
 it('keepCertificateCurrent accepts a server without TLS, unless the cluster is secured', () => {
   const unsecured = { handle: cluster.handle('n1'), tls: undefined };
-  provideIdentity(unsecured, () => undefined);
+  provideHost(unsecured, { ...hostOf(voter), tlsIdentity: () => undefined });
   using plain = new ShardRouter(unsecured, { service: 'web' });
   using secured = new ShardRouter(routedNode('n1'), { service: 'web' });
   for (const server of [createPlainServer(), ServerCredentials.createInsecure()]) {
@@ -311,7 +311,7 @@ it('keepCertificateCurrent accepts a server without TLS, unless the cluster is s
 
 describe('when the certificates are replaced while the clients are idle', () => {
   it('every client renews its credential, and warns if it cannot save it', async () => {
-    const certificates = (): unknown[] => [voter, node].map((one) => identityOf(one)?.material.certificate);
+    const certificates = (): unknown[] => [voter, node].map((one) => hostOf(one).tlsIdentity()?.material.certificate);
     const former = certificates();
     const { exchange } = await admin.rotateCa();
     // Each tick costs a TLS handshake per client on the node's thread, which would hold up the rotation itself.
@@ -327,7 +327,7 @@ describe('when the certificates are replaced while the clients are idle', () => 
     await expectHandover(() => tickEvery(OUTDATED_CHECK_INTERVAL_MS));
     await eventually(async () => {
       await admin.rotateCa({ exchange, dropsFormer: true });
-      for (const one of [voter, node]) assert.equal(identityOf(one)?.material.authorities.length, 1);
+      for (const one of [voter, node]) assert.equal(hostOf(one).tlsIdentity()?.material.authorities.length, 1);
     });
   });
   checkAll(1);

@@ -348,7 +348,7 @@ describe('an entity', () => {
     );
     for (const bad of [web.list('a/b'), web.list(Fragile, { limit: 0 }), web.delete(Fragile, '')])
       await assert.rejects(bad, { code: 'FUNK_INVALID_ARGUMENT' });
-    const figures = cluster.leader.handle.stats().routing.entities?.[0]?.classes?.at(-1);
+    const figures = cluster.leader.handle.stats().entities?.[0]?.classes?.at(-1);
     assert.deepEqual([figures?.name, figures?.callDurations.count], ['Wallet', 1]);
   });
 });

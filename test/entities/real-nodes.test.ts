@@ -89,7 +89,7 @@ describe('entities on real nodes', () => {
     const span = (name: string) => exporter.getFinishedSpans().findLast((one) => one.name === name);
     assert.equal(span('inside')?.parentSpanContext?.spanId, span('Note/write')?.spanContext().spanId ?? 'none');
     assert.equal(await note.read(), large);
-    const saves = (): unknown => first.node.handle.stats().routing.entities?.[0]?.counts.saves;
+    const saves = (): unknown => first.node.handle.stats().entities?.[0]?.counts.saves;
     await until('the node has the counters', () => saves() === 1);
 
     const at = { ...endpointOf(first, 'entities'), rejectUnauthorized: false };

@@ -53,7 +53,7 @@ describe('the placement of tasks', () => {
     assert.deepEqual(named.places(), new Map(NAMES.map((key) => [key, leader.ownerOf(key)])));
     assert.equal(leader.members[0]?.tags.get('fn.tasks'), 'named,numbered:30');
     await cluster.advance(100);
-    const counts = cluster.nodes.map((node) => node.handle.stats().routing.tasks?.find(({ set }) => set === 'named'));
+    const counts = cluster.nodes.map((node) => node.handle.stats().tasks?.find(({ set }) => set === 'named'));
     assert.equal(
       counts.reduce((sum, one) => sum + (one?.counts.running ?? 0), 0),
       NAMES.length,
@@ -224,7 +224,7 @@ describe('a task that ends', () => {
     assert.deepEqual(errors, Array(5).fill('1 Error: broken'));
     assert.ok(signals.every(({ aborted }) => aborted));
     const counts = { keys: 2, running: 1, failures: 5 };
-    assert.deepEqual(node.handle.stats().routing.tasks, [{ set: 'relay', counts }]);
+    assert.deepEqual(node.handle.stats().tasks, [{ set: 'relay', counts }]);
   });
 
   it('is restarted after a second if it returns, with one warning', async (t) => {

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, isIP, type Server, type Socket } from 'node:net';
 import { connect as connectTls, TLSSocket } from 'node:tls';
-import { identityOf } from '../../api/entity-services.ts';
+import { hostOf } from '../../api/node-host.ts';
 import { HandshakeTimeouts } from '../../io/handshake-timeouts.ts';
 import { SecureAccept } from '../../io/tls/secure-accept.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
@@ -35,16 +35,14 @@ export class TcpNetwork implements EntityNetwork {
   #connect: SecureConnect | undefined;
   #trusted: TrustedHosts | undefined;
   #warning: NodeJS.Timeout | undefined;
-  readonly #warn: (text: string) => void;
 
-  constructor(node: FunkNode, port: number | undefined, warn: (text: string) => void) {
-    this.#warn = warn;
+  constructor(node: FunkNode, port: number | undefined) {
     this.#node = node;
     this.#port = port;
   }
 
   async listen(accept: (channel: Channel) => ChannelListener): Promise<ServiceEndpoint> {
-    const identity = identityOf(this.#node);
+    const identity = hostOf(this.#node).tlsIdentity();
     const serve = (socket: Socket): void => {
       const { address, identity: peer, lostAccess, mayBeRemoved } = peerOf(socket, identity);
       // Plaintext connections get here only while the node allows them.
@@ -88,7 +86,7 @@ export class TcpNetwork implements EntityNetwork {
   }
 
   connect(to: Endpoint, listener: ChannelListener): Channel {
-    this.#connect ??= new SecureConnect(identityOf(this.#node));
+    this.#connect ??= new SecureConnect(hostOf(this.#node).tlsIdentity());
     const tls = this.#connect.options();
     const socket = tls === undefined ? connect({ ...to, ...this.#sourceFor(to) }) : connectTls({ ...tls, ...to });
     socket.setNoDelay().setKeepAlive(true, SOCKET_OPTIONS.keepAliveInitialDelay);
@@ -120,12 +118,14 @@ export class TcpNetwork implements EntityNetwork {
       members: () => node.members,
       subscribe: (listener) => node.subscribe(listener),
       networks: () => node.config.trustedClients,
-      reportFailure: (error) => this.#warn(`failed to check the trusted addresses: ${errorMessage(error)}`),
+      reportFailure: (error) =>
+        hostOf(this.#node).warn('protectedMode', `failed to check the trusted addresses: ${errorMessage(error)}`),
     });
     if (this.#trusted.includes(address)) return undefined;
     this.#warning ??= setTimeout(() => {
       this.#warning = undefined;
-      if (this.#trusted?.includes(address) === false) this.#warn(`refused a call: ${untrustedText(address)}`);
+      if (this.#trusted?.includes(address) === false)
+        hostOf(this.#node).warn('protectedMode', `refused a call: ${untrustedText(address)}`);
     }, WARNING_DELAY_MS).unref();
     return untrustedText(address);
   }

@@ -1,6 +1,5 @@
 /** One live entity: it takes calls from its mailbox one at a time, runs them, and saves their changes. */
 import { withoutContext } from '../../io/no-context.ts';
-import { holdForEntity } from '../../model/shards/held-ownership.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { afterFailure, afterInterruption, NO_ATTEMPTS, nextAttemptAt } from '../alarms/alarm-attempts.ts';
 import { AlarmIds } from '../alarms/alarm-ids.ts';
@@ -105,7 +104,7 @@ export class Activation {
     const tenure = job.isOrphan && this.tenure?.mayFinish() ? this.tenure : this.#runtime.placement.tenureFor(request);
     if ('kind' in tenure) return job.reply(tenure);
     const { endHold } = job;
-    job.endHold = holdForEntity(tenure.ownership);
+    job.endHold = this.#runtime.nodeHost.ownerships()?.hold(tenure.ownership, 'entity');
     endHold?.();
     try {
       const earlier = this.#gate;

@@ -2,8 +2,7 @@
  * Statistics for every component of a node, read at scrape time. Counters only increase, and all durations are in
  * milliseconds.
  */
-import type { EntityClassStats, EntityCounts } from '../workloads/entity-counts.ts';
-import type { TaskCounts } from '../workloads/task-sets.ts';
+import type { EntityStats, TaskSetStats } from '../workloads/workload-report.ts';
 import type { DestinationProblem } from '../workloads/destination-problems.ts';
 import type { KvStats } from '../kv/kv.ts';
 import type { LoadSummary } from '../shards/shard-load.ts';
@@ -237,16 +236,6 @@ export interface LoopStats {
 export interface RoutingStats {
   /** The services that have an open router. The list is absent if there are none. */
   readonly services?: readonly string[];
-  /** The counters of `funknode/entities`. The list is absent if the application does not use entities. */
-  readonly entities?: readonly {
-    readonly service: string;
-    readonly counts: EntityCounts;
-    readonly classes?: readonly EntityClassStats[];
-    /** The reason why the entities cannot use their store or are refused, if there is one. */
-    readonly problem?: string;
-  }[];
-  /** The counters of `funknode/tasks`. The list is absent if the application has no task sets. */
-  readonly tasks?: readonly { readonly set: string; readonly counts: TaskCounts }[];
   readonly requests: readonly {
     readonly service: string;
     readonly destination: string;
@@ -277,4 +266,8 @@ export interface NodeStats {
   readonly peers: Readonly<PeerStats>;
   readonly loop: Readonly<LoopStats>;
   readonly routing: RoutingStats;
+  /** The counters of `funknode/entities`. The list is absent if the application does not use entities. */
+  readonly entities?: readonly EntityStats[];
+  /** The counters of `funknode/tasks`. The list is absent if the application has no task sets. */
+  readonly tasks?: readonly TaskSetStats[];
 }

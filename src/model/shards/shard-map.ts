@@ -137,6 +137,9 @@ export interface Ownership {
   hold(): () => void;
 }
 
+/** A hold that has delayed a release for this long, or for half of `releaseTimeout`, causes a warning. */
+export const SLOW_HOLD_MS = 5_000;
+
 /** Returns how long a release that has `leftMs` waits for holds. The margin lets the node keep its lease. */
 export function holdTimeMs(leftMs: number): number {
   return leftMs - Math.min(0.1 * leftMs, 500);

@@ -1,7 +1,5 @@
 /** The counters that an application's router has collected since its last report. The node aggregates them. */
 import type { DestinationProblem } from './destination-problems.ts';
-import type { EntityClassStats, EntityCounts } from './entity-counts.ts';
-import type { TaskCounts } from './task-sets.ts';
 
 export interface RoutingReport {
   /** The service name, which is the endpoint name without the `ep.` prefix. */
@@ -24,24 +22,7 @@ export interface RoutingReport {
   readonly waits: { readonly sum: number; readonly count: number; readonly counts: readonly number[] };
   /** The waits, retries and rejections, broken down by destination. It is absent if there are none. */
   readonly troubles?: readonly DestinationProblem[];
-  /** The current totals, if the service consists of entities. */
-  readonly entities?: EntityCounts;
-  readonly entityClasses?: readonly EntityClassStats[];
-  /** The reason why the entities cannot use their store or are refused, if there is one. */
-  readonly entityProblem?: string | undefined;
-  /** The current totals, if `service` is the name of a task set. */
-  readonly tasks?: TaskCounts;
 }
-
-/** The rest of a report that has only the totals of entities or tasks. */
-export const NO_ROUTING: Omit<RoutingReport, 'service'> = {
-  requests: [],
-  refusals: [],
-  retries: 0,
-  waiting: 0,
-  connections: 0,
-  waits: { sum: 0, count: 0, counts: [] },
-};
 
 /**
  * The buckets' upper bounds, in seconds. A shard handover takes hundredths of a second, and waiting for a lease to

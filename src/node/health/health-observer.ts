@@ -282,7 +282,7 @@ export class HealthObserver {
 /** Returns the endpoint tags of the entities that this node hosts. */
 function ownEntityTags({ view, stats }: HealthSample): string[] {
   const own = view.members.find(({ name }) => name === view.id)?.tags;
-  return (stats.routing.entities ?? []).map(({ service }) => endpointTag(service)).filter((tag) => own?.has(tag));
+  return (stats.entities ?? []).map(({ service }) => endpointTag(service)).filter((tag) => own?.has(tag));
 }
 
 /** Returns the nodes that are too small to be promoted, and the voters whose memory limits a nearly full store. */

@@ -28,27 +28,18 @@ import { failProcess, NodeFailedError } from './node-failure.ts';
 import { NodeGossip } from './node-gossip.ts';
 import { HOOKS, NODE_ARGUMENTS } from './node-arguments.ts';
 import { type ReadyOptions, whenReady } from './node-ready.ts';
-import {
-  CREATE_RUNNER,
-  type CreateRunner,
-  type NodeRunner,
-  type NodeRunnerHooks,
-  NotRunningError,
-} from '../node-runner.ts';
+import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from '../node-runner.ts';
 import { type ClusterTls, clusterTls } from '../../io/tls/secure-options.ts';
 import { type AnyLogger, LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
-import { entityServicesOf, provideIdentity } from '../../api/entity-services.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import { guardListener } from '../../api/guarded-calls.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
 import type { ShardKey, ShardNumbering } from '../../model/shards/shard-hash.ts';
 import { sendThroughHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { provideStart } from '../../api/node-start.ts';
-import { type HostedTaskSet, provideTaskHost } from '../../api/task-host.ts';
+import { type NodeHost, provideHost } from '../../api/node-host.ts';
 import { timersOf } from '../../api/timers-of.ts';
-import { provideHeldOwnerships } from '../../model/shards/held-ownership.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import { checkShard, shardLoad } from '../../api/shared-checks.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
@@ -121,8 +112,21 @@ export class FunkNode implements AsyncDisposable {
   readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(this.#withAdmission(tags)));
   /** The functions to call when `start` has succeeded. */
   readonly #startListeners: (() => void)[] = [];
-  readonly #parts: OwnParts = new OwnParts(this);
-  readonly #taskSets: Map<string, HostedTaskSet> = new Map();
+  readonly #parts: OwnParts = new OwnParts();
+  readonly #host: NodeHost = {
+    parts: this.#parts.all,
+    taskSets: new Map(),
+    entityServices: new Map(),
+    handle: () => this.#runner?.handle,
+    ownerships: () => this.#ownerships,
+    tlsIdentity: () => this.#runner?.identity,
+    whenStarted: (listener) => {
+      if (this.#runner?.handle === undefined) this.#startListeners.push(listener);
+      else listener();
+    },
+    isStopping: () => this.#stopRequested.signal.aborted,
+    warn: (topic, text) => this.#report('warn', topic, text),
+  };
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
   #ownerships: Ownerships | undefined;
@@ -144,19 +148,7 @@ export class FunkNode implements AsyncDisposable {
     checkCall({ settings: fields({}), hooks: HOOKS }, settings, hooks);
     this.#config = toConfig(settings);
     this.#hooks = hooks;
-    provideIdentity(this, () => this.#runner?.identity);
-    provideHeldOwnerships(this, () => this.#ownerships);
-    provideTaskHost(this, {
-      sets: this.#taskSets,
-      handle: () => this.#runner?.handle,
-      isStopping: () => this.#stopRequested.signal.aborted,
-      isExclusive: (ownership) => this.#ownerships?.isExclusive(ownership) === true,
-      warn: (text, event = 'tasks') => this.#report('warn', event, text),
-    });
-    provideStart(this, (listener) => {
-      if (this.#runner?.handle === undefined) this.#startListeners.push(listener);
-      else listener();
-    });
+    provideHost(this, this.#host);
   }
 
   /**
@@ -186,7 +178,8 @@ export class FunkNode implements AsyncDisposable {
     if (this.#starting === undefined) throw new NotRunningError('the node has not been started');
     options.signal?.throwIfAborted();
     const started = this.#starting.then(() => this.handle);
-    const refusal = (): Error | undefined => [...entityServicesOf(this).values()].find((one) => one.refusal)?.refusal;
+    const refusal = (): Error | undefined =>
+      [...this.#host.entityServices.values()].find((one) => one.refusal)?.refusal;
     await whenReady(started, options, {
       warn: (text) => this.#report('warn', 'ready', text),
       refusal,
@@ -504,7 +497,7 @@ export class FunkNode implements AsyncDisposable {
         report: (text: string) => this.#report('info', 'network', text),
       };
       // A node in a test cluster does not use any of this machine's network interfaces.
-      if (!(CREATE_RUNNER in this.#hooks)) this.#config = await withAddress(this.#config, wait);
+      if (this.#host.simulation === undefined) this.#config = await withAddress(this.#config, wait);
       this.#stopRequested.signal.throwIfAborted();
       this.#opening = this.#createRunner();
       this.#runner = await this.#opening;
@@ -522,7 +515,7 @@ export class FunkNode implements AsyncDisposable {
   /** Ends the wait of `waitForApp` in the same update that publishes an endpoint. Those of entities do not count. */
   #withAdmission(tags: ReadonlyMap<string, string | undefined>): ReadonlyMap<string, string | undefined> {
     if (!waitsForEndpoint(this.#config)) return tags;
-    const entityTags = [...entityServicesOf(this).keys()].map(endpointTag);
+    const entityTags = [...this.#host.entityServices.keys()].map(endpointTag);
     const isPublishing = [...tags].some(
       ([tag, value]) => tag.startsWith('ep.') && value !== undefined && !entityTags.includes(tag),
     );
@@ -556,20 +549,20 @@ export class FunkNode implements AsyncDisposable {
   }
 
   async #createRunner(): Promise<NodeRunner> {
+    const { simulation, taskSets, entityServices: services } = this.#host;
     // The faults in a test cluster are intended, and it has no real ports.
-    const isReal = !(CREATE_RUNNER in this.#hooks);
+    const isReal = simulation === undefined;
     const fallback = isReal ? processWarningLogger(this.#stopRequested.signal) : undefined;
     const logger = this.#logger ?? fallback;
     if (logger !== undefined && !(LOGS_EVENTS in this.#hooks))
       this.#logCluster(logger.child(CLUSTER_COMPONENT), isReal);
     const ownerships = new Ownerships(this.#hooks, {
       onChange: () => {
-        for (const set of this.#taskSets.values()) set.onOwnershipChange();
+        for (const set of taskSets.values()) set.onOwnershipChange();
       },
       warn: (text) => this.#report('warn', 'shards', text),
     });
     this.#ownerships = ownerships;
-    const services = entityServicesOf(this);
     const config: RunnerConfig = services.size > 0 ? { ...this.#config, hasEntities: true } : this.#config;
     const hooks: NodeRunnerHooks = {
       ...(logger !== undefined && { logger }),
@@ -592,8 +585,7 @@ export class FunkNode implements AsyncDisposable {
           this.#onFailure(new NodeFailedError(event.reason, event.exitCode));
       },
     };
-    const createRunner = (this.#hooks as { readonly [CREATE_RUNNER]?: CreateRunner })[CREATE_RUNNER];
-    if (createRunner !== undefined) return createRunner(config, hooks);
+    if (simulation !== undefined) return simulation.createRunner(config, hooks);
     if (this.#config.thread === 'caller') {
       // Load the modules only in the thread that runs the node, because they take about 20 MB.
       const { LocalNode } = await import('../local-node.ts');
@@ -642,7 +634,7 @@ export class FunkNode implements AsyncDisposable {
       await (movesShards ? handOverDuring(work, this.handle) : work);
     }
     // If the shards do not move, no release waits for their holders, and no other node serves their entities.
-    const hasEntities = entityServicesOf(this).size > 0;
+    const hasEntities = this.#host.entityServices.size > 0;
     const hasHolds = this.#ownerships?.hasHolds === true;
     const waitsFirst = hasEntities && (this.#config.restartGraceMs > 0 || this.#isAlone);
     if (waitsFirst) await this.#ownerships?.whenHoldsEnd(LATE_HOLDS_MS);

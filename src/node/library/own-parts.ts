@@ -1,5 +1,5 @@
 /** Takes the parts that an application has built on a node through the steps of the node's stop. */
-import { type NodePart, provideParts } from '../../api/node-parts.ts';
+import type { NodePart } from '../../api/node-host.ts';
 
 /** A part that is added after the node has stopped takes the last step at once. */
 class PartSet extends Set<NodePart> {
@@ -20,8 +20,8 @@ class PartSet extends Set<NodePart> {
 export class OwnParts {
   readonly #parts: PartSet = new PartSet();
 
-  constructor(node: object) {
-    provideParts(node, this.#parts);
+  get all(): Set<NodePart> {
+    return this.#parts;
   }
 
   get isEmpty(): boolean {
@@ -29,25 +29,29 @@ export class OwnParts {
   }
 
   stopTakingWork(): void {
-    for (const part of this.#parts) part.stopTakingWork();
+    for (const part of this.#parts) part.stopTakingWork?.();
   }
 
   async finishWork(): Promise<void> {
-    await Promise.all([...this.#parts].map((part) => part.finishWork()));
-    await Promise.all([...this.#parts].map((part) => part.awaitOtherNodes()));
+    await this.#runStep('finishWork');
+    await this.#runStep('awaitOtherNodes');
   }
 
   async release(): Promise<void> {
-    await Promise.all([...this.#parts].map(async (part) => await part.finishRequests?.()));
-    await Promise.all([...this.#parts].map((part) => part.release()));
+    await this.#runStep('finishRequests');
+    await this.#runStep('release');
   }
 
   dispose(): void {
-    this.#parts.end((part) => part.dispose());
+    this.#parts.end((part) => part.dispose?.());
   }
 
   /** Handles a node that has stopped itself. A test cluster that kills a node first closes its parts in its own way. */
   onNodeLost(exitCode: number): void {
     void Promise.resolve().then(() => this.#parts.end((part) => part.onNodeLost?.(exitCode !== 0)));
+  }
+
+  async #runStep(step: 'finishWork' | 'awaitOtherNodes' | 'finishRequests' | 'release'): Promise<void> {
+    await Promise.all([...this.#parts].map(async (part) => await part[step]?.()));
   }
 }

@@ -7,8 +7,8 @@ import { setMaxListeners } from 'node:events';
 import { sleep } from '../../api/abortable.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import type { HostedOwnerships } from '../../api/node-host.ts';
 import { timersOf } from '../../api/timers-of.ts';
-import { HOLD_FOR_ENTITY, HOLD_FOR_TASK, SLOW_HOLD_MS } from '../../model/shards/held-ownership.ts';
 import { type LogIndex, NO_INDEX, type ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import {
@@ -21,13 +21,13 @@ import {
   splitBySet,
 } from '../../model/ports/shard-hooks.ts';
 import type { Timer } from '../../model/ports/timers.ts';
-import { IS_HOOK_RUNNING } from '../../model/shards/release-hook.ts';
 import {
   endsResize,
   holdTimeMs,
   layoutOf,
   type Ownership,
   type ShardLayout,
+  SLOW_HOLD_MS,
   slotCount,
 } from '../../model/shards/shard-map.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
@@ -99,7 +99,7 @@ class Tenure {
   #taskHolds = 0;
   #onFree: (() => void) | undefined;
 
-  constructor(shard: ShardId, epoch: LogIndex, listener: TenureListener, isHookRunning: () => boolean) {
+  constructor(shard: ShardId, epoch: LogIndex, listener: TenureListener) {
     this.#listener = listener;
     const get = (): AbortSignal => {
       if (this.#controller === undefined) {
@@ -114,17 +114,11 @@ class Tenure {
     // These are not enumerable, so an ownership can still be compared, logged and cloned as plain data.
     this.ownership = Object.defineProperties(
       { shard, epoch },
-      {
-        signal: { get },
-        hold: { value: () => this.#hold('application') },
-        [HOLD_FOR_TASK]: { value: () => this.#hold('task') },
-        [HOLD_FOR_ENTITY]: { value: () => this.#hold('entity') },
-        [IS_HOOK_RUNNING]: { value: isHookRunning },
-      },
+      { signal: { get }, hold: { value: () => this.hold('application') } },
     ) as Ownership;
   }
 
-  #hold(holder: 'application' | 'task' | 'entity'): () => void {
+  hold(holder: 'application' | 'task' | 'entity'): () => void {
     const count = (change: 1 | -1): void => {
       this.#holds += change;
       if (holder === 'entity') return;
@@ -187,7 +181,7 @@ interface HookRelease {
   waiting: ReadonlyMap<ShardId, LogIndex> | undefined;
 }
 
-export class Ownerships {
+export class Ownerships implements HostedOwnerships {
   readonly #hooks: ShardHooks;
   readonly #observer: OwnershipObserver;
   readonly #tenures: Map<ShardId, Tenure> = new Map();
@@ -248,13 +242,21 @@ export class Ownerships {
     return this.#findOrStart(this.#nextTenures, shard, epoch);
   }
 
-  /** Returns true if no other node can be serving the shard of an ownership that is held, even during its release. */
+  hold(ownership: Ownership, holder: 'task' | 'entity'): () => void {
+    const tenure = this.#tenures.get(ownership.shard);
+    // An ownership that has ended has no release left to delay.
+    return tenure?.ownership === ownership ? tenure.hold(holder) : () => undefined;
+  }
+
+  isReleaseHookRunning(shard: ShardId): boolean {
+    return this.#runningHooks.has(shard);
+  }
+
   isExclusive(ownership: Ownership): boolean {
     const { shard, epoch } = ownership;
     return this.#tenures.get(shard)?.ownership === ownership && this.#host?.assignedEpoch?.(shard) === epoch;
   }
 
-  /** See `heldOwnership`. */
   findHeld(shard: ShardId): Ownership | undefined {
     if (this.#host === undefined) return undefined;
     const now = this.#host.node.now();
@@ -268,7 +270,7 @@ export class Ownerships {
     return tenure?.ownership ?? this.of(shard, epoch);
   }
 
-  /** Returns whether the application holds a shard that is being released. If not, its hook may be cleaning up. */
+  /** If it returns false during a release, the hook may be cleaning up. */
   isReleaseHeld(): boolean {
     for (const { isHeldByApplication, ownership } of this.#held)
       if (isHeldByApplication && this.#host?.servedEpoch(ownership.shard) === undefined) return true;
@@ -490,7 +492,7 @@ export class Ownerships {
   #findOrStart(tenures: Map<ShardId, Tenure>, shard: ShardId, epoch: LogIndex): Ownership {
     const known = tenures.get(shard);
     if (known?.ownership.epoch === epoch) return known.ownership;
-    const tenure = new Tenure(shard, epoch, this.#listener, () => this.#runningHooks.has(shard));
+    const tenure = new Tenure(shard, epoch, this.#listener);
     tenures.set(shard, tenure);
     known?.end(new OwnershipEndedError('moved'));
     return tenure.ownership;

@@ -215,6 +215,9 @@ export class ThreadHost {
       case 'routed':
         this.#handle?.routed(message.report);
         return;
+      case 'workload':
+        this.#handle?.reportWorkload(message.report);
+        return;
       case 'load':
         this.#handle?.reportLoad(message.loads);
         return;

@@ -9,6 +9,7 @@ import type { NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { NodeStats } from '../../model/node/node-stats.ts';
 import type { RoutingReport } from '../../model/workloads/routing-report.ts';
+import type { WorkloadReport } from '../../model/workloads/workload-report.ts';
 import type { ShardLoad } from '../../model/shards/shard-load.ts';
 import type { ShardState } from '../../model/shards/shard-map.ts';
 import type { LogLevel } from '../../model/ports/logger.ts';
@@ -50,6 +51,7 @@ export type ToThread =
   | { readonly kind: 'released'; readonly version: number; readonly states: readonly ShardState[] }
   | { readonly kind: 'discovered'; readonly found: Discovered }
   | { readonly kind: 'routed'; readonly report: RoutingReport }
+  | { readonly kind: 'workload'; readonly report: WorkloadReport }
   | { readonly kind: 'load'; readonly loads: readonly ShardLoad[] }
   /** An application hook has finished. `failure` is the error that it threw, if any. */
   | {

@@ -13,6 +13,7 @@ import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { NodeStats } from '../../model/node/node-stats.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { RoutingReport } from '../../model/workloads/routing-report.ts';
+import type { WorkloadReport } from '../../model/workloads/workload-report.ts';
 import type { KeyLayout } from '../../model/shards/shard-hash.ts';
 import type { ShardLoad } from '../../model/shards/shard-load.ts';
 import type { Ownership, ShardState } from '../../model/shards/shard-map.ts';
@@ -164,6 +165,14 @@ export class ThreadNodeHandle extends NodeHandle {
 
   routed(report: RoutingReport): void {
     this.#post({ kind: 'routed', report });
+  }
+
+  reportWorkload(report: WorkloadReport): void {
+    this.#post({ kind: 'workload', report });
+  }
+
+  isReleaseHookRunning(shard: ShardId): boolean {
+    return this.#ownerships.isReleaseHookRunning(shard);
   }
 
   reportLoad(loads: readonly ShardLoad[]): void {

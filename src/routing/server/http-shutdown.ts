@@ -2,7 +2,7 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type NodePart, partsOf } from '../../api/node-parts.ts';
+import { findHost } from '../../api/node-host.ts';
 import { RouteError } from '../shared/route-error.ts';
 import { InvalidArgumentError } from '../../base/arguments.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
@@ -31,14 +31,6 @@ const UPGRADED_GRACE_MS = 500;
 /** The time to connect to the next owners. A request that has been sent to them no longer needs the node. */
 const PASS_ON_MS = 1_000;
 const POLL_MS = 10;
-
-const IDLE_PART: NodePart = {
-  stopTakingWork: () => undefined,
-  finishWork: () => Promise.resolve(),
-  awaitOtherNodes: () => Promise.resolve(),
-  release: () => Promise.resolve(),
-  dispose: () => undefined,
-};
 
 export class HttpShutdown {
   readonly #router: ShardRouter;
@@ -79,13 +71,13 @@ export class HttpShutdown {
 
   async #run(server: Server, { drainMs, graceMs = GRACE_MS }: ShutDownOptions): Promise<void> {
     const node = this.#router.node as StoppableNode;
-    const parts = partsOf(node);
+    const parts = findHost(node)?.parts;
     if (parts === undefined)
       throw new InvalidArgumentError(
         'the router cannot stop its node: create it with the FunkNode itself, not only its handle',
       );
     this.#runningCount += 1;
-    for (const part of parts) part.stopTakingWork(true);
+    for (const part of parts) part.stopTakingWork?.(true);
     server.prependListener('request', (request, response) => {
       // If the router is mounted as middleware, it does not see every request.
       this.onRequest(request, response);
@@ -96,7 +88,7 @@ export class HttpShutdown {
     await this.#awaitResponses(graceMs);
     // The other nodes forward requests to this one until the shards have moved. It must pass those on before its node
     // has stopped, because the sender cannot repeat a request that has a body.
-    parts.add({ ...IDLE_PART, finishRequests: () => this.#awaitResponses(Math.min(graceMs, PASS_ON_MS)) });
+    parts.add({ finishRequests: () => this.#awaitResponses(Math.min(graceMs, PASS_ON_MS)) });
     await node.stop();
     await this.#close(server, graceMs);
     this.#runningCount -= 1;

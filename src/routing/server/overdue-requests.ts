@@ -6,7 +6,6 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import type { ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
-import { isReleaseHookRunning } from '../../model/shards/release-hook.ts';
 import { holdTimeMs, type Ownership } from '../../model/shards/shard-map.ts';
 
 /** Streams get this fraction of the time for a release. The rest is for `onRelease` to save the shard's state. */
@@ -14,6 +13,8 @@ const STREAM_SHARE = 0.8;
 const WARN_AFTER_STOP_MS = 10_000;
 
 export type Release = Extract<NodeEvent, { kind: 'shardsReleasing' }>;
+
+type ReleasingNode = Pick<NodeHandle, 'now' | 'owns' | 'timers' | 'isReleaseHookRunning'>;
 
 interface OpenRequest {
   readonly ownership: Ownership;
@@ -24,14 +25,14 @@ interface OpenRequest {
 }
 
 export class OverdueRequests {
-  readonly #node: Pick<NodeHandle, 'now' | 'owns' | 'timers'>;
+  readonly #node: ReleasingNode;
   readonly #isAwaited: (shard: ShardId) => boolean;
   readonly #open: Set<OpenRequest> = new Set();
   /** The latest release of each shard until its time is up, and the epoch that it ends. */
   readonly #releases: Map<ShardId, { readonly release: Release; readonly epoch: number }> = new Map();
 
   /** `isAwaited` returns whether a call to `whenIdle` is waiting for a shard. */
-  constructor(node: Pick<NodeHandle, 'now' | 'owns' | 'timers'>, isAwaited: (shard: ShardId) => boolean) {
+  constructor(node: ReleasingNode, isAwaited: (shard: ShardId) => boolean) {
     this.#node = node;
     this.#isAwaited = isAwaited;
   }
@@ -85,6 +86,6 @@ export class OverdueRequests {
     const latest = this.#releases.get(shard);
     if (latest?.release !== release || epoch > latest.epoch) return false;
     const hasResumed = this.#node.owns(shard)?.epoch === epoch;
-    return !hasResumed && isReleaseHookRunning(ownership);
+    return !hasResumed && this.#node.isReleaseHookRunning(shard);
   }
 }

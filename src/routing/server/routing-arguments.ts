@@ -18,7 +18,7 @@ import {
 } from '../../base/arguments.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import type { MethodChecks } from '../../api/checked-methods.ts';
-import { reportsStart } from '../../api/node-start.ts';
+import { findHost } from '../../api/node-host.ts';
 import { count, number, signalOptions } from '../../api/shared-checks.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import type { GrpcRouting } from './grpc-routing.ts';
@@ -45,7 +45,11 @@ const handlers: ArgumentChecks = { shardOf: callback, handle: callback };
 
 /** Argument checks for the `ShardRouter` constructor. */
 export const ROUTER: ArgumentChecks = {
-  node: either('a FunkNode', [reportsStart, anything], [isObject, fields({ handle: object })]),
+  node: either(
+    'a FunkNode',
+    [(node) => findHost(node) !== undefined, anything],
+    [isObject, fields({ handle: object })],
+  ),
   options: optionFields(
     {
       service: text,

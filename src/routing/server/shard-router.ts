@@ -3,7 +3,6 @@
  * owner yet. `grpc-routing.ts` and `http-routing.ts` do the forwarding.
  */
 import type { SecureContextOptions } from 'node:tls';
-import { identityOf } from '../../api/entity-services.ts';
 import { clusterTls } from '../../io/tls/secure-options.ts';
 import { checkCall, InvalidArgumentError } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
@@ -14,7 +13,7 @@ import { ShardKeyError } from '../../model/shards/shard-functions.ts';
 import type { Ownership } from '../../model/shards/shard-map.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { whenStarted } from '../../api/node-start.ts';
+import { findHost } from '../../api/node-host.ts';
 import { RequestQueue } from '../shared/request-queue.ts';
 import { HOPS_MAX, type RouteReason } from '../shared/route-headers.ts';
 import { OverdueRequests } from './overdue-requests.ts';
@@ -162,9 +161,16 @@ export class ShardRouter implements Disposable {
       countMax: options.waitingMax ?? WAITING_MAX,
       bytesMax: options.waitingBytesMax ?? WAITING_BYTES_MAX,
     });
-    whenStarted(node, () => {
+    this.#whenStarted(() => {
       if (!this.#isOver) this.#attachment = this.#attach(node.handle, options.hopsMax ?? HOPS_MAX);
     });
+  }
+
+  /** An object that only has a handle belongs to a running node. */
+  #whenStarted(listener: () => void): void {
+    const host = findHost(this.#node);
+    if (host === undefined) listener();
+    else host.whenStarted(listener);
   }
 
   #attach(handle: NodeHandle, hopsMax: number): Attachment {
@@ -272,15 +278,15 @@ export class ShardRouter implements Disposable {
    * An update resets the options of the server's TLS context, so repeat your own, such as `ca` or `ciphers`, in `options`.
    */
   keepCertificateCurrent(server: TlsServer, options: SecureContextOptions = {}): void {
-    if (!('tls' in this.#node))
+    if (findHost(this.#node) === undefined)
       throw new InvalidArgumentError(
         'the router has no certificate: create it with the FunkNode itself, not only its handle',
       );
-    whenStarted(this.#node, () => this.#followCertificate(server, options));
+    this.#whenStarted(() => this.#followCertificate(server, options));
   }
 
   #followCertificate(server: TlsServer, options: SecureContextOptions): void {
-    const identity = identityOf(this.#node);
+    const identity = findHost(this.#node)?.tlsIdentity();
     if (identity === undefined || this.#isOver) return;
     let applied: unknown;
     const update = (): void => {

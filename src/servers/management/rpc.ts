@@ -14,7 +14,7 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import { callerOf as callerFrom } from '../../api/access/forwarded-caller.ts';
-import type { ManageEntities } from '../../api/entity-services.ts';
+import type { ManageEntities } from '../../api/entity-pages.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Securing } from '../../api/securing.ts';
 import type { StoreAccess } from '../../api/store-access.ts';

@@ -4,7 +4,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
-import type { ManageEntities } from '../../api/entity-services.ts';
+import type { ManageEntities } from '../../api/entity-pages.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import type { CallManagement, LocalResponse, LocalCall } from '../../api/local-calls.ts';

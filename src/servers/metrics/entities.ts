@@ -30,7 +30,7 @@ export function registerEntities(families: Families): void {
   const rows =
     (field: keyof EntityCounts) =>
     ({ stats }: { readonly stats: NodeStats }): [string, number][] =>
-      (stats.routing.entities ?? []).map(({ service, counts }) => [service, counts[field]]);
+      (stats.entities ?? []).map(({ service, counts }) => [service, counts[field]]);
   families.gauges('funknode_entities_live', 'Entities in memory.', ['service'], rows('live'));
   for (const [name, field, help] of COUNTERS)
     families.counters(`funknode_entities_${name}_total`, help, ['service'], rows(field));
@@ -46,6 +46,6 @@ export function registerEntities(families: Families): void {
     );
 }
 
-function listClasses({ routing }: NodeStats): (readonly [service: string, EntityClassStats])[] {
-  return (routing.entities ?? []).flatMap(({ service, classes = [] }) => classes.map((one) => [service, one] as const));
+function listClasses({ entities = [] }: NodeStats): (readonly [service: string, EntityClassStats])[] {
+  return entities.flatMap(({ service, classes }) => classes.map((one) => [service, one] as const));
 }

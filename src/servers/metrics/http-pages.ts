@@ -174,7 +174,7 @@ function loadingAdvice(handle: NodeHandle, { shardMap, shardSettings }: NodeView
 }
 
 function entitiesAdvice(handle: NodeHandle, state: 'down' | 'refused'): string {
-  const problem = handle.stats().routing.entities?.find((one) => one.problem !== undefined)?.problem;
+  const problem = handle.stats().entities?.find((one) => one.problem !== undefined)?.problem;
   // A node is refused for another store or application, or for a database that it has never reached.
   const summary = state === 'down' ? 'cannot use their store' : 'have not been admitted';
   return `this node's entities ${summary}${problem === undefined ? '' : `: ${problem}`}`;

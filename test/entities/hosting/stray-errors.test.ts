@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { trace } from '@opentelemetry/api';
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
-import { entityServicesOf } from '../../../src/api/entity-services.ts';
+import { hostOf } from '../../../src/api/node-host.ts';
 import { Entity, entities } from '../../../src/entities.ts';
 import { RUNS } from '../../../src/entities/entity.ts';
 import type { EntityRuntime } from '../../../src/entities/runtime.ts';
@@ -108,7 +108,7 @@ describe('entities', () => {
 
   it('retry if opening a connection throws', async (t) => {
     const { on, awayFrom } = await startEntities(t, { Counter }, { size: 2 });
-    const { network } = entityServicesOf(awayFrom('a')).get('entities') as EntityRuntime;
+    const { network } = hostOf(awayFrom('a')).entityServices.get('entities') as EntityRuntime;
     const connect = t.mock.method(network, 'connect', fail, { times: 3 });
     assert.deepEqual([await on(awayFrom('a')).get(Counter, 'a').add(), connect.mock.callCount()], [1, 3]);
   });

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { describe, it, type TestContext } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { type NodePart, provideParts } from '../../../src/api/node-parts.ts';
+import { type NodeHost, type NodePart, provideHost } from '../../../src/api/node-host.ts';
 import { until } from '../../support/until.ts';
 import { type HttpNode, httpPair } from './http-rig.ts';
 import { headerOf } from './raw-http.ts';
@@ -26,7 +26,7 @@ async function startBusyNode(t: TestContext, onStop?: (parts: Set<NodePart>) => 
   const { owner } = await httpPair(t, (routing) => routing.handler(ignore, ignore));
   const parts = new Set<NodePart>();
   const stop = t.mock.fn(async () => onStop?.(parts));
-  provideParts(Object.assign(owner.router.node, { stop }), parts);
+  provideHost(Object.assign(owner.router.node, { stop }), { parts } as NodeHost);
   const received = fetch(owner.url)
     .then((one) => one.text())
     .catch(String);

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, ShardId } from '../../../src/model/ids.ts';
-import { IS_HOOK_RUNNING } from '../../../src/model/shards/release-hook.ts';
 import type { Timers } from '../../../src/model/ports/timers.ts';
 import type { Ownership } from '../../../src/model/shards/shard-map.ts';
 import { OverdueRequests } from '../../../src/routing/server/overdue-requests.ts';
@@ -24,9 +23,14 @@ class Rig {
         return { cancel: () => undefined, keepAlive: () => undefined };
       },
     };
-    const ownership = { ...({ shard: 0, epoch: 5 } as Ownership), [IS_HOOK_RUNNING]: () => this.isHookRunning };
+    const ownership = { shard: 0, epoch: 5 } as Ownership;
     this.overdue = new OverdueRequests(
-      { now: () => 0, owns: () => (this.isServed ? ownership : undefined), timers },
+      {
+        now: () => 0,
+        owns: () => (this.isServed ? ownership : undefined),
+        timers,
+        isReleaseHookRunning: () => this.isHookRunning,
+      },
       () => this.isAwaited,
     );
     const close = (): void => {

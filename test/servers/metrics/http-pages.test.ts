@@ -76,7 +76,7 @@ describe('/readyz', () => {
       fakeView({ id: 'n2', members: [{ name: 'n2', tags: { 'fn.entities': 'down' } }] }),
     );
     const entities = [{ service: 'a' }, { service: 'b', problem: 'ECONNREFUSED' }] as never;
-    handle.setStats({ routing: { ...handle.stats().routing, entities } });
+    handle.setStats({ entities });
     const pages = [];
     for (const reason of [undefined, 'shards', 'quorum'] as const) {
       handle.change({ waiting: reason && { reason, nodes: [], since: 0, advice: 'wait' } });

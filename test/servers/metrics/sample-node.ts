@@ -62,17 +62,17 @@ export function countingStats(): NodeStats {
     routing: {
       ...stats.routing,
       requests: [{ service: 'demo', destination: 'n2', method: '/demo.DemoService/Liff', count: 11 }],
-      entities: [
-        {
-          service: 'entities',
-          counts: { ...noEntityCounts(), live: 4, saves: 9 },
-          classes: [{ name: 'Cart', mailboxDepth: 3, callDurations: ONE_SAMPLE, alarmLateness: ONE_SAMPLE }],
-        },
-      ],
-      tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2 } }],
       refusals: [{ service: 'demo', reason: 'moving', count: 2 }],
       waits: { sum: 1.5, count: 3, buckets: [{ le: 1, count: 2 }] },
     },
+    entities: [
+      {
+        service: 'entities',
+        counts: { ...noEntityCounts(), live: 4, saves: 9 },
+        classes: [{ name: 'Cart', mailboxDepth: 3, callDurations: ONE_SAMPLE, alarmLateness: ONE_SAMPLE }],
+      },
+    ],
+    tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2 } }],
     raft: stats.raft === undefined ? undefined : { ...stats.raft, isLeader: true, lag: { n2: 0, n3: 12 } },
     storage:
       stats.storage === undefined

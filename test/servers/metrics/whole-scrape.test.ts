@@ -288,9 +288,9 @@ function busyStats(): NodeStats {
       requests: [{ service: 'demo', destination: 'n2', method: 'GET', count: 11 }],
       refusals: [{ service: 'demo', reason: 'moving', count: 2 }],
       waits: histogram(1, 2, 1.5),
-      entities: [{ service: 'shop', counts, classes: [cart] }],
-      tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2 } }],
     },
+    entities: [{ service: 'shop', counts, classes: [cart] }],
+    tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2 } }],
   };
 }
 

@@ -1,0 +1,121 @@
+/**
+ * The interface between a `FunkNode` and what is built on it: tasks, recipes, routers and entities. Besides this, they
+ * use only the node's public API and its `NodeHandle`.
+ */
+import type { Environment } from '../entities/environment.ts';
+import type { TlsIdentity } from '../io/tls/tls-identity.ts';
+import type { ShardId } from '../model/ids.ts';
+import type { Ownership } from '../model/shards/shard-map.ts';
+import type { EntityOutcome, EntityRequest } from '../model/workloads/entity-requests.ts';
+import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
+import type { CreateRunner } from '../node/node-runner.ts';
+import type { Context, ContextDependencies } from '../recipes/context.ts';
+import type { NodeHandle } from './node-handle.ts';
+
+export interface NodeHost {
+  /** The parts that stop with the node. */
+  readonly parts: Set<NodePart>;
+  /** The node's task sets, by name. */
+  readonly taskSets: Map<string, HostedTaskSet>;
+  /** The node's entities, by the `name` in their options. */
+  readonly entityServices: Map<string, EntityService>;
+  /** It is set only in a test cluster, before the application gets the node. */
+  simulation?: Simulation;
+
+  /** Returns undefined until the node has started. */
+  handle(): NodeHandle | undefined;
+  /** Returns undefined until the node has started. */
+  ownerships(): HostedOwnerships | undefined;
+  /** Returns undefined until the node has started, and if it is not secured. */
+  tlsIdentity(): TlsIdentity | undefined;
+  /** Calls `listener` as soon as the node has a handle, which may be immediately. */
+  whenStarted(listener: () => void): void;
+  /** Returns whether `node.stop()` has been called. */
+  isStopping(): boolean;
+  /** Writes to the node's log, or emits a process warning if there is no logger. */
+  warn(topic: string, text: string): void;
+}
+
+/** `FunkNode.stop` calls these methods in order. None of them throws or rejects, and each limits its own time. */
+export interface NodePart {
+  /**
+   * Stops starting new work. It may be called more than once, and long before `finishWork`. With `isServingRequests`,
+   * no rejection may be delayed, because a request is waiting for it.
+   */
+  stopTakingWork?(isServingRequests?: boolean): void;
+  /** Resolves when the running work has finished or has been aborted. Meanwhile, the shards may move. */
+  finishWork?(): Promise<void>;
+  /** Resolves when no other stopping node needs this one for its own work. All parts have finished theirs by now. */
+  awaitOtherNodes?(): Promise<void>;
+  /** Waits for the last requests. The node no longer serves shards, but the recipes still work. */
+  finishRequests?(): Promise<void>;
+  /** Releases what the part holds in the store. The node is still a member. */
+  release?(): Promise<void>;
+  /** Frees everything else, after the node has stopped. */
+  dispose?(): void;
+  /** Replaces all other steps if the node has stopped itself, as after `serf leave` or a failure. */
+  onNodeLost?(hasFailed: boolean): void;
+}
+
+export interface HostedTaskSet extends TaskSetInfo {
+  /** Called when a result of `owns` may have changed, possibly in the middle of the node's own work. */
+  onOwnershipChange(): void;
+}
+
+export interface EntityService {
+  /** The value for the tag `fn.entities`. */
+  readonly state: string | undefined;
+  /** The reason why the cluster refuses these entities, if it does. */
+  readonly refusal: Error | undefined;
+  /** Executes an operator's request. It never rejects. */
+  manage(request: EntityRequest): Promise<EntityOutcome>;
+}
+
+/** What tasks and entities need besides `owns`, to finish their work during a release. */
+export interface HostedOwnerships {
+  /**
+   * Works like `ownership.hold()`, but causes no warning if it delays a release, because a task set names its slow tasks
+   * itself. `findHeld` ignores an entity's hold. Otherwise, a steady flow of calls would prolong the release.
+   */
+  hold(ownership: Ownership, holder: 'task' | 'entity'): () => void;
+  /** Returns true if no other node can be serving the shard. Unlike `owns`, this remains true during a release. */
+  isExclusive(ownership: Ownership): boolean;
+  /**
+   * Returns a shard's ownership if its release is waiting for the application's holds, on this or another shard, and has
+   * time left for another entity call. The holder, such as a routed request, may be waiting for that call.
+   */
+  findHeld(shard: ShardId): Ownership | undefined;
+  /** Returns whether the application holds a shard that is being released. */
+  isReleaseHeld(): boolean;
+}
+
+/** What a test cluster supplies in place of real clocks, sockets and disks. */
+export interface Simulation {
+  readonly createRunner: CreateRunner;
+  createEntityEnvironment(): Environment;
+  openRecipeContext(options: Pick<ContextDependencies, 'namespace' | 'ttlSeconds'>): Context;
+  /** Keeps the cluster's clock from skipping ahead until `work` has settled, because tasks run in real time. */
+  inRealTime<Result>(work: Promise<Result>): Promise<Result>;
+}
+
+/**
+ * The symbol is global, because a framework can bundle several copies of this package into one process. For the same
+ * reason, nothing that passes through the host may be checked with `instanceof`.
+ */
+const HOST: unique symbol = Symbol.for('funknode.host');
+
+export function provideHost(node: object, host: NodeHost): void {
+  Object.defineProperty(node, HOST, { value: host });
+}
+
+/** Returns the host of a `FunkNode`, or undefined for any other value. */
+export function findHost(node: unknown): NodeHost | undefined {
+  return (node as { readonly [HOST]?: NodeHost } | undefined)?.[HOST];
+}
+
+/** Returns the host of a value that is known to be a `FunkNode`. */
+export function hostOf(node: object): NodeHost {
+  const host = findHost(node);
+  if (host === undefined) throw new TypeError('the node comes from another version of funknode');
+  return host;
+}
