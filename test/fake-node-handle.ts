@@ -196,6 +196,7 @@ export class FakeNodeHandle extends NodeHandle {
     drainToStop: () => this.enter('Draining'),
     undrain: () => this.enter('Operational'),
     stopServing: () => this.enter('Stopping'),
+    exit: () => this.enter('Stopping'),
     takePermit: (permit) => {
       this.#requirePermitOf(permit.holder);
       this.#lastIndex += 1;

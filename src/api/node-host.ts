@@ -5,7 +5,7 @@
 import type { Environment } from '../entities/environment.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import type { ShardId } from '../model/ids.ts';
-import type { Ownership } from '../model/shards/shard-map.ts';
+import type { Ownership, ShardMap } from '../model/shards/shard-map.ts';
 import type { EntityOutcome, EntityRequest } from '../model/workloads/entity-requests.ts';
 import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
 import type { CreateRunner } from '../node/node-runner.ts';
@@ -57,7 +57,9 @@ export interface NodePart {
   onNodeLost?(hasFailed: boolean): void;
 }
 
-export interface HostedTaskSet extends TaskSetInfo {
+export interface HostedTaskSet {
+  /** What the node publishes about the set. */
+  readonly info: TaskSetInfo;
   /** Called when a result of `owns` may have changed, possibly in the middle of the node's own work. */
   onOwnershipChange(): void;
 }
@@ -73,6 +75,8 @@ export interface EntityService {
 
 /** What tasks and entities need besides `owns`, to finish their work during a release. */
 export interface HostedOwnerships {
+  /** The latest shard map that this thread knows of. `owns` can be ahead of it, so compare the epochs. */
+  readonly map: ShardMap | undefined;
   /**
    * Works like `ownership.hold()`, but causes no warning if it delays a release, because a task set names its slow tasks
    * itself. `findHeld` ignores an entity's hold. Otherwise, a steady flow of calls would prolong the release.

@@ -67,6 +67,8 @@ export interface NodeRequests {
   undrain(input: object): void;
   /** Begins a stop, and responds once the node no longer serves shards. Only `FunkNode.stop` may send it. */
   stopServing(input: object): void;
+  /** Gives up the lease and the leadership at once. Only a process that is exiting may send it. */
+  exit(input: object): void;
   takePermit(input: PermitRequest): void;
   releasePermit(input: { readonly holder: string }): void;
   pause(input: { readonly holder: string; readonly reason: string; readonly forMs: number }): void;
@@ -151,6 +153,7 @@ const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
   drainToStop: {},
   undrain: {},
   stopServing: {},
+  exit: {},
   takePermit: { holder: text, node: nodeId, leaseMs: count },
   releasePermit: { holder: text },
   pause: { holder: text, reason: text, forMs: count },

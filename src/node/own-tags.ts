@@ -12,6 +12,7 @@ import {
   TAG_PRIORITY,
   TAG_ROLE,
   TAG_SERVICE_NAME,
+  TAG_TASKS,
   TAG_WEIGHT,
 } from '../model/gossip/tags.ts';
 import { expiryOf, keyDigest, nameDigest, parseCertificate } from '../io/tls/node-certificates.ts';
@@ -21,6 +22,8 @@ import { certificateIdTag } from '../model/security/node-certificate.ts';
 export interface RunnerConfig extends NodeConfig {
   /** Whether the node starts with entities, which must be admitted before it takes shards. */
   readonly hasEntities?: boolean;
+  /** The value of `fn.tasks` for the sets that were declared before the start, so that the first map can place them. */
+  readonly taskSets?: string | undefined;
   /** Whether an application may attach to the node, or must before it takes shards. An embedded node allows neither. */
   readonly attachment?: 'optional' | 'required';
 }
@@ -45,6 +48,7 @@ export function ownTags(
   if (config.attachment === 'required' && config.wantsShards) tags.set(TAG_ATTACHMENT, 'absent');
   if (waitsForEndpoint(config)) tags.set(TAG_ATTACHMENT, 'starting');
   if (config.hasEntities === true && config.wantsShards) tags.set(TAG_ENTITIES, 'checking');
+  if (config.taskSets !== undefined) tags.set(TAG_TASKS, config.taskSets);
   if (config.deployment !== undefined)
     tags.set(TAG_DEPLOYMENT, `${config.deployment}@${Math.floor(performance.timeOrigin)}`);
   if (config.shardWeight !== 1) tags.set(TAG_WEIGHT, String(config.shardWeight));

@@ -3,30 +3,27 @@
  * compares the runs with the results of `owns`, so it does not depend on the order of events, or on receiving them all.
  */
 import { AsyncResource } from 'node:async_hooks';
-import type { HostedOwnerships, HostedTaskSet, NodeHost } from '../api/node-host.ts';
+import type { HostedOwnerships, NodeHost } from '../api/node-host.ts';
 import { timersOf } from '../api/timers-of.ts';
 import { backoffMs } from '../base/backoff.ts';
 import { settledWithin } from '../io/with-timeout.ts';
 import type { ShardId } from '../model/ids.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
-import { type KeyLayout, shardIn } from '../model/shards/shard-hash.ts';
-import { type Ownership, SLOW_HOLD_MS } from '../model/shards/shard-map.ts';
-import type { TaskCounts } from '../model/workloads/task-sets.ts';
+import { type Ownership, type ShardMap, SLOW_HOLD_MS } from '../model/shards/shard-map.ts';
+import type { TaskCounts, TaskSetInfo } from '../model/workloads/task-sets.ts';
+import { rebindsTasks, taskLocator } from '../model/workloads/task-table.ts';
+import { type SetSample, STABLE_MS } from './set-health.ts';
 import { type Task, TaskStoppedError, type TaskStopReason } from './task.ts';
 import { TaskRun } from './task-run.ts';
 
 /** These give the same delays as a singleton has: 1 s after the first two failures, and then 2 s, 4 s and so on. */
 const RESTART_MS = 1_000;
 const RESTART_MS_MAX = 64_000;
-/** A task that ran for at least this long before it failed is restarted with the shortest delay. */
-const STABLE_MS = 60_000;
 /** Starting many tasks yields to the event loop after this long, which a node with `thread: 'caller'` depends on. */
 const SLICE_MS = 20;
 const KEYS_NAMED_MAX = 5;
 
-export interface RunnerOptions<Key extends number | string> {
-  readonly name: string;
-  readonly count: number | undefined;
+export interface RunnerOptions<Key extends number | string> extends Pick<TaskSetInfo, 'name' | 'count'> {
   readonly task: Task<Key>;
   readonly host: NodeHost;
   readonly releaseTimeoutMs: number;
@@ -42,17 +39,16 @@ interface Restart {
   timer: Timer | undefined;
 }
 
-export class TaskRunner<Key extends number | string> implements HostedTaskSet {
+export class TaskRunner<Key extends number | string> {
   readonly name: string;
-  readonly count: number | undefined;
   readonly #options: RunnerOptions<Key>;
   /** The async context of `runTasks`. Otherwise, tasks would inherit that of a request which calls `setKeys`. */
   readonly #scope: AsyncResource = new AsyncResource('FunknodeTasks');
   readonly #runs: Map<Key, TaskRun<Key>> = new Map();
   readonly #restarts: Map<Key, Restart> = new Map();
-  /** The keys, each with its shard in `#layout` once that has been computed. */
+  /** The keys, each with its shard in `#located` once that has been computed. */
   #keys: Map<Key, ShardId | undefined> = new Map();
-  #layout: KeyLayout | undefined;
+  #located: { readonly map: ShardMap; readonly shardOf: (key: Key) => ShardId | undefined } | undefined;
   #nextSlice: Timer | undefined;
   #isUpdateDue = false;
   #isStopped = false;
@@ -62,12 +58,24 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
 
   constructor(options: RunnerOptions<Key>) {
     this.name = options.name;
-    this.count = options.count;
     this.#options = options;
   }
 
   get counts(): TaskCounts {
     return { keys: this.#keys.size, running: this.#runs.size, failures: this.#failures };
+  }
+
+  sample(): SetSample {
+    const now = this.#timers.now();
+    const failures: number[] = [];
+    let assigned = 0;
+    for (const { phase } of this.#runs.values()) if (phase === 'running') assigned += 1;
+    for (const [key, restart] of this.#restarts) {
+      const startedAt = this.#runs.get(key)?.startedAt;
+      if (startedAt === undefined) assigned += 1;
+      if (restart.failures > 0 && now - (startedAt ?? now) < STABLE_MS) failures.push(restart.failures);
+    }
+    return { keys: this.#keys.size, assigned, failures };
   }
 
   /** It is used only for runs, which begin after the node has started. */
@@ -128,19 +136,28 @@ export class TaskRunner<Key extends number | string> implements HostedTaskSet {
 
   /** Returns the ownership of a key's shard, if this node serves it. Keys follow the old set until a resize is done. */
   #ownershipOf(key: Key): Ownership | undefined {
-    const handle = this.#options.host.handle();
-    const layout = handle?.keyLayout;
-    if (layout === undefined) return undefined;
-    if (layout.shardCount !== this.#layout?.shardCount || layout.shardHash !== this.#layout.shardHash) {
-      this.#layout = { shardCount: layout.shardCount, shardHash: layout.shardHash };
-      for (const one of this.#keys.keys()) this.#keys.set(one, undefined);
-    }
+    const { host } = this.#options;
+    const map = host.ownerships()?.map;
+    if (map === undefined) return undefined;
+    const { shardOf } = this.#located?.map === map ? this.#located : this.#locateIn(map);
     let shard = this.#keys.get(key);
     if (shard === undefined) {
-      shard = typeof key === 'number' ? ((key % layout.shardCount) as ShardId) : shardIn(layout, key);
+      shard = shardOf(key);
+      if (shard === undefined) return undefined;
       if (this.#keys.has(key)) this.#keys.set(key, shard);
     }
-    return handle?.owns(shard);
+    const ownership = host.handle()?.owns(shard);
+    // Under a newer epoch, the task may have another shard. The map that says so is on its way (O-44).
+    return ownership?.epoch === map.epochs[shard] ? ownership : undefined;
+  }
+
+  #locateIn(map: ShardMap): { readonly shardOf: (key: Key) => ShardId | undefined } {
+    const before = this.#located?.map;
+    const isSameLayout = before?.shardCount === map.shardCount && before.shardHash === map.shardHash;
+    if (!isSameLayout || rebindsTasks(before.taskTable, map.taskTable))
+      for (const key of this.#keys.keys()) this.#keys.set(key, undefined);
+    this.#located = { map, shardOf: taskLocator(map, this.#options) };
+    return this.#located;
   }
 
   #startAll(keys: Iterator<Key>): void {

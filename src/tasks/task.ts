@@ -28,20 +28,26 @@ export interface TaskOptions<Key extends number | string = number | string> {
    * as process warnings, at most five per minute.
    */
   readonly onError?: (error: unknown, key: Key) => void;
+  /**
+   * Runs a named task where `node.shardOf(key)` is served, together with the key's routed requests and entities, and task
+   * number `i` where shard `i % node.shards.count` is. Every process that owns shards must then declare the set, and its
+   * tasks do not leave a process in which they fail. Default: false.
+   */
+  readonly colocate?: boolean;
 }
 
 export interface TaskSet extends AsyncDisposable {
   readonly name: string;
   /**
-   * Stops the set's tasks in this process, and waits for at most `releaseTimeout` until they have returned. **Their keys
-   * do not move,** because the node keeps its shards. To hand them over, call `node.stop()` instead.
+   * Stops the set's tasks in this process, and waits for at most `releaseTimeout` until they have returned. They then
+   * move to the other processes that declare the set, unless it is colocated.
    */
   stop(): Promise<void>;
 }
 
 export interface NamedTaskSet extends TaskSet {
   /**
-   * Replaces the keys in this process, so every process must call it with the whole list. The tasks of removed keys are
+   * Replaces the keys in this process, so every process that declares the set must call it with the whole list. The tasks of removed keys are
    * stopped, those of new keys are started, and the others continue. It has no effect once the set has stopped.
    * @throws {InvalidArgumentError} if a key is not a string, or there are more than 100,000. The keys are then unchanged.
    */

@@ -180,7 +180,7 @@ function createCore(config: NodeConfig, hooks: NodeRunnerHooks, environment: Pro
   );
   // Unlike the `bootstrapExpect` option, this does not declare a minimum cluster size.
   const creation = { ...settings.creation, expect: environment.initialVoters ?? 0 };
-  return new Cluster({ ...settings, creation }, data.recover(), data.clusterId, random);
+  return new Cluster({ ...settings, bindsTasks: true, creation }, data.recover(), data.clusterId, random);
 }
 
 function inRealTime(

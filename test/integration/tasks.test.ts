@@ -78,10 +78,16 @@ describe('tasks on real nodes', { timeout: 170_000 }, () => {
     const options = { clusterName: 'blocked', raftProfile: 'fast', releaseTimeout: '1s', ackTimeout: '1s' } as const;
     const [, n2] = await startPair(t, options, (node, id) => {
       if (id === 'n2')
-        runTasks(node, 'relay', SHARDS, (task) => {
-          tasks.push(task);
-          return untilAborted(task.signal);
-        });
+        runTasks(
+          node,
+          'relay',
+          SHARDS,
+          (task) => {
+            tasks.push(task);
+            return untilAborted(task.signal);
+          },
+          { colocate: true },
+        );
     });
     await until(() => tasks.some(({ held }) => held()));
     const { key, signal, held } = tasks.find((task) => task.held()) ?? assert.fail();
@@ -125,10 +131,10 @@ describe('tasks on real nodes', { timeout: 170_000 }, () => {
     assert.deepEqual(saved, Array(running).fill(true));
   });
 
-  it('are counted by set, and an owner without them is reported', async (t) => {
+  it('are counted by set, and an owner without a colocated set is reported', async (t) => {
     const task = ({ signal }: TaskContext): Promise<void> => untilAborted(signal);
     const [n1, n2] = await startPair(t, { clusterName: 'missing' });
-    runTasks(n1, 'relay', SHARDS, task);
+    runTasks(n1, 'relay', SHARDS, task, { colocate: true });
     const scrape = async (): Promise<string> => await (await fetch(`http://${addressOf(n1, 'http')}/metrics`)).text();
     await until('the problem', async () => /OwnerWithoutTasks.*n2/.test(await scrape()));
     assert.match(await scrape(), /^funknode_tasks_running\{set="relay"\} 4$/m);
@@ -137,7 +143,7 @@ describe('tasks on real nodes', { timeout: 170_000 }, () => {
     assert.equal(await check.exitCode(), 2);
     assert.match(check.out, /n2 owns shards but does not run the task set relay/);
 
-    runTasks(n2, 'relay', SHARDS, task);
+    runTasks(n2, 'relay', SHARDS, task, { colocate: true });
     await until('the end of the problem', async () => !(await scrape()).includes('OwnerWithoutTasks'));
   });
 });

@@ -38,20 +38,20 @@ async function resize(cluster: TestCluster, end: 'done' | 'abort', to: number): 
   await cluster.advance(2_000);
 }
 
-describe('the placement of tasks', () => {
-  it('puts a number on its shard, and a name with its routed requests', async (t) => {
+describe('the runs of tasks', () => {
+  it('follow the shards of their keys with colocate', async (t) => {
     const [numbered, named] = [new RunLog(), new RunLog()];
     const cluster = await start(t, {
       setup: (node) => {
-        runTasks(node, 'numbered', 30, numbered.task(node.id));
-        runTasks(node, 'named', new Set(NAMES), named.task(node.id));
+        runTasks(node, 'numbered', 30, numbered.task(node.id), { colocate: true });
+        runTasks(node, 'named', new Set(NAMES), named.task(node.id), { colocate: true });
       },
     });
     const { leader } = cluster;
     const byShard = Array.from({ length: 30 }, (_, key) => [key, leader.shards.ownerOf(key % SHARDS)] as const);
     assert.deepEqual(numbered.places(), new Map(byShard));
     assert.deepEqual(named.places(), new Map(NAMES.map((key) => [key, leader.ownerOf(key)])));
-    assert.equal(leader.members[0]?.tags.get('fn.tasks'), 'named,numbered:30');
+    assert.equal(leader.members[0]?.tags.get('fn.tasks'), 'named::c,numbered:30:c');
     await cluster.advance(100);
     const counts = cluster.nodes.map((node) => node.handle.stats().tasks?.find(({ set }) => set === 'named'));
     assert.equal(
@@ -60,12 +60,13 @@ describe('the placement of tasks', () => {
     );
   });
 
-  it('has no overlap through joins, drains, stops and resizes, and the last checkpoint is held', async (t) => {
+  it('have no overlap through joins, drains, stops and resizes, and the last checkpoint is held', async (t) => {
     const log = new RunLog();
     const cluster = await start(t, {
       setup: (node) => {
         runTasks(node, 'numbered', 20, log.task(node.id, 15));
-        runTasks(node, 'named', NAMES, log.task(node.id, 15));
+        runTasks(node, 'named', NAMES, log.task(node.id, 15), { colocate: true });
+        runTasks(node, 'carried', ['a', 'b', 'c', 'd', 'e'], log.task(node.id, 15));
       },
     });
     const steps = [
@@ -79,7 +80,7 @@ describe('the placement of tasks', () => {
     for (const step of steps) {
       await step();
       await cluster.advance(3_000);
-      await until('all tasks', () => log.places().size === 60);
+      await until('all tasks', () => log.places().size === 65);
       for (const key of NAMES) assert.equal(log.places().get(key), cluster.leader.ownerOf(key));
     }
     log.assertExclusive();
@@ -88,7 +89,7 @@ describe('the placement of tasks', () => {
     assert.ok(ended.every(({ wasHeldAtEnd }) => wasHeldAtEnd));
   });
 
-  it('stops the tasks of a node that is cut off or killed before they start elsewhere', async (t) => {
+  it('stop on a node that is cut off or killed before they start elsewhere', async (t) => {
     const log = new RunLog();
     const cluster = await start(t, { setup: (node) => void runTasks(node, 'named', NAMES, log.task(node.id)) });
     for (const step of [() => cluster.partition(cluster.leader), () => cluster.kill(cluster.leader)]) {
@@ -101,7 +102,7 @@ describe('the placement of tasks', () => {
     log.assertExclusive();
   });
 
-  it('starts the tasks again when the lease returns', async (t) => {
+  it('start again when the lease returns', async (t) => {
     const log = new RunLog();
     const cluster = await start(t, { setup: (node) => void runTasks(node, 'relay', SHARDS, log.task(node.id)) });
     for (const node of cluster.nodes.slice(1)) await cluster.partition(node);
@@ -111,15 +112,21 @@ describe('the placement of tasks', () => {
     log.assertExclusive();
   });
 
-  it('waits for onAcquire, and works after the start', async (t) => {
+  it('wait for onAcquire, and can be declared after the start', async (t) => {
     const log = new RunLog();
     const loaded = new Set<string>();
     const early: number[] = [];
     const setup = (node: FunkNode): FunkNodeHooks => {
-      runTasks(node, 'early', SHARDS, (task) => {
-        if (!loaded.has(`${node.id} ${task.key}`)) early.push(task.key);
-        return log.task(node.id)(task);
-      });
+      runTasks(
+        node,
+        'early',
+        SHARDS,
+        (task) => {
+          if (!loaded.has(`${node.id} ${task.key}`)) early.push(task.key);
+          return log.task(node.id)(task);
+        },
+        { colocate: true },
+      );
       return {
         onAcquire: async ({ shards }) => {
           await sleep(20);
@@ -130,11 +137,11 @@ describe('the placement of tasks', () => {
     const cluster = await start(t, { size: 2, setup });
     assert.deepEqual([log.places().size, early], [SHARDS, []]);
     for (const node of cluster.nodes) runTasks(node, 'late', NAMES, log.task(node.id));
-    await sleep(0);
+    await cluster.advance(1_000);
     assert.equal(log.places().size, SHARDS + NAMES.length);
   });
 
-  it('lets a moving task save its last checkpoint in an entity', async (t) => {
+  it('can save their last checkpoint in an entity', async (t) => {
     class Position extends Entity {
       state = 0;
       advance(): number {
@@ -153,7 +160,7 @@ describe('the placement of tasks', () => {
           await app.get(Position, key).advance();
           saved.push(key);
         };
-        runTasks(node, 'named', NAMES, task, { onError: (error) => errors.push(error) });
+        runTasks(node, 'named', NAMES, task, { colocate: true, onError: (error) => errors.push(error) });
       },
     });
     await cluster.advance(2_000);
@@ -168,9 +175,9 @@ describe('the placement of tasks', () => {
 describe('setKeys', () => {
   it('starts and stops only the changed keys, and a key that returns waits for its earlier run', async (t) => {
     const log = new RunLog();
-    const { leader } = await start(t, { size: 1 });
-    const set = runTasks(leader, 'named', ['a', 'b', 'b'], log.task(leader.id, 20));
-    await sleep(0);
+    const cluster = await start(t, { size: 1 });
+    const set = runTasks(cluster.leader, 'named', ['a', 'b', 'b'], log.task(cluster.leader.id, 20));
+    await cluster.advance(100);
     set.setKeys(['b', 'c'].values());
     await sleep(0);
     set.setKeys(['a', 'b', 'c']);
@@ -189,15 +196,15 @@ describe('setKeys', () => {
 
   it('does not pass its async context to the tasks', async (t) => {
     const storage = new AsyncLocalStorage<string>();
-    const { leader } = await start(t, { size: 1 });
+    const cluster = await start(t, { size: 1 });
     const seen: unknown[] = [];
     const task = ({ key, signal }: TaskContext<string>): Promise<void> => {
       seen.push(storage.getStore());
       storage.enterWith(key);
       return untilAborted(signal);
     };
-    const set = storage.run('setup', () => runTasks(leader, 'named', [], task));
-    await sleep(0);
+    const set = storage.run('setup', () => runTasks(cluster.leader, 'named', [], task));
+    await cluster.advance(100);
     storage.run('request', () => set.setKeys(['a', 'b']));
     await sleep(0);
     assert.deepEqual(seen, ['setup', 'setup']);
@@ -238,7 +245,7 @@ describe('a task that ends', () => {
   });
 
   it('reports a failed last checkpoint, but not an abort error', async (t) => {
-    const { leader } = await start(t, { size: 1 });
+    const cluster = await start(t, { size: 1 });
     const errors: unknown[] = [];
     const task = async ({ key, signal }: TaskContext<number>): Promise<void> => {
       if (key === 0) await sleep(60_000, undefined, { signal });
@@ -246,8 +253,8 @@ describe('a task that ends', () => {
       if (key === 1) signal.throwIfAborted();
       throw new Error('the database is down');
     };
-    const set = runTasks(leader, 'relay', 3, task, { onError: (_error, key) => errors.push(key) });
-    await sleep(0);
+    const set = runTasks(cluster.leader, 'relay', 3, task, { onError: (_error, key) => errors.push(key) });
+    await cluster.advance(100);
     await set.stop();
     assert.deepEqual(errors, [2]);
   });
@@ -261,7 +268,7 @@ describe('a task that ignores its signal', () => {
     const cluster = await start(t, { size: 1, nodeOptions, setup: () => collectWarnings(warnings) });
     const runs: TaskContext<string>[] = [];
     const set = runTasks(cluster.leader, 'named', ['stuck'], (task) => new Promise(() => runs.push(task)));
-    await sleep(0);
+    await cluster.advance(100);
     set.setKeys([]);
     await sleep(0);
     set.setKeys(['stuck']);
@@ -320,7 +327,7 @@ describe('stopping', () => {
     const node = cluster.leader;
     const set = runTasks(node, 'first', NAMES, first.task(node.id, 10));
     runTasks(node, 'second', 3, second.task(node.id));
-    await sleep(0);
+    await cluster.advance(100);
     await Promise.all([set.stop(), set[Symbol.asyncDispose]()]);
     set.setKeys(['late']);
     await cluster.advance(2_000);
@@ -351,6 +358,7 @@ describe('the arguments of runTasks', () => {
       [() => call(node, 'a', [1, 2], task), /^each key must be text, not 1/],
       [() => call(node, 'a', 1), /^task must be a function/],
       [() => call(node, 'a', 1, task, { onError: 1 }), /^options.onError must be a function/],
+      [() => call(node, 'a', 1, task, { colocate: 'yes' }), /^options.colocate must be/],
       [() => named.setKeys('acme'), /^keys must be a list of strings/],
       [() => named.setKeys(endless()), /at most 100000 keys/],
       [() => numbered.setKeys(['a']), /are numbered/],

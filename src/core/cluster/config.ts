@@ -108,6 +108,8 @@ export interface ClusterConfig {
    * value to simulate an older version.
    */
   readonly reads?: number;
+  /** Whether to enable the task table before any task is declared. A test cluster does, as a new real one would. */
+  readonly bindsTasks?: boolean;
   /**
    * Whether a leader may serve reads under its lease. The operator must have confirmed that no host is ever suspended
    * (raft.md 7.2).

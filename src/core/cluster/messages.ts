@@ -200,6 +200,8 @@ export type ClusterRequest =
   | { readonly kind: 'gossip'; readonly request: GossipRequest }
   /** Performs the steps of `leave` until the node no longer serves shards. A `leave` request continues from there. */
   | { readonly kind: 'stopServing' }
+  /** The process is exiting. The node gives up its lease and its leadership, without waiting for its shards (O-45). */
+  | { readonly kind: 'exit' }
   /**
    * Stops the node gracefully by moving its shards to other nodes, giving up its vote, and leaving the gossip network.
    * The reply is the last effect.

@@ -7,9 +7,12 @@ import { Coordinator, type CoordinatorDependencies } from './coordinator/coordin
 import { Grants } from './leases/grants.ts';
 import type { Strain } from './leases/strain.ts';
 import type { NodeTraits, ShardingEffect, ShardingInput } from './messages.ts';
+import type { OwnerPair } from './rules.ts';
 
 /** The maximum number of dead nodes to remember, which equals the maximum number of lease holders. */
 const REPORTED_DEAD_MAX = 5_000;
+/** An exit matters only for the length of a lease, and forgetting one costs no more than that. */
+const EXITS_MAX = 64;
 
 export interface Leader {
   readonly term: Term;
@@ -30,6 +33,9 @@ export class LeaderRole {
   #voters: ReadonlySet<NodeId> = new Set();
   #awaited: readonly NodeId[] = [];
   #traits: ReadonlyMap<NodeId, NodeTraits> = new Map();
+  #bindsTasks = false;
+  /** The processes that have reported their exit, which the leader may have been one of (O-45). */
+  #exited: readonly OwnerPair[] = [];
   #leaderUntil: number = Number.NEGATIVE_INFINITY;
   #isLogSettled = false;
   #isSuspended = false;
@@ -105,9 +111,15 @@ export class LeaderRole {
     this.#current?.coordinator.onAwaited(nodes);
   }
 
-  onTraits(traits: ReadonlyMap<NodeId, NodeTraits>): void {
+  onTraits(traits: ReadonlyMap<NodeId, NodeTraits>, bindsTasks: boolean): void {
     this.#traits = traits;
-    this.#current?.coordinator.onTraits(traits);
+    this.#bindsTasks = bindsTasks;
+    this.#current?.coordinator.onTraits(traits, bindsTasks);
+  }
+
+  onExit(pair: OwnerPair): void {
+    this.#exited = [pair, ...this.#exited].slice(0, EXITS_MAX);
+    this.#current?.grants.onExit(pair);
   }
 
   #lead(input: Extract<ShardingInput, { kind: 'leadership' }>, now: number): Leader {
@@ -121,6 +133,7 @@ export class LeaderRole {
       this.#reportedDeadAt,
     );
     grants.onVoters(this.#voters);
+    for (const pair of this.#exited) grants.onExit(pair);
     grants.setWantsShards(deps.wantsShards());
     grants.onLeaderLease(this.#leaderUntil, electedAt, []);
     grants.onSuspended(this.#isSuspended, electedAt, []);
@@ -129,7 +142,7 @@ export class LeaderRole {
     const coordinator = new Coordinator({ ...deps, grants }, { term, electedAt });
     coordinator.onSettled(this.#isLogSettled);
     coordinator.onAwaited(this.#awaited);
-    coordinator.onTraits(this.#traits);
+    coordinator.onTraits(this.#traits, this.#bindsTasks);
     coordinator.onPaused(this.#isPaused);
     return { term, grants, coordinator };
   }

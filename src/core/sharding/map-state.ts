@@ -131,7 +131,7 @@ export class MapState {
   }
 
   #propose(index: LogIndex, command: ShardPropose): MapChange {
-    const { term, atMs = 0, shardCount, nextShardCount, owners, ownerOf, standbys } = command;
+    const { term, atMs = 0, shardCount, nextShardCount, owners, ownerOf, standbys, taskTable } = command;
     if (!this.#hasValidShardCounts(command)) return 'ignored';
     const before = this.#active?.owners ?? [];
     // The planner already avoids such IDs, but only this check, which runs on every node, guarantees it.
@@ -148,6 +148,7 @@ export class MapState {
       owners,
       ownerOf,
       ...(standbys !== undefined && { standbys }),
+      ...(taskTable !== undefined && { taskTable }),
     };
     this.#lastWorkerId = furthestWorkerId(this.#lastWorkerId, owners, before);
     return 'proposed';

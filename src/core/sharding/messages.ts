@@ -97,10 +97,10 @@ export type ShardingInput =
   /** The live members that should hold a lease before the first map is created. */
   | { readonly kind: 'awaitedForFirstMap'; readonly nodes: readonly NodeId[] }
   /**
-   * The weights and zones of all known nodes, from their tags. It is sent on every change while this node is the
-   * leader.
+   * The weights, zones and task sets of all known nodes, from their tags. It is sent on every change while this node is
+   * the leader. `bindsTasks` is true if the log may contain task tables.
    */
-  | { readonly kind: 'traits'; readonly nodes: ReadonlyMap<NodeId, NodeTraits> }
+  | { readonly kind: 'traits'; readonly nodes: ReadonlyMap<NodeId, NodeTraits>; readonly bindsTasks?: boolean }
   /** The application has released the shards requested by the `release` effect with this version. */
   | {
       readonly kind: 'released';
@@ -144,6 +144,8 @@ export type ShardingInput =
       readonly kind: 'stopping';
       /** Whether the process continues as another owner, so that its application must discard its shards. */
       readonly isReplaced?: boolean;
+      /** Whether the process is exiting instead, in which case it sends `exit` (O-45). */
+      readonly isExit?: boolean;
     };
 
 export type ApplicationReport =

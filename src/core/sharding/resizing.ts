@@ -8,10 +8,17 @@
  * [a b] -> [a]     aborted: shardCount is a, and nextShardCount is 0
  * ```
  */
-import type { ShardMap } from '../../model/shards/shard-map.ts';
+import { endsResize, type ShardMap } from '../../model/shards/shard-map.ts';
 import type { ShardSettings } from '../../model/shards/shard-settings.ts';
+import { rebindsTasks } from '../../model/workloads/task-table.ts';
 
 export type Numbering = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
+type Layout = Numbering & Pick<ShardMap, 'taskTable'>;
+
+/** Returns true if keys or tasks change their shards, so that every shard is released and gets a new epoch (O-40, O-44). */
+export function restartsAllShards(before: Layout, after: Layout): boolean {
+  return endsResize(before, after) || rebindsTasks(before.taskTable, after.taskTable);
+}
 
 /**
  * Returns the next map's numbering, given the current map's numbering and the settings. It advances one step at a time.

@@ -31,7 +31,7 @@ import { HELD_SHARDS_MAX } from '../../wire/sharding/lease.ts';
 import { RELEASE_SHARE, releaseTimeMs, SLOW_AFTER_SHARE, type ShardingConfig } from './config.ts';
 import type { PendingMap } from './map-state.ts';
 import type { ShardingEffect, ShardsToRelease } from './messages.ts';
-import type { Numbering } from './resizing.ts';
+import { type Numbering, restartsAllShards } from './resizing.ts';
 import type { OwnerPair, OwnershipRules } from './rules.ts';
 
 const NOT_OWNED = 0;
@@ -258,10 +258,11 @@ export class ServedShards {
     return this.#resendOrAcknowledge(now, effects) && drainedCount > 0;
   }
 
-  /** Returns this process's index in the pending map, or -1 if it keeps no shard, as at the end of a resize (O-40). */
+  /** Returns this process's index in the pending map, or -1 if it keeps no shard (O-40, O-44). */
   #keeperIndex(): number {
-    const { pending } = this.#maps;
-    return pending === undefined || endsResize(this.#numbering, pending) ? -1 : this.#ownIndexIn(pending.owners);
+    const { active, pending } = this.#maps;
+    if (pending === undefined || (active !== undefined && restartsAllShards(active, pending))) return -1;
+    return this.#ownIndexIn(pending.owners);
   }
 
   /**
@@ -273,6 +274,8 @@ export class ServedShards {
       const [remaining] = sharedShards(this.#numbering, active);
       this.abandon(now, effects);
       effects.push({ kind: 'renumbered', remaining });
+    } else if (this.#maps.active !== undefined && restartsAllShards(this.#maps.active, active)) {
+      this.abandon(now, effects);
     } else if (this.#maps.pending?.version !== active.version) {
       const mine = this.#ownIndexIn(active.owners);
       this.#discard(

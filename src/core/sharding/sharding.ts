@@ -433,7 +433,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'awaitedForFirstMap':
         return this.#leader.onAwaited(input.nodes);
       case 'traits':
-        return this.#leader.onTraits(input.nodes);
+        return this.#leader.onTraits(input.nodes, input.bindsTasks === true);
       case 'released':
         if (this.#shards.onReleased(input, now, effects)) this.#lease.renewNow(now);
         if (this.#shards.isResending) this.#leader.current?.grants.noteChange();
@@ -475,7 +475,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         this.#lease.renewNow(now);
         return this.#leader.current?.grants.setWantsShards(this.#wantsShards());
       case 'stopping':
-        return this.#onStopping(input.isReplaced === true, now, effects);
+        return this.#onStopping(input, now, effects);
       case 'applicationStatus':
         this.#application = input;
         return;
@@ -572,6 +572,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#leader.current?.grants.onRenew(message, now, effects);
       case 'release':
         return this.#leader.current?.grants.onRelease(message, now);
+      case 'exit':
+        return this.#leader.onExit(message);
       case 'holds':
         return this.#leader.current?.grants.onHolds(message, message.shards);
       case 'stall':
@@ -618,7 +620,11 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   /** Stops serving immediately, so that the release can be sent to the leader in the same step (O-23, O-36). */
-  #onStopping(isReplaced: boolean, now: number, effects: ShardingEffect[]): void {
+  #onStopping(
+    { isReplaced = false, isExit = false }: Extract<ShardingInput, { kind: 'stopping' }>,
+    now: number,
+    effects: ShardingEffect[],
+  ): void {
     if (this.#isStopped) return;
     const hasLeader = this.#lease.renewAt !== Number.POSITIVE_INFINITY;
     const isOutlived = (this.ownedCount > 0 || this.isReleasing) && this.#rules.mayOutlive(this.boot, 'stop');
@@ -628,7 +634,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     if (isReplaced) this.#shards.abandon(now, effects);
     else this.#shards.stop();
     const { node, boot } = this.#self;
-    if (hasLeader && !isOutlived) effects.push({ kind: 'sendToLeader', message: { kind: 'release', node, boot } });
+    if (isOutlived || !(hasLeader || isExit)) return;
+    effects.push({ kind: 'sendToLeader', message: { kind: isExit ? 'exit' : 'release', node, boot } });
   }
 
   /** Ends a tick, or a step that may have had an effect. It handles due deadlines, and updates lease and statistics. */

@@ -21,6 +21,7 @@ import type { NodeId } from '../ids.ts';
  * never enabled.
  * `default-timing` is never enabled either. A leader without it would make an adaptive cluster faster than the default.
  * `token-floor` covers the entries that raise the fencing tokens: when a cluster is created, or another yields to it.
+ * `task-table` covers maps that bind tasks to shards (task-table.ts). A cluster that raises its tokens starts with it.
  */
 export type FeatureName =
   | 'store'
@@ -35,7 +36,8 @@ export type FeatureName =
   | 'resize'
   | 'pipelining'
   | 'default-timing'
-  | 'token-floor';
+  | 'token-floor'
+  | 'task-table';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -58,6 +60,7 @@ export const FEATURES: readonly Feature[] = [
   { name: 'pipelining', number: 11, since: '0.7.0' },
   { name: 'default-timing', number: 12, since: '0.8.0' },
   { name: 'token-floor', number: 13, since: '0.11.0' },
+  { name: 'task-table', number: 14, since: '0.11.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */

@@ -34,7 +34,7 @@ export const ENTITY_STATES = ['refused', 'checking', 'down', 'doubt'] as const;
  * its shards. On an embedded node with `waitForApp`, it is `starting` until the application has published an endpoint.
  */
 export const TAG_ATTACHMENT = 'fn.attachment';
-/** The task sets that the node's application runs (task-sets.ts). It is absent if there are none. */
+/** The task sets that the node's application declares (task-sets.ts). It is absent if there are none. */
 export const TAG_TASKS = 'fn.tasks';
 /** The node's deployment name and the process start time in Unix milliseconds, such as `v7@1797877607486`. */
 export const TAG_DEPLOYMENT = 'fn.deployment';
@@ -145,6 +145,7 @@ export const META_ORDER: readonly string[] = [
   TAG_ATTACHMENT,
   TAG_DRAINED,
   TAG_DEPLOYMENT,
+  TAG_TASKS,
   'role',
   'ep.management',
   'ep.metrics',

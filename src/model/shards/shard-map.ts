@@ -1,5 +1,6 @@
 /** The shard map, which assigns an owner to each shard. Once published, it is immutable, including its typed arrays. */
 import type { Boot, LogIndex, NodeId, ShardId } from '../ids.ts';
+import type { TaskTable } from '../workloads/task-table.ts';
 
 /** The maximum number of shards. Shard numbers must fit in 16 bits. */
 export const SHARD_COUNT_MAX = 65_535;
@@ -51,6 +52,8 @@ export interface ShardMap {
    * configured.
    */
   readonly standbys?: readonly Uint16Array[];
+  /** The shards that carry the tasks of each set. Only a node's own map has it. */
+  readonly taskTable?: TaskTable;
 }
 
 /**

@@ -1,9 +1,17 @@
-/** The task sets that a node runs, as it publishes them in its `fn.tasks` tag, such as `relay:32,tenants`. */
+/** The task sets that a node declares in its `fn.tasks` tag, such as `relay:32,tenants,devices::cf`. */
 
 export interface TaskSetInfo {
   readonly name: string;
   /** The number of tasks if they are numbered, and undefined if they have names. */
   readonly count: number | undefined;
+  /** Whether the tasks should run on the shards of their keys. */
+  readonly colocate?: boolean;
+  /** Whether the latest run of at least one task has failed in this process. */
+  readonly hasFailures?: boolean;
+  /** Whether that is true of most of them, so that this process is no refuge for another's tasks. */
+  readonly isInDoubt?: boolean;
+  /** Whether tasks have kept failing in this process, and should run elsewhere for now. */
+  readonly isAvoided?: boolean;
 }
 
 /** One node's figures for a set. `keys` includes those whose tasks run on other nodes. */
@@ -18,16 +26,33 @@ export const TASK_SET_NAME: RegExp = /^[\w.-]{1,64}$/;
 /** The maximum number of sets on one node, which keeps the tag near 2 kB. */
 export const TASK_SETS_MAX = 32;
 
+const FLAGS = [
+  ['colocate', 'c'],
+  ['hasFailures', 'f'],
+  ['isInDoubt', 'd'],
+  ['isAvoided', 'x'],
+] as const;
+
 /** Returns the value of the tag, or undefined if there are no sets. */
-export function formatTaskSets(sets: readonly TaskSetInfo[]): string | undefined {
-  const items = sets.map(({ name, count }) => (count === undefined ? name : `${name}:${count}`));
+export function formatTaskSets(sets: Iterable<TaskSetInfo>): string | undefined {
+  const items = Array.from(sets, (set) => {
+    const flags = FLAGS.map(([field, letter]) => (set[field] === true ? letter : '')).join('');
+    return `${set.name}:${set.count ?? ''}:${flags}`.replace(/:+$/, '');
+  });
   return items.length === 0 ? undefined : items.sort().join();
 }
 
 /** Parses a tag from any member. Malformed items are ignored. */
 export function parseTaskSets(text: string | undefined): TaskSetInfo[] {
   return (text?.split(',', TASK_SETS_MAX) ?? []).flatMap((item) => {
-    const [name = '', count = ''] = item.split(':');
-    return TASK_SET_NAME.test(name) ? [{ name, count: /^\d{1,9}$/.test(count) ? Number(count) : undefined }] : [];
+    const [name = '', count = '', letters = ''] = item.split(':');
+    if (!TASK_SET_NAME.test(name)) return [];
+    const flags = FLAGS.flatMap(([field, letter]) => (letters.includes(letter) ? [[field, true] as const] : []));
+    return [{ name, count: /^\d{1,9}$/.test(count) ? Number(count) : undefined, ...Object.fromEntries(flags) }];
   });
+}
+
+/** Identifies a set across processes. A numbered and a named set have no key in common, even if they share a name. */
+export function taskSetId({ name, count }: Pick<TaskSetInfo, 'name' | 'count'>): string {
+  return count === undefined ? name : `${name}:`;
 }

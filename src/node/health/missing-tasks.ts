@@ -1,20 +1,29 @@
-/** Finds the nodes that do not run a task set, although its tasks follow the shards to them. */
+/**
+ * Finds the nodes that own the shard of a task without declaring it. That happens with colocated sets, with pins, with
+ * too few shards, and if no process that declares the task accepts shards.
+ */
 import { type MissingTasks, parseHealthReport } from '../../model/health/health-report.ts';
 import type { MemberView, NodeView } from '../../model/node/node-view.ts';
 import { TAG_HEALTH, TAG_TASKS } from '../../model/gossip/tags.ts';
-import { parseTaskSets, type TaskSetInfo } from '../../model/workloads/task-sets.ts';
+import type { ShardMap } from '../../model/shards/shard-map.ts';
+import { parseTaskSets, type TaskSetInfo, taskSetId } from '../../model/workloads/task-sets.ts';
+import { CARRIERS_MAX, carriersOf, isColocated } from '../../model/workloads/task-table.ts';
 
-/** Returns this node's task sets that these peers need if they own shards, but do not run. */
+/** Returns this node's task sets of which these peers have a task that they do not run. */
 export function findMissingTasks(view: NodeView, peers: readonly MemberView[]): MissingTasks[] {
-  const own = setsOf(view.members.find(({ name }) => name === view.id));
-  if (own.length === 0) return [];
-  return peers
-    .filter(({ status, tagsComplete }) => status === 'alive' && tagsComplete)
-    .flatMap((peer) => {
-      const running = new Set(setsOf(peer).map(({ name }) => name));
-      const missing = own.filter((set) => !running.has(set.name) && isNeededOn(peer.name, set, view));
-      return missing.map(({ name }) => ({ node: peer.name, set: name }));
-    });
+  const { shardMap } = view;
+  if (shardMap === undefined) return [];
+  return setsOf(view.members.find(({ name }) => name === view.id)).flatMap((set) => {
+    const needs = listNeeds(set, shardMap);
+    const lacks = (peer: MemberView): boolean => {
+      const needed = needs.get(peer.name);
+      const declared = setsOf(peer).find((one) => taskSetId(one) === taskSetId(set));
+      return needed !== undefined && (declared === undefined || (declared.count ?? 0) < needed);
+    };
+    return peers
+      .filter((peer) => peer.status === 'alive' && peer.tagsComplete && lacks(peer))
+      .map(({ name }) => ({ node: name, set: set.name }));
+  });
 }
 
 /** Returns the sets that other nodes miss on this one. Repeating them puts the problem in this node's log. */
@@ -30,10 +39,19 @@ function setsOf(member: MemberView | undefined): TaskSetInfo[] {
   return parseTaskSets(member?.tags.get(TAG_TASKS));
 }
 
-/** Placement rules can keep the shards of numbered tasks on some nodes. Without them, any shard can move anywhere. */
-function isNeededOn(node: string, { count }: TaskSetInfo, { shardMap, shardSettings }: NodeView): boolean {
-  const { pins = [], avoided = [] } = shardSettings ?? {};
-  if (count === undefined || shardMap === undefined || pins.length + avoided.length === 0) return true;
-  const owner = shardMap.owners.findIndex((one) => one.node === node);
-  return shardMap.ownerOf.subarray(0, Math.min(count, shardMap.shardCount)).includes(owner);
+/** Returns the nodes that own a shard of the set, each with the count that it must declare, which is 0 for names. */
+function listNeeds(set: TaskSetInfo, { shardCount, taskTable, owners, ownerOf }: ShardMap): Map<string, number> {
+  const { count } = set;
+  const colocated = isColocated(taskTable, taskSetId(set));
+  const shards = colocated
+    ? ownerOf.subarray(0, shardCount).keys()
+    : carriersOf(taskTable ?? [], taskSetId(set), shardCount);
+  const period = colocated ? shardCount : CARRIERS_MAX;
+  const needs = new Map<string, number>();
+  for (const [index, shard] of [...shards].slice(0, count).entries()) {
+    const node = owners[ownerOf[shard] as number]?.node ?? '';
+    const needed = count === undefined ? 0 : count - ((count - 1 - index) % period);
+    needs.set(node, Math.max(needs.get(node) ?? 0, needed));
+  }
+  return needs;
 }

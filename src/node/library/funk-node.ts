@@ -19,6 +19,7 @@ import { withAddress } from '../../config/address-wait.ts';
 import { type HostInterface, isOnMachine } from '../../config/host-interface.ts';
 import { withInterface } from '../../config/options/endpoints.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { formatTaskSets } from '../../model/workloads/task-sets.ts';
 import { withoutContext } from '../../io/no-context.ts';
 import { withoutNextSet } from './current-set.ts';
 import { handOverDuring } from './early-handover.ts';
@@ -563,7 +564,11 @@ export class FunkNode implements AsyncDisposable {
       warn: (text) => this.#report('warn', 'shards', text),
     });
     this.#ownerships = ownerships;
-    const config: RunnerConfig = services.size > 0 ? { ...this.#config, hasEntities: true } : this.#config;
+    const config: RunnerConfig = {
+      ...this.#config,
+      ...(services.size > 0 && { hasEntities: true }),
+      ...(taskSets.size > 0 && { taskSets: formatTaskSets(Array.from(taskSets.values(), ({ info }) => info)) }),
+    };
     const hooks: NodeRunnerHooks = {
       ...(logger !== undefined && { logger }),
       ...hookCalls(this.#hooks, ownerships),

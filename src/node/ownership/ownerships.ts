@@ -27,6 +27,7 @@ import {
   layoutOf,
   type Ownership,
   type ShardLayout,
+  type ShardMap,
   SLOW_HOLD_MS,
   slotCount,
 } from '../../model/shards/shard-map.ts';
@@ -66,8 +67,8 @@ export interface OwnershipHost {
   /** Like `servedEpoch` for a shard that the node has served, but it includes one that is being released. */
   assignedEpoch?(slot: ShardId): LogIndex | undefined;
   isStopping(): boolean;
-  /** Returns the current layout, if the events that report it can be dropped. */
-  layout?(): ShardLayout | undefined;
+  /** Returns the current map, if the events that report it can be dropped. */
+  map?(): ShardMap | undefined;
   /** Called when the application starts to depend on notifications, by using a signal, a hold or `onLost`. */
   onWatched?(): void;
 }
@@ -182,6 +183,7 @@ interface HookRelease {
 }
 
 export class Ownerships implements HostedOwnerships {
+  map: ShardMap | undefined;
   readonly #hooks: ShardHooks;
   readonly #observer: OwnershipObserver;
   readonly #tenures: Map<ShardId, Tenure> = new Map();
@@ -300,7 +302,9 @@ export class Ownerships implements HostedOwnerships {
     else if (event.kind === 'leaseLost') this.onLeaseEnded();
     else if (event.kind === 'shardsStarted') this.#onStarted(event.shards, event.epoch);
     else if (event.kind === 'shardsReleasing') this.#onReleasing(event.shards, event.epochs, event.deadline);
-    else if (event.kind === 'shardMapChanged') this.renumber(event.map);
+    else if (event.kind === 'shardMapChanged') this.#onMap(event.map);
+    // Another cluster can have the same epochs.
+    else if (event.kind === 'clusterDissolved') this.map = undefined;
     else if (event.kind === 'eventsForgotten') this.#revalidate();
     else if (event.kind === 'stopped') this.#onStopped();
     if (CHANGES.has(event.kind)) this.#observer.onChange?.();
@@ -559,7 +563,7 @@ export class Ownerships implements HostedOwnerships {
     const lost = listShards(tracked).filter(({ shard, epoch }) => this.#host?.servedEpoch(shard) !== epoch);
     this.#end(lost, new OwnershipEndedError('moved'));
     this.#reportLoss(lost, 'moved');
-    this.renumber(this.#host?.layout?.() ?? this.#layout);
+    this.#onMap(this.#host?.map?.());
     for (let slot = 0 as ShardId; slot < slotCount(this.#layout); slot++) {
       const epoch = this.#host?.servedEpoch(slot);
       if (epoch === undefined) continue;
@@ -573,6 +577,11 @@ export class Ownerships implements HostedOwnerships {
     for (const set of splitBySet(shards, this.#layout, this.#hooks))
       callHook(this.#report, 'onLost', () => this.#hooks.onLost?.({ ...set, reason }));
     this.#resumeLater();
+  }
+
+  #onMap(map: ShardMap | undefined): void {
+    this.map = map ?? this.map;
+    this.renumber(map ?? this.#layout);
   }
 
   /** Follows a resize. When it ends, the shards have been released or lost, and their slots are used again (O-40). */

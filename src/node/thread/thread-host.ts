@@ -26,6 +26,7 @@ import {
   type ThreadMemory,
   type ToThread,
   type ViewAndStats,
+  WORD_EXITED,
   WORD_IDENTITY,
 } from './thread-messages.ts';
 import { ThreadEventQueue } from './thread-event-queue.ts';
@@ -231,9 +232,23 @@ export class ThreadHost {
       case 'heartbeat':
         this.#node?.heartbeat();
         return;
+      case 'exit':
+        this.#exit();
+        return;
       case 'more':
         this.#queue.flush();
     }
+  }
+
+  #exit(): void {
+    const words = new Int32Array(this.#ports.memory.words);
+    // The messages to the other nodes reach their sockets at the end of this iteration of the event loop.
+    const done = (): unknown =>
+      setImmediate(() => {
+        Atomics.store(words, WORD_EXITED, 1);
+        Atomics.notify(words, WORD_EXITED);
+      });
+    this.#handle?.ask('exit', {}).then(done, done);
   }
 
   #request({ id, name, input }: Extract<ToThread, { kind: 'request' }>): void {

@@ -33,7 +33,9 @@ export const WORD_RESPONSES = 0;
 export const WORD_TAKEN = 1;
 export const WORD_WAITS = 2;
 export const WORD_IDENTITY = 3;
-const WORDS = 4;
+/** Set to 1 when the node has handled `exit`. */
+export const WORD_EXITED = 4;
+const WORDS = 5;
 
 export type IdentityState = Pick<TlsIdentity, 'material' | 'plain' | 'version'>;
 
@@ -70,6 +72,8 @@ export type ToThread =
   | { readonly kind: 'heartbeat' }
   /** The application has caught up, so the queued messages can be sent. */
   | { readonly kind: 'more' }
+  /** The process is exiting, and its thread is blocked on `WORD_EXITED`. */
+  | { readonly kind: 'exit' }
   | { readonly kind: 'stop' };
 
 /** The messages from the node's thread, which arrive in the order that the node produced them. */

@@ -95,7 +95,7 @@ export class ThreadNodeHandle extends NodeHandle {
       servedEpoch: (slot) => this.#ownership.owns(slot)?.epoch,
       assignedEpoch: (slot) => this.#ownership.assignedEpoch(slot),
       isStopping: () => this.#isStopping,
-      layout: () => {
+      map: () => {
         const map = this.view().shardMap;
         this.#ownership.knownShardCount = map?.shardCount ?? 0;
         return map;

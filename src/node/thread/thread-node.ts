@@ -15,10 +15,18 @@ import type { Logger } from '../../model/ports/logger.ts';
 import * as handleErrors from '../../api/handle-errors.ts';
 import * as kvErrors from '../../api/kv/kv-errors.ts';
 import { toAcquireCall, toReleaseCall } from './hook-call-columns.ts';
+import { handOverAtExit } from './process-exit.ts';
 import { ownershipMemory } from './shared-ownership.ts';
 import { HookOverError } from '../../model/ports/shard-hooks.ts';
 import { type ErrorClass, errorFrom } from './thread-failures.ts';
-import { type FromThread, type SyncRequest, type ThreadMemory, type ToThread, threadWords } from './thread-messages.ts';
+import {
+  type FromThread,
+  type SyncRequest,
+  type ThreadMemory,
+  type ToThread,
+  threadWords,
+  WORD_EXITED,
+} from './thread-messages.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { runtimeName } from '../../io/runtime.ts';
 import { SystemClock } from '../../io/system-clock.ts';
@@ -258,8 +266,17 @@ export class ThreadNode implements NodeRunner {
     };
     this.#handle = new ThreadNodeHandle(link, notice, this.#hooks.ownerships);
     this.#dataDir = notice.dataDir;
+    void this.#exited.then(handOverAtExit(() => this.#handOver()));
     const read: typeof link.read = (syncRequest) => (this.#hasEnded ? undefined : link.read(syncRequest));
     this.#identity = notice.identity && new ThreadIdentity(notice.identity, this.#memory.words, read);
+  }
+
+  #handOver(): (deadlineMs: number) => void {
+    this.#post({ kind: 'exit' });
+    const words = new Int32Array(this.#memory.words);
+    return (deadlineMs) => {
+      if (!this.#hasEnded) Atomics.wait(words, WORD_EXITED, 0, deadlineMs - performance.now());
+    };
   }
 
   /**

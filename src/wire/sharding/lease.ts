@@ -101,9 +101,16 @@ export interface LeaseStall {
   readonly ms: number;
 }
 
+/** Like a release, but from a process that is exiting without a graceful stop. Every voter receives it (O-45). */
+export interface LeaseExit {
+  readonly kind: 'exit';
+  readonly node: NodeId;
+  readonly boot: Boot;
+}
+
 export const HELD_SHARDS_MAX = 8_192;
 
-export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease | LeaseHolds | LeaseStall;
+export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease | LeaseExit | LeaseHolds | LeaseStall;
 
 /** These type numbers are append-only. */
 const RENEW = 1;
@@ -113,6 +120,7 @@ const RELEASE = 4;
 const TIMED_GRANT = 5;
 const HOLDS = 6;
 const STALL = 7;
+const EXIT = 8;
 const REASON_NUMBERS: Readonly<Record<LeaseRefusalReason, number>> = { behind: 1, leftOut: 2, idInUse: 3 };
 const REASONS: readonly (LeaseRefusalReason | undefined)[] = [undefined, 'behind', 'leftOut', 'idInUse'];
 /** Flag 1 must stay unset: leaders before 0.4.0 take it as proof that all earlier processes of the node have exited. */
@@ -175,7 +183,11 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
       writer.u8(STALL).text(message.node).varint(message.boot).varint(message.ms);
       return;
     case 'release':
-      writer.u8(RELEASE).text(message.node).varint(message.boot);
+    case 'exit':
+      writer
+        .u8(message.kind === 'exit' ? EXIT : RELEASE)
+        .text(message.node)
+        .varint(message.boot);
   }
 }
 
@@ -209,6 +221,8 @@ function readLeaseMessage(reader: ByteReader): LeaseMessage {
     }
     case STALL:
       return { kind: 'stall', node, boot, ms: reader.varint() };
+    case EXIT:
+      return { kind: 'exit', node, boot };
     case RELEASE:
       return { kind: 'release', node, boot };
     default:

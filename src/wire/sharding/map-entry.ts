@@ -8,6 +8,7 @@ import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { Owner } from '../../model/shards/shard-map.ts';
 import type { ShardSettings } from '../../model/shards/shard-settings.ts';
+import type { TaskTable } from '../../model/workloads/task-table.ts';
 import { tryDecode } from '../decoded.ts';
 import { canEncodeAsDelta, readMapChange, writeMapChange } from './map-change.ts';
 import {
@@ -21,6 +22,7 @@ import {
   writeOwners,
 } from './owner-table.ts';
 import { readSettings, writeSettings } from './settings.ts';
+import { readTaskTable, writeTaskTable } from './task-table.ts';
 
 export interface ShardPropose {
   readonly kind: 'shardPropose';
@@ -42,6 +44,7 @@ export interface ShardPropose {
   readonly ownerOf: Uint16Array;
   /** The index into `owners`, or `NO_STANDBY`, for each rank and shard. It is absent if no standbys are configured. */
   readonly standbys?: readonly Uint16Array[];
+  readonly taskTable?: TaskTable;
 }
 
 /** Commits a proposal. It has no effect unless `version` is the pending version. */
@@ -88,6 +91,8 @@ const CONFIGURE = 5;
 const CONFIGURE_BY_LOAD = 6;
 /** A commit that renews all epochs. This type requires the feature `resize`. */
 const COMMIT_RENEWING = 7;
+/** A task table, followed by a proposal of another type. This type requires the feature `task-table`. */
+const WITH_TASKS = 8;
 
 const FEW_OWNERS = 5;
 
@@ -109,8 +114,12 @@ export function encodeShardCommand(command: WrittenShardCommand, base?: BaseMap)
       writeSettings(writer, command.settings);
       return writer.finish();
     }
-    case 'shardPropose':
-      return encodePropose(command, base);
+    case 'shardPropose': {
+      const proposal = encodePropose(command, base);
+      if (command.taskTable === undefined) return proposal;
+      const writer = new ByteWriter(256 + proposal.length).u8(WITH_TASKS);
+      return writeTaskTable(writer, command.taskTable).raw(proposal).finish();
+    }
   }
 }
 
@@ -149,12 +158,14 @@ export function decodeShardCommand(bytes: Uint8Array, base?: BaseMap): ShardComm
 }
 
 function readShardCommand(reader: ByteReader, base: BaseMap | undefined): ShardCommand {
-  const kind = reader.u8();
+  const first = reader.u8();
+  const taskTable = first === WITH_TASKS ? readTaskTable(reader) : undefined;
+  const kind = taskTable === undefined ? first : reader.u8();
   const term = reader.varint() as Term;
   if (term === 0) throw new DecodeError('a shard command has no term');
   const command = readBody(kind, { reader, term, base });
   if (command.kind !== 'shardStale') reader.end();
-  return command;
+  return command.kind === 'shardPropose' && taskTable !== undefined ? { ...command, taskTable } : command;
 }
 
 function readBody(

@@ -1,7 +1,7 @@
 /**
  * Encodes the replicated shard map for a snapshot. The image contains the active map, the pending map, and the last
  * assigned worker ID. Format 2 adds the settings, the latest time in the log, and the quarantined worker IDs. Format
- * 3 has the same fields, and means that shards are placed by load.
+ * 3 has the same fields, and means that shards are placed by load. A map's task table follows it if a flag says so.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -23,6 +23,7 @@ import {
   writeOwners,
 } from './owner-table.ts';
 import { readSettings, writeSettings } from './settings.ts';
+import { readTaskTable, writeTaskTable } from './task-table.ts';
 
 /** A map that has been proposed but not yet committed. */
 export interface PendingMap extends MapColumns {
@@ -48,21 +49,27 @@ const FORMAT = 2;
 const FORMAT_BY_LOAD = 3;
 const HAS_ACTIVE = 1;
 const HAS_PENDING = 2;
+/** These flags require the feature `task-table`. */
+const HAS_ACTIVE_TASKS = 4;
+const HAS_PENDING_TASKS = 8;
 
 export function encodeMapImage(image: MapImage): Uint8Array {
   const { active, pending } = image;
   const format = image.settings.balance === 'load' ? FORMAT_BY_LOAD : isPlain(image) ? FORMAT_PLAIN : FORMAT;
   const writer = new ByteWriter(1024).u8(format).varint(image.lastWorkerId);
-  writer.u8((active === undefined ? 0 : HAS_ACTIVE) | (pending === undefined ? 0 : HAS_PENDING));
+  const tasks = (active?.taskTable ? HAS_ACTIVE_TASKS : 0) | (pending?.taskTable ? HAS_PENDING_TASKS : 0);
+  writer.u8((active === undefined ? 0 : HAS_ACTIVE) | (pending === undefined ? 0 : HAS_PENDING) | tasks);
   const write = format === FORMAT_PLAIN ? writePlainMap : writeMap;
   if (active !== undefined) {
     writer.varint(active.version).varint(active.committedAt);
     write(writer, active);
+    if (active.taskTable !== undefined) writeTaskTable(writer, active.taskTable);
     writeEpochs(writer, active.epochs);
   }
   if (pending !== undefined) {
     writer.varint(pending.version).varint(pending.term);
     write(writer, pending);
+    if (pending.taskTable !== undefined) writeTaskTable(writer, pending.taskTable);
   }
   if (format !== FORMAT_PLAIN) {
     writer.varint(image.settings.version);
@@ -116,9 +123,12 @@ function readImage(reader: ByteReader): MapImage {
     throw new DecodeError(`shard map image format ${format} is unknown`);
   const lastWorkerId = readWorkerId(reader);
   const flags = reader.u8();
-  const read = format === FORMAT_PLAIN ? readPlainMap : readMap;
-  const active = (flags & HAS_ACTIVE) === 0 ? undefined : readActive(reader, read);
-  const pending = (flags & HAS_PENDING) === 0 ? undefined : readPending(reader, read);
+  const read = (tasksFlag: number): MapColumns => {
+    const map = format === FORMAT_PLAIN ? readPlainMap(reader) : readMap(reader);
+    return (flags & tasksFlag) === 0 ? map : { ...map, taskTable: readTaskTable(reader) };
+  };
+  const active = (flags & HAS_ACTIVE) === 0 ? undefined : readActive(reader, () => read(HAS_ACTIVE_TASKS));
+  const pending = (flags & HAS_PENDING) === 0 ? undefined : readPending(reader, () => read(HAS_PENDING_TASKS));
   const rest =
     format !== FORMAT_PLAIN
       ? {

@@ -18,7 +18,10 @@ export const WORKER_ID_MAX = 16_383;
 export const OWNERS_MAX: number = WORKER_ID_MAX - WORKER_ID_MIN + 1;
 
 /** The content of a map without its versions. */
-export type MapColumns = Pick<ShardMap, 'shardCount' | 'nextShardCount' | 'owners' | 'ownerOf' | 'standbys'>;
+export type MapColumns = Pick<
+  ShardMap,
+  'shardCount' | 'nextShardCount' | 'owners' | 'ownerOf' | 'standbys' | 'taskTable'
+>;
 
 /** The column encodings. These numbers are append-only. */
 const BYTE_EACH = 1;

@@ -32,11 +32,13 @@ import {
   TAG_ROLE,
   TAG_SERVICE_NAME,
   TAG_STORAGE,
+  TAG_TASKS,
   TAG_WEIGHT,
   TAG_YIELDS,
   TAG_ZONE,
 } from '../../../model/gossip/tags.ts';
 import type { Serf } from '../../serf/serf.ts';
+import { parseTaskSets } from '../../../model/workloads/task-sets.ts';
 import type { Deployment, NodeTraits } from '../../sharding/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterInput } from '../messages.ts';
@@ -232,14 +234,15 @@ export class Peers {
   traits(): ReadonlyMap<NodeId, NodeTraits> {
     this.#traits ??= new Map(
       this.all().map(({ node }) => {
-        const tags = this.#serf.member(node)?.tags;
+        const { tags, tagsComplete } = this.#serf.member(node) ?? {};
         const published = Number(tags?.get(TAG_WEIGHT) ?? 1);
         const weight = published >= NODE_WEIGHT_MIN && published <= NODE_WEIGHT_MAX ? published : 1;
         const application = applicationState((name) => tags?.get(name));
         const zone = tags?.get(TAG_ZONE) ?? '';
         const report = tags?.get(TAG_HEALTH);
         const isLoading = report !== undefined && parseHealthReport(report).loading > 0;
-        return [node, { weight, zone, application, isLoading, deployment: parseDeploymentTag(tags), tags }];
+        const tasks = tagsComplete === true || tags?.has(TAG_TASKS) ? parseTaskSets(tags?.get(TAG_TASKS)) : undefined;
+        return [node, { weight, zone, application, isLoading, deployment: parseDeploymentTag(tags), tags, tasks }];
       }),
     );
     return this.#traits;

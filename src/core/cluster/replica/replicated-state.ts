@@ -462,6 +462,7 @@ export class ReplicatedState {
     if (command.shardHash === 'murmur3') this.#enable(featureNumber('murmur3'));
     if (command.raisesTokens !== true) return;
     this.#enable(featureNumber('token-floor'));
+    this.#enable(featureNumber('task-table'));
     const { index, revision } = floorsAt(command.createdMs);
     this.#floors = { epoch: index, revision: Math.max(revision, this.kv.revision) };
     this.kv.clear(this.#floors.revision);

@@ -10,7 +10,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
-import type { LeaseRelease, LeaseRenew } from '../../../wire/sharding/lease.ts';
+import type { LeaseExit, LeaseRelease, LeaseRenew } from '../../../wire/sharding/lease.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -45,7 +45,7 @@ export class LeaseRelay {
   }
 
   /** Records a message that a follower has sent for the leader, which may be this node. */
-  onRequest(lease: LeaseRenew | LeaseRelease): void {
+  onRequest(lease: LeaseRenew | LeaseRelease | LeaseExit): void {
     const { raft } = this.#context.ownMember.replica;
     const isRoutine =
       lease.kind === 'renew' && lease.respondedSeq === lease.seq - 1 && lease.respondedTerm === raft?.term;

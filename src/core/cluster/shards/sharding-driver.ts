@@ -52,6 +52,7 @@ import type { ClusterHash } from './cluster-hash.ts';
  * is outside the Raft group.
  */
 const ROUTES_MAX = 8_192;
+const EXIT_RECIPIENTS_MAX = 32;
 
 /** The latest inputs to the sharding core, which are kept so that only changes are passed on. */
 interface LastInputs {
@@ -90,7 +91,7 @@ type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router
       >;
       readonly self: MemberId;
     };
-    readonly peers: Pick<Peers, 'peer' | 'shardCandidates' | 'tags' | 'traits'>;
+    readonly peers: Pick<Peers, 'peer' | 'shardCandidates' | 'tags' | 'traits' | 'withVoterRole'>;
     readonly shardHolds: Pick<ShardHolds, 'onHeld'>;
     readonly startCheck: Pick<StartCheck, 'isReplaying'>;
   };
@@ -111,6 +112,8 @@ export class ShardingDriver {
   /** The space-separated IDs of the nodes that the first map is waiting for. */
   #awaited = '';
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
+  #bindsTasks = false;
+  #hasTasks = false;
   /** The renewal interval last passed to the core. It is undefined if the core uses its own. */
   #renewIntervalMs: number | undefined;
   /** The last lease message that this node sent through a voter. */
@@ -282,6 +285,8 @@ export class ShardingDriver {
     const election = this.#election;
     if (election !== undefined && !this.#last.isReady && index >= election.noopIndex) {
       this.#last.isReady = true;
+      // The first map can follow at once.
+      this.#refreshTraits(now, effects);
       this.#reportLeadership(true, now, effects);
     }
   }
@@ -291,9 +296,9 @@ export class ShardingDriver {
     this.#reportMap(effects);
     this.#checkClusterName(effects);
     this.#refreshAdmission(now, effects);
+    if (this.#election !== undefined) this.#refreshTraits(now, effects);
     this.#refreshReplica(now, effects);
     const { peers, ownMember } = this.#context;
-    if (this.#election !== undefined) this.#refreshTraits(peers.traits(), now, effects);
     if (this.#election === undefined || this.sharding.activeMap() !== undefined) return;
     const nodes = peers.shardCandidates(ownMember.replica.clusterId);
     const awaited = nodes.join(' ');
@@ -334,13 +339,21 @@ export class ShardingDriver {
   }
 
   /** Passes on the traits only if they have changed. Members change often, but their weights and zones rarely do. */
-  #refreshTraits(traits: ReadonlyMap<NodeId, NodeTraits>, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const before = this.#traits;
+  #refreshTraits(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { config, peers, ownMember } = this.#context;
+    const traits = peers.traits();
+    const bindsTasks = ownMember.replica.state.features.has(featureNumber('task-table'));
+    const before = bindsTasks === this.#bindsTasks ? this.#traits : undefined;
+    if (traits !== before) this.#hasTasks = [...traits.values()].some(({ tasks }) => tasks?.length);
+    // Until every node supports the table, tasks stay on the shards of their keys.
+    if (!bindsTasks && this.#last.isReady && (this.#hasTasks || config.bindsTasks === true))
+      ownMember.features.enable('task-table', now, effects);
     if (traits === before) return;
     this.#traits = traits;
+    this.#bindsTasks = bindsTasks;
     const isSame =
       before?.size === traits.size && [...traits].every(([node, its]) => isSameTraits(before.get(node), its));
-    if (!isSame) this.step({ kind: 'traits', nodes: traits }, now, effects);
+    if (!isSame) this.step({ kind: 'traits', nodes: traits, bindsTasks }, now, effects);
   }
 
   #refreshReplica(now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -418,8 +431,10 @@ export class ShardingDriver {
     if (!this.#mayActFor(lease.node, from, message.relayFor)) return;
     if (this.#isExcluded(lease.node)) return;
     const isDirect = message.relayFor === undefined;
+    if (lease.kind === 'exit' && this.#election === undefined)
+      this.step({ kind: 'received', message: lease }, now, effects);
     const isFollower = !isDirect || !ownMember.replica.isInGroup(from);
-    const isFromHolder = lease.kind === 'renew' || lease.kind === 'release';
+    const isFromHolder = lease.kind === 'renew' || lease.kind === 'release' || lease.kind === 'exit';
     if (isDirect && isFollower && isFromHolder) this.relay.onRequest(lease);
     if (this.#election === undefined) {
       // While a map is pending, a renewal may carry an acknowledgement that the leader is waiting for.
@@ -462,6 +477,14 @@ export class ShardingDriver {
       case 'sendToLeader': {
         const { replica, self } = ownMember;
         const bytes = encodeLeaseMessage(effect.message);
+        if (effect.message.kind === 'exit') {
+          // Any of them can be the next leader. With a standalone etcd, so can every node with that role.
+          const { voters } = replica.configuration;
+          const members = replica.hasVoters ? voters : peers.withVoterRole().map(({ member }) => member);
+          for (const to of members.filter((member) => member !== self).slice(0, EXIT_RECIPIENTS_MAX))
+            router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects);
+          return;
+        }
         if (!replica.isInGroup(self)) {
           this.#relayed = { voter: replica.followed, at: now };
           replica.sendThroughVoter(bytes, now, effects);
@@ -598,7 +621,8 @@ export class ShardingDriver {
   }
 
   #encode(command: WrittenShardCommand): Uint8Array {
-    const mayRenew = this.#context.ownMember.replica.state.features.has(featureNumber('resize'));
+    const { features } = this.#context.ownMember.replica.state;
+    const mayRenew = features.has(featureNumber('resize')) || features.has(featureNumber('task-table'));
     const readable = command.kind === 'shardCommit' && !mayRenew ? { ...command, renewsEpochs: false } : command;
     return encodeCommand({ kind: 'shard', bytes: encodeShardCommand(readable, this.sharding.activeMap()) });
   }
@@ -619,6 +643,7 @@ function isSameTraits(a: NodeTraits | undefined, b: NodeTraits): boolean {
     a.zone === b.zone &&
     a.application === b.application &&
     a.isLoading === b.isLoading &&
+    a.tasks?.length === b.tasks?.length &&
     a.deployment?.name === b.deployment?.name &&
     a.deployment?.startedMs === b.deployment?.startedMs &&
     isSameTags(a.tags, b.tags)

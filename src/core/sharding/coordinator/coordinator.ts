@@ -21,7 +21,6 @@
 import { assert } from '../../../base/assert.ts';
 import type { LogIndex, NodeId, Term } from '../../../model/ids.ts';
 import type { ShardingStats } from '../../../model/node/node-stats.ts';
-import { endsResize } from '../../../model/shards/shard-map.ts';
 import type { ShardPlanReport, ShardWhatIf } from '../../../model/shards/shard-plan.ts';
 import type { ShardingConfig } from '../config.ts';
 import type { Candidates, Grants, OwnerStatus } from '../leases/grants.ts';
@@ -31,6 +30,8 @@ import { ApplicationHealth } from '../placement/failing-applications.ts';
 import type { LoadBalancer } from '../placement/load-balancer.ts';
 import { runSlice, SLICE_PAUSE_MS, type Sliced } from '../placement/slices.ts';
 import type { NodeTraits } from '../placement/targets.ts';
+import { withSoleDeclarers } from '../placement/task-binding.ts';
+import { restartsAllShards } from '../resizing.ts';
 import type { OwnershipRules } from '../rules.ts';
 import type { SettingsProblem } from '../settings-change.ts';
 import { Formation } from './formation.ts';
@@ -163,9 +164,10 @@ export class Coordinator {
     this.#grants.noteChange();
   }
 
-  /** Updates the weights and zones from the nodes' tags. */
-  onTraits(traits: ReadonlyMap<NodeId, NodeTraits>): void {
+  /** Updates the weights, zones and task sets from the nodes' tags. */
+  onTraits(traits: ReadonlyMap<NodeId, NodeTraits>, bindsTasks: boolean): void {
     this.#planner.traits = traits;
+    this.#planner.bindsTasks = bindsTasks;
     this.#grants.noteChange();
   }
 
@@ -301,7 +303,7 @@ export class Coordinator {
     // Raise the minimum map version for leases as soon as the commit is appended, not when it is applied (O-11).
     this.#grants.onCommitAppended(version);
     const { active, pending } = this.#maps;
-    const renewal = active && pending && endsResize(active, pending) && { renewsEpochs: true };
+    const renewal = active && pending && restartsAllShards(active, pending) && { renewsEpochs: true };
     this.#append({ kind: 'shardCommit', term: this.#leadership.term, version, ...renewal }, now, effects);
   }
 
@@ -335,7 +337,7 @@ export class Coordinator {
   #findCandidates(now: number, effects: ShardingEffect[]): Candidates {
     const owners = this.#maps.active?.owners ?? [];
     const { spared } = this.#applications;
-    const present = this.#grants.candidates(owners, now, effects);
+    const present = withSoleDeclarers(this.#grants.candidates(owners, now, effects), this.#planner.traits);
     const candidates = this.#applications.filterCandidates(present, owners, this.#planner.traits, now);
     if (this.#applications.spared !== spared)
       effects.push({ kind: 'notify', event: { kind: 'applicationsSpared', spared: this.#applications.spared } });
@@ -453,8 +455,8 @@ export class Coordinator {
     this.#planner.onProposed(map);
     this.#stats.proposals += 1;
     const atMs = this.#wallMs === undefined ? {} : { atMs: Math.floor(this.#wallMs(now)) };
-    const { shardCount, nextShardCount, owners, ownerOf, standbys } = map;
-    const columns = { owners, ownerOf, ...(standbys !== undefined && { standbys }) };
+    const { shardCount, nextShardCount, owners, ownerOf, standbys, taskTable } = map;
+    const columns = { owners, ownerOf, ...(standbys && { standbys }), ...(taskTable && { taskTable }) };
     const numbering = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
     const { term } = this.#leadership;
     this.#append({ kind: 'shardPropose', term, ...atMs, ...numbering, ...columns }, now, effects);

@@ -3,10 +3,10 @@
  * coordinator checks this after every renewal, so the usual case takes constant time.
  */
 import type { LogIndex } from '../../../model/ids.ts';
-import { endsResize, type Owner } from '../../../model/shards/shard-map.ts';
+import type { Owner } from '../../../model/shards/shard-map.ts';
 import { indexOfOwner } from '../map-state.ts';
 import type { Plan } from '../placement/planner.ts';
-import type { Numbering } from '../resizing.ts';
+import { type Numbering, restartsAllShards } from '../resizing.ts';
 
 /**
  * - `released`: the loser has acknowledged the map, or is gone.
@@ -74,8 +74,8 @@ export class Losers {
 /** Returns the indexes of the owners in `active` that lose a shard in `next`. */
 export function findLosers(active: (Numbering & Plan) | undefined, next: Numbering & Plan): number[] {
   if (active === undefined) return [];
-  // The end of a resize takes every shard from its owner (O-40).
-  const stays = active.owners.map((owner) => (endsResize(active, next) ? -1 : indexOfOwner(next.owners, owner)));
+  const losesAll = restartsAllShards(active, next);
+  const stays = active.owners.map((owner) => (losesAll ? -1 : indexOfOwner(next.owners, owner)));
   const loses = new Uint8Array(active.owners.length);
   for (let slot = 0; slot < active.ownerOf.length; slot++) {
     const owner = active.ownerOf[slot] as number;

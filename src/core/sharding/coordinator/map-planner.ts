@@ -3,9 +3,10 @@
  * must pass on to the next. The coordinator decides when to plan.
  */
 import type { Boot, NodeId } from '../../../model/ids.ts';
-import type { Owner } from '../../../model/shards/shard-map.ts';
+import { endsResize, type Owner } from '../../../model/shards/shard-map.ts';
 import type { ShardPlanReport, ShardWhatIf } from '../../../model/shards/shard-plan.ts';
 import type { ShardSettings } from '../../../model/shards/shard-settings.ts';
+import { rebindsTasks, type TaskTable } from '../../../model/workloads/task-table.ts';
 import type { ShardingConfig } from '../config.ts';
 import type { Candidates, Grants, OwnerStatus } from '../leases/grants.ts';
 import type { MapState } from '../map-state.ts';
@@ -16,6 +17,7 @@ import { explainPlan } from '../placement/plan-report.ts';
 import { type Goal, isSameColumn, type Plan, type PlanRequest, planInSlices } from '../placement/planner.ts';
 import type { Sliced } from '../placement/slices.ts';
 import type { NodeTraits } from '../placement/targets.ts';
+import { declaredSets, nextTaskTable } from '../placement/task-binding.ts';
 import { type Numbering, numberingAfter } from '../resizing.ts';
 import type { OwnerPair } from '../rules.ts';
 import { changedSettings, type SettingsProblem } from '../settings-change.ts';
@@ -50,6 +52,8 @@ interface MapPlannerDependencies {
 export class MapPlanner {
   /** The weights and zones from the nodes' tags. */
   traits: ReadonlyMap<NodeId, NodeTraits> = new Map();
+  /** Whether maps may have a task table. */
+  bindsTasks = false;
   isPaused = false;
   /** Set while shards are placed by load. */
   balancer: LoadBalancer | undefined;
@@ -172,7 +176,9 @@ export class MapPlanner {
     if (request.isInherited !== true) this.#foundUnder = '';
     if (this.balancer !== undefined) yield* this.balancer.prepare(request);
     this.#lastRequest = request;
-    if (this.isPaused && mayKeep) return maps.pending ?? active;
+    const kept = this.isPaused && mayKeep ? (maps.pending ?? active) : undefined;
+    // Even during a pause, new tasks need carriers, and an owner that runs them.
+    if (kept !== undefined && !request.taskTable?.length) return kept;
     const held = new Map<number, ReadonlySet<number>>();
     for (const owner of releasing ?? []) {
       const shards = reports.of(active?.owners[owner] as Owner)?.held;
@@ -184,7 +190,8 @@ export class MapPlanner {
     const goal = guided.goal ?? this.#unfinished?.goal;
     // If all nodes are excluded, the map is unchanged.
     const plan = (yield* planInSlices({ ...guided, goal, restricted: { ...guided.restricted, held } })) ?? active;
-    if (plan === undefined) return undefined;
+    if (plan === undefined || plan === active) return active;
+    if (kept !== undefined && isSameTable(plan.taskTable, kept.taskTable) && !movesShards(kept, plan)) return kept;
     const { shardCount, nextShardCount } = request;
     return { shardCount, ...(nextShardCount !== undefined && { nextShardCount }), ...plan };
   }
@@ -211,8 +218,12 @@ export class MapPlanner {
       return owner !== undefined && reports.of(owner)?.isStopping === true;
     };
     const atMs = wallMs?.(now);
+    const mustWait = frozen.size > 0 || releasing !== undefined;
+    const numbering = this.#numbering(settings, mustWait);
+    const taskTable = this.#taskTable(eligible, numbering, mustWait);
     return {
-      ...this.#numbering(settings, frozen.size > 0 || releasing !== undefined),
+      ...numbering,
+      ...(taskTable && { taskTable }),
       previous: active,
       restricted: { frozen, leaving, stopping: new Set([...leaving].filter(isStopping)), releasing },
       candidates: eligible,
@@ -226,6 +237,20 @@ export class MapPlanner {
       time: atMs === undefined ? undefined : { atMs, arrivals: this.#arrivals },
       isPaused: this.isPaused,
     };
+  }
+
+  /** A new table takes all shards from their owners, so it waits for the same reasons as the end of a resize (O-44). */
+  #taskTable(eligible: readonly OwnerPair[], numbering: Numbering, mustWait: boolean): TaskTable | undefined {
+    const { active } = this.#deps.maps;
+    if (!this.bindsTasks) return active?.taskTable;
+    const isKnown = eligible.every(({ node }) => this.traits.get(node)?.tasks !== undefined);
+    const mayRestart = isKnown && !mustWait && !this.isPaused;
+    return nextTaskTable({
+      active: active?.taskTable,
+      declared: declaredSets(eligible, this.traits),
+      shardCount: numbering.shardCount,
+      restart: active === undefined || endsResize(active, numbering) ? 'free' : mayRestart ? 'allowed' : 'forbidden',
+    });
   }
 
   /**
@@ -255,11 +280,21 @@ export function isSameOwners(owners: readonly OwnerPair[], others: readonly Owne
 
 export function isSameMap(plan: PlannedMap, other: PlannedMap): boolean {
   if (plan.shardCount !== other.shardCount || plan.nextShardCount !== other.nextShardCount) return false;
-  if (!isSameOwners(plan.owners, other.owners)) return false;
+  if (!isSameOwners(plan.owners, other.owners) || !isSameTable(plan.taskTable, other.taskTable)) return false;
   const standbys = plan.standbys ?? [];
   const others = other.standbys ?? [];
   if (standbys.length !== others.length || !isSameColumn(plan.ownerOf, other.ownerOf)) return false;
   return standbys.every((column, rank) => isSameColumn(column, others[rank] as Uint16Array));
+}
+
+function isSameTable(table: TaskTable | undefined, other: TaskTable | undefined): boolean {
+  return table?.length === other?.length && !rebindsTasks(table, other);
+}
+
+function movesShards(before: Goal, after: Goal): boolean {
+  return before.ownerOf.some(
+    (owner, slot) => before.owners[owner]?.node !== after.owners[after.ownerOf[slot] as number]?.node,
+  );
 }
 
 function numberedConditionsOf(request: PlanRequest): string {

@@ -44,6 +44,8 @@ export interface Candidates {
   readonly statuses: readonly OwnerStatus[];
   /** The processes that may get shards, sorted by node ID. */
   readonly eligible: readonly OwnerPair[];
+  /** The processes that are not eligible only because they have failed repeatedly. */
+  readonly onHold?: readonly OwnerPair[];
   /** The next time at which this input may change simply because time has passed, or Infinity if it cannot. */
   readonly nextChangeAt: number;
 }
@@ -264,6 +266,13 @@ export class Grants {
     this.#hasChanged = true;
   }
 
+  /** Called when a process has reported that it is exiting without a graceful stop. That counts as a failure (O-45). */
+  onExit(pair: OwnerPair): void {
+    if (this.#isSelf(pair)) return;
+    this.#holders.end(pair);
+    this.#hasChanged = true;
+  }
+
   /** Called when this leader has taken a new boot ID in place of `previous` (O-34). */
   onOwnNewBoot(previous: OwnerPair, isGraceful: boolean, now: number): void {
     this.#ownFrozenUntil = Number.NEGATIVE_INFINITY;
@@ -395,8 +404,8 @@ export class Grants {
     const isFree = ({ node }: OwnerPair): boolean => !waitedFor.has(node);
     const free = candidates.filter(isFree);
     // If there are no other candidates, fall back to the nodes that are on hold for failing repeatedly.
-    const ready = free.length > 0 ? free : held.filter(isFree);
-    return { statuses, eligible: ready.sort((a, b) => (a.node < b.node ? -1 : 1)), nextChangeAt };
+    const [ready, onHold] = free.length > 0 ? [free, held.filter(isFree)] : [held.filter(isFree), []];
+    return { statuses, eligible: ready.sort((a, b) => (a.node < b.node ? -1 : 1)), onHold, nextChangeAt };
   }
 
   /** Returns the time at which this leader first heard from the process. For the leader itself, this is -Infinity. */

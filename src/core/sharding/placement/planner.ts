@@ -5,6 +5,7 @@
  * - worker-ids.ts assigns their worker IDs.
  * - spread.ts decides where the shards should end up. quotas.ts computes how many each owner gets, or level-search.ts
  *   if there are costs or avoid rules, and shard-order.ts chooses them.
+ * - task-placement.ts first chooses the owners of the shards that carry tasks.
  * - This file defers the moves that must wait for a later map.
  * - standbys.ts places the standbys.
  *
@@ -14,6 +15,7 @@ import { assert } from '../../../base/assert.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { NO_STANDBY, type Owner } from '../../../model/shards/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../model/shards/shard-settings.ts';
+import type { TaskTable } from '../../../model/workloads/task-table.ts';
 import { AvoidTable } from './avoid-table.ts';
 import { rollingUpdate, type UpdateTime } from './deployments.ts';
 import { indexOfOwner } from '../map-state.ts';
@@ -41,6 +43,8 @@ export interface PlanRequest {
   /** The weights and zones from the nodes' tags. */
   readonly traits?: ReadonlyMap<NodeId, NodeTraits>;
   readonly settings?: ShardSettings;
+  /** The next map's task table. */
+  readonly taskTable?: TaskTable;
   readonly workerIds: WorkerIdPool;
   /** Without this, rolling updates are not detected. */
   readonly time?: UpdateTime | undefined;
@@ -104,6 +108,7 @@ export interface Plan extends Goal {
   readonly goal?: Goal;
   /** The standbys, ordered by rank. This is omitted if no standbys are configured. */
   readonly standbys?: readonly Uint16Array[];
+  readonly taskTable?: TaskTable;
 }
 
 /** The work of listing one target and computing its quota (slices.ts). */
@@ -143,11 +148,16 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
       releasing,
       stopping,
       held,
+      stranded: spreads[0]?.stranded,
     };
     ownerOf = limitMoves(wanted, { before, successors, targets, ...limits });
     yield 6 * ownerOf.length;
   }
-  const rest = ownerOf === wanted ? {} : { goal: { owners: named, ownerOf: wanted } };
+  const { taskTable } = request;
+  const rest = {
+    ...(ownerOf !== wanted && { goal: { owners: named, ownerOf: wanted } }),
+    ...(taskTable && { taskTable }),
+  };
   const awaited = releasing.size > 0 ? countLoads(wanted, targets.length) : undefined;
   const isEmptied = hasLeavers ? dropEmptied(targets, ownerOf, awaited) : undefined;
   const left = isEmptied === undefined ? targets : targets.filter((_, i) => !isEmptied(i));
@@ -267,7 +277,7 @@ function* spreadSection(section: Section, context: SpreadContext): Sliced<Spread
   // A pause or a rolling update forbids the moves that would follow, and a live owner can hand its shards over.
   const promotes = !(isUpdating || request.isPaused === true) || hasDeadOwner(context);
   const common = { targets, ...former, goal, isUpdating, promotes, isInherited: request.isInherited === true };
-  // During a resize, costs and pins apply only to the old set of shards.
+  // During a resize, costs, pins and tasks apply only to the old set of shards.
   if (section.base > 0)
     return yield* spreadShards({ ...common, rules: { pins: [], avoided: settings.avoided }, stages: [{}] });
   const byCount =
@@ -275,7 +285,7 @@ function* spreadSection(section: Section, context: SpreadContext): Sliced<Spread
   const { load } = request;
   const firstStages = load?.startsByCount === true ? [{ ...byCount, isForNewcomers: true }] : [];
   const stages = load === undefined ? [byCount] : [...firstStages, load];
-  return yield* spreadShards({ ...common, rules: settings, stages });
+  return yield* spreadShards({ ...common, rules: settings, taskTable: request.taskTable, stages });
 }
 
 function hasDeadOwner({ request, previous }: SpreadContext): boolean {
@@ -341,6 +351,7 @@ interface MoveLimit {
   readonly releasing: ReadonlySet<number>;
   readonly stopping: ReadonlySet<number>;
   readonly held: RestrictedOwners['held'];
+  readonly stranded: Spread['stranded'];
 }
 
 /**
@@ -349,7 +360,7 @@ interface MoveLimit {
  * move.
  */
 function limitMoves(wanted: Uint16Array, limit: MoveLimit): Uint16Array {
-  const { before, successors, targets, releasing, stopping, held } = limit;
+  const { before, successors, targets, releasing, stopping, held, stranded } = limit;
   const ownerOf = before.slice();
   const order = scatteredOrder(before.length);
   let movesLeft = limit.cap > 0 ? limit.cap : before.length;
@@ -359,7 +370,7 @@ function limitMoves(wanted: Uint16Array, limit: MoveLimit): Uint16Array {
       const slot = order[position] as number;
       if (before[slot] === wanted[slot]) continue;
       const owner = before[slot] === NO_STANDBY ? undefined : targets[before[slot] as number];
-      if ((owner?.kind === 'candidate') !== isVoluntary) continue;
+      if ((owner?.kind === 'candidate' && stranded?.has(slot) !== true) !== isVoluntary) continue;
       if (owner !== undefined) {
         const exceedsCap = movesLeft <= 0 && !stopping.has(owner.from);
         const isHeld = releasing.has(owner.from) && held?.get(owner.from)?.has(slot) !== false;

@@ -2,12 +2,14 @@
 import type { NodeId } from '../../../model/ids.ts';
 import { NO_STANDBY } from '../../../model/shards/shard-map.ts';
 import type { ShardSettings } from '../../../model/shards/shard-settings.ts';
+import type { TaskTable } from '../../../model/workloads/task-table.ts';
 import { AvoidTable } from './avoid-table.ts';
 import { sharesInUpdate } from './deployments.ts';
 import { computeQuotas, computeShares } from './quotas.ts';
 import { exchangeShards, scatteredOrder } from './shard-order.ts';
 import { forEachIndex, type Sliced } from './slices.ts';
 import { selectable, type Target } from './targets.ts';
+import { placeTasks } from './task-placement.ts';
 import { spreadByWeight } from './weighted-spread.ts';
 
 export interface SpreadRequest {
@@ -19,6 +21,7 @@ export interface SpreadRequest {
   /** The owners that an earlier plan has chosen. With them, no other shard moves for balance. */
   readonly goal: Uint16Array | undefined;
   readonly rules: Pick<ShardSettings, 'pins' | 'avoided'>;
+  readonly taskTable?: TaskTable | undefined;
   /** Each stage balances the result of the one before. */
   readonly stages: readonly Stage[];
   readonly isUpdating: boolean;
@@ -41,13 +44,16 @@ export interface Spread {
   readonly ownerOf: Uint16Array;
   /** The standby that must get a shard first, because its owner is gone or leaving (PL-5). */
   readonly successors: Uint16Array;
+  /** The carriers whose owners do not declare their tasks. */
+  readonly stranded?: ReadonlySet<number> | undefined;
 }
 
 export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
   const { targets, before, standbys, rules } = request;
   const count = before.length;
   const hasRules = rules.pins.length + rules.avoided.length + standbys.length > 0 || request.goal !== undefined;
-  if (!hasRules && request.stages.every(({ costs }) => costs === undefined)) {
+  const table = targets.some(({ tasks }) => tasks?.length) ? (request.taskTable ?? []) : [];
+  if (!hasRules && table.length === 0 && request.stages.every(({ costs }) => costs === undefined)) {
     const ownerOf = spreadPlain(request);
     yield 4 * count;
     return { ownerOf, successors: new Uint16Array(count).fill(NO_STANDBY) };
@@ -56,7 +62,11 @@ export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
   const avoided = yield* AvoidTable.build(selectable(targets), avoidRules);
   const allowed = yield* avoided.listAllowed(targets.map(({ kind }) => kind === 'candidate'));
   const allowedFor = (shard: number): Uint8Array => allowed[avoided.segmentOf(shard)] as Uint8Array;
-  const { fixed, kept, promoted, successors, movable } = yield* applyRules(request, allowedFor);
+  const pinned = new Uint16Array(count).fill(NO_STANDBY);
+  const open = new Map(targets.flatMap(({ pair, kind }, i) => (kind === 'candidate' ? [[pair.node, i]] : [])));
+  for (const { from, to, node } of rules.pins) pinned.fill(open.get(node) ?? NO_STANDBY, from, to + 1);
+  const { fixed, stranded } = yield* placeTasks({ ...request, table, pinned, allowedFor });
+  const { kept, promoted, successors, movable } = yield* applyRules(request, fixed, allowedFor);
   const isRestricted = allowed.some((set) => targets.some(({ kind }, i) => kind === 'candidate' && set[i] === 0));
   const keepsShards = request.isUpdating || request.goal !== undefined;
   // In a rolling update, a target that the rules force above its share passes other shards on.
@@ -90,7 +100,7 @@ export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
     exchangeShards(ownerOf, { shards: movable, counts, quotas, standbys });
     yield count * (1 + standbys.length);
   }
-  return { ownerOf, successors };
+  return { ownerOf, successors, stranded };
 }
 
 /** The common case needs few passes over the shards. That matters in a failover, when the code is not compiled yet. */
@@ -118,11 +128,9 @@ function sharesWithNewcomers(
   return computeShares({ weights, floors: kept, total });
 }
 
-/** The owners that follow from the rules alone. Each of the first three columns adds to the one before. */
+/** The owners that follow from the rules alone. Each of the first two columns adds to the one before. */
 interface Ruling {
-  /** The shards of silent owners, and the pinned ones. */
-  readonly fixed: Uint16Array;
-  /** The shards that may stay with their owner, or go to their owner in the goal. */
+  /** The fixed shards, and those that may stay with their owner, or go to their owner in the goal. */
   readonly kept: Uint16Array;
   /** The shards that have a successor. */
   readonly promoted: Uint16Array;
@@ -131,15 +139,17 @@ interface Ruling {
   readonly movable: Uint16Array;
 }
 
-function* applyRules(request: SpreadRequest, allowedFor: (shard: number) => Uint8Array): Sliced<Ruling> {
-  const { targets, before, standbys, goal, rules } = request;
+/** `fixed` has the pinned shards and the carriers of tasks. The shards of silent owners are added to it. */
+function* applyRules(
+  request: SpreadRequest,
+  fixed: Uint16Array,
+  allowedFor: (shard: number) => Uint8Array,
+): Sliced<Ruling> {
+  const { targets, before, standbys, goal } = request;
   const empty = (): Uint16Array => new Uint16Array(before.length).fill(NO_STANDBY);
-  const fixed = empty();
   const kept = empty();
   const promoted = empty();
   const successors = empty();
-  const open = new Map(targets.flatMap(({ pair, kind }, i) => (kind === 'candidate' ? [[pair.node, i]] : [])));
-  for (const { from, to, node } of rules.pins) fixed.fill(open.get(node) ?? NO_STANDBY, from, to + 1);
   const choices = goal === undefined ? [before] : [goal, before];
   const order = scatteredOrder(before.length);
   let movableCount = 0;
@@ -159,7 +169,7 @@ function* applyRules(request: SpreadRequest, allowedFor: (shard: number) => Uint
     promoted[shard] = target === NO_STANDBY ? (successors[shard] as number) : target;
     return 12;
   });
-  return { fixed, kept, promoted, successors, movable: order.subarray(0, movableCount) };
+  return { kept, promoted, successors, movable: order.subarray(0, movableCount) };
 }
 
 function firstAllowed(columns: readonly Uint16Array[], shard: number, allowed: Uint8Array): number {

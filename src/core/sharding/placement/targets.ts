@@ -6,6 +6,7 @@ import { assert } from '../../../base/assert.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { SelectableNode } from '../../../model/shards/node-selector.ts';
 import type { Owner } from '../../../model/shards/shard-map.ts';
+import type { TaskSetInfo } from '../../../model/workloads/task-sets.ts';
 import type { OwnerPair } from '../rules.ts';
 
 /** The properties that a node publishes in its tags. */
@@ -24,6 +25,8 @@ export interface NodeTraits {
   readonly deployment?: Deployment | undefined;
   /** The node's tags, for rules that select nodes by tag. */
   readonly tags?: ReadonlyMap<string, string> | undefined;
+  /** The task sets that the node declares. It is undefined while they are not known. */
+  readonly tasks?: readonly TaskSetInfo[] | undefined;
 }
 
 /** The deployment that a node was started with, which several nodes share. */
@@ -51,6 +54,7 @@ export interface Target {
   readonly weight: number;
   readonly zone: string;
   readonly tags?: ReadonlyMap<string, string> | undefined;
+  readonly tasks?: NodeTraits['tasks'];
   /** Whether another candidate belongs to a newer deployment. */
   readonly isOlder?: boolean;
 }
@@ -90,9 +94,9 @@ export function planTargets({ candidates, kept, traits, older }: TargetRequest, 
       !(isOwner && kept.has(from)),
       'a node that is eligible for shards must not also be listed as a retained owner',
     );
-    const { weight, zone, tags } = (hasTraits ? traits.get(candidate.node) : undefined) ?? NO_TRAITS;
+    const { weight, zone, tags, tasks } = (hasTraits ? traits.get(candidate.node) : undefined) ?? NO_TRAITS;
     const isOlder = older?.has(candidate.node) === true;
-    targets.push({ pair: candidate, from: isOwner ? from : -1, kind: 'candidate', weight, zone, tags, isOlder });
+    targets.push({ pair: candidate, from: isOwner ? from : -1, kind: 'candidate', weight, zone, tags, tasks, isOlder });
     if (isOwner) from += 1;
   }
   addKeptBelow(undefined);
