@@ -1,0 +1,45 @@
+/** Tests that a process which exits without stopping its node hands over its tasks. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { IS_SOAK } from '../../budget.ts';
+import { TaskDeployment } from './support/task-deployment.ts';
+
+/** Without a handover, the tasks of a follower move after at least 2.4 s, and those of the leader after at least 1 s. */
+const BEFORE_THE_LEASE_MS = 1_000;
+
+/** Ends a node, and returns the time from the end of its tasks until the last of them has started again. */
+async function crash(deployment: TaskDeployment, node: number, signal: NodeJS.Signals, total: number): Promise<number> {
+  await deployment.funkctl(['check']);
+  assert.equal(await deployment.end(node, signal), signal === 'SIGHUP' ? 3 : 1);
+  await deployment.whenRunning(total);
+  const last = (kind: string): number => Math.max(...deployment.events.filter((e) => e.kind === kind).map((e) => e.at));
+  return last('start') - last('end');
+}
+
+it('hands over at a crash, but only after the exit listeners', async (t) => {
+  const deployment = new TaskDeployment(t, { minVoters: 3, flapHold: '0ms' });
+  const plan = { sets: { relay: 6 }, exitMs: 300 };
+  for (const node of [0, 1, 2]) await deployment.start(node, plan);
+  for (const [isLeader, signal] of [
+    [false, 'SIGUSR2'],
+    [true, 'SIGHUP'],
+  ] as const) {
+    await deployment.whenSpread([2, 2, 2]);
+    const node = [0, 1, 2].find((at) => (deployment.leader === `n${at}`) === isLeader) ?? assert.fail();
+    const gapMs = await crash(deployment, node, signal, 6);
+    t.diagnostic(`${isLeader ? 'the leader' : 'a follower'}: ${gapMs.toFixed(0)} ms`);
+    if (IS_SOAK) assert.ok(gapMs < BEFORE_THE_LEASE_MS, `${gapMs} ms`);
+    await deployment.start(node, plan);
+  }
+  deployment.assertExclusive();
+});
+
+if (IS_SOAK)
+  it('waits for the lease if an exit listener comes after its own', async (t) => {
+    const deployment = new TaskDeployment(t);
+    for (const node of [0, 1, 2])
+      await deployment.start(node, { sets: { relay: 6 }, exitMs: 600, isListenerLate: true });
+    await deployment.whenSpread([2, 2, 2]);
+    await crash(deployment, 2, 'SIGHUP', 6);
+    deployment.assertExclusive();
+  });

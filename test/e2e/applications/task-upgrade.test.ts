@@ -1,0 +1,33 @@
+/** Upgrades processes with tasks from the last release, whose tasks all run on the shards of their keys. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { LATEST_RELEASE, releasedBuildOrSkip } from '../../compat/released-build.ts';
+import { BUILD, NAMES, TaskDeployment } from './support/task-deployment.ts';
+
+for (const isSecured of [false, true])
+  it(`upgrades a ${isSecured ? 'secured' : 'plain'} cluster from the last release`, async (t) => {
+    const released = releasedBuildOrSkip(t, LATEST_RELEASE);
+    if (released === undefined) return;
+    const deployment = new TaskDeployment(t, { minVoters: 3 });
+    const plan = { sets: { relay: 12, monitor: NAMES, a: 1, b: 1, c: 1 }, stopMs: 200 };
+    await deployment.start(0, plan, { secure: isSecured }, released);
+    for (const node of [1, 2]) {
+      const token = isSecured
+        ? { token: (await deployment.funkctl(['token', 'create'], undefined, released)).trim() }
+        : {};
+      await deployment.start(node, plan, token, released);
+    }
+    // The first node is upgraded, rolled back, and upgraded again.
+    for (const [node, build] of [0, 0, 0, 1, 2].map((at, step) => [at, step === 1 ? released : BUILD] as const)) {
+      await deployment.whenRunning(75);
+      await deployment.funkctl(['check'], /OK +voters: 1 of 3/, released);
+      assert.equal(await deployment.end(node, 'SIGTERM'), 0);
+      await deployment.start(node, plan, {}, build);
+    }
+    await deployment.whenSpread([4, 4, 4], 'relay');
+    await deployment.start(3, { sets: {} });
+    await deployment.funkctl(['check']);
+    await deployment.whenRunning(75);
+    assert.equal(deployment.counts(4)[3], 0);
+    deployment.assertExclusive();
+  });
