@@ -78,9 +78,9 @@ class Cluster {
     await sleep(SETTLE_MS);
   }
 
-  /** Takes the keys from a follower, and gives them back. */
-  async measure(name: string, signal: NodeJS.Signals): Promise<void> {
-    const at = this.#applications.findIndex(({ state }) => !state.isLeader);
+  /** Takes the keys from a follower or the leader, and gives them back. */
+  async measure(name: string, signal: NodeJS.Signals, isLeader = false): Promise<void> {
+    const at = this.#applications.findIndex(({ state }) => state.isLeader === isLeader);
     const victim = this.#applications[at] as Application;
     const others = this.#applications.filter((one) => one !== victim);
     const signaledAt = now();
@@ -94,7 +94,7 @@ class Cluster {
         `${name}: from the new map`,
         Math.max(...others.map(({ state }) => state.startedAt - state.assignedAt)),
       );
-    else this.#record(`${name}: the longest gap`, servedAt - victim.state.stoppedAt);
+    else if (signal !== 'SIGHUP') this.#record(`${name}: the longest gap`, servedAt - victim.state.stoppedAt);
     if (signal === 'SIGUSR2') victim.program.signal(signal);
     else {
       await victim.program.ended;
@@ -116,6 +116,8 @@ async function measureMoves(): Promise<void> {
       await cluster.measure('drain', 'SIGUSR2');
       await cluster.measure('graceful stop', 'SIGTERM');
       await cluster.measure('kill', 'SIGKILL');
+      await cluster.measure('crash of a follower', 'SIGHUP');
+      await cluster.measure('crash of the leader', 'SIGHUP', true);
     }
   for (const name of clusters[0]?.results.keys() ?? [])
     for (const { mode, results } of clusters) printSpread(`${name}, ${mode}`, results.get(name) ?? [], 'ms');

@@ -7,6 +7,8 @@
 export const GATE_SLOW_TESTS: readonly string[] = [
   'sim/fixed-seeds',
   'core/sharding/outcome',
+  'tasks/placement',
+  'core/sharding/placement/tasks',
   'node/contract',
   'core/cluster/identity/two-clusters',
   'core/cluster/identity/production',
@@ -133,6 +135,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/recovery/copied-data',
   'integration/routing',
   'integration/tasks',
+  'e2e/applications/task-crash',
   'peers/etcd-migration',
   'peers/etcd-restore',
   'peers/etcdctl',

@@ -1,6 +1,6 @@
 /**
  * An application process for `bench/tasks.ts`. Its arguments are `tasks` or `hooks`, the number of keys, and the node's
- * options as JSON. SIGUSR2 drains or undrains it.
+ * options as JSON. SIGUSR2 drains or undrains it, and SIGHUP causes an uncaught exception.
  */
 import { once } from 'node:events';
 import { FunkNode, type FunkNodeHooks } from '../../src/index.ts';
@@ -80,6 +80,9 @@ if (mode === 'tasks') runTasks(node, 'devices', keys, ({ signal }) => work(signa
 process.on('SIGUSR2', () => {
   flags.isDrained = !flags.isDrained;
   void (flags.isDrained ? node.handle.drain() : node.handle.undrain());
+});
+process.once('SIGHUP', () => {
+  throw new Error('a crash');
 });
 process.once('SIGTERM', () => void node.stop());
 await node.start();

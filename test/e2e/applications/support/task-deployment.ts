@@ -10,9 +10,9 @@ import { until } from '../../../support/until.ts';
 import { ROOT } from '../../../tools/source-tree.ts';
 import type { TaskEvent, TaskPlan } from '../../programs/task-sets.ts';
 
-export const BUILD = openBuild(process.env['FUNKNODE_PACKAGE'] ?? ROOT);
+export const BUILD: Build = openBuild(process.env['FUNKNODE_PACKAGE'] ?? ROOT);
 const PROGRAM = fileURLToPath(new URL('../../programs/task-sets.js', import.meta.url));
-export const NAMES = Array.from({ length: 60 }, (_, at) => `site-${at}`);
+export const NAMES: readonly string[] = Array.from({ length: 60 }, (_, at) => `site-${at}`);
 const WAIT_MS = 90_000;
 
 interface Started {
