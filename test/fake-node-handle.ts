@@ -144,6 +144,10 @@ export class FakeNodeHandle extends NodeHandle {
     return this.ownerships.isReleaseHookRunning(shard);
   }
 
+  watchKeys(): () => void {
+    return () => undefined;
+  }
+
   readonly loads: ShardLoad[] = [];
 
   reportLoad(loads: readonly ShardLoad[]): void {

@@ -10,6 +10,7 @@ import type { JoinName } from '../model/gossip/join-name.ts';
 import type { GossipOutcome, GossipRequest } from '../model/gossip/gossip-request.ts';
 import type { NodeId, ShardId } from '../model/ids.ts';
 import type { KvRequest } from '../model/kv/kv.ts';
+import type { WatchOutcome, WatchRequest } from '../model/kv/store-request.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { NodeView } from '../model/node/node-view.ts';
 import type { Timers } from '../model/ports/timers.ts';
@@ -105,6 +106,11 @@ export abstract class NodeHandle {
    * @internal
    */
   abstract isReleaseHookRunning(shard: ShardId): boolean;
+  /**
+   * Watches keys in this node's copy of the store, until the returned function is called or an outcome ends the watch.
+   * @internal
+   */
+  abstract watchKeys(request: WatchRequest, listener: (outcome: WatchOutcome) => void): () => void;
   /**
    * Adds to the load of shards (ownership.md PL-10). Shards that do not exist are ignored. Each call wakes up the node,
    * so collect single requests with a `LoadCounter`.

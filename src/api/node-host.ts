@@ -7,6 +7,7 @@ import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import type { ShardId } from '../model/ids.ts';
 import type { Ownership, ShardMap } from '../model/shards/shard-map.ts';
 import type { EntityOutcome, EntityRequest } from '../model/workloads/entity-requests.ts';
+import type { TaskPage, TaskRequest } from '../model/workloads/task-requests.ts';
 import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
 import type { CreateRunner } from '../node/node-runner.ts';
 import type { Context, ContextDependencies } from '../recipes/context.ts';
@@ -17,6 +18,8 @@ export interface NodeHost {
   readonly parts: Set<NodePart>;
   /** The node's task sets, by name. */
   readonly taskSets: Map<string, HostedTaskSet>;
+  /** The number of runs that the node's tasks have started. */
+  taskRuns: number;
   /** The node's entities, by the `name` in their options. */
   readonly entityServices: Map<string, EntityService>;
   /** It is set only in a test cluster, before the application gets the node. */
@@ -62,6 +65,9 @@ export interface HostedTaskSet {
   readonly info: TaskSetInfo;
   /** Called when a result of `owns` may have changed, possibly in the middle of the node's own work. */
   onOwnershipChange(): void;
+  /** Executes an operator's request. */
+  manage(request: TaskRequest): TaskPage;
+  stop(): Promise<void>;
 }
 
 export interface EntityService {

@@ -10,6 +10,7 @@ import type { TlsIdentity, TlsMaterial } from '../io/tls/tls-identity.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { ShardState } from '../model/shards/shard-map.ts';
 import type { Logger } from '../model/ports/logger.ts';
+import type { ManageTasks } from '../model/workloads/task-requests.ts';
 import type { ManageEntities } from '../api/entity-pages.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { AcquireCall, ReleaseCall } from '../model/ports/shard-hooks.ts';
@@ -31,6 +32,7 @@ export interface NodeRunnerHooks {
   /** Called when the node has moved to another address, before the events that report its new endpoints. */
   readonly onMoved?: (to: HostInterface) => void;
   readonly manageEntities?: ManageEntities;
+  readonly manageTasks?: ManageTasks;
   /** Receives every event, in order. It must not throw. */
   readonly onEvent: (event: NodeEvent) => void;
 }

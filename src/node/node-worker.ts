@@ -44,6 +44,7 @@ function run(main: MessagePort, data: NodeThreadData): void {
     onReloadRequested: () => host.reload(),
     onMoved: (to) => host.moved(to),
     manageEntities: (name, request, signal) => host.manageEntities(name, request, signal),
+    manageTasks: (set, request, signal) => host.manageTasks(set, request, signal),
     onEvent: (event) => host.send(event),
     publish: (loop) => ownership.publish(loop),
     onRunning: (handle) => host.run(handle, node),

@@ -1,5 +1,7 @@
-/** Checks the arguments of `runTasks`, and starts a task set. */
+/** The functions of `funknode/tasks`, which check their arguments and start a task set or open its records. */
+import type { KvClient } from '../api/kv/kv-client.ts';
 import { findHost, hostOf } from '../api/node-host.ts';
+import { openTaskStore, type TaskKv, type TaskStore, taskSetName } from '../api/task-store.ts';
 import {
   booleanValue,
   callback,
@@ -10,90 +12,116 @@ import {
   text,
   wholeNumber,
 } from '../base/arguments.ts';
+import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { optionFields } from '../io/option-fields.ts';
-import { TASK_SET_NAME, TASK_SETS_MAX } from '../model/workloads/task-sets.ts';
+import { TASK_SETS_MAX } from '../model/workloads/task-sets.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
-import type { NamedTaskSet, Task, TaskOptions, TaskSet } from './task.ts';
-import { TaskSetPart } from './task-set-part.ts';
+import type { NamedTaskSet, StoredTaskSet, Task, TaskOptions, TaskSet } from './task.ts';
+import { type SetDefinition, TaskSetPart } from './task-set-part.ts';
 
 /** Every process keeps all keys of a set, and looks at each of them whenever shards move. */
 const KEYS_MAX = 100_000;
+const STALL_MS_MIN = 100;
 
 const ARGUMENTS = {
   node: kind('a FunkNode from this version of funknode', (node) => findHost(node) !== undefined),
-  name: kind(
-    '1 to 64 letters, digits, dots, underscores or hyphens',
-    (name) => typeof name === 'string' && TASK_SET_NAME.test(name),
+  name: taskSetName,
+  keys: kind(
+    "a count, a list of strings or 'stored'",
+    (keys) => typeof keys === 'number' || keys === 'stored' || isIterable(keys),
   ),
-  keys: kind('a count or a list of strings', (keys) => typeof keys === 'number' || isIterable(keys)),
   task: callback,
-  options: optionFields({ onError: optional(callback), colocate: optional(booleanValue) }),
+  options: optionFields({
+    onError: optional(callback),
+    colocate: optional(booleanValue),
+    stallAfterMs: optional(wholeNumber(STALL_MS_MIN, TIMER_MS_MAX)),
+  }),
+};
+const STORE_ARGUMENTS = {
+  source: kind(
+    'a FunkNode or the result of connectKv()',
+    (source) => findHost(source) !== undefined || typeof (source as Partial<TaskKv> | undefined)?.txn === 'function',
+  ),
+  name: taskSetName,
 };
 
 /**
  * Runs `task` for each number from 0 to `count - 1`, in exactly one of the processes that declare the set with this
- * call, and spreads the tasks evenly over them. Call it before or after `node.start()`.
+ * call, and spreads the tasks evenly over them. Call it before or after `node.start()`. Another call with the same
+ * name replaces the set in this process, as a hot reload needs.
  *
  * ```ts
  * runTasks(node, 'relay', 32, async ({ key, token, signal }) => {
  *   while (!signal.aborted) await relayPartition(key, token, signal);
  * });
  * ```
- * @throws {InvalidArgumentError} if an argument is invalid, or the node already has a set with this name.
+ * @throws {InvalidArgumentError} if an argument is invalid.
  */
-export function runTasks(
+export function runTasks<State = unknown>(
   node: FunkNode,
   name: string,
   count: number,
-  task: Task<number>,
+  task: Task<number, undefined, State>,
   options?: TaskOptions<number>,
 ): TaskSet;
-/**
- * Given a list, it runs `task` for each of the `keys`, which `setKeys` can replace. Names are spread by their hash.
- */
-export function runTasks(
+/** Given `'stored'`, it runs `task` for each key that any process has `put` into the set, with that key's `config`. */
+export function runTasks<Config = unknown, State = unknown>(
+  node: FunkNode,
+  name: string,
+  keys: 'stored',
+  task: Task<string, Config, State>,
+  options?: TaskOptions<string>,
+): StoredTaskSet<Config, State>;
+/** Given a list, it runs `task` for each of the `keys`, which `setKeys` can replace. */
+export function runTasks<State = unknown>(
   node: FunkNode,
   name: string,
   keys: Iterable<string>,
-  task: Task<string>,
+  task: Task<string, undefined, State>,
   options?: TaskOptions<string>,
 ): NamedTaskSet;
 export function runTasks(
   node: FunkNode,
   name: string,
   keys: number | Iterable<string>,
-  task: Task<never>,
+  task: Task<never, never, never>,
   options: TaskOptions<never> = {},
-): NamedTaskSet {
+): NamedTaskSet | StoredTaskSet {
   checkCall(ARGUMENTS, node, name, keys, task, options);
   const host = hostOf(node);
+  const isStored = keys === 'stored';
   const count = typeof keys === 'number' ? keys : undefined;
   optional(wholeNumber(0, KEYS_MAX))(count, 'count');
-  const initial = count === undefined ? checkedKeys(keys) : Array.from({ length: count }, (_, key) => key);
-  if (host.taskSets.has(name))
-    throw new InvalidArgumentError(
-      `this node already has a task set named ${name}: await its stop(), or use setKeys()`,
-    );
-  if (host.taskSets.size >= TASK_SETS_MAX)
+  const initial = isStored || count !== undefined ? new Set(Array(count ?? 0).keys()) : checkedKeys(keys);
+  if (host.taskSets.size >= TASK_SETS_MAX && !host.taskSets.has(name))
     throw new InvalidArgumentError(`a node can have at most ${TASK_SETS_MAX} task sets: use one set with more keys`);
 
   const releaseTimeoutMs = node.config.releaseTimeoutMs || node.config.ackTimeoutMs;
-  const part = new TaskSetPart(host, {
-    ...(options as TaskOptions),
-    name,
-    count,
-    task: task as Task,
-    releaseTimeoutMs,
-  });
+  const definition = { ...options, name, count, isStored, task, kv: node.kv, releaseTimeoutMs };
+  const part = new TaskSetPart(host, definition as unknown as SetDefinition);
   if (host.isStopping()) void part.stop();
   else part.start(initial);
   const stop = (): Promise<void> => part.stop();
   const setKeys = (newKeys: Iterable<string>): void => {
+    if (isStored) throw new InvalidArgumentError(`the tasks of ${name} are stored: use put() and delete()`);
     if (count !== undefined)
       throw new InvalidArgumentError(`the tasks of ${name} are numbered: pass runTasks() a list to use setKeys()`);
     part.runner.setKeys(checkedKeys(newKeys));
   };
-  return { name, setKeys, stop, [Symbol.asyncDispose]: stop };
+  return { name, setKeys, stop, [Symbol.asyncDispose]: stop, ...(isStored && openTaskStore(node.kv, name)) };
+}
+
+/**
+ * Gives access to the configs and states of a set without running it, as a web process needs. `source` is a node, or
+ * a remote client from `connectKv`.
+ * @throws {InvalidArgumentError} if an argument is invalid.
+ */
+export function taskStore<Config = unknown, State = unknown>(
+  source: FunkNode | KvClient,
+  name: string,
+): TaskStore<Config, State> {
+  checkCall(STORE_ARGUMENTS, source, name);
+  return openTaskStore('kv' in source ? source.kv : source, name);
 }
 
 /** A string is iterable too, but whoever passes one does not want a task for each character. */

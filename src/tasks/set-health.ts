@@ -5,11 +5,9 @@
 import { backoffMs } from '../base/backoff.ts';
 import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
 
-/** A task that ran for at least this long counts as recovered, and is restarted with the shortest delay. */
-export const STABLE_MS = 60_000;
 /** A task that fails at once reaches this count after 8 s. Other processes report a common cause well before that. */
 const PERSISTENT_FAILURES = 5;
-/** A task that has left shows within `STABLE_MS` whether it fails elsewhere too, so the first retry comes later. */
+/** A task that has left shows within a minute whether it fails elsewhere too, so the first retry comes later. */
 const AVOID_MS = 90_000;
 const AVOID_MS_MAX = 3_600_000;
 /** The delay before a retry starts over once the tasks have run here for this long. */

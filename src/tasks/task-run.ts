@@ -2,45 +2,114 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setMaxListeners } from 'node:events';
 import type { HostedOwnerships } from '../api/node-host.ts';
+import { RefusedError } from '../api/handle-errors.ts';
+import type { TaskKv } from '../api/task-store.ts';
+import { decodeValue } from '../api/value-codec.ts';
 import type { Ownership } from '../model/shards/shard-map.ts';
-import type { Task, TaskStoppedError } from './task.ts';
+import type { StoredConfig } from './stored-records.ts';
+import { type Task, type TaskState, TaskStoppedError } from './task.ts';
+import { openTaskState, type StateOwner } from './task-state.ts';
 
-export class TaskRun<Key extends number | string> {
+/** What all runs of a set share. */
+export interface RunEnvironment {
+  readonly set: string;
+  readonly kv: TaskKv;
+  readonly ownerships: HostedOwnerships;
+  now(): number;
+  nextRunNumber(): number;
+}
+
+export class TaskRun<Key extends number | string> implements StateOwner {
   readonly key: Key;
   readonly ownership: Ownership;
+  readonly config: StoredConfig | undefined;
+  readonly number: number;
   readonly startedAt: number;
+  progressAt: number;
   /** A run is `over` once its function has returned, or nobody waits for that any longer. */
   phase: 'running' | 'stopping' | 'over' = 'running';
   readonly #controller: AbortController = new AbortController();
   /** Each run has its own, so that `AsyncLocalStorage.enterWith` in one task does not affect the others. */
   readonly #scope: AsyncResource = new AsyncResource('FunknodeTask');
-  readonly #ownerships: HostedOwnerships;
+  readonly #environment: RunEnvironment;
+  #state: TaskState<unknown> | undefined;
   #endHold: () => void;
   #onOver: (() => void) | undefined;
   #whenOver: Promise<void> | undefined;
 
-  constructor(key: Key, ownership: Ownership, startedAt: number, ownerships: HostedOwnerships) {
-    this.#ownerships = ownerships;
+  constructor(key: Key, ownership: Ownership, config: StoredConfig | undefined, environment: RunEnvironment) {
+    this.#environment = environment;
     this.key = key;
     this.ownership = ownership;
-    this.startedAt = startedAt;
-    this.#endHold = this.#ownerships.hold(ownership, 'task');
+    this.config = config;
+    this.number = environment.nextRunNumber();
+    this.startedAt = environment.now();
+    this.progressAt = this.startedAt;
+    this.#endHold = environment.ownerships.hold(ownership, 'task');
+  }
+
+  get token(): number {
+    return this.ownership.epoch;
+  }
+
+  /** The reason why the signal was aborted, if it was. */
+  get reason(): TaskStoppedError['reason'] | undefined {
+    return (this.#controller.signal.reason as TaskStoppedError | undefined)?.reason;
   }
 
   /** Calls the task. Rejects with its error, unless that only reports the abort. */
-  async call(task: Task<Key>): Promise<void> {
-    const { key, ownership } = this;
+  async call(task: Task<Key, unknown, unknown>): Promise<void> {
+    const { key, token, config } = this;
     const { signal } = this.#controller;
     // A task may pass its signal to any number of concurrent requests.
     setMaxListeners(0, signal);
-    const held = (): boolean => this.phase !== 'over' && this.#ownerships.isExclusive(ownership);
     try {
-      await this.#scope.runInAsyncScope(task, undefined, { key, token: ownership.epoch, signal, held });
+      await this.#scope.runInAsyncScope(task, undefined, {
+        key,
+        token,
+        signal,
+        config: config && decodeValue(config.text),
+        state: { get: () => this.#openState().get(), set: (value: unknown) => this.#openState().set(value) },
+        held: () => this.#isHeld,
+        progress: () => this.progress(),
+      });
     } catch (error) {
       const { name, cause } = (error ?? {}) as Partial<Error>;
       if (!signal.aborted || !(error === signal.reason || cause === signal.reason || name === 'AbortError'))
         throw error;
     }
+  }
+
+  get #isHeld(): boolean {
+    return this.phase !== 'over' && this.#environment.ownerships.isExclusive(this.ownership);
+  }
+
+  #openState(): TaskState<unknown> {
+    this.#state ??= openTaskState(this.#environment.kv, this.#environment.set, this);
+    return this.#state;
+  }
+
+  progress(): void {
+    this.progressAt = this.#environment.now();
+  }
+
+  checkCurrent(): void {
+    if (!this.#isHeld) throw this.#abortEarly('lost');
+  }
+
+  onRejected(reason: 'removed' | 'replaced'): Error {
+    if (reason === 'removed') return this.#abortEarly('removed');
+    if (!this.#isHeld) return this.#abortEarly('lost');
+    return new RefusedError(
+      "the task's state has been claimed with a higher token than this cluster has issued, so it may come from " +
+        `another cluster: delete the keys that start with funknode-tasks/${this.#environment.set}/run`,
+    );
+  }
+
+  /** Aborts the signal before the runner has learned the reason. The run stays `running`, so its key starts no sooner. */
+  #abortEarly(reason: 'lost' | 'removed'): Error {
+    this.#scope.runInAsyncScope(() => this.#controller.abort(new TaskStoppedError(reason)));
+    return this.#controller.signal.reason as Error;
   }
 
   abort(reason: TaskStoppedError): void {
@@ -51,7 +120,7 @@ export class TaskRun<Key extends number | string> {
   /** Holds the shard under a newer ownership, as when the lease has returned while the task was still stopping. */
   holdAgain(ownership: Ownership): void {
     const endEarlier = this.#endHold;
-    this.#endHold = this.#ownerships.hold(ownership, 'task');
+    this.#endHold = this.#environment.ownerships.hold(ownership, 'task');
     endEarlier();
   }
 

@@ -1,81 +1,58 @@
 /**
- * Runs the tasks of one set whose shards this node serves. Whenever the keys or the ownerships may have changed, it
- * compares the runs with the results of `owns`, so it does not depend on the order of events, or on receiving them all.
+ * Runs the tasks of one set whose shards this node serves. Whenever a key, a config, a pause or the ownerships may have
+ * changed, it compares the runs with what should run, so it does not depend on the order of events, or on receiving all.
  */
 import { AsyncResource } from 'node:async_hooks';
 import type { HostedOwnerships, NodeHost } from '../api/node-host.ts';
+import type { TaskKv } from '../api/task-store.ts';
 import { timersOf } from '../api/timers-of.ts';
-import { backoffMs } from '../base/backoff.ts';
 import { settledWithin } from '../io/with-timeout.ts';
-import type { ShardId } from '../model/ids.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
-import { type Ownership, type ShardMap, SLOW_HOLD_MS } from '../model/shards/shard-map.ts';
-import type { TaskCounts, TaskSetInfo } from '../model/workloads/task-sets.ts';
-import { rebindsTasks, taskLocator } from '../model/workloads/task-table.ts';
-import { type SetSample, STABLE_MS } from './set-health.ts';
+import { type Ownership, SLOW_HOLD_MS } from '../model/shards/shard-map.ts';
+import type { TaskSetInfo } from '../model/workloads/task-sets.ts';
+import type { StoredConfig, StoredRecords } from './stored-records.ts';
 import { type Task, TaskStoppedError, type TaskStopReason } from './task.ts';
-import { TaskRun } from './task-run.ts';
+import { type RunEnd, TaskHistory } from './task-history.ts';
+import { TaskKeys } from './task-keys.ts';
+import { type RunEnvironment, TaskRun } from './task-run.ts';
 
-/** These give the same delays as a singleton has: 1 s after the first two failures, and then 2 s, 4 s and so on. */
-const RESTART_MS = 1_000;
-const RESTART_MS_MAX = 64_000;
 /** Starting many tasks yields to the event loop after this long, which a node with `thread: 'caller'` depends on. */
 const SLICE_MS = 20;
 const KEYS_NAMED_MAX = 5;
 
 export interface RunnerOptions<Key extends number | string> extends Pick<TaskSetInfo, 'name' | 'count'> {
-  readonly task: Task<Key>;
+  readonly isStored: boolean;
+  readonly task: Task<Key, unknown, unknown>;
   readonly host: NodeHost;
+  readonly kv: TaskKv;
+  readonly records: StoredRecords;
   readonly releaseTimeoutMs: number;
   readonly onError: (error: unknown, key: Key) => void;
   readonly onCountsChange: () => void;
 }
 
-/** A task that has ended on its own. It is forgotten when the ownership or the key is gone. */
-interface Restart {
-  readonly ownership: Ownership;
-  readonly failures: number;
-  /** It is undefined once the delay has passed. */
-  timer: Timer | undefined;
-}
-
 export class TaskRunner<Key extends number | string> {
-  readonly name: string;
+  readonly keys: TaskKeys<Key>;
+  readonly runs: Map<Key, TaskRun<Key>> = new Map();
+  readonly histories: Map<Key, TaskHistory> = new Map();
+  /** The number of errors and stalls so far. */
+  failures = 0;
   readonly #options: RunnerOptions<Key>;
   /** The async context of `runTasks`. Otherwise, tasks would inherit that of a request which calls `setKeys`. */
   readonly #scope: AsyncResource = new AsyncResource('FunknodeTasks');
-  readonly #runs: Map<Key, TaskRun<Key>> = new Map();
-  readonly #restarts: Map<Key, Restart> = new Map();
-  /** The keys, each with its shard in `#located` once that has been computed. */
-  #keys: Map<Key, ShardId | undefined> = new Map();
-  #located: { readonly map: ShardMap; readonly shardOf: (key: Key) => ShardId | undefined } | undefined;
+  #environment: RunEnvironment | undefined;
+  /** The keys that the next update looks at. */
+  #changed: Set<Key> | 'all' | undefined;
+  /** The keys that are still to be started if they are due. */
+  #starting: Iterator<Key>[] = [];
   #nextSlice: Timer | undefined;
-  #isUpdateDue = false;
   #isStopped = false;
   #hasWarnedOfReturn = false;
-  #failures = 0;
   readonly #endedError: TaskStoppedError = new TaskStoppedError('ended');
 
   constructor(options: RunnerOptions<Key>) {
-    this.name = options.name;
+    this.keys = new TaskKeys(options);
     this.#options = options;
-  }
-
-  get counts(): TaskCounts {
-    return { keys: this.#keys.size, running: this.#runs.size, failures: this.#failures };
-  }
-
-  sample(): SetSample {
-    const now = this.#timers.now();
-    const failures: number[] = [];
-    let assigned = 0;
-    for (const { phase } of this.#runs.values()) if (phase === 'running') assigned += 1;
-    for (const [key, restart] of this.#restarts) {
-      const startedAt = this.#runs.get(key)?.startedAt;
-      if (startedAt === undefined) assigned += 1;
-      if (restart.failures > 0 && now - (startedAt ?? now) < STABLE_MS) failures.push(restart.failures);
-    }
-    return { keys: this.#keys.size, assigned, failures };
   }
 
   /** It is used only for runs, which begin after the node has started. */
@@ -87,151 +64,204 @@ export class TaskRunner<Key extends number | string> {
     return timersOf(this.#options.host.handle());
   }
 
-  setKeys(keys: Iterable<Key>): void {
-    if (this.#isStopped) return;
-    const before = this.#keys;
-    this.#keys = new Map();
-    for (const key of keys) this.#keys.set(key, before.get(key));
-    this.#options.onCountsChange();
-    this.onOwnershipChange();
+  setKeys(keys: ReadonlySet<Key> | ReadonlyMap<Key, unknown>): void {
+    if (!this.#isStopped) for (const key of this.keys.replace(keys)) this.updateSoon(key);
   }
 
-  onOwnershipChange(): void {
-    if (this.#isUpdateDue) return;
-    this.#isUpdateDue = true;
+  /** Called when a key's config or pause has changed, or with undefined if any may have. */
+  onRecordChange(text: string | undefined): void {
+    const { isStored, records } = this.#options;
+    if (this.#isStopped) return;
+    const key = text === undefined ? undefined : this.keys.parse(text);
+    if (isStored && key === undefined) this.keys.replace(records.configs as Map<Key, StoredConfig>);
+    else if (isStored) this.keys.set(key as Key, records.configs.has(key as string));
+    this.updateSoon(key);
+  }
+
+  /** Checks one key, or all of them. */
+  updateSoon(key?: Key): void {
     // Avoid `queueMicrotask`, which Jest's fake timers replace.
-    void Promise.resolve().then(() => this.#scope.runInAsyncScope(() => this.#update()));
+    if (this.#changed === undefined)
+      void Promise.resolve().then(() => this.#scope.runInAsyncScope(() => this.#update()));
+    if (key === undefined) this.#changed = 'all';
+    else if (this.#changed !== 'all') this.#changed = (this.#changed ?? new Set<Key>()).add(key);
+  }
+
+  /** Restarts a task without a delay, if this process has it. */
+  restart(key: Key): void {
+    const run = this.runs.get(key);
+    const history = this.histories.get(key);
+    if (run?.phase === 'running') {
+      this.#historyOf(run);
+      void this.#stopRuns([run], 'restarted');
+    }
+    history?.timer?.cancel();
+    if (history !== undefined) history.timer = undefined;
+    this.updateSoon(key);
+  }
+
+  /** Reports and aborts the runs that have made no progress since `since`. */
+  abortStalled(since: number, error: () => Error): void {
+    const stalled = [...this.runs.values()].filter(
+      ({ phase, progressAt }) => phase === 'running' && progressAt < since,
+    );
+    if (stalled.length === 0) return;
+    const end = { kind: 'stalled', error: error() } as const;
+    for (const run of stalled) this.#historyOf(run).record(end, run, this.#timers.now());
+    void this.#stopRuns(stalled, 'stalled');
+    for (const { key } of stalled) this.#onError(end.error, key);
   }
 
   async stop(): Promise<void> {
-    this.setKeys([]);
+    this.setKeys(new Set());
     this.#isStopped = true;
-    const over = [...this.#runs.values()].map((run) => run.whenOver());
+    const over = [...this.runs.values()].map((run) => run.whenOver());
     if (over.length > 0) await settledWithin(Promise.all(over), this.#options.releaseTimeoutMs, this.#timers);
-    for (const run of this.#runs.values()) this.#end(run, false);
+    for (const run of this.runs.values()) this.#end(run, { kind: 'returned' });
   }
 
   #update(): void {
-    this.#isUpdateDue = false;
-    this.#nextSlice?.cancel();
-    const handle = this.#options.host.handle();
-    if (handle === undefined) return;
-    const isCurrent = (key: Key, ownership: Ownership): boolean =>
-      this.#keys.has(key) && handle.owns(ownership.shard) === ownership;
-    for (const [key, { ownership, timer }] of this.#restarts) {
-      if (isCurrent(key, ownership)) continue;
-      timer?.cancel();
-      this.#restarts.delete(key);
-    }
+    const changed = this.#changed ?? 'all';
+    this.#changed = undefined;
+    this.#options.onCountsChange();
     const outdated: TaskRun<Key>[] = [];
-    for (const run of this.#runs.values()) {
-      if (isCurrent(run.key, run.ownership) && run.phase === 'running') continue;
+    for (const key of changed === 'all' ? this.histories.keys() : changed) {
+      const history = this.histories.get(key);
+      if (history === undefined || this.#isCurrent(key, history)) continue;
+      history.timer?.cancel();
+      this.histories.delete(key);
+    }
+    for (const key of changed === 'all' ? this.runs.keys() : changed) {
+      const run = this.runs.get(key);
+      if (run === undefined || (run.phase === 'running' && this.#isCurrent(key, run))) continue;
       if (run.phase === 'running') outdated.push(run);
-      const ownership = this.#ownershipOf(run.key);
+      const ownership = this.#ownershipOf(key);
       if (ownership !== undefined) run.holdAgain(ownership);
     }
     if (outdated.length > 0) void this.#stopRuns(outdated);
-    this.#startAll(this.#keys.keys());
+    this.#starting = changed === 'all' ? [this.keys.all()] : [changed.values(), ...this.#starting];
+    this.#startAll();
   }
 
-  /** Returns the ownership of a key's shard, if this node serves it. Keys follow the old set until a resize is done. */
+  #isCurrent(key: Key, { ownership, config }: Pick<TaskHistory, 'ownership' | 'config'>): boolean {
+    const { host, records } = this.#options;
+    const isWanted = this.keys.has(key) && !records.isPaused(key);
+    const isSameConfig = config?.modRevision === this.#configOf(key)?.modRevision;
+    return isWanted && isSameConfig && host.handle()?.owns(ownership.shard) === ownership;
+  }
+
+  #configOf(key: Key): StoredConfig | undefined {
+    return this.#options.isStored ? this.#options.records.configs.get(key as string) : undefined;
+  }
+
+  /** Returns the ownership of a key's shard, if this node serves it. */
   #ownershipOf(key: Key): Ownership | undefined {
     const { host } = this.#options;
     const map = host.ownerships()?.map;
-    if (map === undefined) return undefined;
-    const { shardOf } = this.#located?.map === map ? this.#located : this.#locateIn(map);
-    let shard = this.#keys.get(key);
-    if (shard === undefined) {
-      shard = shardOf(key);
-      if (shard === undefined) return undefined;
-      if (this.#keys.has(key)) this.#keys.set(key, shard);
-    }
+    const shard = map && this.keys.shardOf(key, map);
+    if (map === undefined || shard === undefined) return undefined;
     const ownership = host.handle()?.owns(shard);
     // Under a newer epoch, the task may have another shard. The map that says so is on its way (O-44).
     return ownership?.epoch === map.epochs[shard] ? ownership : undefined;
   }
 
-  #locateIn(map: ShardMap): { readonly shardOf: (key: Key) => ShardId | undefined } {
-    const before = this.#located?.map;
-    const isSameLayout = before?.shardCount === map.shardCount && before.shardHash === map.shardHash;
-    if (!isSameLayout || rebindsTasks(before.taskTable, map.taskTable))
-      for (const key of this.#keys.keys()) this.#keys.set(key, undefined);
-    this.#located = { map, shardOf: taskLocator(map, this.#options) };
-    return this.#located;
-  }
-
-  #startAll(keys: Iterator<Key>): void {
+  #startAll(): void {
+    this.#nextSlice?.cancel();
     const timers = this.#timers;
     const yieldAt = timers.now() + SLICE_MS;
-    for (let next = keys.next(); next.done !== true; next = keys.next()) {
-      if (!this.#startIfDue(next.value) || timers.now() < yieldAt) continue;
-      this.#nextSlice = timers.soon(() => this.#startAll(keys));
-      return;
+    for (let keys = this.#starting[0]; keys !== undefined; keys = this.#starting[0]) {
+      const next = keys.next();
+      if (next.done === true) this.#starting.shift();
+      else if (this.#startIfDue(next.value) && timers.now() >= yieldAt) {
+        this.#nextSlice = timers.soon(() => this.#startAll());
+        return;
+      }
     }
   }
 
   #startIfDue(key: Key): boolean {
-    if (this.#runs.has(key) || this.#restarts.get(key)?.timer !== undefined || !this.#keys.has(key)) return false;
-    const ownership = this.#ownershipOf(key);
+    const { name, task, host, kv, records, onCountsChange } = this.#options;
+    if (this.runs.has(key) || !this.keys.has(key) || !records.isCurrent || records.isPaused(key)) return false;
+    const history = this.histories.get(key);
+    const ownership = history?.timer === undefined ? this.#ownershipOf(key) : undefined;
     if (ownership === undefined) return false;
-    const { task, onError, onCountsChange } = this.#options;
-    const run = this.#scope.runInAsyncScope(() => new TaskRun(key, ownership, this.#timers.now(), this.#ownerships));
-    this.#runs.set(key, run);
+    const timers = this.#timers;
+    this.#environment ??= {
+      set: name,
+      kv,
+      ownerships: this.#ownerships,
+      now: () => timers.now(),
+      nextRunNumber: () => ++host.taskRuns,
+    };
+    const environment = this.#environment;
+    const run = this.#scope.runInAsyncScope(() => new TaskRun(key, ownership, this.#configOf(key), environment));
+    this.runs.set(key, run);
+    if (history !== undefined) history.restarts += 1;
     onCountsChange();
     run.call(task).then(
-      () => this.#end(run, false),
+      () => this.#end(run, { kind: 'returned' }),
       (error: unknown) => {
-        this.#failures += 1;
-        onCountsChange();
-        onError(error, key);
-        this.#end(run, true);
+        this.#onError(error, key);
+        this.#end(run, { kind: 'failed', error });
       },
     );
     return true;
   }
 
-  #end(run: TaskRun<Key>, hasFailed: boolean): void {
-    if (run.phase === 'over') return;
-    if (run.phase === 'running') {
-      run.abort(this.#endedError);
-      if (this.#keys.has(run.key)) this.#restartLater(run, hasFailed);
-    }
-    run.end();
-    this.#runs.delete(run.key);
+  #onError(error: unknown, key: Key): void {
+    this.failures += 1;
     this.#options.onCountsChange();
-    this.#startIfDue(run.key);
+    this.#options.onError(error, key);
   }
 
-  #restartLater({ key, ownership, startedAt }: TaskRun<Key>, hasFailed: boolean): void {
-    const { host } = this.#options;
-    const timers = this.#timers;
-    const earlier = timers.now() - startedAt >= STABLE_MS ? 0 : (this.#restarts.get(key)?.failures ?? 0);
-    const failures = hasFailed ? earlier + 1 : 0;
-    const timer = timers.after(backoffMs(Math.max(0, failures - 2), RESTART_MS, RESTART_MS_MAX), () => {
-      restart.timer = undefined;
-      this.#startIfDue(key);
-    });
-    timer.keepAlive(false);
-    const restart: Restart = { ownership, failures, timer };
-    this.#restarts.set(key, restart);
-    // A loop on `held()` may notice a loss before its signal does.
-    if (hasFailed || this.#hasWarnedOfReturn || !this.#ownerships.isExclusive(ownership)) return;
+  #end(run: TaskRun<Key>, end: RunEnd): void {
+    if (run.phase === 'over') return;
+    const { key, phase, reason } = run;
+    if (phase === 'running') run.abort(this.#endedError);
+    if (phase === 'running' && this.keys.has(key)) {
+      this.#historyOf(run).record(end, run, this.#timers.now());
+      // A loop on `held()` may notice a loss before its signal does.
+      if (end.kind === 'returned' && reason === undefined && this.#ownerships.isExclusive(run.ownership))
+        this.#warnOfReturn(key);
+    }
+    const history = this.histories.get(key);
+    if (history !== undefined && (phase === 'running' || reason === 'stalled')) {
+      history.timer = this.#timers.after(history.delayMs, () => {
+        history.timer = undefined;
+        this.#startIfDue(key);
+      });
+      history.timer.keepAlive(false);
+    }
+    run.end();
+    this.runs.delete(key);
+    this.#options.onCountsChange();
+    this.#startIfDue(key);
+  }
+
+  #historyOf(run: TaskRun<Key>): TaskHistory {
+    const history = this.histories.get(run.key) ?? new TaskHistory(run);
+    this.histories.set(run.key, history);
+    return history;
+  }
+
+  #warnOfReturn(key: Key): void {
+    if (this.#hasWarnedOfReturn) return;
     this.#hasWarnedOfReturn = true;
-    host.warn(
+    this.#options.host.warn(
       'tasks',
-      `the task ${JSON.stringify(key)} of ${this.name} returned before its signal was aborted, so it is restarted after ` +
-        'a second. To keep a task running, return a promise that stays pending until the signal is aborted.',
+      `the task ${JSON.stringify(key)} of ${this.#options.name} returned before its signal was aborted, so it is ` +
+        'restarted after a second. To keep a task running, return a promise that stays pending until the signal is aborted.',
     );
   }
 
   /** Aborts the runs, and gives up on those that have not returned after `releaseTimeout`. */
-  async #stopRuns(runs: readonly TaskRun<Key>[]): Promise<void> {
-    const { host, releaseTimeoutMs } = this.#options;
+  async #stopRuns(runs: readonly TaskRun<Key>[], given?: TaskStopReason): Promise<void> {
+    const { name, host, releaseTimeoutMs } = this.#options;
     const allOver = Promise.all(runs.map((run) => run.whenOver()));
     // An error takes microseconds to create, so runs with the same reason share one.
     const errors: Partial<Record<TaskStopReason, TaskStoppedError>> = {};
     for (const run of runs) {
-      const reason = this.#reasonToStop(run);
+      const reason = given ?? this.#reasonToStop(run);
       errors[reason] ??= new TaskStoppedError(reason);
       run.abort(errors[reason]);
     }
@@ -243,18 +273,21 @@ export class TaskRunner<Key extends number | string> {
     const more = slow.length > named.length ? ` and ${slow.length - named.length} more` : '';
     host.warn(
       'tasks',
-      `tasks of ${this.name} are still running ${slowMs / 1_000} s after their signal: ${named.join(', ')}${more}. ` +
+      `tasks of ${name} are still running ${slowMs / 1_000} s after their signal: ${named.join(', ')}${more}. ` +
         `After releaseTimeout (${releaseTimeoutMs / 1_000} s), their keys start again without waiting for them. ` +
         'Pass the signal to their waits and reads, and check whether their last write is stuck.',
     );
     if (!(await this.#waitInBackground(allOver, releaseTimeoutMs - slowMs)))
-      for (const run of runs) this.#end(run, false);
+      for (const run of runs) this.#end(run, { kind: 'returned' });
   }
 
-  #reasonToStop({ key, ownership }: TaskRun<Key>): TaskStopReason {
+  #reasonToStop({ key, ownership, config }: TaskRun<Key>): TaskStopReason {
     if (!this.#ownerships.isExclusive(ownership)) return 'lost';
     if (this.#isStopped) return 'stopped';
-    return this.#keys.has(key) ? 'moving' : 'removed';
+    const current = this.#configOf(key);
+    if (!this.keys.has(key) || config?.createRevision !== current?.createRevision) return 'removed';
+    if (this.#options.records.isPaused(key)) return 'paused';
+    return config?.modRevision === current?.modRevision ? 'moving' : 'changed';
   }
 
   /** Resolves with whether `work` has finished in time. A task that hangs must not keep the process alive. */

@@ -1,52 +1,72 @@
-/** Connects a task set to its node's start, stop, tags and metrics. */
+/** Connects a task set to its node's start, stop, store, tags and metrics. */
 import { applicationErrorReporter, callHook } from '../api/application-errors.ts';
 import type { HostedTaskSet, NodeHost, NodePart } from '../api/node-host.ts';
+import type { TaskKv } from '../api/task-store.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { FunkError } from '../base/errors.ts';
-import { TAG_TASKS } from '../model/gossip/tags.ts';
+import { TAG_FINISHING, TAG_TASKS } from '../model/gossip/tags.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { errorMessage } from '../model/text/error-text.ts';
+import type { TaskPage, TaskRequest } from '../model/workloads/task-requests.ts';
 import { formatTaskSets, parseTaskSets, type TaskSetInfo, taskSetId } from '../model/workloads/task-sets.ts';
 import { carriersOf } from '../model/workloads/task-table.ts';
 import { SetHealth } from './set-health.ts';
-import type { Task, TaskOptions } from './task.ts';
+import { StoredRecords } from './stored-records.ts';
+import { type Task, type TaskOptions, TaskStalledError } from './task.ts';
+import { countProblems, respond, type SetSnapshot, sampleSet } from './task-reports.ts';
 import { TaskRunner } from './task-runner.ts';
 
 /** Changes to the metrics are collected for this long, because each report wakes the node's thread. */
 const REPORT_DELAY_MS = 50;
 /** The interval for judging a set's failures while it has any. */
 const HEALTH_CHECK_MS = 1_000;
+/** A list's digest is published at most this often, because every member receives each change of a tag. */
+const DIGEST_DELAY_MS = 10_000;
+/** A stall is noticed at most this fraction of `stallAfterMs` late. */
+const STALL_CHECK_SHARE = 0.25;
 
 export interface SetDefinition extends TaskOptions {
   readonly name: string;
   readonly count: number | undefined;
-  readonly task: Task;
+  readonly isStored: boolean;
+  readonly task: Task<number | string, unknown, unknown>;
+  readonly kv: TaskKv;
   readonly releaseTimeoutMs: number;
 }
 
 export class TaskSetPart implements NodePart, HostedTaskSet {
   readonly runner: TaskRunner<number | string>;
   readonly #host: NodeHost;
-  readonly #declared: TaskSetInfo;
+  readonly #definition: SetDefinition;
+  readonly #records: StoredRecords;
   readonly #health: SetHealth = new SetHealth();
-  #healthCheck: Timer | undefined;
-  #report: Timer | undefined;
+  readonly #stopped: AbortController = new AbortController();
+  readonly #timers: Map<'health' | 'report' | 'digest' | 'stalls', Timer> = new Map();
+  /** The set that this one has replaced, while its tasks are stopping. */
+  #replaced: HostedTaskSet | undefined;
   #stopping: Promise<void> | undefined;
+  #problems: ReturnType<typeof countProblems> = { failing: 0, stalled: 0 };
+  #digest: string | undefined;
+  #storeProblem: string | undefined;
+  #isFinishing = false;
   /** The number of shards and of task ranges for which the need for more shards was last checked. */
   #checkedSizes = '';
 
-  constructor(host: NodeHost, { name, count, task, onError, colocate = false, releaseTimeoutMs }: SetDefinition) {
+  constructor(host: NodeHost, definition: SetDefinition) {
+    const { name, onError } = definition;
     this.#host = host;
-    this.#declared = { name, count, colocate };
+    this.#definition = definition;
+    this.#records = new StoredRecords(name, {
+      onChange: (key) => this.runner.onRecordChange(key),
+      onProblem: (text) => this.#onStoreProblem(text),
+    });
     const warn = applicationErrorReporter(`tasks ${name}`, undefined);
     this.runner = new TaskRunner({
-      name,
-      count,
-      task,
+      ...definition,
       host,
-      releaseTimeoutMs,
+      records: this.#records,
       onError: (error, key) => {
-        if (this.#health.flags.hasFailures !== true) this.#checkHealthIn(0);
+        if (this.#health.flags.hasFailures !== true) this.#schedule('health', 0, () => this.#checkHealth());
         if (onError === undefined) warn(error, `the task ${JSON.stringify(key)}`);
         else callHook(warn, 'onError', () => onError(error, key));
       },
@@ -55,53 +75,115 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
   }
 
   get info(): TaskSetInfo {
-    return { ...this.#declared, ...this.#health.flags };
+    const { name, count, colocate = false, isStored } = this.#definition;
+    return { name, count, colocate, isStored, digest: this.#digest, ...this.#health.flags };
   }
 
-  start(keys: Iterable<number | string>): void {
-    this.#host.taskSets.set(this.runner.name, this);
-    this.#host.parts.add(this);
+  /** A set with the same name is replaced, as after a hot reload. Its tasks return before the new ones start. */
+  start(keys: ReadonlySet<number | string>): void {
+    const host = this.#host;
+    const { name, kv, stallAfterMs } = this.#definition;
+    this.#replaced = host.taskSets.get(name);
+    host.taskSets.set(name, this);
+    host.parts.add(this);
     this.runner.setKeys(keys);
-    this.#host.whenStarted(() => {
+    const replacing = this.#replaced?.stop();
+    const follow = async (): Promise<void> => {
+      await replacing;
+      this.#replaced = undefined;
+      const handle = host.handle();
+      if (handle === undefined || handle.view().kind === 'non-member') return;
+      if (stallAfterMs !== undefined) this.#checkStallsAfter(stallAfterMs, timersOf(handle).now());
+      await this.#records.follow(handle, kv, this.#stopped.signal);
+    };
+    host.whenStarted(() => {
       this.#publishSets();
       this.#reportSoon();
+      void follow();
     });
   }
 
   onOwnershipChange(): void {
-    this.runner.onOwnershipChange();
-    this.#reportSoon();
+    this.#replaced?.onOwnershipChange();
+    this.runner.updateSoon();
+  }
+
+  manage(request: TaskRequest): TaskPage {
+    return respond(request, this.#snapshot());
   }
 
   stop(): Promise<void> {
-    this.#stopping ??= this.runner.stop().then(() => {
-      this.#healthCheck?.cancel();
-      if (!this.#host.parts.delete(this)) return;
-      this.#host.taskSets.delete(this.runner.name);
+    this.#stopped.abort();
+    this.#stopping ??= Promise.all([this.runner.stop(), this.#replaced?.stop()]).then(() => {
+      const host = this.#host;
+      const { name } = this.#definition;
       // A node that restarts within its grace period gets its carriers back, if it still seems to declare them.
-      if (!this.#host.isStopping()) this.#publishSets();
+      if (host.isStopping()) return;
+      host.parts.delete(this);
+      if (host.taskSets.get(name) !== this) return;
+      host.taskSets.delete(name);
+      this.#publishSets();
     });
     return this.#stopping;
   }
 
   /** Until now, the tasks continue, because their shards may stay for long, as while a load balancer is being notified. */
   finishWork(): Promise<void> {
+    this.#isFinishing = this.runner.runs.size > 0;
+    if (this.#isFinishing) this.#setTag(TAG_FINISHING, 'yes');
     return this.stop();
   }
 
-  #checkHealthIn(ms: number): void {
-    this.#healthCheck?.cancel();
-    if (this.#stopping !== undefined || ms === Number.POSITIVE_INFINITY) return;
-    const timers = timersOf(this.#host.handle());
-    this.#healthCheck = timers.after(ms, () => {
-      const before = this.info;
-      const failsElsewhere = (): boolean =>
-        this.#listDeclarations().some((one) => one.hasFailures && taskSetId(one) === taskSetId(before));
-      const changeAt = this.#health.update(this.runner.sample(), timers.now(), failsElsewhere);
-      if (formatTaskSets([before]) !== formatTaskSets([this.info])) this.#publishSets();
-      this.#checkHealthIn(this.info.hasFailures ? HEALTH_CHECK_MS : changeAt - timers.now());
+  async awaitOtherNodes(): Promise<void> {
+    if (this.#isFinishing) this.#setTag(TAG_FINISHING, undefined);
+  }
+
+  onNodeLost(): void {
+    this.#stopped.abort();
+  }
+
+  #snapshot(): SetSnapshot {
+    const now = timersOf(this.#host.handle()).now();
+    return { runner: this.runner, records: this.#records, map: this.#host.ownerships()?.map, now };
+  }
+
+  /** Replaces the timer with this name. */
+  #schedule(name: 'health' | 'report' | 'digest' | 'stalls', ms: number, callback: () => void): void {
+    this.#timers.get(name)?.cancel();
+    this.#timers.delete(name);
+    if (ms === Number.POSITIVE_INFINITY || (this.#stopped.signal.aborted && name !== 'report')) return;
+    const timer = timersOf(this.#host.handle()).after(ms, () => {
+      this.#timers.delete(name);
+      callback();
     });
-    this.#healthCheck.keepAlive(false);
+    timer.keepAlive(false);
+    this.#timers.set(name, timer);
+  }
+
+  /** `awakeSince` is the end of the latest pause of this process, during which no task could make progress. */
+  #checkStallsAfter(stallAfterMs: number, awakeSince: number): void {
+    const intervalMs = stallAfterMs * STALL_CHECK_SHARE;
+    const dueAt = this.#snapshot().now + intervalMs;
+    this.#schedule('stalls', intervalMs, () => {
+      const { now } = this.#snapshot();
+      const wasPaused = now > dueAt + intervalMs;
+      if (!wasPaused && now - awakeSince >= stallAfterMs)
+        this.runner.abortStalled(now - stallAfterMs, () => new TaskStalledError(stallAfterMs));
+      this.#checkStallsAfter(stallAfterMs, wasPaused ? now : awakeSince);
+    });
+  }
+
+  #checkHealth(): void {
+    const before = this.info;
+    const snapshot = this.#snapshot();
+    const failsElsewhere = (): boolean =>
+      this.#listDeclarations().some((one) => one.hasFailures && taskSetId(one) === taskSetId(before));
+    const changeAt = this.#health.update(sampleSet(snapshot), snapshot.now, failsElsewhere);
+    if (formatTaskSets([before]) !== formatTaskSets([this.info])) this.#publishSets();
+    this.#problems = countProblems(snapshot);
+    this.#reportSoon();
+    const delayMs = this.info.hasFailures ? HEALTH_CHECK_MS : changeAt - snapshot.now;
+    this.#schedule('health', delayMs, () => this.#checkHealth());
   }
 
   /** Returns the sets of all live members. */
@@ -111,32 +193,55 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
   }
 
   #publishSets(): void {
-    const host = this.#host;
-    const tags = new Map([[TAG_TASKS, formatTaskSets(Array.from(host.taskSets.values(), ({ info }) => info))]]);
-    host
+    this.#setTag(TAG_TASKS, formatTaskSets(Array.from(this.#host.taskSets.values(), ({ info }) => info)));
+  }
+
+  #setTag(name: string, value: string | undefined): void {
+    this.#host
       .handle()
-      ?.setTags(tags)
+      ?.setTags(new Map([[name, value]]))
       .catch((error: unknown) => {
         if ((error as Partial<FunkError>).code !== 'FUNK_STOPPED')
-          host.warn('tasks', `failed to publish the task sets, so they may not run here: ${errorMessage(error)}`);
+          this.#host.warn('tasks', `failed to publish the task sets, so they may not run here: ${errorMessage(error)}`);
       });
+  }
+
+  /** Without a leader, no task could run anyway, and the node says why. */
+  #onStoreProblem(text: string): void {
+    if (text === this.#storeProblem || this.#host.handle()?.view().holdsLease !== true) return;
+    this.#storeProblem = text;
+    this.#host.warn('tasks', `the tasks of ${this.#definition.name} cannot start until the store can be read: ${text}`);
   }
 
   #reportSoon(): void {
     const handle = this.#host.handle();
-    if (handle === undefined || this.#report !== undefined) return;
-    this.#report = timersOf(handle).after(REPORT_DELAY_MS, () => {
-      this.#report = undefined;
-      handle.reportWorkload({ kind: 'tasks', stats: { set: this.runner.name, counts: this.runner.counts } });
+    if (handle === undefined || this.#timers.has('report')) return;
+    this.#schedule('report', REPORT_DELAY_MS, () => {
+      const { name: set, count, isStored } = this.#definition;
+      const { keys, runs, failures } = this.runner;
+      if ((this.#host.taskSets.get(set) ?? this) !== this) return;
+      const problems = this.#stopped.signal.aborted ? { failing: 0, stalled: 0 } : this.#problems;
+      const counts = { keys: keys.size, running: runs.size, failures, ...problems };
+      handle.reportWorkload({ kind: 'tasks', stats: { set, counts } });
+      if (count === undefined && !isStored) this.#publishDigestSoon();
       this.#checkShardCount();
     });
-    this.#report.keepAlive(false);
+  }
+
+  #publishDigestSoon(): void {
+    const digest = (): string => `${this.runner.keys.size}.${this.runner.keys.digest.toString(36)}`;
+    if (this.#timers.has('digest') || digest() === this.#digest) return;
+    this.#schedule('digest', DIGEST_DELAY_MS, () => {
+      if (this.#stopped.signal.aborted) return;
+      this.#digest = digest();
+      this.#publishSets();
+    });
   }
 
   #checkShardCount(): void {
     const { shardCount = 0, taskTable = [] } = this.#host.ownerships()?.map ?? {};
     const sizes = `${shardCount} ${taskTable.length}`;
-    if (sizes === this.#checkedSizes || this.#stopping !== undefined) return;
+    if (sizes === this.#checkedSizes || this.#stopped.signal.aborted) return;
     this.#checkedSizes = sizes;
     const [first] = this.#host.taskSets.values();
     if (first !== this || taskTable.reduce((sum, { carriers }) => sum + carriers, 0) <= shardCount) return;

@@ -1,9 +1,15 @@
 /** The public types of `funknode/tasks`. */
+import type { TaskStore } from '../api/task-store.ts';
 import { FunkError } from '../base/errors.ts';
 
 /** One run of a task. */
-export interface TaskContext<Key extends number | string = number | string> {
+export interface TaskContext<Key extends number | string = number | string, Config = undefined, State = unknown> {
   readonly key: Key;
+  /** In a stored set, the value that was passed to `put`. */
+  readonly config: Config;
+  readonly state: TaskState<State>;
+  /** Shows that the task is not stalled. See `stallAfterMs`. */
+  readonly progress: () => void;
   /**
    * The fencing token. It rises whenever the key moves to another process, also across a resize, and may stay the same
    * when the task restarts in this one. Have your database reject a write whose token is lower than the highest that it
@@ -19,8 +25,25 @@ export interface TaskContext<Key extends number | string = number | string> {
   readonly held: () => boolean;
 }
 
+/**
+ * One value that a task keeps across restarts, moves and edits. It can consist of JSON values, `Map`, `Set`, `Date`,
+ * `bigint` and bytes, and can take up to 64 KiB as JSON. The methods also work after the signal, for a last checkpoint.
+ * If the run has been replaced or its task deleted, they abort the signal, and reject with its reason.
+ */
+export interface TaskState<State> {
+  /** Resolves with a copy of the latest value, or with undefined if there is none. */
+  get(): Promise<State | undefined>;
+  /**
+   * Saves the value in the cluster's store. Undefined removes it.
+   * @throws {InvalidArgumentError} if the value is too large, or cannot be saved.
+   */
+  set(value: State | undefined): Promise<void>;
+}
+
 /** Does the work for one key until its signal is aborted. If it returns or throws before that, it is restarted. */
-export type Task<Key extends number | string = number | string> = (task: TaskContext<Key>) => Promise<unknown> | void;
+export type Task<Key extends number | string = number | string, Config = undefined, State = unknown> = (
+  task: TaskContext<Key, Config, State>,
+) => Promise<unknown> | void;
 
 export interface TaskOptions<Key extends number | string = number | string> {
   /**
@@ -34,6 +57,11 @@ export interface TaskOptions<Key extends number | string = number | string> {
    * tasks do not leave a process in which they fail. Default: false.
    */
   readonly colocate?: boolean;
+  /**
+   * If a run neither calls `progress()` nor saves its state for this long, it is reported with a {@link TaskStalledError},
+   * aborted and restarted. The minimum is 100. Default: no limit.
+   */
+  readonly stallAfterMs?: number;
 }
 
 export interface TaskSet extends AsyncDisposable {
@@ -54,21 +82,39 @@ export interface NamedTaskSet extends TaskSet {
   setKeys(keys: Iterable<string>): void;
 }
 
+export interface StoredTaskSet<Config = unknown, State = unknown> extends TaskSet, TaskStore<Config, State> {}
+
 /**
  * The reason why a task must stop:
  *
  * - `moving`: Its shard is being released. The next run waits until this one has returned.
  * - `lost`: The node has lost its lease or has failed, so another process may already be running the key.
- * - `removed`: `setKeys` has removed its key.
+ * - `removed`: `setKeys` or `delete` has removed its key.
+ * - `changed`: `put` has changed its config.
+ * - `paused`, `restarted`: An operator has asked for that.
+ * - `stalled`: It has made no progress for `stallAfterMs`.
  * - `stopped`: The node or the set is stopping.
  * - `ended`: The task itself has returned or thrown, so any work that it has left running must end.
  */
-export type TaskStopReason = 'moving' | 'lost' | 'removed' | 'stopped' | 'ended';
+export type TaskStopReason =
+  | 'moving'
+  | 'lost'
+  | 'removed'
+  | 'changed'
+  | 'paused'
+  | 'restarted'
+  | 'stalled'
+  | 'stopped'
+  | 'ended';
 
 const STOP_TEXTS: Readonly<Record<TaskStopReason, string>> = {
   moving: 'its shard is moving',
   lost: 'the node has lost its shard',
   removed: 'its key was removed',
+  changed: 'its config has changed',
+  paused: 'it was paused',
+  restarted: 'it is being restarted',
+  stalled: 'it has made no progress',
   stopped: 'its node or set is stopping',
   ended: 'its function has returned',
 };
@@ -81,5 +127,14 @@ export class TaskStoppedError extends FunkError {
   constructor(reason: TaskStopReason) {
     super(`the task must stop, because ${STOP_TEXTS[reason]}`);
     this.reason = reason;
+  }
+}
+
+/** Passed to `onError` for a run that has made no progress for `stallAfterMs`. */
+export class TaskStalledError extends FunkError {
+  readonly code = 'FUNK_TASK_STALLED';
+
+  constructor(stallAfterMs: number) {
+    super(`the task has neither called progress() nor saved its state for ${stallAfterMs / 1_000} s`);
   }
 }

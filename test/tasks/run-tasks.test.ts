@@ -230,7 +230,7 @@ describe('a task that ends', () => {
     assert.deepEqual([starts[0].length, delays], [1, [1, 1, 2, 4]]);
     assert.deepEqual(errors, Array(5).fill('1 Error: broken'));
     assert.ok(signals.every(({ aborted }) => aborted));
-    const counts = { keys: 2, running: 1, failures: 5 };
+    const counts = { keys: 2, running: 1, failures: 5, failing: 1, stalled: 0 };
     assert.deepEqual(node.handle.stats().tasks, [{ set: 'relay', counts }]);
   });
 
@@ -351,8 +351,7 @@ describe('the arguments of runTasks', () => {
     const cases: [() => unknown, RegExp][] = [
       [() => call(undefined, 'a', 1, task), /^node must be a FunkNode/],
       [() => call(node, 'a,b', 1, task), /^name must be 1 to 64 letters/],
-      [() => call(node, 'named', 1, task), /already has a task set named named/],
-      [() => call(node, 'a', '32', task), /^keys must be a count or a list of strings, not "32"/],
+      [() => call(node, 'a', '32', task), /^keys must be a count, a list of strings or 'stored', not "32"/],
       [() => call(node, 'a', 1.5, task), /^count must be a whole number from 0 to 100000/],
       [() => call(node, 'a', 100_001, task), /^count must be/],
       [() => call(node, 'a', [1, 2], task), /^each key must be text, not 1/],

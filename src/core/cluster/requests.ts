@@ -21,6 +21,7 @@ import {
   TAG_SET,
   TAG_DATA_ID,
   TAG_ENTITIES,
+  TAG_FINISHING,
   TAG_HEALTH,
   TRUST_TAGS,
 } from '../../model/gossip/tags.ts';
@@ -338,6 +339,7 @@ export class Requests {
     // sending requests to an application that has started to fail.
     const isUrgent =
       changes.has(TAG_ENTITIES) ||
+      changes.has(TAG_FINISHING) ||
       tags.has(TAG_ATTACHMENT) !== before.has(TAG_ATTACHMENT) ||
       (isHealthy(before) && !isHealthy(tags)) ||
       countLoading(tags) !== countLoading(before) ||

@@ -36,6 +36,8 @@ export const ENTITY_STATES = ['refused', 'checking', 'down', 'doubt'] as const;
 export const TAG_ATTACHMENT = 'fn.attachment';
 /** The task sets that the node's application declares (task-sets.ts). It is absent if there are none. */
 export const TAG_TASKS = 'fn.tasks';
+/** Set while a stopping node's tasks are returning. Voters that stop meanwhile wait, so that those can still save. */
+export const TAG_FINISHING = 'fn.finishing';
 /** The node's deployment name and the process start time in Unix milliseconds, such as `v7@1797877607486`. */
 export const TAG_DEPLOYMENT = 'fn.deployment';
 /** The node's failure zone. Nodes with the same value may fail together. */
@@ -144,6 +146,7 @@ export const META_ORDER: readonly string[] = [
   TAG_ENTITIES,
   TAG_ATTACHMENT,
   TAG_DRAINED,
+  TAG_FINISHING,
   TAG_DEPLOYMENT,
   TAG_TASKS,
   'role',

@@ -1,4 +1,4 @@
-/** The task sets that a node declares in its `fn.tasks` tag, such as `relay:32,tenants,devices::cf`. */
+/** The task sets that a node declares in its `fn.tasks` tag, such as `relay:32,tenants,devices::cf:30.1x9q`. */
 
 export interface TaskSetInfo {
   readonly name: string;
@@ -6,6 +6,10 @@ export interface TaskSetInfo {
   readonly count: number | undefined;
   /** Whether the tasks should run on the shards of their keys. */
   readonly colocate?: boolean;
+  /** Whether the keys come from the store. */
+  readonly isStored?: boolean;
+  /** For a list, its length and checksum, such as `30.1x9q`. It lags behind the list by up to 10 s. */
+  readonly digest?: string | undefined;
   /** Whether the latest run of at least one task has failed in this process. */
   readonly hasFailures?: boolean;
   /** Whether that is true of most of them, so that this process is no refuge for another's tasks. */
@@ -19,6 +23,9 @@ export interface TaskCounts {
   readonly keys: number;
   readonly running: number;
   readonly failures: number;
+  /** The tasks that have failed at least three times in a row, and those that have stalled and not recovered. */
+  readonly failing: number;
+  readonly stalled: number;
 }
 
 /** The names appear in tags, metrics and messages. */
@@ -28,6 +35,7 @@ export const TASK_SETS_MAX = 32;
 
 const FLAGS = [
   ['colocate', 'c'],
+  ['isStored', 's'],
   ['hasFailures', 'f'],
   ['isInDoubt', 'd'],
   ['isAvoided', 'x'],
@@ -37,7 +45,7 @@ const FLAGS = [
 export function formatTaskSets(sets: Iterable<TaskSetInfo>): string | undefined {
   const items = Array.from(sets, (set) => {
     const flags = FLAGS.map(([field, letter]) => (set[field] === true ? letter : '')).join('');
-    return `${set.name}:${set.count ?? ''}:${flags}`.replace(/:+$/, '');
+    return `${set.name}:${set.count ?? ''}:${flags}:${set.digest ?? ''}`.replace(/:+$/, '');
   });
   return items.length === 0 ? undefined : items.sort().join();
 }
@@ -45,10 +53,17 @@ export function formatTaskSets(sets: Iterable<TaskSetInfo>): string | undefined 
 /** Parses a tag from any member. Malformed items are ignored. */
 export function parseTaskSets(text: string | undefined): TaskSetInfo[] {
   return (text?.split(',', TASK_SETS_MAX) ?? []).flatMap((item) => {
-    const [name = '', count = '', letters = ''] = item.split(':');
+    const [name = '', count = '', letters = '', digest] = item.split(':');
     if (!TASK_SET_NAME.test(name)) return [];
     const flags = FLAGS.flatMap(([field, letter]) => (letters.includes(letter) ? [[field, true] as const] : []));
-    return [{ name, count: /^\d{1,9}$/.test(count) ? Number(count) : undefined, ...Object.fromEntries(flags) }];
+    return [
+      {
+        name,
+        count: /^\d{1,9}$/.test(count) ? Number(count) : undefined,
+        ...(digest && { digest }),
+        ...Object.fromEntries(flags),
+      },
+    ];
   });
 }
 

@@ -117,6 +117,7 @@ export class FunkNode implements AsyncDisposable {
   readonly #host: NodeHost = {
     parts: this.#parts.all,
     taskSets: new Map(),
+    taskRuns: 0,
     entityServices: new Map(),
     handle: () => this.#runner?.handle,
     ownerships: () => this.#ownerships,
@@ -577,6 +578,7 @@ export class FunkNode implements AsyncDisposable {
       onMoved: (to) => this.#onMoved(to),
       manageEntities: async (name, request) =>
         (await services.get(name)?.manage(request)) ?? { problem: `node ${this.id} has no entities named ${name}` },
+      manageTasks: async (set, request) => taskSets.get(set)?.manage(request),
       onEvent: (event) => {
         ownerships.onEvent(event);
         this.#warnings?.onEvent(event);

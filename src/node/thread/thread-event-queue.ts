@@ -39,6 +39,11 @@ export class ThreadEventQueue {
     return this.#events;
   }
 
+  /** Whether the application is so far behind that messages may be dropped. */
+  get isBackedUp(): boolean {
+    return this.#waitingWeight >= WAITING_AFTER_DROP;
+  }
+
   sendEvent(event: NodeEvent): void {
     this.#events += 1;
     this.send({ kind: 'event', seq: this.#events, event: compacted(event) });
@@ -141,6 +146,7 @@ function isDroppable(notice: FromThread): boolean {
 }
 
 function weightOf(notice: FromThread): number {
+  if (notice.kind === 'watched' && notice.outcome.kind === 'events') return notice.outcome.events.length;
   return 1 + Math.floor(shardsIn(notice) / SHARDS_PER_UNIT);
 }
 

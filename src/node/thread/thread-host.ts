@@ -7,6 +7,8 @@ import type { MessagePort } from 'node:worker_threads';
 import { present } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/node/reload-report.ts';
 import type { EntityOutcome, EntityRequest } from '../../model/workloads/entity-requests.ts';
+import type { TaskPage, TaskRequest } from '../../model/workloads/task-requests.ts';
+import { withCompactBytes } from './compact-bytes.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { ShardState } from '../../model/shards/shard-map.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
@@ -44,7 +46,7 @@ export interface ThreadPorts {
   readonly memory: ThreadMemory;
 }
 
-type HookOutcome = Pick<Extract<ToThread, { kind: 'hookEnded' }>, 'states' | 'report' | 'entities'>;
+type HookOutcome = Pick<Extract<ToThread, { kind: 'hookEnded' }>, 'states' | 'report' | 'entities' | 'tasks'>;
 
 interface HookCall {
   readonly releaseExcept: ReleaseCall['releaseExcept'];
@@ -58,6 +60,8 @@ export class ThreadHost {
   readonly #views: ViewSender = new ViewSender();
   readonly #calls: Map<number, AbortController> = new Map();
   readonly #hookCalls: Map<number, HookCall> = new Map();
+  /** The functions that end the application's watches. */
+  readonly #watches: Map<number, () => void> = new Map();
   #lastHookCall = 0;
   #handle: NodeHandle | undefined;
   #node: Pick<NodeRunner, 'identity' | 'reload' | 'heartbeat'> | undefined;
@@ -130,6 +134,11 @@ export class ThreadHost {
   async manageEntities(name: string, request: EntityRequest, signal: AbortSignal): Promise<EntityOutcome> {
     const { entities } = await this.#callHook((id) => ({ kind: 'entityRequest', id, name, request }), { signal });
     return entities ?? { problem: 'the application did not respond' };
+  }
+
+  /** Passes an operator's request to one of the application's task sets. */
+  async manageTasks(set: string, request: TaskRequest, signal: AbortSignal): Promise<TaskPage | undefined> {
+    return (await this.#callHook((id) => ({ kind: 'taskRequest', id, set, request }), { signal })).tasks;
   }
 
   /**
@@ -232,12 +241,32 @@ export class ThreadHost {
       case 'heartbeat':
         this.#node?.heartbeat();
         return;
+      case 'watch':
+        this.#watch(message);
+        return;
       case 'exit':
         this.#exit();
         return;
       case 'more':
         this.#queue.flush();
     }
+  }
+
+  #watch({ id, request }: Extract<ToThread, { kind: 'watch' }>): void {
+    const close = (): void => {
+      this.#watches.get(id)?.();
+      this.#watches.delete(id);
+    };
+    if (request === undefined || this.#handle === undefined) return close();
+    const end = this.#handle.watchKeys(request, (given) => {
+      // Changes cannot be dropped, so an application that is far behind has to read the keys again.
+      const outcome = this.#queue.isBackedUp
+        ? ({ kind: 'ended', reason: 'too many changes are waiting' } as const)
+        : given;
+      if (outcome.kind !== 'events') close();
+      this.#queue.send({ kind: 'watched', id, outcome: withCompactBytes(outcome) as typeof outcome });
+    });
+    this.#watches.set(id, end);
   }
 
   #exit(): void {

@@ -2,8 +2,6 @@
  * The handle for a node that runs in a worker thread. Requests are sent as messages, reads block until the node
  * responds, and `owns` reads shared memory.
  */
-import { isObject } from '../../base/arguments.ts';
-import { compactBytes } from '../../base/bytes.ts';
 import { abortable } from '../../api/abortable.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import type { ReloadReport } from '../../model/node/reload-report.ts';
@@ -26,6 +24,8 @@ import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { Ownerships, RESUME_CHECK_MS } from '../ownership/ownerships.ts';
 import { ResponseAssembler } from '../../wire/kv/response-chunks.ts';
+import type { WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
+import { withCompactBytes } from './compact-bytes.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
 import type { SyncResponse, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
@@ -66,6 +66,7 @@ export class ThreadNodeHandle extends NodeHandle {
   readonly #views: ViewReceiver = new ViewReceiver();
   readonly #subscriptions: Set<Subscription> = new Set();
   readonly #waiting: Map<number, PendingRequest> = new Map();
+  readonly #watches: Map<number, (outcome: WatchOutcome) => void> = new Map();
   #stats: NodeStats;
   #lastId = 0;
   /**
@@ -175,6 +176,15 @@ export class ThreadNodeHandle extends NodeHandle {
     return this.#ownerships.isReleaseHookRunning(shard);
   }
 
+  watchKeys(request: WatchRequest, listener: (outcome: WatchOutcome) => void): () => void {
+    const id = ++this.#lastId;
+    this.#watches.set(id, listener);
+    this.#post({ kind: 'watch', id, request: withCompactBytes(request) as WatchRequest });
+    return () => {
+      if (this.#watches.delete(id)) this.#post({ kind: 'watch', id, request: undefined });
+    };
+  }
+
   reportLoad(loads: readonly ShardLoad[]): void {
     this.#post({ kind: 'load', loads });
   }
@@ -233,6 +243,10 @@ export class ThreadNodeHandle extends NodeHandle {
     for (const { listener, after } of this.#subscriptions) if (seq > after || isLast) callListener(listener, event);
   }
 
+  onWatched(id: number, outcome: WatchOutcome): void {
+    this.#watches.get(id)?.(outcome);
+  }
+
   addChunk(id: number, chunk: Uint8Array): void {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined) return;
@@ -277,14 +291,6 @@ export class ThreadNodeHandle extends NodeHandle {
   #read(syncRequest: SyncRequest): SyncResponse | undefined {
     return this.#isOver ? undefined : this.#link.read(syncRequest);
   }
-}
-
-/** Copies typed arrays that are views of larger buffers, because cloning a view would clone its whole buffer. */
-function withCompactBytes(value: unknown): unknown {
-  if (value instanceof Uint8Array) return compactBytes(value);
-  if (Array.isArray(value)) return value.map(withCompactBytes);
-  if (!isObject(value) || Object.getPrototypeOf(value) !== Object.prototype) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, withCompactBytes(part)]));
 }
 
 function stopped(): StoppedError {

@@ -212,6 +212,12 @@ export class ThreadNode implements NodeRunner {
       case 'entityRequest':
         void this.#onEntityRequest(notice);
         return;
+      case 'taskRequest':
+        void this.#onTaskRequest(notice);
+        return;
+      case 'watched':
+        this.#handle?.onWatched(notice.id, notice.outcome);
+        return;
       case 'acquire':
         this.#callHook(notice.id, async (signal) => {
           await this.#hooks.onAcquire?.(toAcquireCall(notice.call, signal));
@@ -312,6 +318,11 @@ export class ThreadNode implements NodeRunner {
     } catch (error) {
       this.#post({ kind: 'hookEnded', id, failure: errorText(error), states: [] });
     }
+  }
+
+  async #onTaskRequest({ id, set, request }: Extract<FromThread, { kind: 'taskRequest' }>): Promise<void> {
+    const tasks = await this.#hooks.manageTasks?.(set, request, new AbortController().signal);
+    this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(tasks && { tasks }) });
   }
 
   async #onReloadRequested(id: number): Promise<void> {

@@ -10,5 +10,17 @@ export function registerTasks(families: Families): void {
       (stats.tasks ?? []).map(({ set, counts }) => [set, counts[field]]);
   families.gauges('funknode_tasks_keys', 'Keys in the set, including those of other nodes.', ['set'], rows('keys'));
   families.gauges('funknode_tasks_running', 'Tasks that are running in this process.', ['set'], rows('running'));
-  families.counters('funknode_tasks_failures_total', 'Errors that tasks have thrown.', ['set'], rows('failures'));
+  families.gauges(
+    'funknode_tasks_failing',
+    'Tasks that have failed at least three times in a row.',
+    ['set'],
+    rows('failing'),
+  );
+  families.gauges('funknode_tasks_stalled', 'Tasks that have stalled and not recovered.', ['set'], rows('stalled'));
+  families.counters(
+    'funknode_tasks_failures_total',
+    'Errors that tasks have thrown, and their stalls.',
+    ['set'],
+    rows('failures'),
+  );
 }

@@ -72,7 +72,7 @@ export function countingStats(): NodeStats {
         classes: [{ name: 'Cart', mailboxDepth: 3, callDurations: ONE_SAMPLE, alarmLateness: ONE_SAMPLE }],
       },
     ],
-    tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2 } }],
+    tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2, failing: 1, stalled: 0 } }],
     raft: stats.raft === undefined ? undefined : { ...stats.raft, isLeader: true, lag: { n2: 0, n3: 12 } },
     storage:
       stats.storage === undefined

@@ -290,7 +290,7 @@ function busyStats(): NodeStats {
       waits: histogram(1, 2, 1.5),
     },
     entities: [{ service: 'shop', counts, classes: [cart] }],
-    tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2 } }],
+    tasks: [{ set: 'relay', counts: { keys: 32, running: 11, failures: 2, failing: 1, stalled: 0 } }],
   };
 }
 

@@ -32,6 +32,7 @@ import {
   TAG_ROLE,
   TAG_SERVICE_NAME,
   TAG_STORAGE,
+  TAG_FINISHING,
   TAG_TASKS,
   TAG_WEIGHT,
   TAG_YIELDS,
@@ -175,6 +176,11 @@ export class Peers {
   /** Returns true if the node is alive and not suspect. */
   isResponsive(node: NodeId): boolean {
     return this.peer(node)?.isAlive === true && !this.#serf.isSuspect(node);
+  }
+
+  /** Returns true if another live node is stopping, and its tasks have not returned yet. */
+  hasFinishingTasks(): boolean {
+    return this.alive().some(({ node }) => node !== this.#self && this.#serf.member(node)?.tags.has(TAG_FINISHING));
   }
 
   /** Returns the members that should not be the leader, because they are unfit or stopping. */

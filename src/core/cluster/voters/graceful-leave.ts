@@ -46,6 +46,8 @@ const SLOW_DISK_MS_MAX = 6_000;
 const REPLACEMENT_COMMIT_MS = 3_000;
 /** With syncs this slow, a leader has no time to drain first, and then wait for an election and its replacement. */
 const VERY_SLOW_SYNC_MS = 1_000;
+/** How long a stopping voter keeps the quorum for the last checkpoints of other stopping nodes' tasks. */
+const LINGER_MS = 10_000;
 /** A longer gap between reports of a leader may hide an election. The voters are asked every 250 ms. */
 const LEADER_REPORT_GAP_MS = 1_000;
 
@@ -71,7 +73,7 @@ interface GracefulLeaveContext extends Pick<BaseContext, 'config' | 'router' | '
     readonly shardingDriver: Pick<ShardingDriver, 'isDrained' | 'sharding' | 'step' | 'undrain'>;
     readonly size: Pick<ClusterSize, 'votersMin'>;
   };
-  readonly peers: Pick<Peers, 'alive' | 'hasLeft' | 'isLeaving' | 'peer' | 'withVoterRole'>;
+  readonly peers: Pick<Peers, 'alive' | 'hasFinishingTasks' | 'hasLeft' | 'isLeaving' | 'peer' | 'withVoterRole'>;
 }
 
 export class GracefulLeave {
@@ -260,6 +262,8 @@ export class GracefulLeave {
       leaderlessUntil: this.#leaderlessUntil(now, awaitsSpare || isBeingReplaced),
       isLeaderOverdue: this.#isLeaderOverdue(now),
       replacementUntil: awaitsSpare || isBeingReplaced ? replacementUntil : undefined,
+      lingerUntil:
+        voters.includes(self) && this.#context.peers.hasFinishingTasks() ? this.#startedAt + LINGER_MS : undefined,
       earlyRetryAt: this.#nextEarlyRetry(now),
     };
     for (const step of this.#steps.evaluate(input, now)) {

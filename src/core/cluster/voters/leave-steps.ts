@@ -54,6 +54,8 @@ export interface LeaveInput {
   readonly isLeaderOverdue?: boolean;
   /** While a spare node could take over the vote, the time until which the stop may wait for the leader's decision. */
   readonly replacementUntil?: MonotonicMs | undefined;
+  /** While other stopping nodes may need this one's vote to finish their tasks, the time until which it stays. */
+  readonly lingerUntil?: MonotonicMs | undefined;
   /** The time at which to retry early, before the regular retry is due. */
   readonly earlyRetryAt?: MonotonicMs | undefined;
 }
@@ -77,6 +79,7 @@ export class LeaveSteps {
   #hasStoppedServing = false;
   #retiresEarly = false;
   #isPaused = false;
+  #lingerUntil: MonotonicMs | undefined;
 
   constructor(requestId: RequestId, now: MonotonicMs, ackTimeoutMs: MonotonicMs, releaseTimeoutMs = 0) {
     this.requestId = requestId;
@@ -90,6 +93,7 @@ export class LeaveSteps {
 
   nextDeadline(): MonotonicMs {
     if (this.#isPaused) return Number.POSITIVE_INFINITY;
+    if (this.#lingerUntil !== undefined) return this.#lingerUntil;
     const until = Math.min(this.#until, this.#earlyDeadline);
     const isRequesting = this.#phase === 'retiring' || (this.#phase === 'draining' && this.#retiresEarly);
     return isRequesting ? Math.min(this.#requestAt, until) : until;
@@ -98,6 +102,7 @@ export class LeaveSteps {
   /** Returns the steps to perform now, in order. */
   evaluate(input: LeaveInput, now: MonotonicMs): readonly LeaveStep[] {
     const steps: LeaveStep[] = [];
+    this.#lingerUntil = undefined;
     if (this.#isPaused) {
       if (input.mustPause === true) return steps;
       this.#isPaused = false;
@@ -134,6 +139,10 @@ export class LeaveSteps {
       if (this.#isPaused) return [...steps, 'pause'];
       if (isRetiring) {
         this.#requestIfDue(input, now, steps);
+        return steps;
+      }
+      if (now < (input.lingerUntil ?? now)) {
+        this.#lingerUntil = input.lingerUntil;
         return steps;
       }
       this.#phase = 'leaving';

@@ -1,0 +1,81 @@
+/** Describes a set's tasks in this process: for operators, for the metrics, and for the judgment of its health. */
+import type { ShardMap } from '../model/shards/shard-map.ts';
+import type { TaskPage, TaskRequest, TaskRow, TaskStatus } from '../model/workloads/task-requests.ts';
+import type { TaskCounts } from '../model/workloads/task-sets.ts';
+import type { SetSample } from './set-health.ts';
+import type { StoredRecords } from './stored-records.ts';
+import type { TaskRunner } from './task-runner.ts';
+
+/** A task that fails at once reaches this count after 2 s. Fewer errors are routine, and no reason for an alert. */
+const KEEPS_FAILING = 3;
+
+type Key = number | string;
+
+export interface SetSnapshot {
+  readonly runner: TaskRunner<Key>;
+  readonly records: StoredRecords;
+  readonly map: ShardMap | undefined;
+  readonly now: number;
+}
+
+export function sampleSet({ runner: { keys, runs, histories }, now }: SetSnapshot): SetSample {
+  const failures: number[] = [];
+  let assigned = 0;
+  for (const { phase, key } of runs.values()) if (phase === 'running' && !histories.has(key)) assigned += 1;
+  for (const [key, history] of histories) {
+    const count = history.failuresAt(now, runs.get(key));
+    if (count > 0) failures.push(count);
+  }
+  return { keys: keys.size, assigned: assigned + histories.size, failures };
+}
+
+/** The figures that take a pass over the tasks that have failed. */
+export function countProblems({ runner, now }: SetSnapshot): Pick<TaskCounts, 'failing' | 'stalled'> {
+  const counts = { failing: 0, stalled: 0 };
+  for (const [key, history] of runner.histories) {
+    const run = runner.runs.get(key);
+    const failures = history.failuresAt(now, run);
+    // A task that has stalled once is fine as soon as it has made progress again.
+    const isBack = failures === 1 && run?.phase === 'running' && run.progressAt > run.startedAt;
+    if (history.lastEnd === 'stalled') counts.stalled += Number(failures > 0 && !isBack);
+    else counts.failing += Number(failures >= KEEPS_FAILING);
+  }
+  return counts;
+}
+
+export function respond(request: TaskRequest, snapshot: SetSnapshot): TaskPage {
+  const { runner } = snapshot;
+  const { keys } = runner;
+  if (request.kind === 'list') {
+    const page = keys.page(request.after === undefined ? undefined : keys.parse(request.after), request.limit + 1);
+    const rows = page.slice(0, request.limit).map((key) => describe(key, snapshot));
+    return { rows, more: page.length > request.limit };
+  }
+  const key = keys.parse(request.key);
+  const rows = keys.has(key) ? [describe(key, snapshot)] : [];
+  if (request.kind === 'restart' && keys.has(key)) runner.restart(key);
+  return { rows, more: false };
+}
+
+function describe(key: Key, snapshot: SetSnapshot): TaskRow {
+  const { runner, map, now } = snapshot;
+  const run = runner.runs.get(key);
+  const history = runner.histories.get(key);
+  return {
+    key: String(key),
+    status: statusOf(key, snapshot),
+    shard: (map && runner.keys.shardOf(key, map)) ?? -1,
+    isFailing: (history?.failuresAt(now, run) ?? 0) > 0,
+    restarts: history?.restarts ?? 0,
+    lastError: history?.lastError ?? '',
+    token: run?.token ?? 0,
+    runningMs: run === undefined ? 0 : Math.round(now - run.startedAt),
+  };
+}
+
+function statusOf(key: Key, { runner, records }: SetSnapshot): TaskStatus {
+  const run = runner.runs.get(key);
+  if (run !== undefined) return run.phase === 'running' ? 'running' : run.reason === 'stalled' ? 'stalled' : 'stopping';
+  if (records.isPaused(key)) return 'paused';
+  return runner.histories.has(key) ? 'restarting' : 'elsewhere';
+}
