@@ -102,7 +102,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/surface',
   'compat/data-sets',
   'compat/shared-queue',
-  'recipes/stop-errors',
+  'recipes/stop-rule',
   'integration/node-failure',
   'e2e/security/misspelled-credentials',
   'install/tarball-cluster',

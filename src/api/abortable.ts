@@ -25,6 +25,11 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
   };
 }
 
+/** Resolves when the signal is aborted, which may already be the case. */
+export function whenAborted(signal: AbortSignal): Promise<void> {
+  return signal.aborted ? Promise.resolve() : new Promise((resolve) => void onAbort(signal, resolve));
+}
+
 function listenTo(signal: AbortSignal): AbortListeners {
   const callbacks = new Set<() => void>();
   const dispatch = (): void => {

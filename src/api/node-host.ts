@@ -38,11 +38,8 @@ export interface NodeHost {
 
 /** `FunkNode.stop` calls these methods in order. None of them throws or rejects, and each limits its own time. */
 export interface NodePart {
-  /**
-   * Stops starting new work. It may be called more than once, and long before `finishWork`. With `isServingRequests`,
-   * no rejection may be delayed, because a request is waiting for it.
-   */
-  stopTakingWork?(isServingRequests?: boolean): void;
+  /** Stops starting new work. It may be called more than once, and long before `finishWork`. */
+  stopTakingWork?(): void;
   /** Resolves when the running work has finished or has been aborted. Meanwhile, the shards may move. */
   finishWork?(): Promise<void>;
   /** Resolves when no other stopping node needs this one for its own work. All parts have finished theirs by now. */
@@ -54,7 +51,7 @@ export interface NodePart {
   /** Frees everything else, after the node has stopped. */
   dispose?(): void;
   /** Replaces all other steps if the node has stopped itself, as after `serf leave` or a failure. */
-  onNodeLost?(hasFailed: boolean): void;
+  onNodeLost?(): void;
 }
 
 export interface HostedTaskSet extends TaskSetInfo {

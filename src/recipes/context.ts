@@ -1,27 +1,23 @@
 /** The state that is shared by all recipes in one `Coordination`. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
-import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { settledWithin } from '../io/with-timeout.ts';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv/kv.ts';
-import { onAbort, sleep } from '../api/abortable.ts';
+import { sleep, whenAborted } from '../api/abortable.ts';
 import { CallOrder } from '../api/call-order.ts';
 import { timersOf } from '../api/timers-of.ts';
-import { TimedOutError, UnreachableError } from '../client/client-errors.ts';
+import { UnreachableError } from '../client/client-errors.ts';
 import type { LocalProcesses } from '../io/platform/local-processes.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import { recipePrefix } from '../model/workloads/recipe-keys.ts';
 import { CoordinationClosedError, LostError } from './errors.ts';
 import type { Clocks } from './lease-clock.ts';
-import { RetriedWaits, sleepInBackground } from './retried-waits.ts';
 import { type AbortWork, RunningWork } from './running-work.ts';
 import type { ScheduleDefinition } from './schedule/schedule.ts';
 import { manyListeners, Session } from './session.ts';
-import { isOutage, pause } from './store/outage-retry.ts';
 import { NoClientEndpointError } from './store/source.ts';
 import type { WaitOptions } from './waiting.ts';
 import { stallReporter } from './stall-reports.ts';
-import type { StopErrors } from './stop-errors.ts';
 import { type Caller, reading, type Store } from './store/store.ts';
 import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
 
@@ -32,8 +28,8 @@ const LEASE_IDS = 2 ** 48 - 1;
 const CLOSE_WAIT_MS = 500;
 /** The maximum time that `close` waits for queue items that are being worked on. */
 const JOBS_WAIT_MS = 10_000;
+/** Limits the CPU time of a loop that keeps calling after a stop. */
 const STOPPED_PACE_MS = 5;
-const CLEANUP_POLL_MS = 20;
 
 export interface ContextDependencies {
   readonly store: Store;
@@ -53,22 +49,6 @@ export class Context {
   readonly order: CallOrder<LaneWrite> = new CallOrder(() => this.clocks.monotonic());
   /** The default for `stopTimeoutMs`. */
   readonly stopTimeoutMs: number = JOBS_WAIT_MS;
-  /**
-   * The time until which `outlastCleanup` holds rejections back. With 0, it holds none.
-   * @internal
-   */
-  cleanupEndsAt: number = Number.POSITIVE_INFINITY;
-  /**
-   * Receives the errors that the node's stop causes. It is set once the stop takes the lease away.
-   * @internal
-   */
-  stopErrors: StopErrors | undefined;
-  /**
-   * Whether the node has stopped although the application has not stopped it.
-   * @internal
-   */
-  hasLostNode = false;
-  readonly #retriedWaits: RetriedWaits = new RetriedWaits();
   readonly #applicationErrors: WeakSet<object> = new WeakSet();
   readonly #work: RunningWork;
   readonly #warnedOf: Set<string> = new Set();
@@ -170,9 +150,8 @@ export class Context {
    * rejects the request.
    */
   async session(): Promise<Session> {
-    // A rejection that the application does not handle would end the process before its node has left the cluster.
-    if (this.released.aborted && !this.closed.aborted)
-      await new Promise<void>((resolve) => void onAbort(this.closed, resolve));
+    // A stopping node gets no new lease, and closes this context as soon as it has left the cluster.
+    if (this.released.aborted) await whenAborted(this.closed);
     this.closed.throwIfAborted();
     if (this.#session?.held() === true) return this.#session;
     this.#opening ??= this.#open().finally(() => {
@@ -270,21 +249,17 @@ export class Context {
 
   /** Resolves when the running work has finished or `close` has given up on it, or after `limitMs`. */
   awaitWork(limitMs: number): Promise<void> {
-    const closed = new Promise<void>((resolve) => void onAbort(this.closed, resolve));
-    return this.awaitAll([Promise.race([this.work.whenIdle(), closed])], limitMs);
+    return this.awaitAll([Promise.race([this.work.whenIdle(), whenAborted(this.closed)])], limitMs);
   }
 
   /** Revokes the lease. Calls that need a new one wait until `close` rejects them. */
   async release(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
-    this.#released.abort(this.#closedError());
+    this.#released.abort(closedError());
     // A lease that is granted even later has no keys, and expires. An error goes to the caller that opened the session.
     if (this.#opening !== undefined) await this.awaitAll([this.#opening], CLOSE_WAIT_MS);
     const session = this.#session;
     if (session === undefined || session.signal.aborted) return;
-    const closed = session.close(() => this.awaitAll([...this.#unfinished], waitMs));
-    // The signals of all holds have this reason, which `fetch` and `throwIfAborted` throw.
-    this.stopErrors?.add(session.signal.reason as LostError);
-    await closed;
+    await session.close(() => this.awaitAll([...this.#unfinished], waitMs));
   }
 
   /** With a `waitMs` of 0, it does not wait for jobs either. */
@@ -295,80 +270,41 @@ export class Context {
     return this.#closure;
   }
 
-  /** Closes the context because its node has stopped. Unlike `close`, it holds rejections back for `cleanupMs`. */
-  closeWithNode(cleanupMs = 0): void {
-    this.cleanupEndsAt = Math.min(this.cleanupEndsAt, this.timers.now() + cleanupMs);
+  /** Closes the context because its node has stopped. Unlike `close`, it leaves unlimited waits pending. */
+  closeWithNode(): void {
     this.#stopWaitingForJobs?.();
     if (!this.closing.aborted) this.#closure = this.#close(0);
-    // No node is left to revoke the lease, and the attempt would delay the calls in flight and the process's exit.
-    if (this.hasLostNode) this.store.close();
   }
 
-  /**
-   * Works like `outlastCleanup`, for a call that waits for its turn. A standby rarely handles a rejection, so a wait
-   * without a limit that began before `lateFrom` was aborted remains pending until `close`. `what` identifies the wait,
-   * as in `lock invoice-17`.
-   */
-  outlastStop<Result>(
-    options: WaitOptions | undefined,
-    wait: Promise<Result>,
-    what: string,
-    lateFrom: AbortSignal = this.released,
-  ): Promise<Result> {
-    const isLimited = options?.signal !== undefined || options?.timeoutMs !== undefined;
-    if (this.#retriedWaits.isRetry(what)) return wait.catch((error) => this.#rejectRetry(error, what, options));
-    const remainsPending = !isLimited && !lateFrom.aborted;
-    const holdBack = async (error: unknown): Promise<Result> => {
-      // After a failure, the rejection would not be contained, and could end the process during its cleanup.
-      if (this.hasLostNode && this.stopErrors !== undefined) return await this.outlastCleanup(wait);
-      if (this.#isReleasedByNode) await new Promise<void>((resolve) => void onAbort(this.#closeCalled.signal, resolve));
-      throw this.#attribute(error);
-    };
-    return (remainsPending ? wait.catch(holdBack) : this.outlastCleanup(wait, options)).catch((error: unknown) => {
-      // A loop that polls with a timeout still needs the final rejection to end.
-      if (this.stopErrors !== undefined && error instanceof CoordinationClosedError)
-        this.#retriedWaits.onRejected(what);
-      throw error;
-    });
-  }
-
-  /**
-   * Delays the rejection of a call that has failed because the node has stopped. In a timer or a loop that does not
-   * handle it, it would reach the application's `unhandledRejection` handler, which may end the process during its
-   * cleanup. The call's signal and timeout still apply.
-   */
-  outlastCleanup<Result>(call: Promise<Result>, { signal, timeoutMs }: WaitOptions = {}): Promise<Result> {
-    // After a single attempt, a timeout would be taken to mean that another process holds the lock.
-    const timesOutAt = timeoutMs ? this.timers.now() + timeoutMs : Number.POSITIVE_INFINITY;
+  /** Applies the stop rule to a call of the application: if the stop or `close` makes it fail, it rejects as closed. */
+  guardCall<Result>(call: Promise<Result>, options?: WaitOptions): Promise<Result> {
     return call.catch(async (cause: unknown) => {
-      const error = this.#attribute(cause, signal);
-      if (!this.work.stopping.aborted) throw error;
-      const isDueToStop = error instanceof CoordinationClosedError || isOutage(error);
+      const error = this.#attribute(cause, options?.signal);
       await this.paceAfterStop();
-      while (isDueToStop && this.#isReleasedByNode && this.timers.now() < this.cleanupEndsAt) {
-        if (this.timers.now() >= timesOutAt && !(error instanceof OutcomeUnknownError))
-          throw this.#attribute(new TimedOutError('the call timed out, because its node has stopped'));
-        await pause({ closed: this.#closeCalled.signal, timers: this.timers }, CLEANUP_POLL_MS, signal);
-      }
       throw error;
     });
   }
 
-  /** Once the node is stopping, calls can end without any I/O, so a loop around them would starve the event loop. */
-  async paceAfterStop(): Promise<void> {
-    if (this.work.stopping.aborted) await sleep(STOPPED_PACE_MS);
+  /**
+   * Works like `guardCall`, for a call that waits for its turn. A standby cannot end a wait that has no signal or timeout,
+   * and rarely handles its rejection. If the node's stop interrupts such a wait, it stays pending until `close`.
+   */
+  guardWait<Result>(wait: Promise<Result>, options: WaitOptions | undefined): Promise<Result> {
+    const isLimited = options?.signal !== undefined || options?.timeoutMs !== undefined;
+    if (isLimited || this.released.aborted) return this.guardCall(wait, options);
+    return wait.catch(async () => {
+      if (this.released.aborted) await whenAborted(this.#closeCalled.signal);
+      return await this.guardCall(wait);
+    });
   }
 
-  /**
-   * Like `paceAfterStop`, for a wait that is retried after the stop. It does not keep the process alive.
-   * @internal
-   */
-  paceRetry(backoffMs: number, signal: AbortSignal | undefined): Promise<void> {
-    return sleepInBackground(
-      Math.max(backoffMs, STOPPED_PACE_MS),
-      { signal, until: this.#closeCalled.signal },
-      this.timers,
-    );
+  /** During and after a stop, calls can end without any I/O, so a loop around them would starve the event loop. */
+  async paceAfterStop(): Promise<void> {
+    if (this.work.stopping.aborted || this.closing.aborted) await this.yieldToEventLoop();
+  }
+
+  protected yieldToEventLoop(): Promise<void> {
+    return sleep(STOPPED_PACE_MS);
   }
 
   /**
@@ -379,10 +315,6 @@ export class Context {
     if (error instanceof Error) this.#applicationErrors.add(error);
   }
 
-  get #isReleasedByNode(): boolean {
-    return this.released.aborted && !this.#closeCalled.signal.aborted;
-  }
-
   /**
    * Returns the error that a call rejects with. Once the lease has been given up, the store is unreachable only because
    * it is being closed. An unknown outcome and a lost hold are still reported as such.
@@ -390,29 +322,12 @@ export class Context {
   #attribute(error: unknown, signal?: AbortSignal): unknown {
     if (!this.released.aborted || error === signal?.reason || this.#applicationErrors.has(error as object))
       return error;
-    if (error instanceof UnreachableError || error instanceof NoClientEndpointError) return this.#closedError(error);
-    if (isOutage(error) || error instanceof TimedOutError) this.stopErrors?.add(error as Error);
-    return error;
-  }
-
-  #closedError(cause?: Error): CoordinationClosedError {
-    const message = 'the Coordination instance was closed, or its node was stopped';
-    const error = new CoordinationClosedError(message, cause && { cause });
-    this.stopErrors?.add(error);
-    return error;
-  }
-
-  async #rejectRetry(error: unknown, what: string, options: WaitOptions = {}): Promise<never> {
-    const backoffMs = this.stopErrors?.isOver === true ? this.#retriedWaits.backoffMs(what, options) : 0;
-    // The application may be waiting for a call that it has ended itself, or that makes only a single attempt.
-    const isAwaited = options.signal?.aborted === true || options.timeoutMs === 0 || this.#closeCalled.signal.aborted;
-    await (isAwaited ? this.paceAfterStop() : this.paceRetry(backoffMs, options.signal));
-    this.#retriedWaits.onRejected(what);
-    throw this.#attribute(error, options.signal);
+    const isUnreachable = error instanceof UnreachableError || error instanceof NoClientEndpointError;
+    return isUnreachable ? closedError(error) : error;
   }
 
   async #close(waitMs: number): Promise<void> {
-    this.#closing.abort(this.#closedError());
+    this.#closing.abort(closedError());
     for (const onClosing of this.#jobs) onClosing();
     if (waitMs > 0 && this.#jobs.size > 0) {
       const finished = new Promise<void>((resolve) => {
@@ -444,6 +359,11 @@ export class Context {
     if (this.#isDisconnected) await this.#session.close();
     return this.#session;
   }
+}
+
+function closedError(cause?: Error): CoordinationClosedError {
+  const message = 'the Coordination instance was closed, or its node was stopped';
+  return new CoordinationClosedError(message, cause && { cause });
 }
 
 function newLeaseId(): LeaseId {

@@ -142,33 +142,27 @@ export class Coordination implements AsyncDisposable {
 
   /** Acquires an exclusive lock. Resolves once the lock has been acquired. */
   lock(name: string, options?: WaitOptions): Promise<Hold> {
-    return this.#context.outlastStop(options, lock(this.#context, name, options), `lock ${name}`);
+    return this.#context.guardWait(lock(this.#context, name, options), options);
   }
 
   /** Acquires one of a semaphore's `permits`. Resolves as soon as a permit is available. */
   semaphore(name: string, permits: number, options?: WaitOptions): Promise<Hold> {
-    return this.#context.outlastStop(options, semaphore(this.#context, name, permits, options), `semaphore ${name}`);
+    return this.#context.guardWait(semaphore(this.#context, name, permits, options), options);
   }
 
   /** Acquires a shared lock for reading. Resolves when no writer holds the lock or is queued ahead of this call. */
   readLock(name: string, options?: WaitOptions): Promise<Hold> {
-    return this.#context.outlastStop(options, readLock(this.#context, name, options), `read lock ${name}`);
+    return this.#context.guardWait(readLock(this.#context, name, options), options);
   }
 
   /** Acquires an exclusive lock for writing. Resolves when no other reader or writer holds the lock. */
   writeLock(name: string, options?: WaitOptions): Promise<Hold> {
-    return this.#context.outlastStop(options, writeLock(this.#context, name, options), `write lock ${name}`);
+    return this.#context.guardWait(writeLock(this.#context, name, options), options);
   }
 
   /** Campaigns in an election. Resolves when this process is the leader. */
   lead(name: string, options?: LeadOptions): Promise<Hold> {
-    // An election loop stands again as soon as the stop has ended its leadership.
-    return this.#context.outlastStop(
-      options,
-      lead(this.#context, name, options),
-      `lead ${name}`,
-      this.#context.closing,
-    );
+    return this.#context.guardWait(lead(this.#context, name, options), options);
   }
 
   /** Yields the current leader, and then each new one. Yields undefined while there is no leader. */
@@ -187,7 +181,7 @@ export class Coordination implements AsyncDisposable {
    * stored, it still counts as completed, and every call rejects with a `ResultNotStoredError`.
    */
   once<Result = string | void>(name: string, job: OnceJob<Result>, options?: OnceOptions): Promise<OnceResult<Result>> {
-    return this.#context.outlastStop(options, once(this.#context, name, job, options), `once ${name}`);
+    return this.#context.guardWait(once(this.#context, name, job, options), options);
   }
 
   /**
@@ -204,7 +198,7 @@ export class Coordination implements AsyncDisposable {
    * still has the schedule creates it again with its next run.
    */
   deleteSchedule(name: string): Promise<void> {
-    return this.#context.outlastCleanup(new ScheduleKeys(this.#context, name).delete());
+    return this.#context.guardCall(new ScheduleKeys(this.#context, name).delete());
   }
 
   /** Returns a coordinator to pass to node-cron's `setRunCoordinator`. */
@@ -214,15 +208,12 @@ export class Coordination implements AsyncDisposable {
 
   /** Creates a key that exists for as long as this process is alive. Resolves when the key has been created. */
   ephemeral(key: string, value: KvBytes, options?: EphemeralOptions): Promise<EphemeralKey> {
-    return this.#context.outlastCleanup(
-      EphemeralKey.make(this.#context, this.#context.key(key), value, options),
-      options,
-    );
+    return this.#context.guardCall(EphemeralKey.make(this.#context, this.#context.key(key), value, options), options);
   }
 
   /** Registers an instance of a service for as long as this process is alive. */
   announce(service: string, value: KvBytes, options?: EphemeralOptions): Promise<EphemeralKey> {
-    return this.#context.outlastCleanup(announce(this.#context, service, value, options), options);
+    return this.#context.guardCall(announce(this.#context, service, value, options), options);
   }
 
   /** Yields all instances of a service, oldest first, and yields them again after each change. */
@@ -242,7 +233,7 @@ export class Coordination implements AsyncDisposable {
 
   /** Resolves with a local copy of all keys that start with `prefix`. The copy is kept up to date. */
   sync(prefix: string, options?: FollowOptions): Promise<Mirror> {
-    return this.#context.outlastCleanup(Mirror.open(this.#context, this.#area(prefix), options), options);
+    return this.#context.guardCall(Mirror.open(this.#context, this.#area(prefix), options), options);
   }
 
   /**
@@ -250,7 +241,7 @@ export class Coordination implements AsyncDisposable {
    * function's result.
    */
   transaction<T>(run: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T> {
-    return this.#context.outlastCleanup(transaction(this.#context, run, options), options);
+    return this.#context.guardCall(transaction(this.#context, run, options), options);
   }
 
   counter(name: string): Counter {
@@ -263,7 +254,7 @@ export class Coordination implements AsyncDisposable {
 
   /** Resolves when `count` processes have reached the barrier. */
   barrier(name: string, count: number, options?: WaitOptions): Promise<void> {
-    return this.#context.outlastStop(options, barrier(this.#context, name, count, options), `barrier ${name}`);
+    return this.#context.guardWait(barrier(this.#context, name, count, options), options);
   }
 
   /**

@@ -24,12 +24,12 @@ export class Counter {
 
   /** Adds `step` to the counter, and resolves with the new value. */
   add(step = 1): Promise<number> {
-    return this.#context.outlastCleanup(WRITERS.get(this.#context, this.#name).add(step));
+    return this.#context.guardCall(WRITERS.get(this.#context, this.#name).add(step));
   }
 
   async get(): Promise<number> {
     const context = this.#context;
-    const { kvs } = await context.outlastCleanup(context.store.read(reading(counterKey(context, this.#name))));
+    const { kvs } = await context.guardCall(context.store.read(reading(counterKey(context, this.#name))));
     return parseCounter(kvs[0]).value;
   }
 }

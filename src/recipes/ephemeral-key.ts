@@ -78,7 +78,7 @@ export class EphemeralKey implements AsyncDisposable {
     const { writers } = this.#context.order.backlogOf(this.key);
     const isFull = writers >= BACKLOG_WRITES_MAX || writers * this.#value.length >= BACKLOG_BYTES_MAX;
     if (isFull || isOverloaded(this.#context, this.key, LAG_MS_MAX)) this.#afterBacklog ??= this.#writeAfterBacklog();
-    await this.#context.outlastCleanup(this.#afterBacklog ?? this.#write());
+    await this.#context.guardCall(this.#afterBacklog ?? this.#write());
   }
 
   async #writeAfterBacklog(): Promise<void> {

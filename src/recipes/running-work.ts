@@ -42,15 +42,11 @@ export class RunningWork {
   }
 
   /** Aborts and reports all running work, unless it has been aborted before. */
-  abortAll(why: string, onCreated?: (error: WorkFailedError) => void): void {
+  abortAll(why: string): void {
     for (const work of this.#running) {
       const { abort } = work;
       work.abort = undefined;
-      abort?.((what) => {
-        const error = new WorkFailedError(`${what} was aborted: ${why}`);
-        onCreated?.(error);
-        return error;
-      });
+      abort?.((what) => new WorkFailedError(`${what} was aborted: ${why}`));
     }
   }
 }

@@ -32,6 +32,6 @@ export async function* track(
 ): AsyncGenerator<readonly KeyEntry[], void, undefined> {
   const keyPrefix = context.keyPrefix('service', service);
   const opening = Mirror.open(context, { prefix: keyPrefix, base: keyPrefix }, options);
-  using instances = await context.outlastCleanup(opening, options);
+  using instances = await context.guardCall(opening, options);
   yield* instances.changes(options);
 }

@@ -3,23 +3,12 @@ import { onAbort } from '../api/abortable.ts';
 import { findHost, hostOf, type NodePart } from '../api/node-host.ts';
 import type { NodeView } from '../model/node/node-view.ts';
 import type { Context } from './context.ts';
-import { StopErrors } from './stop-errors.ts';
 import { StopQuorum } from './stop-quorum.ts';
 
 /** The time for aborted work to return, so that it is not counted as a crash. */
 const ABORTED_WAIT_MS = 1_000;
 /** The time for the store to revoke the lease, which otherwise expires. */
 const RELEASE_WAIT_MS = 1_000;
-/** By default, pm2 kills a process this long after its signal. */
-const PM2_KILL_MS = 1_600;
-/**
- * How long rejections are held back. A program that does not handle them must clean up before they arrive, and one that
- * awaits them cleans up afterward, so each gets half of pm2's time.
- */
-const CLEANUP_MS = PM2_KILL_MS / 2;
-
-/** A node's coordinations share one instance, so that its stop is reported once. */
-const STOP_ERRORS: WeakMap<EmbeddedNode, StopErrors> = new WeakMap();
 
 interface EmbeddedNode {
   readonly state: string;
@@ -32,10 +21,7 @@ export function stopWithNode(source: unknown, context: Context, timeoutMs: numbe
   if (parts === undefined || context.closing.aborted) return;
   const part = new CoordinationPart(source as EmbeddedNode, context, timeoutMs);
   parts.add(part);
-  onAbort(context.closed, () => {
-    // If the application closes the coordination during the stop, the time for its errors must still start.
-    if (context.stopErrors === undefined) parts.delete(part);
-  });
+  onAbort(context.closed, () => void parts.delete(part));
 }
 
 class CoordinationPart implements NodePart {
@@ -56,9 +42,8 @@ class CoordinationPart implements NodePart {
     return this.#startedAt + this.#timeoutMs;
   }
 
-  stopTakingWork(isServingRequests = false): void {
+  stopTakingWork(): void {
     const { work, timers } = this.#context;
-    if (isServingRequests) this.#context.cleanupEndsAt = 0;
     if (work.stopping.aborted) return;
     this.#startedAt = timers.now();
     work.stopTaking();
@@ -72,8 +57,7 @@ class CoordinationPart implements NodePart {
     this.stopTakingWork();
     await context.awaitWork(Math.max(0, this.#deadline - timers.now()));
     if (!work.isIdle && !context.closed.aborted) {
-      this.#recordErrors();
-      this.#abortWork(`the node is stopping, and stopTimeoutMs (${this.#timeoutMs}) has passed`);
+      work.abortAll(`the node is stopping, and stopTimeoutMs (${this.#timeoutMs}) has passed`);
       await context.awaitAll([work.whenIdle()], ABORTED_WAIT_MS);
     }
   }
@@ -86,43 +70,20 @@ class CoordinationPart implements NodePart {
 
   async release(): Promise<void> {
     const context = this.#context;
-    this.#recordErrors();
-    this.#abortWork('the node stopped before it had finished');
+    context.work.abortAll('the node stopped before it had finished');
     await context.awaitAll([context.release()], this.#quorum.isPresent ? RELEASE_WAIT_MS : 0);
   }
 
   dispose(): void {
-    this.#recordErrors().onStopped();
-    this.#close();
-  }
-
-  onNodeLost(hasFailed: boolean): void {
-    this.#context.hasLostNode = true;
-    // After a failure, an error that nothing handles must still end the process, so that its supervisor restarts it.
-    if (!hasFailed) this.#recordErrors().onStopped();
     this.stopTakingWork();
-    this.#abortWork('the node stopped before it had finished');
-    this.#close();
+    this.#context.closeWithNode();
   }
 
-  #abortWork(why: string): void {
-    const { work, stopErrors } = this.#context;
-    work.abortAll(why, (error) => stopErrors?.add(error));
-  }
-
-  #recordErrors(): StopErrors {
-    const errors = STOP_ERRORS.get(this.#node) ?? new StopErrors();
-    STOP_ERRORS.set(this.#node, errors);
-    this.#context.stopErrors = errors;
-    return errors;
-  }
-
-  #close(): void {
+  onNodeLost(): void {
     this.stopTakingWork();
-    const stopMs = this.#context.timers.now() - this.#startedAt;
-    // The delay counts from the start of the stop, unless pm2 would have killed the process by now anyway.
-    const cleanupMs = stopMs < PM2_KILL_MS ? CLEANUP_MS - stopMs : CLEANUP_MS;
-    // The calls of a node that has never run have always failed at once.
-    this.#context.closeWithNode(this.#node.state === 'Invalid' ? 0 : cleanupMs);
+    this.#context.work.abortAll('the node stopped before it had finished');
+    this.#context.closeWithNode();
+    // No node is left to revoke the lease, and the attempt would delay the calls in flight and the process's exit.
+    this.#context.store.close();
   }
 }

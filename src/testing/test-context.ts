@@ -23,8 +23,6 @@ interface TestEnvironment {
 export class TestContext extends Context {
   /** A job that a test has left blocked must not exceed the test runner's timeout, which is often 5 s. */
   override readonly stopTimeoutMs: number = 3_000;
-  /** A test that awaits a call after a stop must not have to wait for its rejection. */
-  override cleanupEndsAt = 0;
   /** The latest session's lease. All locks and ephemeral keys are attached to it. */
   lease: LeaseId | undefined;
   /** The leases from `grantTimer`, and when each is due to end. */
@@ -61,15 +59,9 @@ export class TestContext extends Context {
   }
 
   /** Yields without a timer, because the mock timers of `node:test` would never fire it. */
-  override async paceAfterStop(): Promise<void> {
-    if (!this.work.stopping.aborted) return;
+  protected override async yieldToEventLoop(): Promise<void> {
     const { port1 } = new MessageChannel();
     await new Promise((resolve) => port1.once('close', resolve).close());
-  }
-
-  /** A test awaits every rejection, and nothing else may be keeping its process alive. */
-  override paceRetry(): Promise<void> {
-    return this.paceAfterStop();
   }
 
   override async session(): Promise<Session> {
@@ -101,7 +93,6 @@ export class TestContext extends Context {
  * session's lease.
  */
 class ScheduleContext extends Context {
-  override cleanupEndsAt = 0;
   readonly #parent: Context;
 
   constructor(deps: ContextDependencies, parent: Context) {

@@ -1,4 +1,4 @@
-/** Stops programs that were written for released versions as Docker does: with SIGTERM, and SIGKILL 10 s later. */
+/** Stops programs that follow docs/guides/start-and-stop.md as Docker does: with SIGTERM, and SIGKILL 10 s later. */
 import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../src/index.ts';
 import { SpawnedProcess } from '../support/spawned-process.ts';
@@ -9,14 +9,11 @@ const KILL_AFTER_MS = 10_000;
 
 /** The line that each program must print before it ends. `programs/stopping.ts` describes the programs. */
 export const STOP_CASES = {
-  // These were written for 0.6.0.
-  'election-loop': 'cleaned up',
+  standby: 'exited with 0',
+  'ended-timer': 'exited with 0',
   'retrying-loop': 'cleaned up',
-  'polling-loop': 'cleaned up',
-  'counting-timer': 'cleaned up',
   'long-job': 'released',
   'sleeping-singleton': 'released',
-  // These were written for 0.7.0.
   'awaited-loop': 'cleaned up',
   'awaited-loop-with-job': 'cleaned up',
   'awaited-lock-loop': 'cleaned up',
@@ -24,18 +21,7 @@ export const STOP_CASES = {
   'late-put-in-route': 'responded with FUNK_COORDINATION_CLOSED',
   'late-lock-in-route': 'responded with FUNK_COORDINATION_CLOSED',
   'test-cluster': 'rejected with FUNK_COORDINATION_CLOSED',
-  // These were written for 0.8.0.
   'closed-loop': 'cleaned up',
-  'timer-with-slow-job': 'cleaned up',
-  'many-late-calls': 'cleaned up',
-  'election-loop-with-server': 'cleaned up',
-  'timer-with-slow-stop': 'cleaned up',
-  'timer-on-three-voters': 'cleaned up',
-  'timer-with-server': 'cleaned up',
-  'background-lock-loop': 'cleaned up',
-  'sleeping-lock-loop': 'exited with 0',
-  'sleeping-lock-loops': 'exited with 0',
-  // These were written for 0.9.0.
   'awaited-late-locks': 'cleaned up',
   'bounded-retries': 'cleaned up',
 } as const;

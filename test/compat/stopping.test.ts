@@ -1,4 +1,4 @@
-/** Checks that released programs still stop cleanly. `FUNKNODE_PACKAGE` selects another build of funknode. */
+/** Checks that programs that follow the manual stop cleanly. `FUNKNODE_PACKAGE` selects another build of funknode. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { tempDir } from '../support/temp-dir.ts';
@@ -15,7 +15,7 @@ for (const [name, line] of Object.entries(STOP_CASES))
     t.diagnostic(`after ${outcome} ms`);
   });
 
-it('the program election-loop also cleans up on a secured node', async () => {
-  const outcome = await measureStop(build, 'election-loop', { secure: true, dataDir: tempDir('stopping') });
+it('the program standby also cleans up on a secured node', async () => {
+  const outcome = await measureStop(build, 'standby', { secure: true, dataDir: tempDir('stopping') });
   assert.equal(typeof outcome, 'number', String(outcome));
 });

@@ -1,5 +1,4 @@
 /** Keeps a mistake in one method from killing its process, and a retry from carrying the mistake to the next owner. */
-import { containUncaught } from '../../io/uncaught-errors.ts';
 import { RUNS } from '../entity.ts';
 import { EntityError } from '../errors.ts';
 import type { MethodRun } from './method-run.ts';
@@ -37,17 +36,22 @@ export function watchIfNested<Value>(result: Promise<Value>, run: MethodRun | un
 /** Installs the process-wide listeners, which act only on code that a method has started. */
 export function containCrashes(): void {
   if (process.listeners('exit').includes(onExit)) return;
-  containUncaught(claimForMethod);
+  process.on('uncaughtExceptionMonitor', onUncaught);
   process.on('exit', onExit);
 }
 
 /**
  * The context cannot tell the entity's error from another module's on a connection that the method has opened. Both are
  * contained, because a fatal error in a repeating alarm would kill each owner in turn.
+ *
+ * A monitor runs before the handlers, so it can add one for this error alone. A listener for `unhandledRejection` would
+ * silence every rejection, and override `--unhandled-rejections`. The application's own handlers take precedence.
  */
-function claimForMethod(error: unknown): (() => void) | undefined {
+function onUncaught(error: unknown): void {
+  if (process.listenerCount('uncaughtException') > 0 || process.hasUncaughtExceptionCaptureCallback()) return;
   const run = RUNS.getStore();
-  return run && (() => run.runtime.reportUncaught(error, `code that ${run.name} started`));
+  if (run !== undefined)
+    process.once('uncaughtException', () => run.runtime.reportUncaught(error, `code that ${run.name} started`));
 }
 
 /** Fails the call whose method ends the process, and the calls here that wait for it, so that none is retried. */

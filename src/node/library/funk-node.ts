@@ -580,7 +580,7 @@ export class FunkNode implements AsyncDisposable {
         const isUnrequested = event.kind === 'stopped' && this.#stopping === undefined;
         const visible = this.#forApplication(event);
         if (visible !== undefined) for (const listener of this.#listeners.values()) listener(visible);
-        if (event.kind === 'stopped' && this.#hasStarted && !this.#stopping) this.#parts.onNodeLost(event.exitCode);
+        if (event.kind === 'stopped' && this.#hasStarted && !this.#stopping) this.#parts.onNodeLost();
         if (isUnrequested && event.exitCode !== 0 && isReal)
           this.#onFailure(new NodeFailedError(event.reason, event.exitCode));
       },

@@ -47,8 +47,8 @@ export class OwnParts {
   }
 
   /** Handles a node that has stopped itself. A test cluster that kills a node first closes its parts in its own way. */
-  onNodeLost(exitCode: number): void {
-    void Promise.resolve().then(() => this.#parts.end((part) => part.onNodeLost?.(exitCode !== 0)));
+  onNodeLost(): void {
+    void Promise.resolve().then(() => this.#parts.end((part) => part.onNodeLost?.()));
   }
 
   async #runStep(step: 'finishWork' | 'awaitOtherNodes' | 'finishRequests' | 'release'): Promise<void> {

@@ -122,7 +122,7 @@ export class Delivery {
     if (this.#returning !== undefined && !(this.#isConfirmed && this.#isRemoved))
       throw new LostError('the item was already released');
     this.#isConfirmed = true;
-    await this.#context.outlastCleanup(this.#remove());
+    await this.#context.guardCall(this.#remove());
   }
 
   /**

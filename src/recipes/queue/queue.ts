@@ -211,7 +211,7 @@ export class Queue implements AsyncIterable<QueueItem> {
         .then(pass.stopSharing)
         .then(() => clearQueue(this.#context, keys));
     pass.done ??= this.#context.inOrder([keys.all], [], run).finally(pass.stopSharing);
-    return this.#context.outlastCleanup(pass.done);
+    return this.#context.guardCall(pass.done);
   }
 
   /** Calls `job` for each item, until the worker or the coordination is closed. */
@@ -225,9 +225,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { store, clocks } = this.#context;
     const queries = queueCountQueries(this.#settings.keys.all, clocks.wall());
     const success = queries.map((query): StoreOperation => ({ kind: 'range', ...query }));
-    const { results } = await this.#context.outlastCleanup(
-      store.txn({ kind: 'txn', compares: [], success, failure: [] }),
-    );
+    const { results } = await this.#context.guardCall(store.txn({ kind: 'txn', compares: [], success, failure: [] }));
     return toQueueCounts(results.filter((result) => result.kind === 'range'));
   }
 
@@ -237,7 +235,7 @@ export class Queue implements AsyncIterable<QueueItem> {
    */
   async take(options?: WaitOptions): Promise<QueueItem> {
     const taking = this.#dispatcher.take(this.#settings, options ?? {});
-    return new QueueItem(await this.#context.outlastStop(options, taking, `queue ${this.name}`));
+    return new QueueItem(await this.#context.guardWait(taking, options));
   }
 
   /**
@@ -275,7 +273,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     /** The maximum number of items to return. Default: all of them. */
     readonly limit?: number;
   } = {}): Promise<FailedItem[]> {
-    const letters = await this.#context.outlastCleanup(listDeadLetters(this.#context, this.#settings.keys, limit));
+    const letters = await this.#context.guardCall(listDeadLetters(this.#context, this.#settings.keys, limit));
     return letters.map((letter) => this.#toFailedItem(letter));
   }
 
@@ -316,14 +314,14 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { items, all } = this.#settings.keys;
     CLEARS.find(this.#context, this.name)?.stopSharing();
     checkBacklog(this.#context, items + id);
-    return await this.#context.outlastCleanup(this.#context.inOrder([items + id], [all], work));
+    return await this.#context.guardCall(this.#context.inOrder([items + id], [all], work));
   }
 
   async #write(id: string, value: KvBytes, { id: given, delayMs = 0 }: QueuePutOptions = {}): Promise<Addition> {
     const due = delayMs > 0 ? this.#nextDue(id, delayMs) : undefined;
     const item = { id, mayBeDuplicate: given !== undefined, value: Buffer.from(value), due };
     CLEARS.find(this.#context, this.name)?.stopSharing();
-    const addition = await this.#context.outlastCleanup(PRODUCERS.get(this.#context, this.name).add(item));
+    const addition = await this.#context.guardCall(PRODUCERS.get(this.#context, this.name).add(item));
     // The item has been added, so the call must not fail. Only a worker of version 0.10.0 or earlier needs this write.
     if (addition.mayReuseId)
       await setAside(this.#context, this.#settings.keys, id, addition.revision).catch(() => undefined);

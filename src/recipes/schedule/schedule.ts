@@ -152,7 +152,7 @@ export class Schedule implements AsyncDisposable {
    * most recent ones, and they are returned oldest first.
    */
   failed(): Promise<FailedRun[]> {
-    return this.#context.outlastCleanup(this.#keys.failed());
+    return this.#context.guardCall(this.#keys.failed());
   }
 
   /**

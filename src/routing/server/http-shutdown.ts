@@ -77,7 +77,7 @@ export class HttpShutdown {
         'the router cannot stop its node: create it with the FunkNode itself, not only its handle',
       );
     this.#runningCount += 1;
-    for (const part of parts) part.stopTakingWork?.(true);
+    for (const part of parts) part.stopTakingWork?.();
     server.prependListener('request', (request, response) => {
       // If the router is mounted as middleware, it does not see every request.
       this.onRequest(request, response);

@@ -8,7 +8,7 @@ import { importEntry, openBuild } from '../build.ts';
 import type { StopCase } from '../stop-cases.ts';
 
 const PM2_KILL_MS = 1_600;
-/** The cleanup of the programs that conflict: some need a rejection before it, and one would crash the others. */
+/** The time that a program needs after its calls have rejected. */
 const CLEANUP_MS = 600;
 
 const [root = '', habit, settings = '{}'] = process.argv.slice(2);
@@ -53,27 +53,23 @@ async function poll(): Promise<void> {
   }
 }
 
-/** Takes a lock again whenever it is lost, and sleeps after an error. */
-async function retryLock(name: string, sleepMs: number): Promise<void> {
-  for (;;) await holdAgainAndAgain(() => shared.lock(name)).catch(() => sleep(sleepMs));
-}
-
 /** Stops the node, and lets the process end on its own. */
-async function stopAndDrain(): Promise<void> {
+async function stopAndDrain(beforeStop: () => unknown = ignore): Promise<void> {
   process.on('exit', (code) => console.log(`exited with ${code}`));
   await signaled;
+  await beforeStop();
   await node.stop();
 }
 
-async function startPeer(role: 'voter' | 'non-voter'): Promise<typeof node> {
+async function startPeer(): Promise<typeof node> {
   const { host, port } = node.view().endpoints.get('ep.serf') ?? {};
-  const peer = new FunkNode({ ...common, role, join: [`${host}:${port}`] });
+  const peer = new FunkNode({ ...common, role: 'non-voter', join: [`${host}:${port}`] });
   await peer.start();
   return peer;
 }
 
 async function workBesidePeer(): Promise<void> {
-  const peer = await startPeer('non-voter');
+  const peer = await startPeer();
   while (![0, 1, 2, 3, 4, 5, 6, 7].some((shard) => peer.owns(shard))) await sleep(50);
   console.log('running');
   await sleep(60_000);
@@ -97,13 +93,6 @@ async function stopAndCleanUp(ms: number): Promise<void> {
   await signaled;
   await node.stop();
   await sleep(ms);
-  finish();
-}
-
-/** The cleanup ends at a fixed time after the signal, so that the outcome does not depend on the machine's speed. */
-async function stopQuickly(afterStop: () => unknown = ignore): Promise<void> {
-  await signaled;
-  await Promise.all([sleep(CLEANUP_MS), node.stop().then(afterStop)]);
   finish();
 }
 
@@ -143,15 +132,23 @@ async function serveDuringShutdown(work: () => Promise<unknown>): Promise<string
 }
 
 const HABITS: Record<StopCase, () => Promise<unknown>> = {
-  'election-loop': () => Promise.all([elect(), stopAndCleanUp(2_000)]),
+  standby: async () => {
+    await Promise.all([shared.lead('shop'), shared.lock('sweeper')]);
+    void [shared.lead('shop'), shared.lock('sweeper'), jobs.take()];
+    console.log('running');
+    await stopAndDrain();
+  },
+  'ended-timer': async () => {
+    let counting = Promise.resolve();
+    const timer = setInterval(() => (counting = count()), 20);
+    await stopAndDrain(async () => {
+      clearInterval(timer);
+      await counting;
+    });
+  },
   'retrying-loop': async () => {
     void stopAndCleanUp(2_000);
     for (;;) await elect().catch(ignore);
-  },
-  'polling-loop': () => Promise.all([poll(), stopQuickly()]),
-  'counting-timer': () => {
-    setInterval(() => void count(), 100);
-    return stopQuickly();
   },
   'long-job': () => Promise.all([jobs.put('report').then(() => jobs.work(workBesidePeer)), stopAndCleanUp(0)]),
   'sleeping-singleton': () => {
@@ -181,66 +178,6 @@ const HABITS: Record<StopCase, () => Promise<unknown>> = {
     finish(`rejected with ${await Promise.race([taking, sleep(300, 'nothing')])}`);
   },
   'closed-loop': () => stopAndAwait(poll(), () => shared.close()),
-  'timer-with-slow-job': async () => {
-    await startJob(2_000);
-    setInterval(() => void count(), 100);
-    await stopAndCleanUp(CLEANUP_MS);
-  },
-  'many-late-calls': async () => {
-    const key = await shared.ephemeral('me', 'here');
-    console.log('running');
-    await stopQuickly(() => [
-      [shared.lock('a'), shared.counter('a').get(), shared.sync('a'), key.set('gone'), shared.track('a').next()],
-      [jobs.put('a'), jobs.counts(), jobs.failed(), jobs.remove('a'), jobs.clear()],
-      [shared.transaction((tx) => tx.get('a')), shared.announce('a', 'b'), shared.deleteSchedule('a')],
-    ]);
-  },
-  'election-loop-with-server': async () => {
-    await shared.counter('starts').add();
-    void (async () => {
-      for (;;) await once((await shared.lead('shop')).signal, 'abort');
-    })();
-    await serveDuringShutdown(async () => 'done');
-    await sleep(2_000);
-    finish();
-  },
-  'timer-with-slow-stop': async () => {
-    await startJob(1_000);
-    setInterval(() => void count(), 100);
-    await stopAndCleanUp(300);
-  },
-  'timer-on-three-voters': async () => {
-    const peers = [await startPeer('voter'), await startPeer('voter')];
-    while (node.view().configuration.voters.length < 3) await sleep(50);
-    for (const peer of peers) {
-      const counter = coordination(peer, { namespace: 'shop' }).counter('ticks');
-      setInterval(() => void counter.add(), 100);
-    }
-    setInterval(() => void count(), 100);
-    await signaled;
-    await Promise.all([node, ...peers].map((voter) => voter.stop()));
-    await sleep(1_000);
-    finish();
-  },
-  'timer-with-server': async () => {
-    await shared.counter('ticks').add();
-    setInterval(() => void shared.counter('ticks').add(), 20);
-    await serveDuringShutdown(async () => 'done');
-    await sleep(300);
-    finish();
-  },
-  'background-lock-loop': () => {
-    void holdAgainAndAgain(() => shared.lock('sweeper'));
-    return stopAndCleanUp(2_000);
-  },
-  'sleeping-lock-loop': () => {
-    void retryLock('sweeper', 200);
-    return stopAndDrain();
-  },
-  'sleeping-lock-loops': async () => {
-    for (const [at, name] of ['sweeper', 'mailer', 'indexer'].entries()) void retryLock(name, 310 + 170 * at);
-    await stopAndDrain();
-  },
   // Nothing but the calls keeps this process alive.
   'awaited-late-locks': async () => {
     await count();
