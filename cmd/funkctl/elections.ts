@@ -1,5 +1,6 @@
 /** Lets a command wait for an election, and explains why there is no leader if that does not help. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { backoffMs } from '../../src/base/backoff.ts';
 import { CallRefusedError, type ManagementClient, type NodeStatus } from '../../src/client.ts';
 import { EXIT_TIMED_OUT, ExitError, exitCodeOf } from './exit-codes.ts';
 import { printable } from './output.ts';
@@ -26,10 +27,11 @@ export async function despiteElections<T>(
 ): Promise<T> {
   const endAt = performance.now() + timeoutMs;
   let unknown: unknown;
-  for (let delayMs = RETRY_MIN_MS; ; delayMs = Math.min(2 * delayMs, RETRY_MAX_MS)) {
+  for (let retries = 0; ; retries++) {
+    const delayMs = backoffMs(retries, RETRY_MIN_MS, RETRY_MAX_MS);
     const startedAt = performance.now();
     try {
-      return await (delayMs === RETRY_MIN_MS ? request() : byDeadline(request(), endAt));
+      return await (retries === 0 ? request() : byDeadline(request(), endAt));
     } catch (error) {
       const isUnknown = isIdempotent && isOutcomeUnknown(error);
       if (!isUnknown && !wasNotDelivered(error)) throw error;

@@ -4,7 +4,7 @@ import type { NodeEvent } from '../../src/model/node/node-event.ts';
 import type { MemberView, NodeView } from '../../src/model/node/node-view.ts';
 import { TAG_ROLE, TAG_SERVICE_NAME } from '../../src/model/gossip/tags.ts';
 import { printable } from '../../src/model/text/printed-text.ts';
-import { formatShortDuration } from '../../src/model/text/durations.ts';
+import { formatDuration } from '../../src/model/text/durations.ts';
 
 /** The part of a node handle that the view uses. */
 export interface ViewedNode {
@@ -91,7 +91,7 @@ export function liveText({ view, now }: Facts, how: { readonly showsAll: boolean
       member.tags.get(TAG_SERVICE_NAME) ?? '-',
       member.tags.get(TAG_ROLE) ?? '-',
       formatEndpoint(member.address),
-      ...(now === undefined ? [] : [formatShortDuration(now - member.knownSince)]),
+      ...(now === undefined ? [] : [formatDuration(now - member.knownSince, 'short')]),
     ]);
   const left = members.length - rows.length;
   const counts = `${view.members.filter(isPresent).length} present, ${view.members.length} known`;

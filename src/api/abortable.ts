@@ -76,11 +76,25 @@ export function abortable<T>(
   });
 }
 
-/** Resolves after `ms`, or rejects with the signal's abort reason. */
-export function sleep(ms: number, signal?: AbortSignal, timers: Timers = SYSTEM_TIMERS): Promise<void> {
+/** Resolves after `ms`, or rejects with the signal's abort reason. It resolves early if `wake` is aborted meanwhile. */
+export function sleep(
+  ms: number,
+  signal?: AbortSignal,
+  timers: Timers = SYSTEM_TIMERS,
+  wake?: AbortSignal,
+): Promise<void> {
   return abortable(signal, (resolve) => {
-    const timer = timers.after(ms, resolve);
-    return () => timer.cancel();
+    const cancel = (): void => {
+      timer.cancel();
+      stopListening();
+    };
+    const finish = (): void => {
+      cancel();
+      resolve();
+    };
+    const timer = timers.after(ms, finish);
+    const stopListening = onAbort(wake, finish);
+    return cancel;
   });
 }
 

@@ -3,7 +3,8 @@
  * retry, up to `maxMs`.
  */
 export function backoffMs(retries: number, minMs: number, maxMs: number): number {
-  return Math.min(minMs * 2 ** retries, maxMs);
+  // After 1,023 retries, the factor would be infinite, and a `minMs` of 0 would give NaN.
+  return Math.min(minMs * 2 ** Math.min(retries, 1_023), maxMs);
 }
 
 /** Spreads a delay evenly between two multiples of it, so that clients do not retry together. `random` is 0 to 1. */

@@ -3,13 +3,18 @@
  * credentials and node lists.
  */
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
-import { type TextProblem, readUserText } from '../base/user-text.ts';
 
 /** The maximum size of a PEM file. It is several times the size of a typical system CA bundle. */
 export const PEM_BYTES_MAX: number = 4 << 20;
 /** The maximum size of a file that contains a token or a password. */
 export const SECRET_BYTES_MAX = 65_536;
 const CHUNK_BYTES = 65_536;
+const BYTE_ORDER_MARKS: Readonly<Record<string, string>> = { fffe: 'UTF-16LE', feff: 'UTF-16BE' };
+
+/** Why a file cannot be used. The message completes a sentence that starts with the file name. */
+export interface TextProblem {
+  readonly problem: string;
+}
 
 export interface UserFileOptions {
   readonly bytesMax: number;
@@ -53,15 +58,28 @@ export async function readUserStream(
   return decode(Buffer.concat(chunks), bytesMax);
 }
 
-function decode(bytes: Uint8Array, bytesMax: number): string | TextProblem {
-  return bytes.length > bytesMax ? { problem: `is larger than ${bytesMax} bytes` } : readUserText(bytes);
+/** The text is UTF-8, unless it starts with a UTF-16 byte order mark. A wrong guess would change a name or a key. */
+function decode(bytes: Buffer, bytesMax: number): string | TextProblem {
+  if (bytes.length > bytesMax) return { problem: `is larger than ${bytesMax} bytes` };
+  const encoding = BYTE_ORDER_MARKS[bytes.toString('hex', 0, 2)] ?? 'UTF-8';
+  let text: string;
+  try {
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    return { problem: `is not valid ${encoding}, so it has another encoding or is damaged: save it as UTF-8` };
+  }
+  if (text.includes('\0'))
+    return {
+      problem: 'contains NUL bytes, so it is not text, or is UTF-16 without a byte order mark: save it as UTF-8',
+    };
+  return text.replaceAll(/\r\n?/g, '\n');
 }
 
 /**
  * Reads until the end of the file or until `bytesMax` is reached, because a device or a pipe may produce unlimited
  * data.
  */
-function readAtMost(fd: number, bytesMax: number): Uint8Array {
+function readAtMost(fd: number, bytesMax: number): Buffer {
   const chunks: Uint8Array[] = [];
   const buffer = Buffer.alloc(CHUNK_BYTES);
   for (let size = 0; size < bytesMax; ) {

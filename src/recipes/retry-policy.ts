@@ -1,5 +1,6 @@
 /** Determines how often failed work is retried, and the delay between attempts. */
 import { randomInt } from 'node:crypto';
+import { backoffMs } from '../base/backoff.ts';
 import { type ArgumentChecks, callback, optional, wholeNumber } from '../base/arguments.ts';
 
 const RETRY_DELAY_MS = 1_000;
@@ -28,7 +29,7 @@ export const RETRY_CHECKS: ArgumentChecks = {
 };
 
 export function delayAfterFailuresMs(failures: number, { retryDelayMs = RETRY_DELAY_MS }: RetryOptions = {}): number {
-  return failures < 2 ? 0 : retryDelayMs * Math.min(2 ** (failures - 2), GROWTH_MAX);
+  return failures < 2 ? 0 : backoffMs(failures - 2, retryDelayMs, retryDelayMs * GROWTH_MAX);
 }
 
 /**
@@ -44,5 +45,5 @@ export function itemDelayMs(failures: number, options: RetryOptions): number {
  * the number of competitors and with the distance to the store.
  */
 export function conflictBackoffMs(doublings: number, attemptMs: number): number {
-  return 1 + randomInt(Math.ceil(Math.min(CONFLICT_BACKOFF_MS_MAX, Math.max(1, attemptMs) * 2 ** doublings)));
+  return 1 + randomInt(Math.ceil(backoffMs(doublings, Math.max(1, attemptMs), CONFLICT_BACKOFF_MS_MAX)));
 }

@@ -46,7 +46,7 @@ describe('funkctl: read-only commands', () => {
         .map((line) => [line.slice(0, line.indexOf(':')), line.slice(line.indexOf(':') + 1).trim()]),
     );
     assert.equal(lines.get('Cluster name'), 'demo');
-    assert.match(lines.get('Created at') ?? '', /^Tue, 14 Nov 2023 22:13:20 GMT \(\d+d .*\ds ago\)$/);
+    assert.match(lines.get('Created at') ?? '', /^Tue, 14 Nov 2023 22:13:20 GMT \(\d+d \d+h ago\)$/);
     assert.deepEqual(
       ['Node ID', 'State', 'Role', 'Leader ID', 'Nodes', 'Shards'].map((name) => lines.get(name)),
       ['n2', 'Operational for 10s', 'Follower', 'n1', '3 Raft, 2 Serf', '100, 33 here'],

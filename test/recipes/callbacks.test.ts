@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, it, type TestContext } from 'node:test';
+import type { QueueItem } from '../../src/recipes.ts';
 import { FakeWorld, sleep, TTL_MS } from './fake-world.ts';
 
 function recordWarnings(t: TestContext): () => string[] {
@@ -10,46 +11,32 @@ function recordWarnings(t: TestContext): () => string[] {
 }
 
 describe('a job that returns during close()', () => {
-  const checks: Readonly<Record<string, (signal: AbortSignal) => unknown>> = {
-    aborted: (signal) => signal.aborted,
-    reason: (signal) => signal.reason,
-    throwIfAborted: (signal) => signal.throwIfAborted(),
-    addEventListener: (signal) => signal.addEventListener('abort', () => undefined),
-    onabort: (signal) => Object.assign(signal, { onabort: () => undefined }),
-    'AbortSignal.any': (signal) => AbortSignal.any([signal]),
-    Request: (signal) => new Request('http://127.0.0.1', { signal }),
-  };
-
-  async function countRequeued(world: FakeWorld, use: (signal: AbortSignal) => unknown): Promise<number> {
+  async function countRequeued(world: FakeWorld, use: (item: QueueItem) => unknown): Promise<number> {
     const { shared } = world.start();
     await Promise.all([shared.queue('q').put('a'), shared.queue('q').put('b')]);
-    shared.queue('q').work(({ signal }) => Promise.all([use(signal), sleep(1_000)]), { concurrency: 2 });
+    shared.queue('q').work((item) => Promise.all([use(item), sleep(1_000)]), { concurrency: 2 });
     await world.pass(100);
     await Promise.all([shared.close(), world.pass(2_000)]);
     return (await world.start().shared.queue('q').counts()).waiting;
   }
 
-  it('is done if it has merely destructured its signal', async (t) => {
+  it('is done if it cannot have noticed the abort', async (t) => {
     await using world = new FakeWorld();
     const warnings = recordWarnings(t);
-    assert.deepEqual([await countRequeued(world, () => undefined), warnings()], [0, []]);
+    assert.deepEqual([await countRequeued(world, ({ text }) => text), warnings()], [0, []]);
   });
 
+  const checks: Readonly<Record<string, (item: QueueItem) => unknown>> = {
+    'read its signal': ({ signal }) => signal,
+    'called held()': (item) => item.held(),
+  };
   for (const [name, check] of Object.entries(checks))
-    it(`runs again, with one warning, if it has used ${name}`, async (t) => {
+    it(`runs again, with one warning, if it has ${name}`, async (t) => {
       await using world = new FakeWorld();
       const warnings = recordWarnings(t);
       assert.equal(await countRequeued(world, check), 2);
       assert.match(warnings().join('\n'), /^item .* will run again.*item\.done\(\).*$/);
     });
-});
-
-it('finishes a scheduled run that has merely destructured its signal during stop()', async () => {
-  await using world = new FakeWorld();
-  const schedule = world.start().shared.schedule('s', '* * * * * *', ({ signal: _ }) => sleep(1_000));
-  await world.pass(1_500);
-  await Promise.all([schedule.stop(), world.pass(1_000)]);
-  assert.deepEqual(await schedule.failed(), []);
 });
 
 it('reports a lost lease in the async context of each caller', async () => {

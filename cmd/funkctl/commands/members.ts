@@ -1,7 +1,7 @@
 /** The commands that list the members of a cluster and their endpoints. */
 import { CallRefusedError, type ClusterEndpoint, type ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/gossip/tags.ts';
-import { formatDuration, formatShortDuration } from '../../../src/model/text/durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import { warnIfStale, warningIfStale } from '../any-node.ts';
 import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
 import { despiteElections } from '../elections.ts';
@@ -157,10 +157,10 @@ function formatEasegressRow(member: ClusterMember): Cell[] {
   return [
     printable(member.name),
     isPrimary ? 'primary' : 'secondary',
-    member.serfState === '' ? 'unknown' : formatShortDuration(member.ageMs),
+    member.serfState === '' ? 'unknown' : formatDuration(member.ageMs, 'short'),
     formatState(member),
     member.managementAddress === '' ? '-' : printable(member.managementAddress),
-    member.heardMsAgo < 0 ? 'unknown' : `${formatShortDuration(member.heardMsAgo)} ago`,
+    member.heardMsAgo < 0 ? 'unknown' : `${formatDuration(member.heardMsAgo, 'short')} ago`,
   ];
 }
 

@@ -2,7 +2,7 @@
 import type { ClusterTiming, EventFilter, NodeStatus, TimingChange } from '../../../src/client.ts';
 import { userName } from '../../../src/io/platform/user.ts';
 import { reloadLines } from '../../../src/model/node/reload-report.ts';
-import { formatDuration, formatLongDuration } from '../../../src/model/text/durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import { formatDurations, TIMING_CAUSE_TEXTS } from '../../../src/model/text/timing-text.ts';
 import {
   type Durations,
@@ -127,7 +127,7 @@ export function timingText(timing: ClusterTiming): string {
   const cause = Object.hasOwn(TIMING_CAUSE_TEXTS, timing.cause)
     ? TIMING_CAUSE_TEXTS[timing.cause as TimingCause]
     : printable(timing.cause);
-  return `${text}; ${formatLongDuration(Math.max(0, Date.now() - timing.changedMs))} ago, it was ${cause}`;
+  return `${text}; ${formatDuration(Math.max(0, Date.now() - timing.changedMs))} ago, it was ${cause}`;
 }
 
 /**

@@ -4,7 +4,7 @@ import { isReplicating, isRunning } from '../../../src/model/health/member-facts
 import { type ClusterFacts, diagnoseCluster, sentence } from '../../../src/model/health/verdict.ts';
 import { NodeNames } from '../../../src/model/text/node-names.ts';
 import { clusterFacts, listedMember } from '../cluster-facts.ts';
-import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { lacksClusterState, requireContact, warnIfStale } from '../any-node.ts';
 import { withNodeOrOnlyCluster } from '../connection.ts';
@@ -124,7 +124,7 @@ function certificateText({
 }: NodeStatus): string {
   if (expiringCa) return `its CA must be renewed: ${printable(expiringCa)}`;
   if (leftMs <= 0)
-    return `expired ${formatLongDuration(-leftMs)} ago, so other nodes reject this node; its log shows why renewal failed`;
+    return `expired ${formatDuration(-leftMs)} ago, so other nodes reject this node; its log shows why renewal failed`;
   const left = `expires in ${formatDuration(leftMs)}`;
   return isOverdue ? `${left}; renewal is overdue, see this node's log` : left;
 }
@@ -143,7 +143,7 @@ function caText({ authorityPhase, authorityWaitingFor: nodes }: NodeStatus): str
 
 function createdText(createdMs: number): string {
   if (createdMs === 0) return 'not known yet';
-  return `${new Date(createdMs).toUTCString()} (${formatLongDuration(Date.now() - createdMs)} ago)`;
+  return `${new Date(createdMs).toUTCString()} (${formatDuration(Date.now() - createdMs)} ago)`;
 }
 
 /** Describes how many more voters can fail before the quorum is lost, or how many are missing if it is already lost. */

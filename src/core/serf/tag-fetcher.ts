@@ -3,6 +3,7 @@
  * the owner and from other members that may have them. It retries until the set arrives or gossip announces a different
  * digest.
  */
+import { backoffMs, withJitter } from '../../base/backoff.ts';
 import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -209,8 +210,8 @@ export class TagFetcher {
   #onFailed(want: WantedSet, reason: string, now: MonotonicMs): void {
     this.failed += 1;
     want.attempts += 1;
-    const backOffMs = Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** Math.min(want.attempts - 1, 16));
-    this.#waiting.set(want.node, now + backOffMs * (0.5 + this.#host.random.next()));
+    const delayMs = backoffMs(want.attempts - 1, RETRY_MIN_MS, RETRY_MAX_MS);
+    this.#waiting.set(want.node, now + withJitter(delayMs, this.#host.random.next()));
     if (want.attempts >= WARN_FROM_ATTEMPTS) this.#warn(want.node, `after ${want.attempts} attempts: ${reason}`, now);
   }
 

@@ -7,6 +7,7 @@
  * On other runtimes than Node.js, nothing is held.
  */
 import type { Socket } from 'node:net';
+import { backoffMs } from '../../base/backoff.ts';
 import { runtimeName } from '../runtime.ts';
 
 /** A port with at most this many connections is never held, and at least this many resume in each iteration. */
@@ -138,13 +139,13 @@ export class ReadThrottle {
     }
   }
 
-  #start(handle: Handle, retryMs: number = UNSENT_RETRY_MS): void {
+  #start(handle: Handle, retries = 0): void {
     // A stream that does not want data starts its handle itself when it does.
     if (handle.reading === false) return;
     if (!this.#isNodeHttp2 || !handle.writeQueueSize) return handle.readStart();
     const retry = (): void => {
-      if (this.#reading.has(handle)) this.#start(handle, Math.min(2 * retryMs, 1_000));
+      if (this.#reading.has(handle)) this.#start(handle, retries + 1);
     };
-    setTimeout(retry, retryMs).unref();
+    setTimeout(retry, backoffMs(retries, UNSENT_RETRY_MS, 1_000)).unref();
   }
 }

@@ -43,44 +43,23 @@ function withoutFloatError(ms: number): number | undefined {
   return Number.isFinite(ms) ? Number(ms.toPrecision(15)) : undefined;
 }
 
-/** Formats a setting without rounding it: `150ms`, `90s`, `24h`. */
+/** Writes a setting so that `parseDuration` returns the same value: `150ms`, `90s`, `24h`. */
 export function formatExactDuration(ms: number): string {
   if (ms >= HOUR_MS && ms % HOUR_MS === 0) return `${ms / HOUR_MS}h`;
   return ms >= SECOND_MS && ms % SECOND_MS === 0 ? `${ms / SECOND_MS}s` : `${ms}ms`;
 }
 
-/** Formats a measured time with at most two units: `0.4s`, `12s`, `3m05s`, `2h07m`, `4d 3h`. */
-export function formatDuration(ms: number): string {
-  if (ms < 10 * SECOND_MS) return `${(Math.max(0, ms) / SECOND_MS).toFixed(1)}s`;
-  const [days, hours, minutes, seconds] = splitIntoUnits(ms);
-  if (days > 0) return `${days}d ${hours}h`;
-  if (hours > 0) return `${hours}h${twoDigits(minutes)}m`;
-  return minutes > 0 ? `${minutes}m${twoDigits(seconds)}s` : `${seconds}s`;
-}
-
-/** Formats a measured time with all units down to seconds: `3m 4s`, `1d 0h 3m 4s`. */
-export function formatLongDuration(ms: number): string {
-  return significantTerms(ms).join(' ');
-}
-
-/** Formats a measured time with its largest unit only: `3s`, `10m`, `2h`, `4d`. */
-export function formatShortDuration(ms: number): string {
-  return significantTerms(ms)[0];
-}
-
-/** Splits a duration into terms, omitting leading units that are zero. The seconds are always included. */
-function significantTerms(ms: number): readonly [string, ...string[]] {
-  const [days, hours, minutes, seconds] = splitIntoUnits(ms);
-  if (days > 0) return [`${days}d`, `${hours}h`, `${minutes}m`, `${seconds}s`];
-  if (hours > 0) return [`${hours}h`, `${minutes}m`, `${seconds}s`];
-  return minutes > 0 ? [`${minutes}m`, `${seconds}s`] : [`${seconds}s`];
-}
-
-function splitIntoUnits(ms: number): readonly [days: number, hours: number, minutes: number, seconds: number] {
+/**
+ * Formats a measured time with at most two units: `0.4s`, `12s`, `3m05s`, `2h07m`, `4d 3h`. A `short` one has only the
+ * largest unit: `0s`, `12s`, `3m`, `2h`, `4d`.
+ */
+export function formatDuration(ms: number, form?: 'short'): string {
   const count = (unitMs: number): number => Math.floor(Math.max(0, ms) / unitMs);
-  return [count(DAY_MS), count(HOUR_MS) % 24, count(MINUTE_MS) % 60, count(SECOND_MS) % 60];
-}
-
-function twoDigits(value: number): string {
-  return String(value).padStart(2, '0');
+  const twoDigits = (unitMs: number): string => String(count(unitMs) % 60).padStart(2, '0');
+  const join = (largest: string, next: string): string => (form === 'short' ? largest : largest + next);
+  if (ms >= DAY_MS) return join(`${count(DAY_MS)}d`, ` ${count(HOUR_MS) % 24}h`);
+  if (ms >= HOUR_MS) return join(`${count(HOUR_MS)}h`, `${twoDigits(MINUTE_MS)}m`);
+  if (ms >= MINUTE_MS) return join(`${count(MINUTE_MS)}m`, `${twoDigits(SECOND_MS)}s`);
+  if (ms >= 10 * SECOND_MS || form === 'short') return `${count(SECOND_MS)}s`;
+  return `${(Math.max(0, ms) / SECOND_MS).toFixed(1)}s`;
 }

@@ -1,5 +1,5 @@
 /** Describes what a node is waiting for, in its log and in `funkctl`. */
-import { formatLongDuration } from './durations.ts';
+import { formatDuration } from './durations.ts';
 
 interface Wait {
   readonly reason: string;
@@ -12,7 +12,7 @@ interface Wait {
  * only if `forMs` is given.
  */
 export function waitingText({ reason, nodes, advice }: Wait, forMs?: number): string {
-  const time = forMs === undefined ? '' : ` (${formatLongDuration(Math.round(forMs / 1_000) * 1_000)})`;
+  const time = forMs === undefined ? '' : ` (${formatDuration(Math.round(forMs / 1_000) * 1_000, 'short')})`;
   return `${describeReason(reason, nodes)}${time}; ${advice}`;
 }
 

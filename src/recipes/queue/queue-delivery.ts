@@ -70,7 +70,7 @@ export class Delivery {
   readonly #queue: QueueSettings;
   readonly #takenKey: string;
   #onEnd: ((returnedAt: Revision) => void) | undefined;
-  readonly #stop: StopSignal = new StopSignal({ detectsUse: true });
+  readonly #stop: StopSignal = new StopSignal();
   #isLost = false;
   #hasCalledHeld = false;
   #isRemoved = false;
@@ -197,7 +197,7 @@ export class Delivery {
     if (this.#isConfirmed || !this.#context.closing.aborted) return;
     this.#context.warnOnce(
       'interrupted job',
-      `${this.#description} will run again, because its job checks for cancellation and returned after close() had aborted it: call item.done() when the work is complete, throw if it is not, or await worker.close() first`,
+      `${this.#description} will run again, because its job has read signal or called held(), and returned after close() had aborted it: call item.done() when the work is complete, throw if it is not, or await worker.close() first`,
     );
   }
 

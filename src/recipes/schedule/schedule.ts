@@ -479,7 +479,7 @@ class JobTerm {
   /** Keeps the signal from being aborted later, so that it can be garbage collected. */
   readonly detach: () => void;
   readonly #hold: Hold;
-  readonly #stop: StopSignal = new StopSignal({ detectsUse: true });
+  readonly #stop: StopSignal = new StopSignal();
   #hasCalledHeld = false;
 
   /** The job's signal is aborted when the hold is lost, or when `stopped` is aborted. */

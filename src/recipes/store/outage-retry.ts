@@ -1,5 +1,5 @@
 /** Helpers for operations that must survive a store outage. */
-import { abortable, onAbort } from '../../api/abortable.ts';
+import { sleep } from '../../api/abortable.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
 import { UnreachableError } from '../../client/client-errors.ts';
 import type { Context } from '../context.ts';
@@ -43,19 +43,7 @@ export function pause(
   ms: number,
   signal?: AbortSignal,
 ): Promise<void> {
-  return abortable<void>(signal, (resolve) => {
-    const end = (): void => {
-      timer.cancel();
-      stopListening();
-    };
-    const onClosed = (): void => {
-      end();
-      resolve();
-    };
-    const timer = timers.after(closed.aborted ? 0 : ms, onClosed);
-    const stopListening = onAbort(closed, onClosed);
-    return end;
-  });
+  return sleep(closed.aborted ? 0 : ms, signal, timers, closed);
 }
 
 /**

@@ -1,5 +1,7 @@
 /** Searches for mDNS services for a limited time. This is used by `funkctl`. */
+import { sleep } from '../../api/abortable.ts';
 import type { Random } from '../../base/random.ts';
+import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { MdnsInterface, InterfaceScope } from './links.ts';
 import { MdnsLinks, type MoveOffer } from './mdns-links.ts';
 import { parseInstanceLabel, SERVICE_TYPE, type ServiceKind } from './records.ts';
@@ -52,8 +54,7 @@ export async function browse(options: BrowseOptions): Promise<FoundService[]> {
     },
   });
   try {
-    const signals = [enough.signal, ...(options.signal === undefined ? [] : [options.signal])];
-    await queryUntil(links, table, () => schedule, options, signals);
+    await queryUntil(links, table, () => schedule, options, enough.signal);
     return found();
   } finally {
     await links.close();
@@ -64,11 +65,11 @@ async function queryUntil(
   links: MdnsLinks,
   table: ServiceTable,
   scheduleNow: () => Schedule,
-  { forMs, offer }: BrowseOptions,
-  signals: readonly AbortSignal[],
+  { forMs, offer, signal }: BrowseOptions,
+  enough: AbortSignal,
 ): Promise<void> {
   const endsAt = performance.now() + forMs;
-  const isOver = (): boolean => performance.now() >= endsAt || signals.some(({ aborted }) => aborted);
+  const isOver = (): boolean => performance.now() >= endsAt || enough.aborted || signal?.aborted === true;
   while (!isOver()) {
     const schedule = scheduleNow();
     if (schedule.takeQuery(performance.now())) {
@@ -77,21 +78,9 @@ async function queryUntil(
     }
     schedule.takeSearched(performance.now());
     // Wake up at least once a second to pick up new links.
-    await pause(Math.min(endsAt - performance.now(), schedule.next() - performance.now(), 1_000), signals);
+    const waitMs = Math.min(endsAt - performance.now(), schedule.next() - performance.now(), 1_000);
+    await sleep(Math.max(1, waitMs), signal, SYSTEM_TIMERS, enough).catch(() => undefined);
   }
-}
-
-/** Waits for `ms` milliseconds, or until one of the signals is aborted. */
-function pause(ms: number, signals: readonly AbortSignal[]): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      for (const signal of signals) signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = setTimeout(end, Math.max(1, ms));
-    for (const signal of signals) signal.addEventListener('abort', end);
-  });
 }
 
 function isWanted(service: FoundService, { clusterName, kind }: BrowseOptions): boolean {

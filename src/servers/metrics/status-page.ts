@@ -5,7 +5,7 @@
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { MemberView, NodeView } from '../../model/node/node-view.ts';
 import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME } from '../../model/gossip/tags.ts';
-import { formatShortDuration } from '../../model/text/durations.ts';
+import { formatDuration } from '../../model/text/durations.ts';
 
 /** The maximum number of rows in the HTML page. The JSON lists all members. */
 const ROWS_MAX = 2_000;
@@ -112,7 +112,7 @@ function memberRow(member: MemberReading): string {
     member.address,
     member.service,
     member.kind,
-    formatShortDuration(member.knownSeconds * 1_000),
+    formatDuration(member.knownSeconds * 1_000, 'short'),
   ];
   return `<tr>${cells.map((cell) => `<td>${html(cell)}`).join('')}<td>${endpoints.join('<br>')}`;
 }

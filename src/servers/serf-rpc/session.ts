@@ -4,6 +4,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { encodeRpcResponse, type RpcBody } from '../../wire/serf/rpc-response.ts';
@@ -227,7 +228,7 @@ export class Session {
   async #waitUntilDrained(): Promise<boolean> {
     for (let waited = 0; this.#outlet.isBackedUp && !this.#socket.destroyed; waited += DRAIN_CHECK_MS) {
       if (waited >= DRAIN_TIMEOUT_MS) return false;
-      await new Promise((resolve) => setTimeout(resolve, DRAIN_CHECK_MS));
+      await sleep(DRAIN_CHECK_MS);
     }
     return true;
   }

@@ -3,13 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { parseRequestTimeout, parseTimeout } from '../../../cmd/funkctl/options.ts';
 import { readOption } from '../../../src/config/option-table.ts';
-import {
-  formatDuration,
-  formatExactDuration,
-  formatLongDuration,
-  formatShortDuration,
-  parseDuration,
-} from '../../../src/model/text/durations.ts';
+import { formatDuration, formatExactDuration, parseDuration } from '../../../src/model/text/durations.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -41,7 +35,7 @@ describe('parseDuration', () => {
     fc.assert(
       fc.property(times, (ms) => {
         assert.equal(parseDuration(formatExactDuration(ms)), ms);
-        for (const text of [formatDuration(ms), formatLongDuration(ms), formatShortDuration(ms)])
+        for (const text of [formatDuration(ms), formatDuration(ms, 'short')])
           assert.ok(Math.abs((parseDuration(text) ?? Number.NaN) - ms) < lastUnitMs(text), text);
       }),
       { numRuns: 1_000 },
@@ -52,9 +46,14 @@ describe('parseDuration', () => {
 describe('the duration formatters', () => {
   it('choose units that suit the duration, and never print a negative time', () => {
     const times = [-5, 400, 12_000, 185_000, 2 * HOUR_MS, DAY_MS + 184_000];
-    assert.deepEqual(times.map(formatDuration), ['0.0s', '0.4s', '12s', '3m05s', '2h00m', '1d 0h']);
-    assert.deepEqual(times.map(formatLongDuration), ['0s', '0s', '12s', '3m 5s', '2h 0m 0s', '1d 0h 3m 4s']);
-    assert.deepEqual(times.map(formatShortDuration), ['0s', '0s', '12s', '3m', '2h', '1d']);
+    assert.deepEqual(
+      times.map((ms) => formatDuration(ms)),
+      ['0.0s', '0.4s', '12s', '3m05s', '2h00m', '1d 0h'],
+    );
+    assert.deepEqual(
+      times.map((ms) => formatDuration(ms, 'short')),
+      ['0s', '0s', '12s', '3m', '2h', '1d'],
+    );
   });
 });
 

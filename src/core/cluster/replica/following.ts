@@ -2,6 +2,7 @@
  * Delivers committed entries to nodes outside the Raft group. The voter pushes new entries as it applies them. With
  * each lease renewal, the follower sends a poll, which reports its applied index and keeps it subscribed.
  */
+import { backoffMs } from '../../../base/backoff.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow, type Random } from '../../../base/random.ts';
 import { FAST_PACE, type FollowPace } from '../../../model/cluster/follow-pace.ts';
@@ -347,7 +348,7 @@ export class FollowClient {
   ): MemberId | undefined {
     if (now < this.#nextPollAt) return undefined;
     const rounds = Math.floor(this.#misses / (2 * Math.max(1, possible.length)));
-    const searchMs = Math.min(SEARCH_INTERVAL_MAX_MS, SEARCH_INTERVAL_MS * 2 ** rounds);
+    const searchMs = backoffMs(rounds, SEARCH_INTERVAL_MS, SEARCH_INTERVAL_MAX_MS);
     this.#nextPollAt = now + (this.#isSearching() ? searchMs : this.pace.retryMs);
     this.#polledAt = now;
     const hasVoter = this.#followed !== undefined && !this.#isSearching() && possible.includes(this.#followed);

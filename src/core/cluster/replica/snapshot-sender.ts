@@ -2,6 +2,7 @@
  * Sends snapshots in chunks, with as many in flight as the link needs. The receiver responds with the offset that it
  * expects next, so a lost chunk and an interrupted transfer are handled the same way (raft.md 10.3).
  */
+import { backoffMs } from '../../../base/backoff.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Flight, SendWindow, type WindowSettings } from '../../../base/send-window.ts';
 import type { LogIndex, MemberId, Term } from '../../../model/ids.ts';
@@ -235,7 +236,7 @@ class Transfer {
   }
 
   #resendAt(): MonotonicMs {
-    return this.#waitingSince + Math.min(RESEND_MS_MAX, RESEND_MS * 2 ** this.#timeouts);
+    return this.#waitingSince + backoffMs(this.#timeouts, RESEND_MS, RESEND_MS_MAX);
   }
 
   /** Returns true if the transfer is falling behind the writes, and the link has time for a chunk of twice the size. */

@@ -3,6 +3,7 @@
  * within `MEMORY_MS`, a node is therefore not assigned shards for a few seconds, and the time doubles with each further
  * failure. A new leader does not inherit this history.
  */
+import { backoffMs } from '../../../base/backoff.ts';
 import type { NodeId } from '../../../model/ids.ts';
 
 /** How long a failure is remembered. */
@@ -56,6 +57,6 @@ export class Flapping {
   }
 
   #holdMs(deaths: number): number {
-    return deaths < 2 ? 0 : this.#firstHoldMs * Math.min(HOLDS_MAX, 2 ** (deaths - 2));
+    return deaths < 2 ? 0 : backoffMs(deaths - 2, this.#firstHoldMs, this.#firstHoldMs * HOLDS_MAX);
   }
 }

@@ -3,6 +3,7 @@
  * work that they do, so a saturated owner cannot be told from one with little demand until it is given more. If its
  * load then fails to rise, the shards go back, and it gets no more for a while.
  */
+import { backoffMs } from '../../../base/backoff.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { Owner, ShardMap } from '../../../model/shards/shard-map.ts';
@@ -72,7 +73,7 @@ export class LoadReceivers {
       const isSaturated = load + rise - (after.loads[owner] as number) >= Math.max(shortfallIfSaturated / 2, noise);
       const { node } = owners[owner] as Owner;
       const failures = isSaturated ? (this.#verdicts.get(node)?.failures ?? 0) + 1 : 0;
-      const until = now + Math.min(VERDICT_MS_MAX, VERDICT_MS * 2 ** Math.max(0, failures - 1));
+      const until = now + backoffMs(Math.max(0, failures - 1), VERDICT_MS, VERDICT_MS_MAX);
       this.#verdicts.set(node, { failures, until });
       return isSaturated;
     });

@@ -1,6 +1,6 @@
 /** The status indicator and the banners, which every view shows. */
 import type { JSX } from 'preact';
-import { formatShortDuration } from '../../../model/text/durations.ts';
+import { formatDuration } from '../../../model/text/durations.ts';
 import type { Finding } from '../../../model/health/finding.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { clockText } from '../view/times.ts';
@@ -72,7 +72,7 @@ export function LinkState(): JSX.Element | null {
     return (
       <div class="strip old" role="alert">
         <b>Not connected: {broken.reason}.</b>
-        {clusterState !== undefined && ` The data below is ${formatShortDuration(age)} old.`}
+        {clusterState !== undefined && ` The data below is ${formatDuration(age, 'short')} old.`}
         {!broken.isRefused && ' Reconnecting…'}
         {others.length > 0 && (
           <span>

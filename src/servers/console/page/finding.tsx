@@ -1,6 +1,6 @@
 /** Renders the parts of a health finding that the overview and the outage banner share. */
 import type { JSX } from 'preact';
-import { formatShortDuration } from '../../../model/text/durations.ts';
+import { formatDuration } from '../../../model/text/durations.ts';
 import type { Finding } from '../../../model/health/finding.ts';
 import { usePageState, useElapsedSince } from './hooks.ts';
 
@@ -15,7 +15,7 @@ export function Advice({
   const [text, command] = advice.split(/: ((?:funkctl|etcdctl) .*)/s);
   return (
     <span class="advice">
-      {forMs !== undefined && <span class="since">Started {formatShortDuration(forMs + age)} ago. </span>}
+      {forMs !== undefined && <span class="since">Started {formatDuration(forMs + age, 'short')} ago. </span>}
       {text}
       {command !== undefined && (
         <>

@@ -6,7 +6,7 @@ import type { JSX } from 'preact';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
 import type { NodeLabels } from '../view/node-labels.ts';
-import { formatShortDuration } from '../../../model/text/durations.ts';
+import { formatDuration } from '../../../model/text/durations.ts';
 import { countText, formatExpiry } from '../view/times.ts';
 import { type PolledResult, usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
@@ -65,7 +65,7 @@ export function SelfReport({ name }: { readonly name: string }): JSX.Element {
 function statusRows(status: Status, labels: NodeLabels): readonly (readonly [title: string, text: string])[] {
   const { room: diskSpace, ailment: problem, certificateEndsInMs: certificateMs } = status;
   return [
-    ['State', `${status.state} for ${formatShortDuration(status.stateForMs)}`],
+    ['State', `${status.state} for ${formatDuration(status.stateForMs, 'short')}`],
     ['Role', `${status.role}, term ${status.term}`],
     ['Leader', labels.of(status.leaderId) || 'none'],
     ['Lease', status.holdsLease ? 'held' : 'none (cannot serve shards)'],
@@ -167,7 +167,7 @@ export function PeerReports({
                     <td>
                       <span class={`state ${witness.state ?? ''}`}>{witness.state || 'unknown'}</span>
                     </td>
-                    <td>{witness.heardMsAgo < 0 ? 'never' : `${formatShortDuration(witness.heardMsAgo)} ago`}</td>
+                    <td>{witness.heardMsAgo < 0 ? 'never' : `${formatDuration(witness.heardMsAgo, 'short')} ago`}</td>
                   </>
                 ) : (
                   <td colSpan={2} class="failed">

@@ -9,7 +9,7 @@ import { displayedStatus, type MemberRow, toMemberRows } from '../view/member-ro
 import type { ClusterState } from '../view/cluster-state.ts';
 import { parseEndpoint, resolveEndpointTag } from '../../../model/endpoint.ts';
 import { endpointHealth } from '../../../model/gossip/endpoint-health.ts';
-import { formatShortDuration } from '../../../model/text/durations.ts';
+import { formatDuration } from '../../../model/text/durations.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton } from './action-button.tsx';
 import { useNodeLabels, usePageState, useRoute } from './hooks.ts';
@@ -33,7 +33,7 @@ export function MemberView(): JSX.Element | null {
       </section>
     );
   const isGone = row.status === 'failed' || row.status === 'left';
-  const age = formatShortDuration(clusterState.now - row.since);
+  const age = formatDuration(clusterState.now - row.since, 'short');
   const tags = Object.entries(row.tags).sort(([a], [b]) => (a < b ? -1 : 1));
   const host = parseEndpoint(row.address)?.host ?? '';
   const health = row.status === 'alive' ? endpointHealth((tag) => row.tags[tag]) : 'inactive';

@@ -11,7 +11,7 @@ import {
   toMemberRows,
   sortMemberRows,
 } from '../view/member-rows.ts';
-import { formatShortDuration } from '../../../model/text/durations.ts';
+import { formatDuration } from '../../../model/text/durations.ts';
 import { countText, msText } from '../view/times.ts';
 import { bytesText, DASH, leaseText, type Vitals, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { usePageState, useRoute } from './hooks.ts';
@@ -168,7 +168,7 @@ function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
 function MemoizedCells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
   return useMemo(
     () => <Cells row={row} vitals={vitals} now={now} />,
-    [...Object.values(row), vitals, formatShortDuration(now - row.since)],
+    [...Object.values(row), vitals, formatDuration(now - row.since, 'short')],
   );
 }
 
@@ -198,7 +198,7 @@ function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JS
         {row.address}
       </div>
       <div class="since" role="cell">
-        {formatShortDuration(now - row.since)}
+        {formatDuration(now - row.since, 'short')}
       </div>
     </>
   );

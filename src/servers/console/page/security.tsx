@@ -1,7 +1,7 @@
 /** The security view, which shows the user's permissions, the valid tokens and the audit log. */
 import type { JSX } from 'preact';
 import type { Action } from '../view/actions.ts';
-import { formatShortDuration } from '../../../model/text/durations.ts';
+import { formatDuration } from '../../../model/text/durations.ts';
 import { formatExpiry } from '../view/times.ts';
 import { ActionCell, useHasPermission } from './action-button.tsx';
 import { usePolled } from './use-polled.ts';
@@ -127,7 +127,7 @@ function Audit(): JSX.Element {
     <ReloadableList title="Audit log for this node" polled={polled} heads={['Time', 'Caller', 'Request', 'Outcome']}>
       {entries.map(({ ageMs, address, user, nodeId, method, outcome }, place) => (
         <tr key={`${entries.length - place}`}>
-          <td class="rate">{formatShortDuration(ageMs)} ago</td>
+          <td class="rate">{formatDuration(ageMs, 'short')} ago</td>
           <td>{user || labels.of(nodeId) || address}</td>
           <td>{method}</td>
           <td class={outcome === 'allowed' ? 'outcome' : 'outcome failed'}>{outcome}</td>
