@@ -1,9 +1,10 @@
 /** The state that is shared by all recipes in one `Coordination`. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { settledWithin } from '../io/with-timeout.ts';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv/kv.ts';
-import { sleep, whenAborted } from '../api/abortable.ts';
+import { whenAborted } from '../api/abortable.ts';
 import { CallOrder } from '../api/call-order.ts';
 import { timersOf } from '../api/timers-of.ts';
 import { UnreachableError } from '../client/client-errors.ts';
@@ -28,8 +29,6 @@ const LEASE_IDS = 2 ** 48 - 1;
 const CLOSE_WAIT_MS = 500;
 /** The maximum time that `close` waits for queue items that are being worked on. */
 const JOBS_WAIT_MS = 10_000;
-/** Limits the CPU time of a loop that keeps calling after a stop. */
-const STOPPED_PACE_MS = 5;
 
 export interface ContextDependencies {
   readonly store: Store;
@@ -304,7 +303,7 @@ export class Context {
   }
 
   protected yieldToEventLoop(): Promise<void> {
-    return sleep(STOPPED_PACE_MS);
+    return nextTurn();
   }
 
   /**
