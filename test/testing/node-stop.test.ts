@@ -371,7 +371,7 @@ describe('node.stop() with recipes', () => {
     await stopping;
   });
 
-  it('delays no rejection in a test cluster', async (t) => {
+  it('rejects every late call at once', async (t) => {
     const { on, nodeAt } = await start(t, { size: 1 });
     const shared = on(nodeAt(0));
     const queue = shared.queue('emails');

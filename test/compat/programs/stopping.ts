@@ -140,7 +140,9 @@ const HABITS: Record<StopCase, () => Promise<unknown>> = {
   },
   'ended-timer': async () => {
     let counting = Promise.resolve();
-    const timer = setInterval(() => (counting = count()), 20);
+    const timer = setInterval(() => {
+      counting = count();
+    }, 20);
     await stopAndDrain(async () => {
       clearInterval(timer);
       await counting;
