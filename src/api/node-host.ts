@@ -63,7 +63,7 @@ export interface HostedTaskSet {
   /** Called when a result of `owns` may have changed, possibly in the middle of the node's own work. */
   onOwnershipChange(): void;
   /** Executes an operator's request. */
-  manage(request: TaskRequest): TaskPage;
+  manage(request: TaskRequest): TaskPage | undefined;
   stop(): Promise<void>;
 }
 

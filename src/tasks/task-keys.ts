@@ -58,11 +58,13 @@ export class TaskKeys<Key extends number | string> {
     return (/^(0|[1-9]\d*)$/.test(text) ? Number(text) : -1) as Key;
   }
 
-  /** Returns up to `limit` keys that follow `after`. */
-  page(after: Key | undefined, limit: number): Key[] {
+  /** Returns up to `limit` matching keys that follow `after`. */
+  page(after: Key | undefined, limit: number, matches: (key: Key) => boolean): Key[] {
     this.#sorted ??= [...this.#shards.keys()].sort((a, b) => (a < b ? -1 : 1));
-    const start = after === undefined ? 0 : this.#sorted.findIndex((key) => key > after);
-    return start < 0 ? [] : this.#sorted.slice(start, start + limit);
+    const page: Key[] = [];
+    for (const key of this.#sorted)
+      if ((after === undefined || key > after) && matches(key) && page.push(key) === limit) break;
+    return page;
   }
 
   /** Returns undefined while the map has no carrier for the key. Keys follow the old shards until a resize is done. */

@@ -1,6 +1,6 @@
 /** Describes a set's tasks in this process: for operators, for the metrics, and for the judgment of its health. */
 import type { ShardMap } from '../model/shards/shard-map.ts';
-import type { TaskPage, TaskRequest, TaskRow, TaskStatus } from '../model/workloads/task-requests.ts';
+import type { TaskPage, TaskRequest, TaskRow, TaskStatus, TaskTotals } from '../model/workloads/task-requests.ts';
 import type { TaskCounts } from '../model/workloads/task-sets.ts';
 import type { SetSample } from './set-health.ts';
 import type { StoredRecords } from './stored-records.ts';
@@ -46,15 +46,32 @@ export function countProblems({ runner, now }: SetSnapshot): Pick<TaskCounts, 'f
 export function respond(request: TaskRequest, snapshot: SetSnapshot): TaskPage {
   const { runner } = snapshot;
   const { keys } = runner;
+  if (request.kind === 'count') return { rows: [], more: false, totals: countTasks(snapshot) };
   if (request.kind === 'list') {
-    const page = keys.page(request.after === undefined ? undefined : keys.parse(request.after), request.limit + 1);
-    const rows = page.slice(0, request.limit).map((key) => describe(key, snapshot));
-    return { rows, more: page.length > request.limit };
+    const { after, limit, onlyFailing = false, search = '' } = request;
+    const matches = (key: Key): boolean => (!onlyFailing || isFailing(key, snapshot)) && String(key).includes(search);
+    const page = keys.page(after === undefined ? undefined : keys.parse(after), limit + 1, matches);
+    return { rows: page.slice(0, limit).map((key) => describe(key, snapshot)), more: page.length > limit };
   }
   const key = keys.parse(request.key);
   const rows = keys.has(key) ? [describe(key, snapshot)] : [];
   if (request.kind === 'restart' && keys.has(key)) runner.restart(key);
   return { rows, more: false };
+}
+
+function countTasks(snapshot: SetSnapshot): TaskTotals {
+  const { keys, runs, histories } = snapshot.runner;
+  const totals = { tasks: keys.size, running: 0, failing: 0, paused: 0, digest: keys.digest };
+  for (const key of keys.all()) {
+    if (snapshot.records.isPaused(key)) totals.paused += 1;
+    else if (isFailing(key, snapshot)) totals.failing += 1;
+    else if (runs.has(key) || histories.has(key)) totals.running += 1;
+  }
+  return totals;
+}
+
+function isFailing(key: Key, { runner, now }: SetSnapshot): boolean {
+  return (runner.histories.get(key)?.failuresAt(now, runner.runs.get(key)) ?? 0) > 0;
 }
 
 function describe(key: Key, snapshot: SetSnapshot): TaskRow {
@@ -65,7 +82,7 @@ function describe(key: Key, snapshot: SetSnapshot): TaskRow {
     key: String(key),
     status: statusOf(key, snapshot),
     shard: (map && runner.keys.shardOf(key, map)) ?? -1,
-    isFailing: (history?.failuresAt(now, run) ?? 0) > 0,
+    isFailing: isFailing(key, snapshot),
     restarts: history?.restarts ?? 0,
     lastError: history?.lastError ?? '',
     token: run?.token ?? 0,

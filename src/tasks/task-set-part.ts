@@ -108,8 +108,8 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
     this.runner.updateSoon();
   }
 
-  manage(request: TaskRequest): TaskPage {
-    return respond(request, this.#snapshot());
+  manage(request: TaskRequest): TaskPage | undefined {
+    return this.#records.isCurrent ? respond(request, this.#snapshot()) : undefined;
   }
 
   stop(): Promise<void> {

@@ -3,9 +3,16 @@
 /** The default and maximum length of one page of a list. */
 export const TASK_LIST_MAX = 1_000;
 
+export interface TaskSelection {
+  readonly onlyFailing?: boolean;
+  /** Text that the keys must contain. */
+  readonly search?: string;
+}
+
 /** Keys are text, also in a numbered set. A list is in numeric order there, and otherwise in the order of `<`. */
 export type TaskRequest =
-  | { readonly kind: 'list'; readonly after: string | undefined; readonly limit: number }
+  | ({ readonly kind: 'list'; readonly after: string | undefined; readonly limit: number } & TaskSelection)
+  | { readonly kind: 'count' }
   | { readonly kind: 'show' | 'restart'; readonly key: string };
 
 /**
@@ -34,11 +41,23 @@ export interface TaskRow {
   readonly runningMs: number;
 }
 
+/** Each task is in at most one group. Those that this process declares but does not run count only in `tasks`. */
+export interface TaskTotals {
+  readonly tasks: number;
+  readonly running: number;
+  readonly failing: number;
+  readonly paused: number;
+  /** The checksum of the names, which is 0 for numbers. */
+  readonly digest: number;
+}
+
 /** `show` and `restart` give one row, or none if the process does not declare the task. */
 export interface TaskPage {
   readonly rows: readonly TaskRow[];
   readonly more: boolean;
+  /** The result of `count`. */
+  readonly totals?: TaskTotals;
 }
 
-/** Executes an operator's request for a set. It resolves with undefined if the process does not declare that set. */
+/** Executes an operator's request for a set. It resolves with undefined unless the set has started in this process. */
 export type ManageTasks = (set: string, request: TaskRequest, signal: AbortSignal) => Promise<TaskPage | undefined>;
