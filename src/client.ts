@@ -32,6 +32,12 @@ export type {
   EventQuestion,
   OperationsClient,
   SavedEntity,
+  TaskAddress,
+  TaskChange,
+  TaskFilter,
+  TaskInfo,
+  TaskList,
+  TaskSetList,
 } from './client/operations-client.ts';
 export type { TimingChange } from './model/cluster/timing.ts';
 export { logIn, type LoginOptions } from './client/login.ts';

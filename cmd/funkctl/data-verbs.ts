@@ -4,6 +4,7 @@ import type { EntityFlags } from './commands/entities.ts';
 import type { CasFlags, GetFlags } from './commands/kv.ts';
 import type { FailedFlags } from './commands/queues.ts';
 import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shards.ts';
+import type { TaskListFlags } from './commands/tasks.ts';
 import { parseCount } from './options.ts';
 import { collectValues, globals, verb } from './verbs.ts';
 
@@ -14,6 +15,7 @@ const ENTITY_LIMIT = 'print at most this many entities (default: 1000)';
 
 export function addDataVerbs(funkctl: Command): void {
   addKvVerbs(funkctl);
+  addTaskVerbs(funkctl);
   addEntityVerbs(funkctl);
   addQueueVerbs(funkctl);
   addShardVerbs(funkctl);
@@ -88,6 +90,51 @@ function addKvVerbs(funkctl: Command): void {
     .action(async (key: string, value: string, flags: CasFlags, command) => {
       const { compareAndSet } = await import('./commands/kv.ts');
       await compareAndSet(key, value, flags, globals(command));
+    });
+}
+
+function addTaskVerbs(funkctl: Command): void {
+  const tasks = verb(funkctl, 'tasks', "inspect and control the application's tasks");
+  const load = (): Promise<typeof import('./commands/tasks.ts')> => import('./commands/tasks.ts');
+  verb(tasks, 'list', "list a set's tasks, or count those of each set; exits with 1 if the result is incomplete")
+    .alias('ls')
+    .argument('[set]')
+    .option(
+      '--failing',
+      'list only the tasks that are failing, have stalled or run nowhere; without a set, in all sets',
+    )
+    .option('--search <text>', 'list only the keys that contain this text')
+    .option('--after <key>', 'start after this key')
+    .option('--limit <n>', 'print at most this many tasks of a set (default: 1000)', parseCount)
+    .action(async (set: string | undefined, flags: TaskListFlags, command) => {
+      await (await load()).listTasks(set, flags, globals(command));
+    });
+  verb(tasks, 'show', "print a task's node, shard, status, last error, config and state")
+    .arguments('<set> <key>')
+    .action(async (set: string, key: string, _flags, command) => {
+      await (await load()).showTask({ set, key }, globals(command));
+    });
+  for (const [name, operands, description] of [
+    ['restart', '<set> <key>', "abort a task's run, and start the next one without a delay"],
+    ['pause', '<set> [key]', 'stop a task, or without a key the whole set, until it is resumed'],
+    ['resume', '<set> [key]', 'end the pause of a task, or without a key that of the whole set'],
+  ] as const)
+    verb(tasks, name, description)
+      .arguments(operands)
+      .action(async (set: string, key: string | undefined, _flags, command) => {
+        await (await load()).controlTask(name, set, key, globals(command));
+      });
+  verb(tasks, 'put', 'create a task in a stored set, or restart it with a new config')
+    .arguments('<set> <key>')
+    .argument('<config>', 'JSON, or - to read stdin')
+    .action(async (set: string, key: string, config: string, _flags, command) => {
+      await (await load()).putTask({ set, key }, config, globals(command));
+    });
+  verb(tasks, 'rm', 'delete a task of a stored set, with its config and state; exits with 1 if it does not exist')
+    .aliases(['del', 'delete'])
+    .arguments('<set> <key>')
+    .action(async (set: string, key: string, _flags, command) => {
+      await (await load()).deleteTask({ set, key }, globals(command));
     });
 }
 

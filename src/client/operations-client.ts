@@ -4,11 +4,17 @@ import type { ReadEventsResponse__Output } from '../gen/funk/v1/ReadEventsRespon
 import type { ReloadResponse__Output } from '../gen/funk/v1/ReloadResponse.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { SavedEntity__Output } from '../gen/funk/v1/SavedEntity.ts';
+import type { TaskChangeResponse__Output } from '../gen/funk/v1/TaskChangeResponse.ts';
+import type { TaskInfo__Output } from '../gen/funk/v1/TaskInfo.ts';
+import type { TaskSetsResponse__Output } from '../gen/funk/v1/TaskSetsResponse.ts';
+import type { TasksResponse__Output } from '../gen/funk/v1/TasksResponse.ts';
+import { taskSetName } from '../api/task-store.ts';
 import type { TimingChange } from '../model/cluster/timing.ts';
-import { listOf, optional, text } from '../base/arguments.ts';
+import { booleanValue, type Check, kind, listOf, optional, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { pageByKey, readEntityPages } from '../api/entity-pages.ts';
 import type { EntityPage } from '../model/workloads/entity-requests.ts';
+import { TASK_LIST_MAX } from '../model/workloads/task-requests.ts';
 import { count, timingChange } from '../api/shared-checks.ts';
 import type { Protos } from '../api/management/protos.ts';
 import type { CallableMethod } from '../api/management/unary-call.ts';
@@ -51,6 +57,34 @@ export interface EntityFilter extends Omit<EntityAddress, 'key'> {
   readonly limit?: number;
 }
 
+export type TaskInfo = TaskInfo__Output;
+export type TaskList = TasksResponse__Output;
+export type TaskSetList = TaskSetsResponse__Output;
+export type TaskChange = TaskChangeResponse__Output;
+
+export interface TaskAddress {
+  /** The name under which the set was passed to `runTasks()`. */
+  readonly set: string;
+  /** The task's key, as text even in a numbered set. */
+  readonly key: string;
+}
+
+export interface TaskFilter extends Pick<TaskAddress, 'set'> {
+  /** Lists only the keys after this one. Default: none. */
+  readonly after?: string;
+  /** The maximum number of tasks. Default: all. */
+  readonly limit?: number;
+  /** Lists only the tasks that are failing, have stalled or run nowhere. Default: false. */
+  readonly onlyFailing?: boolean;
+  /** Lists only the keys that contain this text. Default: none. */
+  readonly search?: string;
+}
+
+/** An empty key would stand for the whole set. */
+const taskKey: Check = kind('text that is not empty', (key) => typeof key === 'string' && key !== '');
+const TASK = { task: optionFields({ set: taskSetName, key: taskKey }), options: CALL_OPTIONS };
+const TASK_OR_SET = { task: optionFields({ set: taskSetName, key: optional(taskKey) }), options: CALL_OPTIONS };
+const TASK_LIST = { after: optional(text), limit: optional(count), search: optional(text) };
 const ENTITY = { entity: optionFields({ service: optional(text), className: text, key: text }), options: CALL_OPTIONS };
 const ENTITY_LIST = { service: optional(text), limit: optional(count) };
 
@@ -81,6 +115,17 @@ export class OperationsClient {
         getEntity: ENTITY,
         deleteEntity: ENTITY,
         failingAlarms: { filter: optional(optionFields(ENTITY_LIST)), options: CALL_OPTIONS },
+        listTaskSets: { options: CALL_OPTIONS },
+        listTasks: {
+          filter: optionFields({ ...TASK_LIST, set: taskSetName, onlyFailing: optional(booleanValue) }),
+          options: CALL_OPTIONS,
+        },
+        getTask: TASK,
+        restartTask: TASK,
+        pauseTask: TASK_OR_SET,
+        resumeTask: TASK_OR_SET,
+        putTask: { task: TASK.task, configJson: text, options: CALL_OPTIONS },
+        deleteTask: TASK,
         reload: { node: optional(text), options: CALL_OPTIONS },
       },
       throwing: {},
@@ -166,6 +211,65 @@ export class OperationsClient {
       return { records: page.entities, next: page.nextKey };
     };
     return await readEntityPages(readPage, { limit: filter.limit || undefined });
+  }
+
+  /** Counts the tasks of each set. A set's counts are incomplete if its `missing` names a process. */
+  listTaskSets(options?: ManagementCallOptions): Promise<TaskSetList> {
+    return this.#call(this.#methods.ListTaskSets, {}, options);
+  }
+
+  /**
+   * Lists a set's tasks, ordered by key. The list is incomplete if `missing` names a process, and continues after
+   * `nextKey` unless that is empty. `timeoutMs` applies to each page of 1,000.
+   */
+  async listTasks(filter: TaskFilter, options?: ManagementCallOptions): Promise<TaskList> {
+    const all: TaskList = { tasks: [], missing: [], nextKey: filter.after ?? '' };
+    const wanted = filter.limit || Number.POSITIVE_INFINITY;
+    do {
+      const request = { ...filter, key: all.nextKey, limit: Math.min(TASK_LIST_MAX, wanted - all.tasks.length) };
+      const { tasks, missing, nextKey } = await this.#call(this.#methods.ListTasks, request, options);
+      all.tasks.push(...tasks);
+      all.missing.push(...missing.filter(({ nodeId }) => !all.missing.some((known) => known.nodeId === nodeId)));
+      all.nextKey = nextKey;
+    } while (all.nextKey !== '' && all.tasks.length < wanted);
+    return all;
+  }
+
+  /** Returns a task with its config and its state. Like the methods that change a task, it rejects if there is none. */
+  async getTask(task: TaskAddress, options?: ManagementCallOptions): Promise<TaskInfo & Pick<TaskList, 'missing'>> {
+    const { tasks, missing } = await this.#call(this.#methods.GetTask, task, options);
+    return { ...(tasks[0] as TaskInfo), missing };
+  }
+
+  /** Aborts a task's run, and starts the next one without a delay. Rejects if the task is paused or runs nowhere. */
+  restartTask(task: TaskAddress, options?: ManagementCallOptions): Promise<TaskChange> {
+    return this.#call(this.#methods.RestartTask, task, options);
+  }
+
+  /** Pauses a task, or without a key, the whole set. A pause outlasts moves and restarts. */
+  pauseTask(
+    task: Pick<TaskAddress, 'set'> & Partial<TaskAddress>,
+    options?: ManagementCallOptions,
+  ): Promise<TaskChange> {
+    return this.#call(this.#methods.PauseTask, task, options);
+  }
+
+  /** Ends the pause of a task, or without a key, that of the whole set. Neither ends the other. */
+  resumeTask(
+    task: Pick<TaskAddress, 'set'> & Partial<TaskAddress>,
+    options?: ManagementCallOptions,
+  ): Promise<TaskChange> {
+    return this.#call(this.#methods.ResumeTask, task, options);
+  }
+
+  /** Creates a task in a stored set, or restarts it with the new config. An equal config changes nothing. */
+  putTask(task: TaskAddress, configJson: string, options?: ManagementCallOptions): Promise<TaskChange> {
+    return this.#call(this.#methods.PutTask, { ...task, configJson }, options);
+  }
+
+  /** Stops a task of a stored set, and removes its config and its state. Resolves with false if it did not exist. */
+  async deleteTask(task: TaskAddress, options?: ManagementCallOptions): Promise<boolean> {
+    return (await this.#call(this.#methods.DeleteTask, task, options)).changed;
   }
 
   /** Returns the cluster events that this node has observed, oldest first. `more` is true if `limit` omits older ones. */

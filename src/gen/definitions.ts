@@ -2803,6 +2803,285 @@ export const DEFINITIONS: object = {
         "ListFailingAlarms": {
          "requestType": "EntitiesRequest",
          "responseType": "EntitiesResponse"
+        },
+        "ListTaskSets": {
+         "requestType": "TasksRequest",
+         "responseType": "TaskSetsResponse"
+        },
+        "ListTasks": {
+         "requestType": "TasksRequest",
+         "responseType": "TasksResponse"
+        },
+        "GetTask": {
+         "requestType": "TasksRequest",
+         "responseType": "TasksResponse"
+        },
+        "RestartTask": {
+         "requestType": "TasksRequest",
+         "responseType": "TaskChangeResponse"
+        },
+        "PauseTask": {
+         "requestType": "TasksRequest",
+         "responseType": "TaskChangeResponse"
+        },
+        "ResumeTask": {
+         "requestType": "TasksRequest",
+         "responseType": "TaskChangeResponse"
+        },
+        "PutTask": {
+         "requestType": "TasksRequest",
+         "responseType": "TaskChangeResponse"
+        },
+        "DeleteTask": {
+         "requestType": "TasksRequest",
+         "responseType": "TaskChangeResponse"
+        },
+        "ReadLocalTasks": {
+         "requestType": "LocalTasksRequest",
+         "responseType": "LocalTasksResponse"
+        }
+       }
+      },
+      "TasksRequest": {
+       "fields": {
+        "set": {
+         "type": "string",
+         "id": 1
+        },
+        "key": {
+         "type": "string",
+         "id": 2
+        },
+        "limit": {
+         "type": "uint32",
+         "id": 3
+        },
+        "onlyFailing": {
+         "type": "bool",
+         "id": 4
+        },
+        "search": {
+         "type": "string",
+         "id": 5
+        },
+        "configJson": {
+         "type": "string",
+         "id": 6
+        }
+       }
+      },
+      "TasksResponse": {
+       "fields": {
+        "tasks": {
+         "rule": "repeated",
+         "type": "TaskInfo",
+         "id": 1
+        },
+        "nextKey": {
+         "type": "string",
+         "id": 2
+        },
+        "missing": {
+         "rule": "repeated",
+         "type": "MissingProcess",
+         "id": 3
+        }
+       }
+      },
+      "MissingProcess": {
+       "fields": {
+        "nodeId": {
+         "type": "string",
+         "id": 1
+        },
+        "reason": {
+         "type": "string",
+         "id": 2
+        }
+       }
+      },
+      "TaskInfo": {
+       "fields": {
+        "key": {
+         "type": "string",
+         "id": 1
+        },
+        "status": {
+         "type": "string",
+         "id": 2
+        },
+        "nodeId": {
+         "type": "string",
+         "id": 3
+        },
+        "shard": {
+         "type": "int32",
+         "id": 4
+        },
+        "isFailing": {
+         "type": "bool",
+         "id": 5
+        },
+        "restarts": {
+         "type": "uint32",
+         "id": 6
+        },
+        "lastError": {
+         "type": "string",
+         "id": 7
+        },
+        "token": {
+         "type": "uint64",
+         "id": 8
+        },
+        "runningMs": {
+         "type": "uint64",
+         "id": 9
+        },
+        "configJson": {
+         "type": "string",
+         "id": 10
+        },
+        "stateJson": {
+         "type": "string",
+         "id": 11
+        }
+       }
+      },
+      "TaskSetsResponse": {
+       "fields": {
+        "sets": {
+         "rule": "repeated",
+         "type": "TaskSetSummary",
+         "id": 1
+        },
+        "hiddenSets": {
+         "type": "uint32",
+         "id": 2
+        }
+       }
+      },
+      "TaskSetSummary": {
+       "fields": {
+        "name": {
+         "type": "string",
+         "id": 1
+        },
+        "kind": {
+         "type": "string",
+         "id": 2
+        },
+        "processes": {
+         "type": "uint32",
+         "id": 3
+        },
+        "tasks": {
+         "type": "uint32",
+         "id": 4
+        },
+        "running": {
+         "type": "uint32",
+         "id": 5
+        },
+        "failing": {
+         "type": "uint32",
+         "id": 6
+        },
+        "paused": {
+         "type": "uint32",
+         "id": 7
+        },
+        "nowhere": {
+         "type": "uint32",
+         "id": 8
+        },
+        "unknown": {
+         "type": "uint32",
+         "id": 9
+        },
+        "isPaused": {
+         "type": "bool",
+         "id": 10
+        },
+        "missing": {
+         "rule": "repeated",
+         "type": "MissingProcess",
+         "id": 11
+        }
+       }
+      },
+      "TaskChangeResponse": {
+       "fields": {
+        "changed": {
+         "type": "bool",
+         "id": 1
+        },
+        "note": {
+         "type": "string",
+         "id": 2
+        }
+       }
+      },
+      "LocalTasksRequest": {
+       "fields": {
+        "sets": {
+         "rule": "repeated",
+         "type": "string",
+         "id": 1
+        },
+        "kind": {
+         "type": "string",
+         "id": 2
+        },
+        "query": {
+         "type": "TasksRequest",
+         "id": 3
+        }
+       }
+      },
+      "LocalTasksResponse": {
+       "fields": {
+        "pages": {
+         "rule": "repeated",
+         "type": "LocalTaskPage",
+         "id": 1
+        }
+       }
+      },
+      "LocalTaskPage": {
+       "fields": {
+        "isStarted": {
+         "type": "bool",
+         "id": 1
+        },
+        "rows": {
+         "rule": "repeated",
+         "type": "TaskInfo",
+         "id": 2
+        },
+        "more": {
+         "type": "bool",
+         "id": 3
+        },
+        "tasks": {
+         "type": "uint32",
+         "id": 4
+        },
+        "running": {
+         "type": "uint32",
+         "id": 5
+        },
+        "failing": {
+         "type": "uint32",
+         "id": 6
+        },
+        "paused": {
+         "type": "uint32",
+         "id": 7
+        },
+        "digest": {
+         "type": "uint32",
+         "id": 8
         }
        }
       },

@@ -512,6 +512,7 @@ export class LocalNode implements NodeRunner {
         probePeers: async () => await this.#health?.probe(),
         reload: this.#hooks.onReloadRequested,
         manageEntities: this.#hooks.manageEntities,
+        manageTasks: this.#hooks.manageTasks,
         attachApplication: this.#application?.attach,
         ...(this.#secured?.serverParts(loop) ?? plain),
       }),

@@ -50,7 +50,7 @@ export class CallServer implements Disposable {
 
   constructor(options: ManagementServerOptions, maps: MapHistory) {
     const { handle, logger, store, access = OPEN_ACCESS, identity, issuer, attachApplication } = options;
-    const { history, reload, manageEntities, probePeers, securing, reportFailure } = options;
+    const { history, reload, manageEntities, manageTasks, probePeers, securing, reportFailure } = options;
     const protos = loadProtos();
     const forwarder = new LeaderForwarder(handle, identity);
     const counts = this.#counts;
@@ -66,6 +66,7 @@ export class CallServer implements Disposable {
       identity,
       issuer,
       attachApplication,
+      manageTasks,
     };
     const context: HandlerContext = { ...parts, history, reload, manageEntities, probePeers, securing, reportFailure };
     const interceptors = [

@@ -15,6 +15,7 @@ import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import { callerOf as callerFrom } from '../../api/access/forwarded-caller.ts';
 import type { ManageEntities } from '../../api/entity-pages.ts';
+import type { ManageTasks } from '../../model/workloads/task-requests.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Securing } from '../../api/securing.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
@@ -63,6 +64,7 @@ export interface HandlerContext {
   readonly probePeers?: (() => Promise<void>) | undefined;
   readonly reload: Reload | undefined;
   readonly manageEntities?: ManageEntities | undefined;
+  readonly manageTasks?: ManageTasks | undefined;
   readonly securing: Securing | undefined;
   /** It is undefined if the node is embedded in an application. */
   readonly attachApplication?: AttachApplication | undefined;
@@ -304,7 +306,7 @@ function errorCodeIn(response: unknown): string | undefined {
 }
 
 /** The request fields that identify the subject of a command. None of them contains a secret. */
-const SUBJECT_FIELDS = ['nodeId', 'name', 'operation', 'holder', 'reason', 'user'] as const;
+const SUBJECT_FIELDS = ['nodeId', 'name', 'operation', 'holder', 'reason', 'user', 'set'] as const;
 
 /**
  * Records operator commands and their outcomes in the node's event history. Records a command. `problem` is the reason
@@ -323,7 +325,7 @@ function noteCommand(
     (value) => typeof value === 'string' && value !== '',
   );
   if (name === 'DeleteEntity') named.push(`of the class ${String(fields['className'])}`);
-  if (named[0] === 'list') return;
+  if (named[0] === 'list' && fields['set'] === undefined) return;
   const node = fields['nodeId'];
   const text = [methodToWords(name), ...new Set(named)].join(' ');
   history.note({

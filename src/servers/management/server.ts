@@ -5,6 +5,7 @@ import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 import type { ManageEntities } from '../../api/entity-pages.ts';
+import type { ManageTasks } from '../../model/workloads/task-requests.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import type { CallManagement, LocalResponse, LocalCall } from '../../api/local-calls.ts';
@@ -52,6 +53,7 @@ export interface ManagementServerOptions {
   readonly probePeers?: (() => Promise<void>) | undefined;
   readonly reload?: Reload | undefined;
   readonly manageEntities?: ManageEntities | undefined;
+  readonly manageTasks?: ManageTasks | undefined;
   readonly securing?: Securing | undefined;
   readonly attachApplication?: AttachApplication | undefined;
 }

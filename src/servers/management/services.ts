@@ -21,6 +21,7 @@ import * as operations from './handlers/operations.ts';
 import { own } from './handlers/own.ts';
 import * as shards from './handlers/shards.ts';
 import * as status from './handlers/status.ts';
+import * as tasks from './handlers/tasks.ts';
 import * as tokens from './handlers/tokens.ts';
 import * as users from './handlers/users.ts';
 import { watch } from './handlers/watch.ts';
@@ -83,7 +84,7 @@ export function createHandlers({ streams, watches, exchanges, attachments }: Str
     },
     'funk.v1.Kv': { ...kv, delete: kv.deleteKeys, exchange: { create: (context) => exchange(context, exchanges) } },
     'funk.v1.Security': { ...certificates, ...tokens, ...users },
-    'funk.v1.Operations': operations,
+    'funk.v1.Operations': { ...operations, ...tasks },
     'funk.v1.Ownership': { own: { create: (context) => own(context, attachments) } },
   };
   // Look up only the declared methods, because the modules also export helpers.

@@ -43,7 +43,7 @@ export function ActionCell({ action }: { readonly action: Action | undefined }):
 }
 
 type Progress =
-  | { readonly kind: 'confirming' | 'working' | 'done' }
+  | { readonly kind: 'confirming' | 'working' | 'done'; readonly note?: string }
   | { readonly kind: 'failed'; readonly problem: string };
 
 /**
@@ -68,15 +68,15 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
     // Move the focus, because the pressed button is about to disappear.
     closer.current?.focus();
     setProgress({ kind: 'working' });
-    const call = callNode<{ readonly succeeded?: boolean }>(action.method, action.request);
+    const call = callNode<{ readonly succeeded?: boolean; readonly note?: string }>(action.method, action.request);
     call
       .finally(() => store.notePerformed())
       .then(
-        ({ succeeded }) =>
+        ({ succeeded, note = '' }) =>
           setProgress(
             succeeded === false && action.unlessSucceeded !== undefined
               ? { kind: 'failed', problem: action.unlessSucceeded }
-              : { kind: 'done' },
+              : { kind: 'done', note },
           ),
         (error: Error) => setProgress({ kind: 'failed', problem: error.message }),
       );
@@ -103,7 +103,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
       )}
       <p role="status" class={progress.kind}>
         {progress.kind === 'working' && 'In progress…'}
-        {progress.kind === 'done' && 'Done.'}
+        {progress.kind === 'done' && (progress.note ? `Done, but ${progress.note}.` : 'Done.')}
         {progress.kind === 'failed' && `The action failed: ${progress.problem}`}
       </p>
       <div class="buttons">

@@ -17,12 +17,14 @@ import { RoutingView } from './routing.tsx';
 import { SecurityView } from './security.tsx';
 import { ServicesView } from './services.tsx';
 import { PageStore } from './store.ts';
+import { TasksView } from './tasks.tsx';
 
 const VIEWS: readonly (readonly [view: string, title: string])[] = [
   ['', 'Overview'],
   ['members', 'Members'],
   ['shards', 'Shards'],
   ['services', 'Services'],
+  ['tasks', 'Tasks'],
   ['keys', 'Keys'],
   ['locks', 'Locks'],
   ['routing', 'Routing'],
@@ -74,6 +76,8 @@ function View({ view }: { readonly view: string }): JSX.Element {
       return <PlacementView />;
     case 'services':
       return <ServicesView />;
+    case 'tasks':
+      return <TasksView />;
     case 'keys':
       return <KeysView />;
     case 'locks':

@@ -1,0 +1,20 @@
+// Original file: proto/funk/v1/operations.proto
+
+
+export interface TasksRequest {
+  'set'?: (string);
+  'key'?: (string);
+  'limit'?: (number);
+  'onlyFailing'?: (boolean);
+  'search'?: (string);
+  'configJson'?: (string);
+}
+
+export interface TasksRequest__Output {
+  'set': (string);
+  'key': (string);
+  'limit': (number);
+  'onlyFailing': (boolean);
+  'search': (string);
+  'configJson': (string);
+}

@@ -1,0 +1,28 @@
+/** The actions of the console's Tasks view. */
+import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
+import type { Action } from './actions.ts';
+
+const ACTIONS = {
+  Restart: ['restart', 'RestartTask', 'Aborts the run of {task}, and starts the next one without a delay.'],
+  Pause: ['pause', 'PauseTask', 'Stops {task} until you resume it, even across moves and restarts.'],
+  Resume: ['resume', 'ResumeTask', 'Ends the pause of {task}.'],
+  Save: ['put', 'PutTask', 'Restarts {task} with this config and its old state, unless the config is unchanged.'],
+  Delete: ['rm', 'DeleteTask', 'Stops {task}, and permanently removes its config and its state.'],
+} as const;
+
+/** Without a key, the action applies to the whole set. */
+export function taskAction(name: keyof typeof ACTIONS, set: string, key?: string, configJson?: string): Action {
+  const [verb, method, text] = ACTIONS[name];
+  const words = [set, key ?? [], configJson ?? []].flat();
+  const firstDash = words.findIndex((word) => word.startsWith('-'));
+  const operands = words.map((word, at) => (at === firstDash ? shellOperand(word) : shellWord(word)));
+  return {
+    name: key === undefined ? `${name} set` : name,
+    permission: 'operate',
+    text: text.replace('{task}', () => (key === undefined ? `the whole set ${set}` : `the task ${key} of ${set}`)),
+    command: `funkctl tasks ${verb} ${operands.join(' ')}`,
+    method: `funk.v1.Operations/${method}`,
+    request: { set, key, configJson },
+    ...(name === 'Delete' && { typed: set }),
+  };
+}

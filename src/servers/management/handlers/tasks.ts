@@ -1,0 +1,215 @@
+/**
+ * Implements the funk.v1 methods for tasks. No error quotes a key or a config, because the event history records the
+ * errors of commands, and is shown to users who may not read those.
+ */
+import { decide, needsChecks } from '../../../api/access/access-control.ts';
+import { toAccessError } from '../../../api/access/access-errors.ts';
+import { RefusedError } from '../../../api/handle-errors.ts';
+import { under } from '../../../api/recipe-survey.ts';
+import * as store from '../../../api/task-store.ts';
+import { countStoredTasks, findDeclarations, findSetsInStore } from '../../../api/task-survey.ts';
+import { decodeValue, EncodingError, encodeValue } from '../../../api/value-codec.ts';
+import { InvalidArgumentError, oneOf } from '../../../base/arguments.ts';
+import type { LocalTasksRequest__Output } from '../../../gen/funk/v1/LocalTasksRequest.ts';
+import type { LocalTasksResponse } from '../../../gen/funk/v1/LocalTasksResponse.ts';
+import type { TaskChangeResponse } from '../../../gen/funk/v1/TaskChangeResponse.ts';
+import type { TaskInfo__Output } from '../../../gen/funk/v1/TaskInfo.ts';
+import type { TaskSetsResponse } from '../../../gen/funk/v1/TaskSetsResponse.ts';
+import type { TasksRequest__Output } from '../../../gen/funk/v1/TasksRequest.ts';
+import type { TasksResponse } from '../../../gen/funk/v1/TasksResponse.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import type { Refusal } from '../../../model/security/access.ts';
+import { TASK_SETS_MAX } from '../../../model/workloads/task-sets.ts';
+import type { HandlerContext, UnaryCall, UnaryHandler } from '../rpc.ts';
+import {
+  callApplication,
+  PROCESS_TIMEOUT_MS,
+  type QueryKind,
+  readOwnPages,
+  readProcesses,
+} from '../tasks/process-pages.ts';
+import { kvOf, rangeOf, SetReader } from '../tasks/set-reader.ts';
+
+type Call = UnaryCall<TasksRequest__Output>;
+type Handler<Response> = UnaryHandler<TasksRequest__Output, Response>;
+
+export const listTaskSets: Handler<TaskSetsResponse> = async (context, call) => {
+  const declared = findDeclarations(context.handle.view());
+  const read = rangeOf(context.handle);
+  const readers: SetReader[] = [];
+  let hiddenSets = 0;
+  for (const set of [...new Set([...declared.keys(), ...(await findSetsInStore(read))])].sort()) {
+    if (!declared.has(set) && (await countStoredTasks(read, set)).tasks === 0) continue;
+    if ((await findRefusal(context, call, set, 'readKeys')) !== undefined) hiddenSets += 1;
+    else readers.push(new SetReader(context, call, set, declared.get(set)));
+  }
+  const setsByNode = new Map<string, string[]>();
+  for (const { set, nodes } of readers)
+    for (const node of nodes) setsByNode.set(node, [...(setsByNode.get(node) ?? []), set]);
+  const results = await readProcesses(context, call, setsByNode, { kind: 'count', query: {} });
+  const sets = [];
+  for (const reader of readers) {
+    const pages = reader.nodes.flatMap((node) => {
+      const result = results.get(node);
+      return reader.accept(
+        node,
+        typeof result === 'object' ? result[setsByNode.get(node)?.indexOf(reader.set) ?? -1] : result,
+      );
+    });
+    sets.push(await reader.summarize(pages));
+  }
+  return { sets, hiddenSets };
+};
+
+export const listTasks: Handler<TasksResponse> = async (context, call) => {
+  const reader = await openSet(context, call, 'ListTasks', 'readKeys');
+  await requireSet(context, reader);
+  if (reader.kind === 'numbered' && !/^(0|[1-9]\d*)?$/.test(call.request.key))
+    throw new InvalidArgumentError(`the tasks of ${reader.set} are numbered, so a list can start only after a number`);
+  return { ...(await reader.list(call.request)), missing: reader.missing };
+};
+
+export const getTask: Handler<TasksResponse> = async (context, call) => {
+  const reader = await openSet(context, call, 'GetTask', 'readKeys');
+  const task = await requireTask(context, reader, call.request.key);
+  const [configJson = '', stateJson = ''] = await Promise.all(
+    ['config', 'state'].map((part) => reader.readStore(`${part}/${task.key}`)),
+  );
+  return { tasks: [{ ...task, configJson, stateJson }], missing: reader.missing };
+};
+
+export const restartTask: Handler<TaskChangeResponse> = async (context, call) => {
+  const { handle, forwarder, protos } = context;
+  const reader = await openSet(context, call, 'RestartTask', 'writeKeys');
+  const { set, key } = call.request;
+  const { nodeId = handle.view().id, status } = call.hops > 0 ? {} : await requireTask(context, reader, key);
+  if (status === 'paused') throw new RefusedError('the task is paused: resume it instead');
+  if (nodeId === '') throw new RefusedError(`no process runs the task${describeMissing(reader)}`);
+  const to = { node: nodeId as NodeId, boundMs: PROCESS_TIMEOUT_MS };
+  if (nodeId !== handle.view().id)
+    return await forwarder.forwardTo(call, to, protos.operations.RestartTask, call.request);
+  const [row] = (await callApplication(context, set, { kind: 'restart', key }))?.rows ?? [];
+  if (row === undefined || row.status === 'elsewhere' || row.status === 'paused')
+    throw new RefusedError('the task has just stopped or moved, so it was not restarted');
+  return { changed: true };
+};
+
+export const pauseTask: Handler<TaskChangeResponse> = (context, call) => changePause(context, call, true);
+export const resumeTask: Handler<TaskChangeResponse> = (context, call) => changePause(context, call, false);
+
+async function changePause(context: HandlerContext, call: Call, isPaused: boolean): Promise<TaskChangeResponse> {
+  const reader = await openSet(context, call, isPaused ? 'PauseTask' : 'ResumeTask', 'writeKeys');
+  const key = call.request.key || undefined;
+  const wasPaused = (await reader.readStore(key === undefined ? 'paused' : `paused/${key}`)) !== undefined;
+  // A pause can be ended even if its task no longer exists.
+  if (!wasPaused) await (key === undefined ? requireSet(context, reader) : requireTask(context, reader, key));
+  await store.pauseTask(kvOf(context.handle), reader.set, key, isPaused);
+  return { changed: wasPaused !== isPaused, note: isPaused ? '' : await explainIdle(reader, key) };
+}
+
+export const putTask: Handler<TaskChangeResponse> = async (context, call) => {
+  const reader = await openSet(context, call, 'PutTask', 'writeKeys');
+  const { key, configJson } = call.request;
+  const changed = await openStore(context, reader).put(key, parseConfig(configJson));
+  return { changed, note: await explainIdle(reader, key) };
+};
+
+export const deleteTask: Handler<TaskChangeResponse> = async (context, call) => {
+  const reader = await openSet(context, call, 'DeleteTask', 'writeKeys');
+  await requireSet(context, reader);
+  return { changed: await openStore(context, reader).delete(call.request.key) };
+};
+
+export const readLocalTasks: UnaryHandler<LocalTasksRequest__Output, LocalTasksResponse> = async (context, call) => {
+  const { sets, kind, query } = call.request;
+  oneOf('count', 'list', 'show')(kind, 'kind');
+  if (sets.length > (kind === 'count' ? TASK_SETS_MAX : 1))
+    throw new InvalidArgumentError('the request has too many sets');
+  for (const set of sets) await authorize(context, call, set, 'ReadLocalTasks', 'readKeys');
+  return { pages: await readOwnPages(context, sets, kind as QueryKind, query ?? {}) };
+};
+
+type Access = 'readKeys' | 'writeKeys';
+
+async function findRefusal(
+  { access }: HandlerContext,
+  { caller }: UnaryCall<unknown>,
+  set: string,
+  kind: Access,
+): Promise<Refusal | undefined> {
+  const { key, rangeEnd } = under(store.taskPrefix(set));
+  return needsChecks(access, caller) ? await decide(access, caller, [{ kind, range: { key, rangeEnd } }]) : undefined;
+}
+
+async function authorize(
+  context: HandlerContext,
+  call: UnaryCall<unknown>,
+  set: string,
+  method: string,
+  kind: Access,
+): Promise<void> {
+  store.taskSetName(set, 'set');
+  const refusal = await findRefusal(context, call, set, kind);
+  if (refusal === undefined) return;
+  context.access.record(call.caller, `funk.v1.Operations/${method}`, refusal);
+  throw toAccessError(refusal);
+}
+
+async function openSet(context: HandlerContext, call: Call, method: string, kind: Access): Promise<SetReader> {
+  const { set } = call.request;
+  await authorize(context, call, set, method, kind);
+  return new SetReader(context, call, set, findDeclarations(context.handle.view()).get(set));
+}
+
+async function requireSet({ handle }: HandlerContext, { set, processes }: SetReader): Promise<void> {
+  if (processes === 0 && (await countStoredTasks(rangeOf(handle), set)).tasks === 0)
+    throw new RefusedError(`no live process declares a task set named ${set}, and the store has no tasks for it`);
+}
+
+async function requireTask(context: HandlerContext, reader: SetReader, key: string): Promise<TaskInfo__Output> {
+  await requireSet(context, reader);
+  const task = await reader.show(key);
+  if (task === undefined)
+    throw new RefusedError(`no task with this key was found in ${reader.set}${describeMissing(reader)}`);
+  return task;
+}
+
+function describeMissing({ missing: [first] }: SetReader): string {
+  return first === undefined ? '' : `, as far as is known without node ${first.nodeId} (${first.reason})`;
+}
+
+function openStore({ handle }: HandlerContext, { set, kind }: SetReader): store.TaskStore {
+  if (kind === 'stored') return store.openTaskStore(kvOf(handle), set);
+  throw new RefusedError(
+    `${set} is not a stored set: its ${kind === 'list' ? 'keys come' : 'count comes'} from the application`,
+  );
+}
+
+async function explainIdle(reader: SetReader, key: string | undefined): Promise<string> {
+  if (reader.processes === 0) return `no live process declares the set ${reader.set}, so its tasks do not run yet`;
+  if (key === undefined) return '';
+  if ((await reader.readStore('paused')) !== undefined) return `the whole set ${reader.set} is paused`;
+  return (await reader.readStore(`paused/${key}`)) === undefined ? '' : 'the task is paused';
+}
+
+/** Accepts what `GetTask` returns, so that an edit keeps a `Date` or a `Map`. */
+function parseConfig(json: string): unknown {
+  const tooLarge = new InvalidArgumentError(
+    `the config is larger than the limit of ${store.TASK_VALUE_BYTES_MAX} bytes`,
+  );
+  if (Buffer.byteLength(json) > store.TASK_JSON_BYTES_MAX) throw tooLarge;
+  let config: unknown;
+  try {
+    config = decodeValue(JSON.stringify(JSON.parse(json)));
+    encodeValue(config, 'config', store.TASK_VALUE_BYTES_MAX);
+  } catch (error) {
+    if (error instanceof EncodingError && error.reason === 'size') throw tooLarge;
+    throw new InvalidArgumentError(
+      'the config must be JSON, such as {"url":"https://example.com"} or "text", and not deeply nested',
+    );
+  }
+  const numbers = json.replace(/"(?:[^"\\]|\\.)*"/g, '').match(/\d[\d.e+-]*/gi) ?? [];
+  if (numbers.some((text) => !Number.isFinite(Number(text)) || (/^\d+$/.test(text) && String(Number(text)) !== text)))
+    throw new InvalidArgumentError('the config has a number that JavaScript cannot represent: put it in quotes');
+  return config;
+}
