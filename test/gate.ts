@@ -8,6 +8,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'sim/fixed-seeds',
   'core/sharding/outcome',
   'tasks/placement',
+  'tasks/stored-tasks',
   'core/sharding/placement/tasks',
   'node/contract',
   'core/cluster/identity/two-clusters',

@@ -1,4 +1,7 @@
-/** Follows a set's configs and pauses in the store. After the first read, a change costs the same in a set of any size. */
+/**
+ * Follows a set's configs and pauses in this node's copy of the store, which has every change that precedes the node's
+ * shard map. After the first read, a change costs the same in a set of any size.
+ */
 import { sleep } from '../api/abortable.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { TASK_PAGE_KEYS, type TaskKv, taskPrefix } from '../api/task-store.ts';
@@ -8,7 +11,7 @@ import { compareBytes, utf8 } from '../base/bytes.ts';
 import type { KeyValue, KvEvent, Revision } from '../model/kv/kv.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 
-const RETRY_MS = 50;
+const RETRY_MS = 10;
 const RETRY_MS_MAX = 2_000;
 /** While the values are as small as they usually are, a page has this many keys. */
 const SMALL_PAGE_KEYS = 2_000;
@@ -52,9 +55,11 @@ export class StoredRecords {
   /** Resolves when the signal is aborted. */
   async follow(handle: NodeHandle, kv: TaskKv, signal: AbortSignal): Promise<void> {
     for (let failures = 0; !signal.aborted; failures++) {
+      const startedAt = handle.now();
       try {
         await this.#watch(handle, kv, signal);
-        failures = 0;
+        // On a node that has been removed, every watch ends at once.
+        if (handle.now() - startedAt > RETRY_MS_MAX) failures = 0;
       } catch (error) {
         if (signal.aborted || (error as { readonly code?: unknown }).code === 'FUNK_STOPPED') return;
         this.#listener.onProblem(errorMessage(error));
@@ -91,7 +96,7 @@ export class StoredRecords {
     try {
       const found: KeyValue[][] = [];
       for (let from = key, limit = TASK_PAGE_KEYS, more = true; more; ) {
-        const page = await kv.range({ key: from, end: rangeEnd }, { limit, signal });
+        const page = await kv.range({ key: from, end: rangeEnd }, { limit, signal, consistency: 'stale' });
         const last = page.more ? page.kvs.at(-1)?.key : undefined;
         const largest = page.kvs.reduce((most, { value }) => Math.max(most, value.length), 1);
         found.push([...page.kvs]);

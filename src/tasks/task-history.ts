@@ -29,6 +29,8 @@ export class TaskHistory {
   /** It is set while the task waits for its restart. */
   timer: Timer | undefined;
   #failures = 0;
+  /** The run that was recorded last. One that has stalled may not have returned yet. */
+  #recorded: RunTimes | undefined;
 
   constructor({ ownership, config }: Pick<TaskHistory, 'ownership' | 'config'>) {
     this.ownership = ownership;
@@ -37,7 +39,7 @@ export class TaskHistory {
 
   /** Returns the number of consecutive failures, or 0 if the current run shows that the task has recovered. */
   failuresAt(now: number, run: RunTimes | undefined): number {
-    if (run === undefined) return this.#failures;
+    if (run === undefined || run === this.#recorded) return this.#failures;
     // A task that has hung also lasts long when it hangs again.
     const workedUntil = this.lastEnd === 'stalled' ? run.progressAt : now;
     return workedUntil - run.startedAt >= STABLE_MS ? 0 : this.#failures;
@@ -48,6 +50,7 @@ export class TaskHistory {
     const earlier = workedUntil - run.startedAt >= STABLE_MS ? 0 : this.#failures;
     this.#failures = end.kind === 'returned' ? 0 : earlier + 1;
     this.lastEnd = end.kind;
+    this.#recorded = run;
     if (end.kind !== 'returned') this.lastError = errorMessage(end.error).slice(0, ERROR_LENGTH_MAX);
   }
 

@@ -48,6 +48,7 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
   #problems: ReturnType<typeof countProblems> = { failing: 0, stalled: 0 };
   #digest: string | undefined;
   #storeProblem: string | undefined;
+  #isFollowing = false;
   #isFinishing = false;
   /** The number of shards and of task ranges for which the need for more shards was last checked. */
   #checkedSizes = '';
@@ -82,29 +83,36 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
   /** A set with the same name is replaced, as after a hot reload. Its tasks return before the new ones start. */
   start(keys: ReadonlySet<number | string>): void {
     const host = this.#host;
-    const { name, kv, stallAfterMs } = this.#definition;
+    const { name } = this.#definition;
     this.#replaced = host.taskSets.get(name);
     host.taskSets.set(name, this);
     host.parts.add(this);
     this.runner.setKeys(keys);
-    const replacing = this.#replaced?.stop();
-    const follow = async (): Promise<void> => {
-      await replacing;
+    void this.#replaced?.stop().then(() => {
       this.#replaced = undefined;
-      const handle = host.handle();
-      if (handle === undefined || handle.view().kind === 'non-member') return;
-      if (stallAfterMs !== undefined) this.#checkStallsAfter(stallAfterMs, timersOf(handle).now());
-      await this.#records.follow(handle, kv, this.#stopped.signal);
-    };
+      this.#follow();
+    });
     host.whenStarted(() => {
       this.#publishSets();
       this.#reportSoon();
-      void follow();
+      this.#follow();
     });
+  }
+
+  /** Starts to read the records once the node has the cluster's state, which is before it is given any shards. */
+  #follow(): void {
+    const { kv, stallAfterMs } = this.#definition;
+    const handle = this.#host.handle();
+    const mustWait = handle === undefined || this.#host.ownerships()?.map === undefined || this.#replaced !== undefined;
+    if (mustWait || this.#isFollowing) return;
+    this.#isFollowing = true;
+    if (stallAfterMs !== undefined) this.#checkStallsAfter(stallAfterMs, timersOf(handle).now());
+    void Promise.resolve().then(() => this.#records.follow(handle, kv, this.#stopped.signal));
   }
 
   onOwnershipChange(): void {
     this.#replaced?.onOwnershipChange();
+    this.#follow();
     this.runner.updateSoon();
   }
 

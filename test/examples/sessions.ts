@@ -64,6 +64,10 @@ const RECOVERY = 'docs/guides/recovery.md';
 const SECURITY = 'docs/guides/security.md';
 const SERVERS = 'docs/guides/servers.md';
 const TASKS = 'docs/guides/tasks.md';
+/** Serves and publishes an application's own metrics, as that guide describes. */
+const APPLICATION_METRICS = `const server = (await import('node:http')).createServer((_request, response) =>
+  response.writeHead(200, { 'content-type': 'text/plain; version=0.0.4' }).end('shop_connections 1\\n'));
+server.listen({ port: 0, exclusive: true }, () => node.setEndpoint('app', { port: server.address().port }));`;
 const TOUR = 'docs/guides/tour.md';
 const DATA = 'var/lib/funknode/data';
 const TO_N1 = { '127.0.0.1': '10.0.0.1' };
@@ -375,19 +379,23 @@ export const SESSIONS: readonly Session[] = [
     ],
   },
   {
-    name: 'adding a tenant',
+    name: 'the monitor with stored tasks',
     nodes: 0,
     only: { security: 'plain', placement: 'remote', because: 'the program creates its own cluster' },
     steps: [
-      { page: TASKS, block: "'tenants'", saveAs: 'tenants.mjs' },
       {
         page: TASKS,
-        block: 'kv put',
-        before: `echo 'exec node tenants.mjs' >tenants.command
-          background start tenants
-          ${awaitOutput('curl -s "127.0.0.1:7950/sd?endpoint=app"', 'targets')}
+        block: "'stored'",
+        replace: { 'await node.start();': `await node.start();\n${APPLICATION_METRICS}` },
+        saveAs: 'monitor.mjs',
+      },
+      {
+        page: TASKS,
+        block: 'tasks put',
+        before: `echo 'exec node monitor.mjs' >monitor.command
+          background start monitor
           ${awaitOutput('curl -s 127.0.0.1:7950/readyz', '"ready":true')}`,
-        after: "background await tenants 'connected to acme'",
+        after: "background await monitor 'acme is up'",
       },
       {
         page: TASKS,
@@ -396,17 +404,17 @@ export const SESSIONS: readonly Session[] = [
         after: `echo 'exec prometheus --config.file prometheus.yml --storage.tsdb.path tsdb' >prometheus.command
           background start prometheus
           ${awaitOutput('promtool query instant http://127.0.0.1:9090 shop_connections', 'cluster="shop".*=> 1 ')}
-          background stop tenants`,
+          background stop monitor`,
       },
       {
-        // A lone non-voter never has a quorum, so the signal arrives while the program waits for the tenants.
+        // A lone non-voter never has a quorum, so the signal arrives while the program waits for its node.
         page: TASKS,
-        block: "'tenants'",
+        block: "'stored'",
         replace: { 'zeroconf: true': "zeroconf: true, role: 'non-voter'" },
-        saveAs: 'tenants.mjs',
-        after: `background start tenants
-          ${awaitOutput('curl -s "127.0.0.1:7950/sd?endpoint=app"', 'targets')}
-          background stop tenants`,
+        saveAs: 'monitor.mjs',
+        after: `background start monitor
+          ${awaitOutput('curl -s 127.0.0.1:7950/readyz', '"ready":false')}
+          background stop monitor`,
       },
     ],
   },

@@ -334,7 +334,7 @@ describe('stopping', () => {
     assert.deepEqual([first.places().size, second.places().size], [0, 3]);
     assert.equal(node.members[0]?.tags.get('fn.tasks'), 'second:3');
     runTasks(node, 'first', ['again'], first.task(node.id));
-    await sleep(0);
+    await cluster.advance(100);
     assert.deepEqual([...first.places().keys()], ['again']);
   });
 });

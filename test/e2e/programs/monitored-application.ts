@@ -1,7 +1,7 @@
 /**
  * An application that embeds a node without a logger. Its arguments are the package's directory, the node's options as
  * JSON, and `entities` if it hosts entities. After SIGUSR2, it sends requests through a router for a service that no
- * node serves. After SIGHUP, it has a task set.
+ * node serves. After SIGHUP, it has a colocated task set.
  */
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
@@ -28,6 +28,9 @@ process.once('SIGUSR2', () => {
   );
   setInterval(() => void handle(new Request(`http://any/${Date.now()}`)).catch(() => undefined), 250);
 });
-process.once('SIGHUP', () => void runTasks(node, 'relay', 32, ({ signal }) => once(signal, 'abort')));
+process.once(
+  'SIGHUP',
+  () => void runTasks(node, 'relay', 32, ({ signal }) => once(signal, 'abort'), { colocate: true }),
+);
 process.once('SIGTERM', () => void node.stop().then(() => process.exit()));
 await node.start();

@@ -11,7 +11,6 @@ import { ROOT } from '../../../tools/source-tree.ts';
 import type { TaskEvent, TaskPlan } from '../../programs/task-sets.ts';
 
 export const BUILD: Build = openBuild(process.env['FUNKNODE_PACKAGE'] ?? ROOT);
-const PROGRAM = fileURLToPath(new URL('../../programs/task-sets.js', import.meta.url));
 export const NAMES: readonly string[] = Array.from({ length: 60 }, (_, at) => `site-${at}`);
 const WAIT_MS = 90_000;
 
@@ -26,11 +25,13 @@ export class TaskDeployment {
   leader = '';
   readonly #test: TestContext;
   readonly #options: object;
+  readonly #program: string;
   readonly #directory: string = tempDir('task-placement');
   readonly #env: NodeJS.ProcessEnv = { ...process.env, XDG_CONFIG_HOME: this.#directory, FUNKNODE_TESTS: undefined };
   readonly #nodes: Map<number, Started> = new Map();
 
-  constructor(test: TestContext, options: object = {}) {
+  constructor(test: TestContext, options: object = {}, program = 'task-sets') {
+    this.#program = fileURLToPath(new URL(`../../programs/${program}.js`, import.meta.url));
     this.#test = test;
     this.#options = options;
   }
@@ -41,7 +42,7 @@ export class TaskDeployment {
     const own = { clusterName: 'shop', nodeId: `n${node}`, dataDir: join(this.#directory, `n${node}`) };
     const joining = 'etcdEndpoints' in this.#options ? {} : peers.length > 0 ? { join: peers } : { bootstrap: true };
     const options = { ...own, interface: '127.0.0.1', ...joining, ...this.#options, ...more };
-    const args = [PROGRAM, build.root, JSON.stringify(options), JSON.stringify(plan)];
+    const args = [this.#program, build.root, JSON.stringify(options), JSON.stringify(plan)];
     const child = new SpawnedProcess(process.execPath, args, { name: own.nodeId, env: this.#env });
     this.#test.after(() => child[Symbol.asyncDispose]());
     child.onLine((line) => {
@@ -51,6 +52,10 @@ export class TaskDeployment {
     const find = (): RegExpExecArray | undefined => /^started (\S+) (\S+)\n/m.exec(child.out) ?? undefined;
     const [, gossip = '', management = ''] = await child.waitUntil('the start', find, WAIT_MS);
     this.#nodes.set(node, { process: child, gossip, management });
+  }
+
+  signal(node: number, signal: NodeJS.Signals): void {
+    this.#nodes.get(node)?.process.signal(signal);
   }
 
   async end(node: number, signal: NodeJS.Signals): Promise<number | null> {
