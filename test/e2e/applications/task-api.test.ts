@@ -1,0 +1,104 @@
+/** Tests the management methods for tasks through the client, with two real processes. */
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { connectManagement, type TaskInfo } from '../../../src/client.ts';
+import { until } from '../../support/until.ts';
+import { OperatedCluster } from './support/operated-cluster.ts';
+
+const names = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, at) => `k${from + at}`);
+
+it('lists, shows and changes tasks in any process', async () => {
+  await using cluster = new OperatedCluster(false);
+  const { management } = await cluster.start('n1', { checks: 20, others: { relay: 12, feeds: names(0, 1_500) } });
+  await cluster.start('n2', { checks: 0, others: { relay: 12, feeds: names(300, 1_800) } });
+  using client = await connectManagement(management);
+  const { operations } = client;
+  const keysOf = ({ tasks }: { readonly tasks: readonly TaskInfo[] }): string[] => tasks.map(({ key }) => key);
+  const whenTask = (task: { set: string; key: string }, matches: (found: TaskInfo) => boolean): Promise<void> =>
+    until(task.key, async () => {
+      const found = await operations.getTask(task).catch(() => undefined);
+      return (found !== undefined && matches(found)) || JSON.stringify(found ?? null);
+    });
+  await until('both processes run all sets', async () => {
+    const lists = await Promise.all(['checks', 'feeds', 'relay'].map((set) => operations.listTasks({ set })));
+    const isSpread = lists.every(({ tasks }) => tasks.some(({ nodeId }) => nodeId === 'n2'));
+    return isSpread && lists[2]?.tasks.filter(({ nodeId }) => nodeId === 'n2').length === 6;
+  });
+
+  // Pages of differing lists merge without gaps, and the keys that their owner lacks run nowhere.
+  const feeds = await operations.listTasks({ set: 'feeds' });
+  assert.deepEqual(keysOf(feeds), names(0, 1_800).sort());
+  const nowhere = feeds.tasks.filter(({ status }) => status === 'nowhere');
+  assert.ok(nowhere.length > 0 && nowhere.every(({ key }) => !names(300, 1_500).includes(key)));
+  assert.deepEqual((await operations.listTasks({ set: 'feeds', onlyFailing: true })).tasks, nowhere);
+  assert.deepEqual(
+    (await operations.listTaskSets()).sets.map((set) => [set.name, set.kind, set.tasks, set.running, set.nowhere]),
+    [
+      ['checks', 'stored', 20, 20, 0],
+      ['feeds', 'list', 1_800, 1_800 - nowhere.length, nowhere.length],
+      ['relay', 'numbered', 12, 12, 0],
+    ],
+  );
+  const page = await operations.listTasks({ set: 'relay', after: '8', limit: 2 });
+  assert.deepEqual([keysOf(page), page.nextKey], [['9', '10'], '10']);
+  assert.deepEqual(keysOf(await operations.listTasks({ set: 'relay', search: '1' })), ['1', '10', '11']);
+
+  const remote = {
+    set: 'relay',
+    key: (await operations.listTasks({ set: 'relay' })).tasks.find(({ nodeId }) => nodeId === 'n2')?.key ?? '',
+  };
+  await operations.restartTask(remote);
+  await whenTask(remote, ({ restarts, status }) => restarts === 1 && status === 'running');
+  assert.deepEqual(
+    [(await operations.pauseTask(remote)).changed, (await operations.pauseTask(remote)).changed],
+    [true, false],
+  );
+  await whenTask(remote, ({ status }) => status === 'paused');
+  await assert.rejects(operations.restartTask(remote), /the task is paused/);
+  await operations.pauseTask({ set: 'relay' });
+  assert.deepEqual(await operations.resumeTask(remote), { changed: true, note: 'the whole set relay is paused' });
+  await operations.resumeTask({ set: 'relay' });
+  await whenTask(remote, ({ status }) => status === 'running');
+
+  const acme = { set: 'checks', key: 'acme' };
+  const config = '{"saves":true,"since":{"$":"Date","v":5}}';
+  assert.deepEqual(await operations.putTask(acme, config), { changed: true, note: '' });
+  await whenTask(acme, ({ configJson, stateJson }) => configJson === config && stateJson === `{"seen":${config}}`);
+  assert.equal((await operations.putTask(acme, JSON.stringify(JSON.parse(config), null, 2))).changed, false);
+  await operations.putTask(acme, '{"throws":"no route"}');
+  await whenTask(acme, ({ lastError }) => lastError === 'no route');
+  assert.deepEqual(keysOf(await operations.listTasks({ set: 'checks', onlyFailing: true })), ['acme']);
+  assert.deepEqual([await operations.deleteTask(acme), await operations.deleteTask(acme)], [true, false]);
+
+  const later = { set: 'later', key: 'a' };
+  assert.match((await operations.putTask(later, '1')).note, /no live process declares the set later/);
+  await operations.putTask({ ...later, key: 'b' }, '2');
+  await operations.pauseTask(later);
+  assert.deepEqual(
+    (await operations.listTasks({ set: 'later' })).tasks.map(({ status }) => status),
+    ['paused', 'nowhere'],
+  );
+  const undeclared = (await operations.listTaskSets()).sets.find(({ name }) => name === 'later');
+  assert.deepEqual([undeclared?.processes, undeclared?.tasks, undeclared?.paused, undeclared?.nowhere], [0, 2, 1, 1]);
+
+  const secret = { set: 'checks', key: 'secret' };
+  for (const [call, reason] of [
+    [() => operations.pauseTask({ set: 'typo' }), /no live process declares a task set named typo/],
+    [() => operations.listTasks({ set: 'typo' }), /no live process declares a task set named typo/],
+    [() => operations.pauseTask({ set: 'relay', key: '' }), /key must be text that is not empty/],
+    [() => operations.pauseTask({ set: 'relay', key: '07' }), /no task with this key was found in relay/],
+    [() => operations.restartTask(secret), /no task with this key was found in checks/],
+    [() => operations.restartTask({ ...later, key: 'b' }), /no process runs the task/],
+    [() => operations.listTasks({ set: 'relay', after: 'x' }), /only after a number/],
+    [() => operations.putTask({ set: 'relay', key: '1' }, '{}'), /relay is not a stored set/],
+    [() => operations.deleteTask({ set: 'feeds', key: 'k1' }), /feeds is not a stored set/],
+    [() => operations.putTask(secret, '{secret}'), /the config must be JSON/],
+    [() => operations.putTask(secret, '{"id":12345678901234567891}'), /cannot represent/],
+    [() => operations.putTask(secret, JSON.stringify('x'.repeat(70_000))), /larger than the limit of 65536/],
+  ] as const)
+    await assert.rejects(call, reason);
+  const commands = (await operations.events({ kinds: ['command'] })).events.map(({ text }) => text);
+  assert.ok(commands.includes('pause task relay'));
+  assert.doesNotMatch(commands.join(), /secret|acme|no route/);
+});
