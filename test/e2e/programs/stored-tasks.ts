@@ -77,5 +77,6 @@ runTasks<Check, CheckState>(
 
 process.once('SIGTERM', () => void node.stop().then(() => process.exit()));
 await node.start();
+await node.ready();
 const addresses = ['serf', 'clusterfunk.management'].map((name) => node.view().endpoints.get(`ep.${name}`));
 print(`started ${addresses.map((address) => address && formatEndpoint(address)).join(' ')}`);
