@@ -26,7 +26,7 @@ function rowsOf(node: FunkNode, set: string, request?: TaskRequest): readonly Ta
   return (
     hostOf(node)
       .taskSets.get(set)
-      ?.manage(request ?? { kind: 'list', after: undefined, limit: 100 }).rows ?? []
+      ?.manage(request ?? { kind: 'list', after: undefined, limit: 100 })?.rows ?? []
   );
 }
 
