@@ -80,7 +80,7 @@ for (const isSecured of [false, true])
     const edits = (async (): Promise<void> => {
       for (let life = 1; editing.isOn; await sleep(40)) await edit(keys[Math.floor(random.next() * 60)] ?? '', life++);
     })();
-    t.after(() => void (editing.isOn = false));
+    t.after(() => Object.assign(editing, { isOn: false }));
 
     /** Waits until every partition and every frequent check has saved again. */
     const whenAllSave = async (): Promise<void> => {
