@@ -28,13 +28,21 @@ groups:
         expr: >-
           funknode:view_rank > 0 == on (job, namespace, cluster) group_left max by (job, namespace, cluster) (funknode:view_rank)
 
+      # How far each node's clock is ahead of Prometheus's.
+      - record: funknode:clock_offset_seconds
+        expr: >-
+          max by (job, namespace, instance) (funknode_node_time_seconds - timestamp(funknode_node_time_seconds)) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target))
+
       # The current problems of each cluster, including those that do not alert because another one explains them.
       - record: funknode:problem
         expr: >-
           group by (job, namespace, cluster, problem, severity, subject) (
           group by (job, namespace, instance, problem, severity, subject) (
           funknode_health_problem{scope="node"} or funknode_health_problem and on (job, namespace, instance) funknode:witness)
-          * on (job, namespace, instance) group_left (cluster) topk by (job, namespace, instance) (1, funknode:target))
+          * on (job, namespace, instance) group_left (cluster) topk by (job, namespace, instance) (1, funknode:target)
+          or label_replace(label_replace(label_replace(abs(funknode:clock_offset_seconds - on (job, namespace, cluster) group_left
+          quantile by (job, namespace, cluster) (0.5, funknode:clock_offset_seconds)) > 5,
+          "subject", "$1", "node", "(.*)"), "problem", "ClockSkew", "", ""), "severity", "warning", "", ""))
 
       # The problems that no other problem explains.
       - record: funknode:problem:unexplained
@@ -44,8 +52,8 @@ groups:
           unless (funknode:problem{problem="NextLossStopsCluster"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
           unless (funknode:problem{problem="NodeDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
           unless (funknode:problem{problem="NodeDown"} and on (job, namespace, cluster, subject) funknode:problem{problem="NodeFlapping"})
-          unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|NextLossStopsCluster"})
-          unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster, subject) funknode:problem{problem="NodeFlapping"})
+          unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
+          unless (funknode:problem{problem="MemberDown"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|NodeFlapping"})
           unless (funknode:problem{problem="VoterNotReplicating"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
           unless (funknode:problem{problem="VoterNotReplicating"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"PortUnreachable|DiskFull|DiskStalled|DiskSlow"})
           unless (funknode:problem{problem="Waiting"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|SeveralClusters|ApplicationsDown"})
@@ -57,7 +65,7 @@ groups:
           unless (funknode:problem{problem="OwnerWithoutEndpoint"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown"})
           unless (funknode:problem{problem="OwnerWithoutTasks"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown"})
           unless (funknode:problem{problem="DatabaseDown"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
-          unless (funknode:problem{problem="PortUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping"})
+          unless (funknode:problem{problem="PortUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown"})
           unless (funknode:problem{problem="DiscoveredUnreachable"} and on (job, namespace, cluster, subject) funknode:problem{problem=~"NodeDown|MemberDown|NodeFlapping|PortUnreachable"})
           unless (funknode:problem{problem="RoutedRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown|ShardsUnserved|ShardsNotReassigned|OwnerWithoutEndpoint"})
           unless (funknode:problem{problem="StoreRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
@@ -73,11 +81,20 @@ groups:
           funknode:problem:unexplained or last_over_time(funknode:problem:unexplained[75s])
           and count_over_time(funknode:problem:unexplained[5m]) >= 9
 
-      # All labels of each node's target, for the alerts that concern one node.
+      # All labels of each node's target. A stopped node leaves /sd, and its alert would start again if they were forgotten.
       - record: funknode:target:labels
         expr: >-
           topk by (job, namespace, cluster, node) (1, group without (cluster, node, node_needed) (up)
-          * on (job, namespace, instance) group_left (cluster, node) topk by (job, namespace, instance) (1, funknode:target))
+          * on (job, namespace, instance) group_left (cluster, node) topk by (job, namespace, instance) (1, funknode:target)
+          or on (job, namespace, cluster, node) max_over_time(funknode:target:labels[1h])
+          and on (job, namespace, cluster, node) label_replace(funknode:problem or funknode:problem:alerting, "node", "$1", "subject", "(.*)"))
+
+      # The name that people know each subject by. As in funkctl, it is the host name if the ID is generated.
+      - record: funknode:subject_name
+        expr: >-
+          topk by (job, namespace, cluster, subject) (1, group by (job, namespace, cluster, subject, host_name) (
+          group by (job, namespace, instance, subject, host_name) (funknode_health_subject_host) * on (job, namespace, instance) group_left (cluster) topk by (job, namespace, instance) (1, funknode:target)))
+          or on (job, namespace, cluster, subject) label_replace(group by (job, namespace, cluster, subject) (funknode:problem or funknode:problem:alerting), "host_name", "$1", "subject", "(.*)")
 
       # The expiry time of Prometheus's token, which is remembered while no node responds.
       - record: funknode:token_end_timestamp_seconds
@@ -92,7 +109,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: NoLeader }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There is no leader'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There is no leader{{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem{problem="NodeDown"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ else }}. Down or unreachable: {{ end }}{{ $s.Labels.host_name }}{{ end }}'
           description: 'Start a majority of the voters, or the standalone etcd. On any node, funkctl status shows what is missing.'
 
       - alert: FunknodeNoQuorum
@@ -125,8 +142,8 @@ groups:
         for: 2m
         labels: { severity: warning, problem: NodeDown, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The voter {{ $labels.subject }} is down or cut off'
-          description: 'Restart it. If it will not return, revoke its membership and any certificate: funkctl node rm {{ $labels.subject }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The voter {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} is down or cut off'
+          description: 'Restart it. If it will not return, revoke its membership and any certificate: funkctl node rm {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }}'
 
       - alert: FunknodeNodeDown
         expr: >-
@@ -136,8 +153,8 @@ groups:
         for: 2m
         labels: { severity: warning, problem: MemberDown, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The member {{ $labels.subject }} is not responding'
-          description: 'Restart or replace it. To remove a member that will not return: funkctl force-leave {{ $labels.subject }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The member {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} is not responding'
+          description: 'Restart or replace it. To remove a member that will not return: funkctl force-leave {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }}'
 
       - alert: FunknodeNodeFlapping
         expr: >-
@@ -147,7 +164,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: NodeFlapping, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ $labels.subject }} has failed repeatedly'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} has failed repeatedly'
           description: 'Look for crashes in the node''s log, and check its memory limit and its network.'
 
       - alert: FunknodeVoterNotReplicating
@@ -158,7 +175,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: VoterNotReplicating, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The voter {{ $labels.subject }} is not replicating the log'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The voter {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} is not replicating the log'
           description: 'Unless it is still catching up, check the voter''s process, its disk and its Raft connection to the leader.'
 
       - alert: FunknodeWaiting
@@ -169,7 +186,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: Waiting, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ $labels.subject }} cannot make progress on its own'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} cannot make progress on its own'
           description: 'On that node, funkctl status shows the reason and the remedy.'
 
       - alert: FunknodeSeveralClusters
@@ -187,7 +204,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: ClustersShareName }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The clusters {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ClustersShareName"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} have the same name, and both keep serving'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The clusters {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ClustersShareName"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} have the same name, and both keep serving'
           description: 'If one is a drill or a staging copy, stop it, or restore it with its own --cluster-name. To keep only one, stop the other''s nodes, run funknode recover rejoin DATA_DIR --yes on each, and start them with --join.'
 
       - alert: FunknodeClusterStopped
@@ -214,7 +231,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: ShardsUnserved }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Shards are not served, because there is no lease on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ShardsUnserved"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Shards are not served, because there is no lease on {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ShardsUnserved"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
           description: 'Check the owners'' CPU time and their connection to the leader.'
 
       - alert: FunknodeApplicationsDown
@@ -234,7 +251,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: ApplicationUnhealthy, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The application on {{ $labels.subject }} is absent or unhealthy'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The application on {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} is absent or unhealthy'
           description: 'See the node''s log for the result of the check, or for the error of its entities.'
 
       - alert: FunknodeOwnerWithoutEndpoint
@@ -243,7 +260,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: OwnerWithoutEndpoint }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="OwnerWithoutEndpoint"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} owns shards but does not publish a service that is routed to it'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="OwnerWithoutEndpoint"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} owns shards but does not publish a service that is routed to it'
           description: 'See the application''s log for a failed start. Call setEndpoint() on every shard owner, set waitForApp so that a node takes no shards until then, and start other nodes with --no-shards.'
 
       - alert: FunknodeOwnerWithoutTasks
@@ -252,7 +269,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: OwnerWithoutTasks }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="OwnerWithoutTasks"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} owns shards but does not run a task set that other nodes run'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="OwnerWithoutTasks"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} owns shards but does not run a task set that other nodes run'
           description: 'Call runTasks() for each set on every shard owner, and start other nodes with --no-shards.'
 
       - alert: FunknodeOwnerWithoutEntities
@@ -261,7 +278,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: OwnerWithoutEntities, peer: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ $labels.subject }} owns shards but runs no entities'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} owns shards but runs no entities'
           description: 'Call entities() on every shard owner, and start other nodes with --no-shards. If it is already called, check the database and the errors that it reports.'
 
       - alert: FunknodeOwnerWithoutEntities
@@ -270,7 +287,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: DatabaseDown }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The entities on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DatabaseDown"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} cannot use their database'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The entities on {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DatabaseDown"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} cannot use their database'
           description: 'Check that the database is reachable and writable, and that its synchronous standbys are running. The node''s /readyz page has the error.'
 
       - alert: FunknodeEntitiesUnreachable
@@ -279,7 +296,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: EntitiesUnreachable }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Entity calls to or from {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="EntitiesUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} are blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Entity calls to or from {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="EntitiesUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} are blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
           description: 'Check the firewalls and routes between these nodes, and the addresses that they advertise. If another program has a default port, a node picks a random one: set a fixed port, and open it.'
 
       - alert: FunknodePortUnreachable
@@ -288,7 +305,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: PortUnreachable }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Traffic to or from {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="PortUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} is blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose!="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Traffic to or from {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="PortUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} is blocked{{ range $i, $s := printf `topk(8, group by (protocol, port) (funknode_health_port_unreachable{purpose!="entities"} and on (job, namespace, instance) funknode:target{job=%q,namespace=%q,cluster=%q}))` $labels.job $labels.namespace $labels.cluster | query }}{{ if $i }},{{ else }} on{{ end }} {{ $s.Labels.protocol }} port {{ $s.Labels.port }}{{ end }}'
           description: 'Check the firewalls and routes between these nodes, and the addresses that they advertise. If another program has a default port, a node picks a random one: set a fixed port, and open it.'
 
       - alert: FunknodeDiscoveredUnreachable
@@ -297,7 +314,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: DiscoveredUnreachable }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Nodes have discovered {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DiscoveredUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }} through mDNS, but cannot connect'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Nodes have discovered {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DiscoveredUnreachable"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} through mDNS, but cannot connect'
           description: 'Nodes that cannot reach each other form separate clusters. Allow the gossip port for TCP and UDP in the firewalls, and check that the nodes share a network. If another program has a default port, a node picks a random one: set a fixed port, and open it. If they are meant to be separate, give them different cluster names.'
 
       - alert: FunknodeRoutedRequestsFailing
@@ -306,7 +323,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: RoutedRequestsFailing }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Routed requests are failing on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="RoutedRequestsFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Routed requests are failing on {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="RoutedRequestsFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
           description: 'The console''s Routing view and funknode_routing_refusals_total show the reason.'
 
       - alert: FunknodeStoreRequestsFailing
@@ -315,7 +332,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: StoreRequestsFailing }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Key-value requests are failing on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="StoreRequestsFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Key-value requests are failing on {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="StoreRequestsFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
           description: 'The clients'' errors give the reason. Check the load on the store, and the voters'' disks and CPU time.'
 
       - alert: FunknodeWritesSlow
@@ -335,7 +352,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: DiskFull, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The disk on {{ $labels.subject }} is full'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The disk on {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} is full'
           description: 'Free up disk space, and the node recovers. It cannot restart while the disk is full.'
 
       - alert: FunknodeDiskLow
@@ -346,7 +363,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: DiskLow, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The disk on {{ $labels.subject }} has no space for another log segment'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The disk on {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} has no space for another log segment'
           description: 'Free up disk space.'
 
       - alert: FunknodeDiskStalled
@@ -355,7 +372,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: DiskStalled }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Disk writes are stalling on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DiskStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Disk writes are stalling on {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DiskStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
           description: 'Check the disk. If the leader is affected, another voter takes over when one is available.'
 
       - alert: FunknodeDiskSlow
@@ -364,7 +381,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: DiskSlow }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Disk syncs are slow on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DiskSlow"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Disk syncs are slow on {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DiskSlow"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
           description: 'Move --data-dir to a faster disk, or reduce the load on that disk.'
 
       - alert: FunknodeLate
@@ -375,8 +392,19 @@ groups:
         for: 2m
         labels: { severity: warning, problem: Late, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The event loop is lagging on {{ $labels.subject }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The event loop is lagging on {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }}'
           description: 'Free up CPU capacity. If the leader is affected, another voter takes over when one is available.'
+
+      - alert: FunknodeClockSkew
+        expr: >-
+          label_replace(funknode:target:labels, "subject", "$1", "node", "(.*)")
+          and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ClockSkew"}
+          or on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ClockSkew"}
+        for: 2m
+        labels: { severity: warning, problem: ClockSkew, node: '{{ $labels.subject }}' }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The clock on {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }} differs from the other nodes'' clocks'
+          description: 'Synchronize the clocks with NTP. Schedules, delayed jobs, entity calls and certificates depend on them.'
 
       - alert: FunknodeStoreFull
         expr: >-
@@ -429,7 +457,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: NodeTooSmall }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There is too little memory for the stored data on {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="NodeTooSmall"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There is too little memory for the stored data on {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="NodeTooSmall"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
           description: 'Such a node is not promoted, and limits the quota if it is already a voter. Raise its memory limit, or set --quota-backend-bytes on it.'
 
       - alert: FunknodeZoneLossStopsCluster
@@ -458,7 +486,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: CertificateOverdue, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The certificate for {{ $labels.subject }}, or its CA, has not been renewed'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The certificate for {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }}, or its CA, has not been renewed'
           description: 'Renew the certificate that funkctl check names. With the built-in CA, see the node''s log for the cause.'
 
       - alert: FunknodeCertificateOverdue
@@ -469,7 +497,7 @@ groups:
         for: 90s
         labels: { severity: critical, problem: CertificateExpired, node: '{{ $labels.subject }}' }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The certificate for {{ $labels.subject }}, or its CA, has expired'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The certificate for {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }}, or its CA, has expired'
           description: 'Renew the certificate that funkctl check names. With the built-in CA, see the node''s log for the cause.'
 
       - alert: FunknodeQueueStalled
@@ -489,7 +517,7 @@ groups:
         for: 2m
         labels: { severity: warning, problem: QueueStalled }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Jobs are waiting without progress in queue {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="QueueStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Jobs are waiting without progress in queue {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="QueueStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
           description: 'Start the workers. If they are running, look for jobs that hang.'
 
       - alert: FunknodeDeadLetters
@@ -509,8 +537,8 @@ groups:
         for: 2m
         labels: { severity: warning, problem: DeadLetters }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There are new dead letters in queue {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DeadLetters"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
-          description: 'The console''s Locks view shows the error. Fix it, and retry them: funkctl queues retry --all {{ with printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="DeadLetters"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ . | first | label "subject" }}{{ end }}'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): There are new dead letters in queue {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DeadLetters"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
+          description: 'The console''s Locks view shows the error. Fix it, and retry them: funkctl queues retry --all {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="DeadLetters"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}'
 
       - alert: FunknodeScheduleOverdue
         expr: >-
@@ -529,8 +557,8 @@ groups:
         for: 2m
         labels: { severity: warning, problem: ScheduleOverdue }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): A run is overdue for {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ScheduleOverdue"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
-          description: 'Start a process that runs the schedule, or end the previous run if it hangs. A missed run is reported until the next one. If the schedule is no longer in use: funkctl kv del {{ with printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ScheduleOverdue"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ . | first | label "subject" }}{{ end }}/next'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): A run is overdue for {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ScheduleOverdue"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
+          description: 'Start a process that runs the schedule, or end the previous run if it hangs. A missed run is reported until the next one. If the schedule is no longer in use: funkctl kv del {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ScheduleOverdue"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}/next'
 
       - alert: FunknodeScheduleFailing
         expr: >-
@@ -549,13 +577,13 @@ groups:
         for: 2m
         labels: { severity: warning, problem: ScheduleFailing }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The latest run has failed for {{ range $i, $s := printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ScheduleFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}'
-          description: 'The console''s Locks view shows the error, and a successful run ends this. If the schedule is no longer in use: funkctl kv del {{ with printf `funknode:problem:alerting{job=%q,namespace=%q,cluster=%q,problem="ScheduleFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "subject" }}{{ . | first | label "subject" }}{{ end }}/next'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The latest run has failed for {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ScheduleFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
+          description: 'The console''s Locks view shows the error, and a successful run ends this. If the schedule is no longer in use: funkctl kv del {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="ScheduleFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}/next'
 
       # A problem that newer nodes report, and that has no rule above.
       - alert: FunknodeProblem
         expr: >-
-          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutTasks|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
+          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeSilent|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutTasks|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|ClockSkew|MixedVersions|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
         for: 2m
         labels: { severity: '{{ $labels.severity }}' }
         annotations:
@@ -614,16 +642,14 @@ groups:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Prometheus''s token has expired, so the cluster is not monitored'
           description: 'Give Prometheus a new one: funkctl token create prometheus --permission read --for 8760h'
 
-      # A rolling upgrade may take an hour.
       - alert: FunknodeHealthUnknown
         expr: >-
           group by (job, namespace, cluster) (funknode:up{node_kind!="non-member"} == 1 unless on (job, namespace, instance) funknode:view_rank)
-          unless on (job, namespace, cluster) (funknode:witness unless on (job, namespace, cluster) funknode:witness offset 1h)
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Nodes are too old to export their problems, so alerts are missing'
-          description: 'Upgrade the nodes, or load the rules that came with their version.'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Prometheus does not get a node''s health metrics, so alerts are missing'
+          description: 'Keep the funknode_health metrics in the job''s metric_relabel_configs, and scrape each node''s own HTTP port.'
 
       # No leader remembers the failures of a single node, or of nodes that crash together.
       - alert: FunknodeRestarting
@@ -680,5 +706,5 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ $labels.node }} is receiving gossip that it cannot read'
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.node | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.node }}{{ end }} is receiving gossip that it cannot read'
           description: 'A sender uses a different gossip key or label. docs/guides/gossip-encryption.md explains how to tell the causes apart.'

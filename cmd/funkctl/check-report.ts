@@ -1,9 +1,9 @@
-/** Combines the measurements of `funkctl check` with the diagnosis that the other tools show too. */
-import { machineSentences, rootCause, worstFirst } from '../../src/model/health/causes.ts';
-import type { Finding } from '../../src/model/health/finding.ts';
-import { type ProblemName, PROBLEMS } from '../../src/model/health/problems.ts';
-import { type ClusterFacts, findProblems, nodeFindings, present } from '../../src/model/health/verdict.ts';
-import { NodeNames } from '../../src/model/text/node-names.ts';
+/** Sorts the diagnosis into the lines of `funkctl check`. A line is as severe as its worst condition. */
+import { rootCause } from '../../src/model/health/causes.ts';
+import type { ClusterFacts } from '../../src/model/health/cluster-facts.ts';
+import { type Condition, type Finding, subjectsOf } from '../../src/model/health/finding.ts';
+import { GRADE_OF, type ProblemName, PROBLEMS } from '../../src/model/health/problems.ts';
+import { describeCauses } from '../../src/model/health/verdict.ts';
 
 /** The result of a check. The values are listed in the order of the standard monitoring plugin exit codes. */
 export type Grade = 'ok' | 'warning' | 'critical' | 'unknown';
@@ -30,53 +30,36 @@ export interface CheckReport {
   readonly problems: readonly Finding[];
 }
 
-/** What a line has measured. */
-export interface Line extends CheckResult {
-  /** The nodes to act on, unless the grade is `ok`. */
-  readonly about?: readonly string[];
-  /** The problems that only a survey of all nodes shows. */
-  readonly found?: readonly Finding[];
+/** What a line has measured. Its text is shown if it has no condition. */
+export interface Line extends Pick<CheckResult, 'name' | 'text' | 'value'> {
+  /** Whether the measurement was impossible. */
+  readonly isUnknown?: boolean;
 }
 
 /** Gives each line the text of its causes. A line that has only consequences refers to the line with their cause. */
-export function buildReport(lines: readonly Line[], facts: ClusterFacts): CheckReport {
-  const { members } = facts;
-  const published = nodeFindings(members);
-  const grades = new Map(lines.map((line) => [line.name, gradeOf(line, published)]));
-  const all = worstFirst([...findProblems(facts), ...lines.flatMap(({ found = [] }) => found)]).filter((finding) =>
-    grades.has(lineOf(finding)),
-  );
-  // `shown` has the same findings as `roots`, in the words for people.
-  const roots = all.filter((finding) => rootCause(finding, all) === finding);
-  const shown = present(all, facts);
-  const names = new NodeNames(members);
+export function buildReport(
+  lines: readonly Line[],
+  conditions: readonly Condition[],
+  facts: ClusterFacts,
+): CheckReport {
+  const all = conditions.filter((condition) => lines.some(({ name }) => name === lineOf(condition)));
+  // `shown` has the same entries as `roots`, in words.
+  const roots = all.filter((condition) => rootCause(condition, all) === condition);
+  const shown = describeCauses(all, facts);
+  const gradeOf = (name: string): Grade => GRADE_OF[all.find((one) => lineOf(one) === name)?.severity ?? 'healthy'];
 
-  const describe = ({ name, text, about = [] }: Line, first: Finding | undefined): Description => {
-    const isOk = grades.get(name) === 'ok';
-    const own = shown.filter((finding) => lineOf(finding) === name);
-    const measured = names.inPlaceOfIds(text);
-    if (own[0] !== undefined) {
-      const figure = name === 'loop' ? ` (${measured})` : '';
-      return { text: joinSentences(own) + figure, rank: shown.indexOf(own[0]), isCause: !isOk };
-    }
-    if (first === undefined || isOk) {
-      const affected = isOk ? [] : members.filter((member) => about.includes(member.name));
-      const sentences = [measured, ...machineSentences(affected, members, names)];
-      return { text: sentences.join('. ').replace(/\.$/, ''), rank: shown.length, isCause: !isOk };
-    }
-    const rank = roots.indexOf(rootCause(first, all));
-    const cause = shown[rank] as Finding;
+  const results = lines.map(({ name, text: measured, value, isUnknown }) => {
+    const first = [...roots, ...all].find((condition) => lineOf(condition) === name);
+    const rank = first === undefined ? roots.length : roots.indexOf(rootCause(first, all));
+    const causeLine = lineOf(roots[rank]) ?? name;
+    const grade = isUnknown && first === undefined ? 'unknown' : gradeOf(name);
     // A threshold can make the line with the cause OK, and the summary would then not mention it.
-    if (grades.get(lineOf(cause)) === 'ok') return { text: joinSentences([cause]), rank, isCause: true };
-    return { text: `a consequence of the problem in "${lineOf(cause)}"`, rank, isCause: false };
-  };
-
-  const results = lines.map((line) => {
-    const { name, value } = line;
-    const first = [...roots, ...all].find((finding) => finding.problem !== undefined && lineOf(finding) === name);
-    const { text, rank, isCause } = describe(line, first);
-    const problem = first?.problem && { problem: first.problem, subject: first.subjects?.[0] ?? '' };
-    const grade = grades.get(name) ?? line.grade;
+    const isCause = grade !== 'ok' && (causeLine === name || gradeOf(causeLine) === 'ok');
+    const findings = shown.filter((finding) => lineOf(finding) === (isCause ? causeLine : name));
+    const otherwise = grade === 'ok' || isCause ? measured : `a consequence of the problem in "${causeLine}"`;
+    const text =
+      findings.length === 0 ? otherwise : joinSentences(findings) + (name === 'loop' ? ` (${measured})` : '');
+    const problem = first?.problem && { problem: first.problem, subject: subjectsOf(first)[0] ?? '' };
     return { result: { name, grade, text, ...(value !== undefined && { value }), ...problem }, rank, isCause };
   });
   const causes = results
@@ -89,30 +72,10 @@ export function buildReport(lines: readonly Line[], facts: ClusterFacts): CheckR
   };
 }
 
-interface Description {
-  readonly text: string;
-  /** The position of the line's first cause in the diagnosis. */
-  readonly rank: number;
-  /** Whether the line belongs in the summary. */
-  readonly isCause: boolean;
-}
-
-/** The only notice with a line is the one about removed nodes, which has subjects but no problem. */
-function lineOf({ problem, subjects }: Finding): string {
-  if (problem !== undefined) return PROBLEMS[problem].check;
-  return subjects === undefined ? '' : 'nodes';
-}
-
-/** A problem that the members publish raises the grade of its line. The thresholds alone grade the event loop. */
-function gradeOf(line: Line, published: readonly Finding[]): Grade {
-  const own = line.name === 'loop' ? [] : published.filter((finding) => lineOf(finding) === line.name);
-  return worstGrade([line, { grade: gradeFor(own) }]);
-}
-
-/** Returns the grade for findings that do not have a configurable threshold. */
-export function gradeFor(found: readonly Finding[]): Grade {
-  if (found.some(({ severity }) => severity === 'fault')) return 'critical';
-  return found.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
+/** The only notice with a line is the one about removed nodes. */
+function lineOf(condition: Pick<Condition, 'problem' | 'reason'> | undefined): string | undefined {
+  if (condition?.problem !== undefined) return PROBLEMS[condition.problem].check;
+  return condition?.reason === 'removed' ? 'nodes' : undefined;
 }
 
 /** Joins the findings and drops the final period, because the summary line separates its parts with semicolons. */

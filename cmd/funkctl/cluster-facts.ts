@@ -7,7 +7,7 @@ import {
   markDispensable,
   type MemberFacts,
 } from '../../src/model/health/member-facts.ts';
-import type { ClusterFacts } from '../../src/model/health/verdict.ts';
+import type { ClusterFacts } from '../../src/model/health/cluster-facts.ts';
 import type { MemberStatus } from '../../src/model/gossip/member.ts';
 
 export function listedMember(
@@ -51,5 +51,5 @@ export function clusterFacts(
 
 export function certificateOf(status: NodeStatus): ClusterFacts['certificate'] {
   const { certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, expiringCa } = status;
-  return leftMs === 0 ? undefined : { leftMs, isOverdue, expiringCa };
+  return leftMs === 0 ? undefined : { leftMs, isOverdue, expiringCa, lifetimeMs: status.certificateLifetimeMs };
 }

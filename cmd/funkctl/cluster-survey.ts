@@ -1,5 +1,12 @@
-/** Queries all nodes of a cluster for `funkctl check`. */
-import { CallRefusedError, type ClusterMember, connectManagement, type ManagementClient } from '../../src/client.ts';
+/** Queries all nodes of a cluster for `funkctl check`, and the voters' clocks for `funkctl status`. */
+import {
+  CallRefusedError,
+  type ClusterMember,
+  connectManagement,
+  type ManagementClient,
+  type NodeStatus,
+} from '../../src/client.ts';
+import type { ClockReading } from '../../src/model/health/cluster-facts.ts';
 import { TAG_CLUSTER_ID, TAG_EP_RAFT } from '../../src/model/gossip/tags.ts';
 import { type ClusterReading, memberFacts, type NodeReading } from './checks.ts';
 
@@ -8,6 +15,8 @@ const CONCURRENCY = 32;
 export const REQUEST_TIMEOUT_MS = 3_000;
 /** A node takes 3 s to find that a peer's port is unreachable. */
 const PROBE_TIMEOUT_MS = 6_000;
+/** `funkctl status` does not wait long for a voter that this machine cannot reach. */
+const CLOCK_TIMEOUT_MS = 500;
 
 interface Overview extends Omit<ClusterReading, 'nodes'> {
   readonly leaderId: string;
@@ -84,6 +93,32 @@ export class ClusterSurvey {
   }
 }
 
+/** Reads the clocks of the connected node and of the voters that respond at once. */
+export async function readClocks(
+  client: ManagementClient,
+  { nodeId, leaderId }: NodeStatus,
+  members: readonly ClusterMember[],
+): Promise<ClockReading[]> {
+  const others = members.filter(
+    ({ name, raftState, serfState }) => name !== nodeId && raftState === 'Voter' && serfState === 'alive',
+  );
+  if (leaderId === '' || others.length === 0) return [];
+  const { credentials } = client;
+  const options = {
+    timeoutMs: CLOCK_TIMEOUT_MS,
+    connectTimeoutMs: CLOCK_TIMEOUT_MS,
+    ...(credentials && { credentials }),
+  };
+  const readings = await Promise.allSettled([
+    readNode(client, false, false),
+    ...others.map(async ({ managementAddress }) => {
+      using node = await connectManagement(managementAddress, options);
+      return await readNode(node, false, false);
+    }),
+  ]);
+  return readings.flatMap((one) => (one.status === 'fulfilled' ? { ...one.value, node: one.value.status.nodeId } : []));
+}
+
 function clusterIdOf({ members, nodeId }: Pick<Overview, 'members' | 'nodeId'>): string | undefined {
   return members.find(({ name }) => name === nodeId)?.tags[TAG_CLUSTER_ID];
 }
@@ -109,8 +144,7 @@ async function readNode(node: ManagementClient, probe: boolean, testsPorts: bool
   const requestedAt = Date.now();
   const { status } = await node.status();
   const roundTripMs = Date.now() - requestedAt;
-  const nowMs = status.nowMs === 0 ? requestedAt : status.nowMs;
   const own = testsPorts ? await node.members({ name: status.nodeId.replaceAll('.', '\\.') }) : undefined;
   const tags = own?.members.find(({ name }) => name === status.nodeId)?.tags;
-  return { status, tags, roundTripMs, aheadMs: nowMs - requestedAt - roundTripMs / 2 };
+  return { status, tags, roundTripMs, aheadMs: status.nowMs - requestedAt - roundTripMs / 2 };
 }

@@ -15,6 +15,7 @@ import {
   WrongClusterError,
 } from '../../src/client.ts';
 import { TurnedAwayError, UnverifiedServerError } from '../../src/client/client-errors.ts';
+import { probeTcp } from '../../src/io/transport/tcp-probe.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import { candidates, chooseInterface, thisHost } from '../../src/config/host-interface.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
@@ -35,6 +36,8 @@ export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
  * connection is refused immediately.
  */
 const LOCAL_TIMEOUT_MS = 5_000;
+const CONNECT_TIMEOUT_MS = 3_000;
+const PROBE_TIMEOUT_MS = 500;
 /** The duration of an mDNS search. clusterfunk uses the same value. */
 const MDNS_SEARCH_MS = 1_000;
 /** The maximum number of mDNS-discovered nodes to try concurrently. */
@@ -200,7 +203,7 @@ async function searchOtherClusters(
   const found = formatList(names, CANDIDATES_MAX);
   if (local.length === 0 && !failures.some((failure) => failure instanceof WrongClusterError))
     throw new NotFoundError(
-      `no node is running on this machine, or it does not respond: start it. mDNS found ${found} on other machines; to use one of their nodes, choose a cluster with --cluster-name`,
+      `no node is running on this machine: start it. mDNS found ${found} on other machines; to use one of their nodes, choose a cluster with --cluster-name`,
     );
   throw new NotFoundError(`${tried}, but it found ${found}: choose a cluster with --cluster-name`);
 }
@@ -209,11 +212,12 @@ async function searchOtherClusters(
  * Connects to a node on this machine at the default port, trying the loopback address and the addresses that a node
  * would select automatically. All addresses are tried concurrently, but the first one in the list that responds is
  * used, so that every command reaches the same node. Loopback comes first only for a node that runs there. On failure,
- * it returns a string that describes what was tried, or an error if it found a node that requires a credential or
- * cannot check one.
+ * it returns a string that describes what was tried, or an error if it found a node that requires a credential,
+ * cannot check one, or is frozen.
  */
 async function connectLocal(options: GlobalOptions, failures: unknown[]): Promise<ManagementClient | Error | string> {
   const endpoints = ownAddresses(options.interface).map((host) => ({ host, port: MANAGEMENT_PORT }));
+  const startedAt = performance.now();
   const tries = endpoints.map((endpoint) => connectAndVerify(endpoint, options, { timeoutMs: LOCAL_TIMEOUT_MS }));
   const results = await Promise.allSettled(tries);
   const clients = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
@@ -235,7 +239,26 @@ async function connectLocal(options: GlobalOptions, failures: unknown[]): Promis
   const leaderless = reasons.find(isLeaderless);
   if (leaderless !== undefined) return leaderless;
   const others = reasons.flatMap((reason) => (reason instanceof WrongClusterError ? [reason.message] : []));
-  return others.length > 0 ? others.join(', ') : `no node responds at ${endpoints.map(formatEndpoint).join(' or ')}`;
+  if (others.length > 0) return others.join(', ');
+  const hasTimedOut = performance.now() - startedAt >= CONNECT_TIMEOUT_MS && !reasons.some(isUnusable);
+  const frozen = hasTimedOut ? await explainFrozen(endpoints) : undefined;
+  return frozen ?? `no node responds at ${endpoints.map(formatEndpoint).join(' or ')}`;
+}
+
+/** Beside a frozen node, the usual command would start a second one, with other ports and a new data directory. */
+async function explainFrozen(endpoints: readonly Endpoint[]): Promise<ExitError | undefined> {
+  const states = await Promise.all(
+    endpoints.map((endpoint) => probeTcp(endpoint, AbortSignal.timeout(PROBE_TIMEOUT_MS))),
+  );
+  const open = endpoints[states.indexOf('open')];
+  const advice = 'resume its process, or kill it before you start the node again';
+  return (
+    open &&
+    new ExitError(
+      EXIT_UNREACHABLE,
+      `the node on this machine is accepting connections at ${formatEndpoint(open)} but not responding, as if frozen: ${advice}`,
+    )
+  );
 }
 
 /** Returns true if the client is connected through loopback to a node that runs on another address. */
@@ -356,7 +379,7 @@ async function connectAndVerify(
   const client = await connectAt(address, options, {
     ...limits,
     timeoutMs: options.timeoutMs,
-    connectTimeoutMs: Math.min(limits.timeoutMs, 3_000),
+    connectTimeoutMs: Math.min(limits.timeoutMs, CONNECT_TIMEOUT_MS),
   });
   try {
     const { clusterName, nodeId, isRemoved, isBesideOriginal, hasStopped } = await identifyCluster(client, limits);

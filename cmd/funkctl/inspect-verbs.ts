@@ -2,7 +2,7 @@
 import { Argument, type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { packageVersion } from '../../src/io/package-version.ts';
 import { printJson, printLine } from '../terminal.ts';
-import type { Limits } from './checks.ts';
+import type { Limits } from '../../src/model/health/cluster-facts.ts';
 import { completionScript, type Shell, SHELLS } from './completion.ts';
 import { EXIT_UNKNOWN } from './exit-codes.ts';
 import { parseCount, parseTimeout } from './options.ts';

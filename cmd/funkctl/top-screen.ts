@@ -3,12 +3,8 @@ import { stripVTControlCharacters } from 'node:util';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import { TAG_ZONE } from '../../src/model/gossip/tags.ts';
 import type { Severity } from '../../src/model/health/finding.ts';
-import {
-  type ClusterFacts,
-  FAILURE_CONFIRMATION_MS,
-  diagnoseCluster,
-  spareVoters,
-} from '../../src/model/health/verdict.ts';
+import { type ClusterFacts, FAILURE_CONFIRMATION_MS, spareVoters } from '../../src/model/health/cluster-facts.ts';
+import { diagnoseCluster } from '../../src/model/health/verdict.ts';
 import { clusterFacts, listedMember } from './cluster-facts.ts';
 import { colors } from './colors.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';

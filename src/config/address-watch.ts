@@ -205,7 +205,11 @@ export class AddressWatch implements AsyncDisposable {
     } else if (!this.#isLossReported && now > this.#lostAt) {
       // The address may disappear briefly while a DHCP lease is being renewed.
       this.#isLossReported = true;
-      const text = `${name ?? 'this machine'} has lost the address ${address}: this node is unreachable until it has an address`;
+      const where = name === undefined ? 'this machine' : `the interface ${name}`;
+      const text =
+        name !== undefined && host.isDisconnected?.(name)
+          ? `${where} is disconnected, so this node is unreachable: check its cable or wireless connection`
+          : `${where} has lost the address ${address}: this node is unreachable until it has an address`;
       this.#host.report(text);
       this.#host.cutOff(text);
     }

@@ -25,6 +25,8 @@ export interface Host {
    * are classified by name.
    */
   readonly kinds?: Readonly<Record<string, InterfaceKind>>;
+  /** Returns true if an interface is down or has no carrier. Node.js does not list the addresses that it still has. */
+  readonly isDisconnected?: (name: string) => boolean;
   /** The parent directory of the default data directories. */
   readonly stateHome: string;
   /** Returns true for the machine's own name, if that resolves to loopback here. */
@@ -68,6 +70,7 @@ export function thisHost(): Host {
     routes6: readKernelFile('/proc/net/ipv6_route'),
     routedAddresses: routes === '' ? defaultRouteAddresses() : [],
     kinds: interfaceKinds(),
+    isDisconnected: (name) => !(name in interfaces) && readKernelFile(`/sys/class/net/${name}/carrier`).trim() !== '1',
     stateHome: stateDirectory(),
     isOwnName,
   };
@@ -130,6 +133,7 @@ export function describeUnreadyInterfaces(host: Host, option?: string): readonly
     if (host.kinds?.[name] === undefined || (name !== option && interfaceKindOf(host, name) !== 'card')) return [];
     const addresses = (host.interfaces[name] ?? []).map(({ address }) => address);
     if (addresses.some((address) => !isZoned(address))) return [];
+    if (host.isDisconnected?.(name)) return [`${name} is disconnected`];
     const [zoned] = addresses;
     return [
       zoned === undefined ? `${name} has no address` : `${name} has only ${zoned}, which other machines cannot use`,

@@ -1326,6 +1326,10 @@ export const DEFINITIONS: object = {
         "advice": {
          "type": "string",
          "id": 4
+        },
+        "remedy": {
+         "type": "string",
+         "id": 5
         }
        }
       },

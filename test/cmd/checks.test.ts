@@ -1,7 +1,8 @@
 /** Tests how `funkctl check` evaluates the nodes' responses. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type ClusterReading, runChecks, type NodeReading, type Thresholds } from '../../cmd/funkctl/checks.ts';
+import { type ClusterReading, runChecks, type NodeReading } from '../../cmd/funkctl/checks.ts';
+import type { Thresholds } from '../../src/model/health/cluster-facts.ts';
 import { type CheckReport, worstGrade } from '../../cmd/funkctl/check-report.ts';
 import { plainLines } from '../../cmd/funkctl/commands/monitoring.ts';
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
@@ -74,7 +75,7 @@ describe('the cluster check', () => {
       full.causes.map(({ name, problem, subject }) => [name, problem, subject]),
       [
         ['disk', 'DiskFull', 'n2'],
-        ['versions', undefined, undefined],
+        ['versions', 'MixedVersions', ''],
       ],
     );
     assert.equal(full.findings[0]?.text, 'a consequence of the problem in "disk"');
@@ -95,8 +96,9 @@ describe('the cluster check', () => {
   });
 
   it('counts how many more voters can fail, according to the leader', () => {
-    assert.deepEqual(grades({ n1: { votersDown: 1 } }), { all: 'warning', voters: 'warning' });
-    assert.deepEqual(grades({ n1: { votersDown: 2 } }), { all: 'critical', voters: 'critical' });
+    const stalled = (voters: string) => grades({}, { members: { n1: { tags: { 'fn.health': `stalled=${voters}` } } } });
+    assert.deepEqual(stalled('n2'), { all: 'warning', voters: 'warning', replication: 'warning' });
+    assert.deepEqual(stalled('n2,n3'), { all: 'critical', voters: 'critical', replication: 'warning' });
     assert.deepEqual(grades({ n1: { role: 'Follower' } }), { all: 'critical', voters: 'critical' });
   });
 
@@ -110,12 +112,12 @@ describe('the cluster check', () => {
     for (const silent of ['n1', 'n3']) assert.deepEqual(grades({}, { silent }), { all: 'warning', nodes: 'warning' });
   });
 
-  it('finds a voter that is cut off from a leader of an older version', () => {
+  it('finds a voter that is cut off before the leader reports it', () => {
     assert.deepEqual(grades({ n3: { leaderId: '' } }), { all: 'warning', voters: 'warning', replication: 'warning' });
   });
 
   it('is critical for a cluster that has yielded', () => {
-    const waiting = { reason: 'conflict', nodes: ['x'], forMs: 0, advice: 'move this node' };
+    const waiting = { reason: 'conflict', nodes: ['x'], forMs: 0, advice: 'move this node', remedy: '' };
     assert.deepEqual(grades({ n1: { waiting } }), { all: 'critical', progress: 'critical' });
   });
 

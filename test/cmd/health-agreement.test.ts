@@ -2,20 +2,21 @@
 import { markDispensable, type MemberFacts } from '../../src/model/health/member-facts.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { runChecks, type Thresholds } from '../../cmd/funkctl/checks.ts';
+import { runChecks } from '../../cmd/funkctl/checks.ts';
+import type { Thresholds } from '../../src/model/health/cluster-facts.ts';
 import { worstGrade } from '../../cmd/funkctl/check-report.ts';
 import { TopState } from '../../cmd/funkctl/top-screen.ts';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { NodeView } from '../../src/model/node/node-view.ts';
 import type { Finding } from '../../src/model/health/finding.ts';
-import { diagnoseCluster, findProblems } from '../../src/model/health/verdict.ts';
+import { allFindings, diagnoseCluster } from '../../src/model/health/verdict.ts';
 import { toClusterFacts } from '../../src/servers/console/view/cluster-state.ts';
 import { memberMessages, shardMapMessage, statusMessage } from '../../src/servers/management/node-messages.ts';
 import { ScrapeList } from '../../src/servers/metrics/scrape-list.ts';
 import { type FakeMember, FakeNodeHandle, fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { pictureOf } from '../servers/console/view/cluster-states.ts';
 import { sampleMetrics } from '../servers/metrics/sample-node.ts';
-import { NODE_PROBLEMS } from '../../src/model/health/reported-problems.ts';
+import { NODE_PROBLEMS } from '../../src/model/health/rules.ts';
 import { PROBLEMS } from '../../src/model/health/problems.ts';
 import { JOB_LISTS } from '../../src/model/health/health-report.ts';
 
@@ -62,7 +63,7 @@ function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[], more: re
     check: report.findings,
     checkProblems: report.problems,
     checkWithoutJobs: runChecks(reading, { ...DEFAULTS, ignoreJobs: true }).findings,
-    all: findProblems(top.facts(0) ?? assert.fail()),
+    all: allFindings(top.facts(0) ?? assert.fail()),
     top: diagnoseCluster(top.facts(0) ?? assert.fail()),
     page: diagnoseCluster(toClusterFacts(pictureOf(view))),
   };
@@ -100,7 +101,7 @@ describe('check, top and the console', () => {
     ['malformed jobs', 'healthy', { tags: { 'fn.health': 'deadLetters=%/x,y' } }],
     ...JOB_LISTS.map((field): Case => [field, 'warning', { tags: { 'fn.health': `${field}=a%2Fb/c%20d` } }]),
     ...NODE_PROBLEMS.map(
-      ({ field, problem }): Case => [problem, PROBLEMS[problem].severity, { tags: { 'fn.health': `${field}=n2` } }],
+      ([field, problem]): Case => [problem, PROBLEMS[problem].severity, { tags: { 'fn.health': `${field}=n2` } }],
     ),
     ['a failed voter', 'warning', { status: 'failed' }],
     ['shards of a failed owner', 'fault', { status: 'failed' }, ['n1', 'n2', 'n3']],

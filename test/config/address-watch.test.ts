@@ -322,7 +322,7 @@ describe('a running node', () => {
       3,
     );
     assert.deepEqual(told, [
-      'eth0 has lost the address 10.0.0.5: this node is unreachable until it has an address',
+      'the interface eth0 has lost the address 10.0.0.5: this node is unreachable until it has an address',
       'eth0 has the address 10.0.0.5 again',
       'this node cannot listen on its new address yet and will retry every second: the port is already in use',
       'eth0 has the address 10.0.0.9 instead of 10.0.0.5: this node has switched to that address',

@@ -24,7 +24,10 @@ const RESPONDING = 'funknode:up{node_kind!="non-member"} == 1';
 const ONE_TARGET = `topk by (${TARGET}) (1, funknode:target)`;
 /** Out of the 20 evaluations in five minutes. Two bad scrapes at an interval of 60 s make 8. */
 const FREQUENT = 9;
-const NODE = '{{ $labels.node }}';
+/** The default of `funkctl check --clock` at which it is critical. A scrape can take too long to measure less. */
+const CLOCK_SKEW_S = 5;
+const ALERTING = Object.entries(PROBLEMS).filter(([, { alert }]) => alert !== false);
+const NODE = nameOf('$labels.node');
 
 /** Adds the cluster and the node to a metric, which lacks them if the targets are static. */
 function identified(metric: string): string {
@@ -54,13 +57,21 @@ const RECORDS: readonly (readonly [name: string, comment: string, expr: readonly
     [`funknode:view_rank > 0 == on (${CLUSTER}) group_left max by (${CLUSTER}) (funknode:view_rank)`],
   ],
   [
+    'funknode:clock_offset_seconds',
+    "How far each node's clock is ahead of Prometheus's.",
+    [identified('funknode_node_time_seconds - timestamp(funknode_node_time_seconds)')],
+  ],
+  [
     'funknode:problem',
     'The current problems of each cluster, including those that do not alert because another one explains them.',
     [
       `group by (${CLUSTER}, problem, severity, subject) (`,
       `group by (${TARGET}, problem, severity, subject) (`,
       `funknode_health_problem{scope="node"} or funknode_health_problem and on (${TARGET}) funknode:witness)`,
-      `* on (${TARGET}) group_left (cluster) ${ONE_TARGET})`,
+      `* on (${TARGET}) group_left (cluster) ${ONE_TARGET}`,
+      `or label_replace(label_replace(label_replace(abs(funknode:clock_offset_seconds - on (${CLUSTER}) group_left`,
+      `quantile by (${CLUSTER}) (0.5, funknode:clock_offset_seconds)) > ${CLOCK_SKEW_S},`,
+      `"subject", "$1", "node", "(.*)"), "problem", "ClockSkew", "", ""), "severity", "${GRADE_OF[PROBLEMS.ClockSkew.severity]}", "", ""))`,
     ],
   ],
   [
@@ -68,9 +79,11 @@ const RECORDS: readonly (readonly [name: string, comment: string, expr: readonly
     'The problems that no other problem explains.',
     [
       'funknode:problem',
-      ...Object.entries(PROBLEMS).flatMap(([name, { causes, localCauses }]) => [
+      ...ALERTING.flatMap(([name, { causes, localCauses, alertsDespiteLocalCause }]) => [
         ...(causes ? [`unless (${problems([name])} and on (${CLUSTER}) ${problems(causes)})`] : []),
-        ...(localCauses ? [`unless (${problems([name])} and on (${CLUSTER}, subject) ${problems(localCauses)})`] : []),
+        ...(localCauses && !alertsDespiteLocalCause
+          ? [`unless (${problems([name])} and on (${CLUSTER}, subject) ${problems(localCauses)})`]
+          : []),
       ]),
     ],
   ],
@@ -84,10 +97,21 @@ const RECORDS: readonly (readonly [name: string, comment: string, expr: readonly
   ],
   [
     'funknode:target:labels',
-    "All labels of each node's target, for the alerts that concern one node.",
+    "All labels of each node's target. A stopped node leaves /sd, and its alert would start again if they were forgotten.",
     [
       `topk by (${CLUSTER}, node) (1, group without (cluster, node, node_needed) (up)`,
-      `* on (${TARGET}) group_left (cluster, node) ${ONE_TARGET})`,
+      `* on (${TARGET}) group_left (cluster, node) ${ONE_TARGET}`,
+      `or on (${CLUSTER}, node) max_over_time(funknode:target:labels[1h])`,
+      `and on (${CLUSTER}, node) label_replace(funknode:problem or funknode:problem:alerting, "node", "$1", "subject", "(.*)"))`,
+    ],
+  ],
+  [
+    'funknode:subject_name',
+    'The name that people know each subject by. As in funkctl, it is the host name if the ID is generated.',
+    [
+      `topk by (${CLUSTER}, subject) (1, group by (${CLUSTER}, subject, host_name) (`,
+      `group by (${TARGET}, subject, host_name) (funknode_health_subject_host) * on (${TARGET}) group_left (cluster) ${ONE_TARGET}))`,
+      `or on (${CLUSTER}, subject) label_replace(group by (${CLUSTER}, subject) (funknode:problem or funknode:problem:alerting), "host_name", "$1", "subject", "(.*)")`,
     ],
   ],
   [
@@ -101,7 +125,8 @@ const RECORDS: readonly (readonly [name: string, comment: string, expr: readonly
   ],
 ];
 
-const TOKEN_ADVICE = 'Give Prometheus a new one: funkctl token create prometheus --permission read --for 8760h';
+const TOKEN_COMMAND = 'funkctl token create prometheus --permission read --for 8760h';
+const TOKEN_ADVICE = `Give Prometheus a new one: ${TOKEN_COMMAND}`;
 const EXPIRED = 'funknode:token_end_timestamp_seconds <= time()';
 const UNSTABLE = problems(['NodeFlapping', 'DiskSlow', 'DiskStalled', 'Late', 'NoLeader', 'PortUnreachable']);
 
@@ -160,15 +185,12 @@ const COMPUTED: readonly Alert[] = [
   },
   {
     name: 'HealthUnknown',
-    comment: 'A rolling upgrade may take an hour.',
-    expr: [
-      `group by (${CLUSTER}) (${RESPONDING} unless on (${TARGET}) funknode:view_rank)`,
-      `unless on (${CLUSTER}) (funknode:witness unless on (${CLUSTER}) funknode:witness offset 1h)`,
-    ],
+    expr: [`group by (${CLUSTER}) (${RESPONDING} unless on (${TARGET}) funknode:view_rank)`],
     for: '2m',
     severity: 'warning',
-    summary: 'Nodes are too old to export their problems, so alerts are missing',
-    advice: 'Upgrade the nodes, or load the rules that came with their version.',
+    summary: "Prometheus does not get a node's health metrics, so alerts are missing",
+    advice:
+      "Keep the funknode_health metrics in the job's metric_relabel_configs, and scrape each node's own HTTP port.",
   },
   {
     name: 'Restarting',
@@ -260,20 +282,37 @@ function queryHere(query: string): string {
   return `printf \`${format}\` $labels.job $labels.namespace $labels.cluster | query`;
 }
 
+/** Returns a template for the name of the subject in a variable. */
+function nameOf(variable: string): string {
+  const query = queryHere('funknode:subject_name{HERE,subject=%q}').replace(' | query', ` ${variable} | query`);
+  return `{{ with ${query} }}{{ . | first | label "host_name" }}{{ else }}{{ ${variable} }}{{ end }}`;
+}
+
+/** Returns a template pipeline for the names of the subjects that a selector has in the alert's cluster. */
+function namesIn(selector: string): string {
+  return `${queryHere(`funknode:subject_name{HERE} and on (${CLUSTER}, subject) ${selector}`)} | sortByLabel "host_name"`;
+}
+
+function listOf(selector: string, opening = ''): string {
+  return `{{ range $i, $s := ${namesIn(selector)} }}{{ if $i }}, ${opening && `{{ else }}${opening}`}{{ end }}{{ $s.Labels.host_name }}{{ end }}`;
+}
+
+function adviceOf({ advice, command }: Problem, subject: string, quote = ''): string {
+  return command === undefined ? advice : `${advice}: ${quote}${withSubject(command, subject)}${quote}`;
+}
+
 function alertsFor([name, problem]: readonly [string, Problem]): Alert[] {
   const { severity, alertPer } = problem;
-  const subjects = `${queryHere(`funknode:problem:alerting{HERE,problem="${name}"}`)} | sortByLabel "subject"`;
-  const all = `{{ range $i, $s := ${subjects} }}{{ if $i }}, {{ end }}{{ $s.Labels.subject }}{{ end }}`;
   const selected = problems([name], ':alerting');
   const firing = `ALERTS{problem="${name}", alertstate="firing"}`;
   const joint: Alert = {
-    name: problem.alert ?? name,
+    name: problem.alert || name,
     expr: [`group by (${CLUSTER}) (${selected})`],
     for: DELAY[severity],
     severity: GRADE_OF[severity],
     labels: { problem: name },
-    summary: withSubject(problem.summary, all) + portsOf(name),
-    advice: withSubject(problem.advice, `{{ with ${subjects} }}{{ . | first | label "subject" }}{{ end }}`),
+    summary: withSubject(problem.summary, listOf(selected)) + detailsOf(name),
+    advice: adviceOf(problem, `{{ with ${namesIn(selected)} }}{{ . | first | label "host_name" }}{{ end }}`),
   };
   if (name === 'NextLossStopsCluster') {
     const comment =
@@ -287,13 +326,13 @@ function alertsFor([name, problem]: readonly [string, Problem]): Alert[] {
     return [{ ...joint, comment, expr, for: '30s' }];
   }
   if (alertPer === undefined) return [joint];
-  const own = '{{ $labels.subject }}';
+  const own = alertPer === 'node' || alertPer === 'peer' ? nameOf('$labels.subject') : '{{ $labels.subject }}';
   const single: Alert = {
     ...joint,
     expr: [selected],
-    labels: { problem: name, [alertPer]: own },
+    labels: { problem: name, [alertPer]: '{{ $labels.subject }}' },
     summary: withSubject(problem.summary, own),
-    advice: withSubject(problem.advice, own),
+    advice: adviceOf(problem, own),
   };
   if (alertPer === 'peer') return [single];
   if (alertPer === 'node') {
@@ -315,7 +354,8 @@ function alertsFor([name, problem]: readonly [string, Problem]): Alert[] {
   ];
 }
 
-function portsOf(name: string): string {
+function detailsOf(name: string): string {
+  if (name === 'NoLeader') return listOf(problems(['NodeDown']), '. Down or unreachable: ');
   if (name !== 'PortUnreachable' && name !== 'EntitiesUnreachable') return '';
   const ports = `funknode_health_port_unreachable{purpose${name === 'PortUnreachable' ? '!=' : '='}"entities"}`;
   const found = queryHere(`topk(8, group by (protocol, port) (${ports} and on (${TARGET}) funknode:target{HERE}))`);
@@ -356,7 +396,7 @@ function formatAlert(alert: Alert): string {
 
 function rulesFile(): string {
   const records = RECORDS.map(([name, comment, expr]) => formatRule(`record: ${name}`, comment, expr));
-  const alerts = [...Object.entries(PROBLEMS).flatMap(alertsFor), NEWER_PROBLEM, ...COMPUTED].map(formatAlert);
+  const alerts = [...ALERTING.flatMap(alertsFor), NEWER_PROBLEM, ...COMPUTED].map(formatAlert);
   return `# Prometheus rules, to load with \`rule_files\` (docs/reference/alerts.md). Generated by \`npm run docs\`.
 # \`critical\`: requests are failing. \`warning\`: the cluster works, but has lost redundancy or will soon need attention.
 # A cluster is identified by the labels job, namespace and cluster. Keep the rules in one group, and in this order.
@@ -369,13 +409,17 @@ ${[...records, ...alerts].join('\n')}`;
 
 function alertsPage(): string {
   const row = (...cells: string[]): string => {
-    const texts = cells.map((cell) => cell.replace(/: ((?:funkctl|etcdctl) .*)/, ': `$1`').replaceAll('|', '\\|'));
-    return `| ${texts.join(' | ')} |`.replaceAll(SUBJECT, 'NAME').replaceAll(NODE, 'NAME');
+    const texts = cells.map((cell) => cell.replaceAll(NODE, 'NAME').replaceAll('|', '\\|'));
+    return `| ${texts.join(' | ')} |`.replaceAll(SUBJECT, 'NAME');
   };
-  const reported = Object.entries(PROBLEMS).map(([name, { alert, severity, check, summary, advice }]) =>
-    row(alert ? `\`${alert}\` (\`${name}\`)` : `\`${name}\``, GRADE_OF[severity], check, summary, advice),
+  const reported = Object.entries(PROBLEMS).map(([name, problem]) => {
+    const { alert, severity, check, summary } = problem;
+    const title = alert === undefined ? `\`${name}\`` : `${alert ? `\`${alert}\`` : 'none'} (\`${name}\`)`;
+    return row(title, GRADE_OF[severity], check, summary, adviceOf(problem, SUBJECT, '`'));
+  });
+  const computed = COMPUTED.map(({ name, severity, for: delay, summary, advice }) =>
+    row(`\`${name}\``, severity, delay, summary, advice.replace(TOKEN_COMMAND, '`$&`')),
   );
-  const computed = COMPUTED.map((one) => row(`\`${one.name}\``, one.severity, one.for, one.summary, one.advice));
   return `# Alerts
 
 <!-- Generated by \`npm run docs\` from src/model/health/problems.ts and test/tools/alert-rules.ts. -->
@@ -385,6 +429,8 @@ These are the alerts in \`grafana/alerts.yaml\`. Their names start with \`Funkno
 ## Problems that nodes report
 
 A critical alert fires once its problem has lasted ${DELAY.fault}, and a warning after ${DELAY.warning}. The \`problem\` label is in parentheses where it differs from the alert's name. \`FunknodeProblem\` covers any problem that is newer than the loaded rules.
+
+The labels \`subject\` and \`node\` hold a node's ID. The summary and the description show its host name in place of a generated ID, as \`funkctl\` does. An alert about one node also has the labels of that node's target, such as \`instance\`. \`NoLeader\` lists the voters that are down or unreachable. \`ClockSkew\` fires for a clock that is more than ${CLOCK_SKEW_S} s from the cluster's median.
 
 | Alert | Severity | Line in \`funkctl check\` | Meaning | What to do |
 |---|---|---|---|---|

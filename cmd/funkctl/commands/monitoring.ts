@@ -5,7 +5,7 @@ import { allFindings } from '../../../src/model/health/verdict.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 import { type CheckReport, type Grade, GRADES, worstGrade } from '../check-report.ts';
-import { runChecks, type Thresholds } from '../checks.ts';
+import { type CheckOptions, runChecks } from '../checks.ts';
 import { ClusterSurvey, REQUEST_TIMEOUT_MS } from '../cluster-survey.ts';
 import { isLeaderless, withNode } from '../connection.ts';
 import { EXIT_TIMED_OUT, EXIT_UNREACHABLE, ExitError, exitCodeOf } from '../exit-codes.ts';
@@ -22,7 +22,11 @@ export type CheckFormat = 'text' | 'json' | 'prometheus';
 const SETTLING_MS = 2_000;
 
 /** Runs the checks. The exit code is 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). */
-export async function checkCluster(thresholds: Thresholds, format: CheckFormat, options: GlobalOptions): Promise<void> {
+export async function checkCluster(
+  thresholds: CheckOptions,
+  format: CheckFormat,
+  options: GlobalOptions,
+): Promise<void> {
   const report = await collectFindings(thresholds, options).catch((error: unknown) =>
     failure(isLeaderless(error) ? 'critical' : 'unknown', errorMessage(error)),
   );
@@ -42,7 +46,7 @@ function failure(grade: Grade, text: string): CheckReport {
  * Reads the cluster through the first of the listed endpoints that responds. One unreachable node says nothing about
  * the others, so the cluster is reported as down only if several were listed.
  */
-async function collectFindings(thresholds: Thresholds, options: GlobalOptions): Promise<CheckReport> {
+async function collectFindings(thresholds: CheckOptions, options: GlobalOptions): Promise<CheckReport> {
   const check = async (client: ManagementClient): Promise<CheckReport> => {
     const survey = new ClusterSurvey(client);
     const first = runChecks(await survey.read({ probe: true }), thresholds);

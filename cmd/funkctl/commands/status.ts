@@ -1,12 +1,14 @@
 /** The commands that show the state of one node. */
 import type { ClusterMember, ManagementClient, NodeStatus } from '../../../src/client.ts';
 import { isReplicating, isRunning } from '../../../src/model/health/member-facts.ts';
-import { type ClusterFacts, diagnoseCluster, sentence } from '../../../src/model/health/verdict.ts';
+import type { ClusterFacts } from '../../../src/model/health/cluster-facts.ts';
+import { diagnoseCluster } from '../../../src/model/health/verdict.ts';
 import { NodeNames } from '../../../src/model/text/node-names.ts';
 import { clusterFacts, listedMember } from '../cluster-facts.ts';
 import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
 import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { lacksClusterState, requireContact, warnIfStale } from '../any-node.ts';
+import { readClocks } from '../cluster-survey.ts';
 import { withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import { describeNodes, hostPairs, readMembers } from '../host-names.ts';
@@ -16,11 +18,11 @@ import { pausesText, timingText } from './operations.ts';
 
 /** `funkctl status`: shows the state of a node and its cluster. */
 export async function showStatus(options: GlobalOptions): Promise<void> {
-  const { status, yourAddress, members, owned } = await withNodeOrOnlyCluster(options, async (client) => {
+  const { status, yourAddress, members, owned, clocks } = await withNodeOrOnlyCluster(options, async (client) => {
     const response = await client.status();
-    if (options.json) return { ...response, members: [], owned: new Map<string, number>() };
+    if (options.json) return { ...response, members: [], owned: new Map<string, number>(), clocks: [] };
     const [members, owned] = await Promise.all([readMembers(client), readShardCounts(client, response.status)]);
-    return { ...response, members, owned };
+    return { ...response, members, owned, clocks: await readClocks(client, response.status, members) };
   });
   warnIfStale(status);
   if (options.json) return printJson({ ...status, yourAddress });
@@ -29,7 +31,7 @@ export async function showStatus(options: GlobalOptions): Promise<void> {
     members.map((member) => listedMember(member)),
     owned,
   );
-  printPairs([...statusPairs(withLocations(status, members), facts), ['Your IP', yourAddress]]);
+  printPairs([...statusPairs(withLocations(status, members), { ...facts, clocks }), ['Your IP', yourAddress]]);
 }
 
 async function readShardCounts(
@@ -46,18 +48,18 @@ function withLocations(status: NodeStatus, members: readonly ClusterMember[]): N
 }
 
 /** Returns the diagnosis, without the notices that have a line of their own. */
-function problemPairs(status: NodeStatus, facts: ClusterFacts, names: NodeNames): [string, string][] {
+function problemPairs(status: NodeStatus, facts: ClusterFacts): [string, string][] {
   // Such a node has nothing to diagnose, except that it reaches no voter.
   if (facts.members.length === 0 || (status.kind === 'non-member' && lacksClusterState(status)))
     return status.problems.map((problem) => ['Problem', problem]);
   // The view of a removed node is stale, and the `Removed` line says what to do.
   if (status.isRemoved) return [];
-  const shownBelow = status.waiting && names.inPlaceOfIds(sentence(status.waiting.advice));
   return diagnoseCluster(facts)
-    .filter(({ problem, subjects }) => problem !== undefined || subjects !== undefined)
-    .map(({ problem, text, advice }) => [
+    .filter(({ problem, reason }) => problem !== undefined || reason === 'removed')
+    .map(({ problem, reason, text, advice }) => [
       problem === undefined ? 'Notice' : 'Problem',
-      shownBelow && advice.startsWith(shownBelow) ? text : `${text} ${advice}`,
+      // The `Waiting for` line has that advice.
+      reason === 'waiting' ? text : `${text} ${advice}`,
     ]);
 }
 
@@ -112,7 +114,7 @@ function statusPairs(status: NodeStatus, facts: ClusterFacts): [string, string][
     ...(status.restartPermit === null
       ? []
       : ([['Restart permit', names.besideIds(permitText(status.restartPermit))]] satisfies [string, string][])),
-    ...problemPairs(status, facts, names),
+    ...problemPairs(status, facts),
     ...(waiting === null ? [] : [waitingPair(status, waiting)]),
   ];
 }

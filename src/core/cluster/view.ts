@@ -63,7 +63,9 @@ export function buildView(context: ClusterContext, input: NodeStateInput, now: M
  * waiting.
  */
 function withCause(waiting: Waiting | undefined, addressLost: string | undefined): Waiting | undefined {
-  return waiting === undefined || addressLost === undefined ? waiting : { ...waiting, advice: addressLost };
+  return waiting === undefined || addressLost === undefined
+    ? waiting
+    : { ...waiting, advice: addressLost, remedy: undefined };
 }
 
 export function buildStats({

@@ -1,41 +1,52 @@
-/** One statement about a cluster's health. */
-import { formatList } from '../text/lists.ts';
+/** A statement about a cluster's health, first as data and then in words. */
 import { shellOperand } from '../text/printed-text.ts';
-import { type ProblemName, PROBLEMS, withSubject } from './problems.ts';
+import type { NodeFacts } from './cluster-facts.ts';
+import type { RuleProblem } from './health-report.ts';
+import type { ProblemName } from './problems.ts';
 
 /**
- * The severity of a finding. `fault` means that something is not being served, and `warning` means that this may happen
- * soon. A `notice` is informational and does not require action.
+ * `fault` means that something is not being served, and `warning` means that this may happen soon. A `notice` is
+ * informational and does not require action.
  */
 export type Severity = 'fault' | 'warning' | 'notice' | 'healthy';
+export const WORST_FIRST: readonly Severity[] = ['fault', 'warning', 'notice', 'healthy'];
 
-export interface Finding {
+/** The notices, and the cases of a problem that need different words. `sentences.ts` has an entry for each. */
+export type Reason =
+  | ('healthy' | 'nonMember' | 'moving' | 'lostShards' | 'drained' | 'removed' | 'paused' | 'ownState')
+  | ('election' | 'noMajority' | 'waiting' | 'severalWaiting' | 'removedVoter' | 'fewSpareVoters')
+  | ('failed' | 'frozen' | 'stopped' | 'restarting' | 'replaced')
+  | ('unassigned' | 'unserved' | 'notAttached' | 'noEndpoint' | 'checkFailing' | 'loading' | 'expiring')
+  | RuleProblem;
+
+/** What a rule has found. It contains no English, so that no decision can depend on the wording. */
+export interface Condition {
   readonly severity: Severity;
+  /** The row in the catalog. Every fault and warning has one. */
+  readonly problem?: ProblemName;
+  /** Selects the sentence. It is the problem's name, unless the problem has several cases. */
+  readonly reason: Reason | ProblemName;
+  /** The IDs of the affected nodes. */
+  readonly nodes: readonly string[];
+  /** The affected queues, schedules or clusters, quoted for a shell. They replace the nodes as the subjects. */
+  readonly subjects?: readonly string[];
+  /** The names that the sentence mentions besides the subjects, such as a service. */
+  readonly details?: readonly string[];
+  /** The node whose status the sentence quotes. */
+  readonly source?: NodeFacts;
+  /** How long the condition has lasted, if that is known. */
+  readonly forMs?: number;
+}
+
+/** A condition in words. `--json` prints these fields. */
+export interface Finding extends Pick<Condition, 'severity' | 'problem' | 'reason' | 'subjects' | 'forMs'> {
   readonly text: string;
   /** Advice for the operator, or an empty string if there is nothing to do. */
   readonly advice: string;
-  /** How long the condition has lasted, if that is known. */
-  readonly forMs?: number;
-  /** The problem's row in the catalog. Every fault and warning has one. */
-  readonly problem?: ProblemName;
-  /** The affected nodes, queues or schedules, as arguments for a command. */
-  readonly subjects?: readonly string[];
+  /** The command with which the advice ends, if it has one. */
+  readonly command?: string;
 }
 
-/** Creates the finding for a problem on some nodes, or in the whole cluster. */
-export function findingFor(problem: ProblemName, text: string, nodes: readonly string[] = []): Finding {
-  return findingAbout(problem, text, nodes.map(shellOperand));
-}
-
-/** Like {@link findingFor}, with subjects that are already quoted for a shell. */
-export function findingAbout(problem: ProblemName, text: string, subjects: readonly string[]): Finding {
-  const { severity, advice } = PROBLEMS[problem];
-  return { severity, text, advice: withSubject(advice, subjects[0] ?? ''), problem, subjects };
-}
-
-/** The maximum number of names that are listed in one sentence. */
-const NAMES_MAX = 4;
-
-export function list(names: readonly string[]): string {
-  return formatList(names, NAMES_MAX);
+export function subjectsOf({ subjects, nodes }: Condition): readonly string[] {
+  return subjects ?? nodes.map(shellOperand);
 }

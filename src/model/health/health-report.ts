@@ -225,6 +225,15 @@ export function parseHealthReport(text: string): HealthReport {
   };
 }
 
+/** Returns the nodes that respond to nothing, although the kernel accepts connections for their process. */
+export function frozenNodes(reports: readonly HealthReport[]): Set<string> {
+  const ports = reports.flatMap(({ unreachable }) => unreachable);
+  const frozen = new Set(ports.filter(({ service }) => service === 'ping').map(({ node }) => node));
+  for (const { node, service } of ports) if (service === 'raft' || service === 'gossip') frozen.delete(node);
+  for (const node of reports.flatMap(({ responsive }) => responsive)) frozen.delete(node);
+  return frozen;
+}
+
 function formatJob({ namespace, name }: JobName): string {
   return `${encodeName(namespace)}/${encodeName(name)}`;
 }

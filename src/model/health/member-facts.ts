@@ -1,6 +1,6 @@
 /** What the health rules know about each member: its gossip state, corrected by what the nodes have observed. */
 import { formatEndpoint, parseEndpoint } from '../endpoint.ts';
-import { type HealthReport, parseHealthReport } from './health-report.ts';
+import { frozenNodes, type HealthReport, type NodePort, parseHealthReport } from './health-report.ts';
 import { nodeIdOf } from '../ids.ts';
 import type { MemberStatus } from '../gossip/member.ts';
 import { parseHostName } from '../node/node-location.ts';
@@ -65,6 +65,10 @@ export interface MemberFacts {
   readonly isDatabaseDown?: boolean;
   /** Whether the leader reports that this voter is not replicating the log. */
   readonly isStalled?: boolean;
+  /** Whether the member has failed, although its process still accepts connections. */
+  readonly isFrozen?: boolean;
+  /** Whether the member owns shards without a lease, according to its status. {@link lacksLease} also asks its report. */
+  readonly lacksLease?: boolean;
   /** The problems that this member has observed. */
   readonly report?: HealthReport | undefined;
 }
@@ -143,6 +147,7 @@ function applyReports(members: readonly MemberFacts[], node: string, leader: str
   const lastSeen = new Map(
     running.flatMap(({ report }) => report?.lastSeen ?? []).map((one) => [one.node as string, one]),
   );
+  const frozen = frozenNodes(running.flatMap(({ report }) => report ?? []));
   return members.map((member) => {
     const { name, status, report } = member;
     const location = status === '' ? lastSeen.get(name) : undefined;
@@ -152,6 +157,7 @@ function applyReports(members: readonly MemberFacts[], node: string, leader: str
       ...(location && { host: location.gossip.host, gossipAddress: formatEndpoint(location.gossip) }),
       ...(location?.hostName && { hostName: location.hostName }),
       ...(status === 'failed' && isWorking && { status: 'alive' as const }),
+      ...(status === 'failed' && !isWorking && frozen.has(name) && { isFrozen: true }),
       ...(report !== undefined && !isRunning(member) && { report: undefined }),
       ...(member.isVoter && name !== leader && stalled.has(name) && { isStalled: true }),
     };
@@ -159,8 +165,8 @@ function applyReports(members: readonly MemberFacts[], node: string, leader: str
 }
 
 /**
- * Marks the failed members that nobody has to restart or remove: those that have no vote, own no shards, and are not
- * needed to reach the cluster's declared size. `owned` has the number of shards for each owner.
+ * Marks the failed members that nobody has to restart or remove: those that are not frozen, have no vote, own no
+ * shards, and are not needed to reach the cluster's declared size. `owned` has the number of shards for each owner.
  */
 export function markDispensable(
   members: readonly MemberFacts[],
@@ -177,7 +183,7 @@ export function markDispensable(
   return members.map((member) => ({
     ...member,
     isOwner: owners.has(member.name),
-    ...(member.status === 'failed' && !isNeeded(member) && { isDispensable: true }),
+    ...(member.status === 'failed' && !member.isFrozen && !isNeeded(member) && { isDispensable: true }),
   }));
 }
 
@@ -210,13 +216,6 @@ export function machineOf({ host, hostName }: Pick<MemberFacts, 'host' | 'hostNa
   return host && printable(hostName === undefined ? host : `${hostName} (${host})`);
 }
 
-/** Returns `n3 on kitchen (10.0.0.3)`, `n3 (10.0.0.3)` or `n3`, depending on what is known. */
-export function locate(member: MemberFacts): string {
-  const machine = machineOf(member);
-  if (machine === undefined) return member.name;
-  return member.hostName === undefined ? `${member.name} (${machine})` : `${member.name} on ${machine}`;
-}
-
 /** Returns true if the member has failed, and someone has to restart or remove it. */
 export function isMissing({ status, isDispensable }: MemberFacts): boolean {
   return status === 'failed' && isDispensable !== true;
@@ -239,7 +238,19 @@ export function lacksApplication(member: MemberFacts): boolean {
 
 /** Returns true if the member can serve the shards that it owns. */
 export function isServing(member: MemberFacts): boolean {
-  return isRunning(member) && !lacksApplication(member) && member.report?.noLease.includes(member.name) !== true;
+  return isRunning(member) && !lacksApplication(member) && !lacksLease(member);
+}
+
+export function lacksLease(member: MemberFacts): boolean {
+  return member.lacksLease === true || member.report?.noLease.includes(member.name) === true;
+}
+
+/** Returns the unreachable ports of running members. A machine that is off or frozen is no sign of a firewall. */
+export function blockedPorts(members: readonly MemberFacts[], ofEntities: boolean): (NodePort & { from: string })[] {
+  const running = new Set(members.filter(isRunning).map(({ name }) => name));
+  return members
+    .flatMap(({ name: from, report }) => report?.unreachable.map((port) => ({ ...port, from })) ?? [])
+    .filter(({ node, service }) => running.has(node) && (service === 'entities') === ofEntities);
 }
 
 export function countUnserved(members: readonly MemberFacts[], owned: Iterable<readonly [string, number]>): number {

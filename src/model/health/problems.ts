@@ -13,10 +13,20 @@ export const PLAIN_CHECKS = {
   placement: 'no unmet pin or avoid rule is reported',
   requests: 'no node reports failing or slow requests',
   jobs: 'no problem with a queue or schedule is reported',
+  progress: 'no node is waiting',
 } as const;
-type MeasuredCheck = 'voters' | 'shards' | 'nodes' | 'disk' | 'loop' | 'certificates' | 'applications' | 'progress';
+type MeasuredCheck =
+  | 'voters'
+  | 'shards'
+  | 'nodes'
+  | 'disk'
+  | 'clocks'
+  | 'loop'
+  | 'certificates'
+  | 'versions'
+  | 'applications';
 
-/** Stands for the affected node, queue or schedule in a summary or in advice. */
+/** Stands for the affected node, queue or schedule in a summary or a command. */
 export const SUBJECT = '{subject}';
 
 /** The names are label values in metrics and alerts, so they never change. */
@@ -26,6 +36,7 @@ export type ProblemName =
   | 'NextLossStopsCluster'
   | 'NodeDown'
   | 'MemberDown'
+  | 'NodeSilent'
   | 'NodeFlapping'
   | 'VoterNotReplicating'
   | 'Waiting'
@@ -51,6 +62,8 @@ export type ProblemName =
   | 'DiskStalled'
   | 'DiskSlow'
   | 'Late'
+  | 'ClockSkew'
+  | 'MixedVersions'
   | 'StoreFull'
   | 'HistoryFull'
   | 'StoreAlarm'
@@ -70,16 +83,21 @@ export interface Problem {
   readonly severity: 'fault' | 'warning';
   readonly check: keyof typeof PLAIN_CHECKS | MeasuredCheck;
   readonly summary: string;
-  /** A command that fixes the problem comes last, after a colon. */
   readonly advice: string;
-  /** The name of the alert, if it differs from the problem's. */
-  readonly alert?: string;
+  /** A command that fixes the problem. It follows the advice, after a colon. */
+  readonly command?: string;
+  /** The name of the alert, if it differs from the problem's, or false if only `funkctl check` can find the problem. */
+  readonly alert?: string | false;
+  /** Whether a node can have the problem without the leader knowing. */
+  readonly isNodeScoped?: true;
   /** Gives each subject its own alert, with this label. Otherwise, one alert lists them all. */
   readonly alertPer?: 'node' | 'peer' | 'queue' | 'schedule';
   /** The problems that cause this one. It neither alerts nor is shown while the cluster has one of them. */
   readonly causes?: readonly ProblemName[];
-  /** Like `causes`, for problems with the same subject. */
+  /** Like `causes`, for problems on the same node. */
   readonly localCauses?: readonly ProblemName[];
+  /** Whether the alert fires despite a local cause, because it is more urgent, and may go to another receiver. */
+  readonly alertsDespiteLocalCause?: true;
 }
 
 export const FIREWALL_ADVICE =
@@ -89,10 +107,12 @@ const NETWORK_ADVICE = `${FIREWALL_ADVICE} ${PORT_ADVICE}`;
 const KEYS_ADVICE =
   "Delete keys, or raise --quota-backend-bytes and the voters' memory limits. With --auto-compaction-retention, " +
   'deleted keys take space until the history is compacted.';
-const HISTORY_ADVICE =
-  'Deleting keys frees nothing. Shorten --auto-compaction-retention, or raise --quota-backend-bytes. To discard the ' +
-  `history now: etcdctl compact $(etcdctl get any -w fields | awk '/^"Revision"/ {print $3}')`;
-const RETIRE_ADVICE = `If the schedule is no longer in use: funkctl kv del ${SUBJECT}/next`;
+const HISTORY_REMEDY = {
+  advice:
+    'Deleting keys frees nothing. Shorten --auto-compaction-retention, or raise --quota-backend-bytes. To discard the history now',
+  command: `etcdctl compact $(etcdctl get any -w fields | awk '/^"Revision"/ {print $3}')`,
+};
+const RETIRE_ADVICE = 'If the schedule is no longer in use';
 
 const STOPPED: readonly ProblemName[] = ['NoLeader', 'NoQuorum', 'ClusterStopped'];
 const NO_WRITES: readonly ProblemName[] = [...STOPPED, 'StoreFull', 'HistoryFull', 'StoreAlarm'];
@@ -119,12 +139,15 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     summary: 'The loss of one more voter would stop the cluster',
     advice: 'Repair any voter that is not working. If the cluster has fewer than three voters, add nodes.',
     causes: STOPPED,
+    localCauses: ['NodeDown', 'VoterNotReplicating', 'DiskFull', 'DiskStalled'],
+    alertsDespiteLocalCause: true,
   },
   NodeDown: {
     severity: 'warning',
     check: 'voters',
     summary: `The voter ${SUBJECT} is down or cut off`,
-    advice: `Restart it. If it will not return, revoke its membership and any certificate: funkctl node rm ${SUBJECT}`,
+    advice: 'Restart it. If it will not return, revoke its membership and any certificate',
+    command: `funkctl node rm ${SUBJECT}`,
     alertPer: 'node',
     causes: STOPPED,
     localCauses: ['NodeFlapping'],
@@ -133,12 +156,21 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'warning',
     check: 'nodes',
     summary: `The member ${SUBJECT} is not responding`,
-    advice: `Restart or replace it. To remove a member that will not return: funkctl force-leave ${SUBJECT}`,
+    advice: 'Restart or replace it. To remove a member that will not return',
+    command: `funkctl force-leave ${SUBJECT}`,
     alert: 'NodeDown',
     alertPer: 'node',
-    // A removed voter stays a failed member, and the same replacement fixes both problems.
-    causes: [...STOPPED, 'NextLossStopsCluster'],
-    localCauses: ['NodeFlapping'],
+    causes: STOPPED,
+    localCauses: ['NodeDown', 'NodeFlapping'],
+  },
+  NodeSilent: {
+    severity: 'warning',
+    check: 'nodes',
+    summary: `${SUBJECT} did not respond to funkctl`,
+    advice: 'Check that the node is running, and that this machine can reach its management port.',
+    alert: false,
+    causes: STOPPED,
+    localCauses: ['NodeFlapping', 'VoterNotReplicating', 'PortUnreachable'],
   },
   NodeFlapping: {
     severity: 'warning',
@@ -162,6 +194,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'progress',
     summary: `${SUBJECT} cannot make progress on its own`,
     advice: 'On that node, funkctl status shows the reason and the remedy.',
+    isNodeScoped: true,
     alertPer: 'node',
     causes: [...STOPPED, 'SeveralClusters', 'ApplicationsDown'],
     localCauses: [
@@ -178,6 +211,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'progress',
     summary: 'Another cluster has the same name',
     advice: 'All but one of the clusters must stop. funkctl status shows which, and how to move their nodes.',
+    isNodeScoped: true,
   },
   ClustersShareName: {
     severity: 'warning',
@@ -192,6 +226,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'progress',
     summary: 'A cluster has yielded to another with the same name',
     advice: 'It serves no shards and accepts no writes. funkctl status shows how to move its nodes.',
+    isNodeScoped: true,
   },
   ShardsNotReassigned: {
     severity: 'fault',
@@ -205,6 +240,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'shards',
     summary: `Shards are not served, because there is no lease on ${SUBJECT}`,
     advice: "Check the owners' CPU time and their connection to the leader.",
+    isNodeScoped: true,
     causes: STOPPED,
   },
   ApplicationsDown: {
@@ -268,7 +304,8 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'network',
     summary: `Traffic to or from ${SUBJECT} is blocked`,
     advice: NETWORK_ADVICE,
-    localCauses: DOWN,
+    // Nodes of version 0.10.0 also export the ports of members that are down.
+    localCauses: ['NodeDown', 'MemberDown'],
   },
   DiscoveredUnreachable: {
     severity: 'warning',
@@ -333,21 +370,37 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'loop',
     summary: `The event loop is lagging on ${SUBJECT}`,
     advice: 'Free up CPU capacity. If the leader is affected, another voter takes over when one is available.',
+    isNodeScoped: true,
     alertPer: 'node',
+  },
+  ClockSkew: {
+    severity: 'warning',
+    check: 'clocks',
+    summary: `The clock on ${SUBJECT} differs from the other nodes' clocks`,
+    advice: 'Synchronize the clocks with NTP. Schedules, delayed jobs, entity calls and certificates depend on them.',
+    alertPer: 'node',
+  },
+  MixedVersions: {
+    severity: 'warning',
+    check: 'versions',
+    summary: 'The nodes run different versions',
+    advice: 'Finish the upgrade.',
+    alert: false,
   },
   StoreFull: { severity: 'fault', check: 'store', summary: 'The store is full', advice: KEYS_ADVICE },
   HistoryFull: {
     severity: 'fault',
     check: 'store',
     summary: 'The store is full, mostly with history',
-    advice: HISTORY_ADVICE,
+    ...HISTORY_REMEDY,
     alert: 'StoreFull',
   },
   StoreAlarm: {
     severity: 'fault',
     check: 'store',
     summary: 'An etcd client has raised an alarm, so the store rejects writes',
-    advice: 'To clear it: etcdctl alarm disarm',
+    advice: 'To clear it',
+    command: 'etcdctl alarm disarm',
     alert: 'StoreFull',
   },
   StoreNearlyFull: {
@@ -360,7 +413,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'warning',
     check: 'store',
     summary: 'The store uses more than 80% of its quota, mostly for history',
-    advice: HISTORY_ADVICE,
+    ...HISTORY_REMEDY,
     alert: 'StoreNearlyFull',
   },
   NodeTooSmall: {
@@ -390,6 +443,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'certificates',
     summary: `The certificate for ${SUBJECT}, or its CA, has not been renewed`,
     advice: "Renew the certificate that funkctl check names. With the built-in CA, see the node's log for the cause.",
+    isNodeScoped: true,
     alertPer: 'node',
   },
   CertificateExpired: {
@@ -397,6 +451,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'certificates',
     summary: `The certificate for ${SUBJECT}, or its CA, has expired`,
     advice: "Renew the certificate that funkctl check names. With the built-in CA, see the node's log for the cause.",
+    isNodeScoped: true,
     alert: 'CertificateOverdue',
     alertPer: 'node',
   },
@@ -412,7 +467,8 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'warning',
     check: 'jobs',
     summary: `There are new dead letters in queue ${SUBJECT}`,
-    advice: `The console's Locks view shows the error. Fix it, and retry them: funkctl queues retry --all ${SUBJECT}`,
+    advice: "The console's Locks view shows the error. Fix it, and retry them",
+    command: `funkctl queues retry --all ${SUBJECT}`,
     alertPer: 'queue',
   },
   ScheduleOverdue: {
@@ -420,6 +476,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'jobs',
     summary: `A run is overdue for ${SUBJECT}`,
     advice: `Start a process that runs the schedule, or end the previous run if it hangs. A missed run is reported until the next one. ${RETIRE_ADVICE}`,
+    command: `funkctl kv del ${SUBJECT}/next`,
     alertPer: 'schedule',
     causes: [...NO_WRITES, 'ApplicationsDown'],
   },
@@ -428,13 +485,14 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'jobs',
     summary: `The latest run has failed for ${SUBJECT}`,
     advice: `The console's Locks view shows the error, and a successful run ends this. ${RETIRE_ADVICE}`,
+    command: `funkctl kv del ${SUBJECT}/next`,
     alertPer: 'schedule',
     causes: NO_WRITES,
   },
 };
 
 /** The severities as `funkctl check` and the alerts name them. */
-export const GRADE_OF = { fault: 'critical', warning: 'warning' } as const;
+export const GRADE_OF = { fault: 'critical', warning: 'warning', notice: 'ok', healthy: 'ok' } as const;
 
 export function withSubject(template: string, subject: string): string {
   return template.split(SUBJECT).join(subject);

@@ -5,12 +5,6 @@ import type { KvStats } from '../kv/kv.ts';
 /** The free space that a request of the default maximum size needs. */
 const FREE_BYTES_MIN = 1_536 * 1024;
 const NEARLY_FULL_FRACTION = 0.8;
-/**
- * Caps the free-space threshold at this fraction of the quota. This matters for quotas that barely fit one maximum-size
- * request.
- */
-const THRESHOLD_FRACTION_MAX = 1 / 2;
-
 export function storeProblem(stats: KvStats): StoreProblem | undefined {
   const { bytes, chargedBytes = bytes, bytesMax = Number.POSITIVE_INFINITY, alarms = [] } = stats;
   if (alarms.length > 0) return 'alarm';
@@ -19,11 +13,13 @@ export function storeProblem(stats: KvStats): StoreProblem | undefined {
 }
 
 /**
- * Returns whether the store is too full to accept a maximum-size request. In that state, some requests that add keys or
- * values are rejected, but deletions are still accepted.
+ * Returns whether the store has no space for the write that it last rejected. Before a rejection, it must have no space
+ * for a maximum-size request, and be at least 90% full. Deletions are always accepted.
  */
-export function isShortOfSpace({ bytes, chargedBytes = bytes, bytesMax = Number.POSITIVE_INFINITY }: KvStats): boolean {
-  return bytesMax - chargedBytes < Math.min(FREE_BYTES_MIN, bytesMax * THRESHOLD_FRACTION_MAX);
+export function isShortOfSpace(stats: KvStats): boolean {
+  const { bytes, chargedBytes = bytes, bytesMax = Number.POSITIVE_INFINITY, rejectedBytes = bytesMax / 10 } = stats;
+  // A write that needs more than half of the quota is too large, which does not make the store full.
+  return bytesMax - chargedBytes < Math.min(rejectedBytes, FREE_BYTES_MIN, bytesMax / 2);
 }
 
 /**

@@ -124,6 +124,8 @@ export interface Waiting {
   readonly since: number;
   /** A one-sentence description of what the operator can do. */
   readonly advice: string;
+  /** The part of the advice that says which voters to start, if the quorum is lost. */
+  readonly remedy?: string | undefined;
 }
 
 /** Another cluster with the same name, which keeps running beside this one. */

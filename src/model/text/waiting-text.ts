@@ -45,11 +45,3 @@ export function findOtherInterface(failures: readonly string[]): string | undefi
   const found = failures.find((text) => text.includes(OTHER_INTERFACE));
   return found?.slice(found.indexOf(OTHER_INTERFACE));
 }
-
-export const IF_CUT_OFF = '; if they are running, this node is cut off from them: repair the network';
-export const IF_LOST = '; only if ';
-
-/** Shortens the advice for a lost quorum to what an operator should try first. A recovery is a last resort. */
-export function firstRemedy(advice: string): string {
-  return advice.split(IF_CUT_OFF)[0]?.split(IF_LOST)[0] ?? '';
-}

@@ -4,6 +4,7 @@ import { endpointTag } from '../../model/node/cluster-source.ts';
 import { type Endpoint, parseEndpoint, sameEndpoint } from '../../model/endpoint.ts';
 import {
   type ClusterPair,
+  frozenNodes,
   type HealthReport,
   type JobProblems,
   type MissingEndpoint,
@@ -322,18 +323,20 @@ interface ServicePort extends Endpoint {
 
 /**
  * Returns the nodes that follow this one in name order and, on a voter, the other voters. A failed node is included
- * only while the cluster still depends on it.
+ * only while the cluster still depends on it, or while it is frozen and so keeps its ports and its data directory.
  */
 export function watchedPeers(view: NodeView): MemberView[] {
   const { id, clusterId, members, role } = view;
+  const own = members.findIndex(({ name }) => name === id);
+  const reported = members[own]?.tags.get(TAG_HEALTH);
+  const frozen = frozenNodes(reported === undefined ? [] : [parseHealthReport(reported)]);
   const isWatchable = ({ name, status, tags, raft }: MemberView): boolean =>
     name !== id &&
     tags.has(TAG_EP_RAFT) &&
     tags.get(TAG_ROLE) !== 'non-member' &&
     (clusterId === undefined || (tags.get(TAG_CLUSTER_ID) ?? clusterId) === clusterId) &&
-    (status === 'alive' || (status === 'failed' && (raft === 'Voter' || ownsShards(view, name))));
+    (status === 'alive' || (status === 'failed' && (raft === 'Voter' || ownsShards(view, name) || frozen.has(name))));
   const watched = new Set<MemberView>();
-  const own = members.findIndex(({ name }) => name === id);
   for (let step = 1; step < members.length && watched.size < SUCCESSORS; step++) {
     const member = members[(own + step) % members.length] as MemberView;
     if (isWatchable(member)) watched.add(member);

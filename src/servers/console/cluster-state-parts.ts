@@ -32,10 +32,7 @@ export function nodePart(view: NodeView, { version, certificate }: NodeFacts, si
     silent,
     holdsLease: view.holdsLease,
     isMoving: view.pendingVersion !== undefined,
-    waiting:
-      waiting === undefined
-        ? null
-        : { reason: waiting.reason, nodes: waiting.nodes, since: Math.round(waiting.since), advice: waiting.advice },
+    waiting: waiting === undefined ? null : { ...waiting, since: Math.round(waiting.since) },
     permit: permit === undefined ? null : { holder: permit.holder, node: permit.node },
     pauses: (view.pauses ?? []).map(({ holder, reason, endsAt }) => ({ holder, reason, endsAt: Math.round(endsAt) })),
     settings: view.shardSettings === undefined ? null : settingsPart(view.shardSettings),

@@ -179,6 +179,7 @@ function waitingMessage(waiting: Waiting, now: number): WaitingMessage {
     nodes: [...waiting.nodes],
     forMs: age(now, waiting.since),
     advice: waiting.advice,
+    remedy: waiting.remedy ?? '',
   };
 }
 

@@ -2,7 +2,9 @@
 import type { PlanShardsResponse } from '../../gen/funk/v1/PlanShardsResponse.ts';
 import type { ShardSettings as SettingsMessage } from '../../gen/funk/v1/ShardSettings.ts';
 import type { ShardSettingsChange__Output } from '../../gen/funk/v1/ShardSettingsChange.ts';
-import { ruleFindings } from '../../model/health/reported-problems.ts';
+import { factsOfMembers } from '../../model/health/cluster-facts.ts';
+import { placementConditions } from '../../model/health/rules.ts';
+import { describeCauses } from '../../model/health/verdict.ts';
 import { placementOf, unmetRules } from '../../model/health/unmet-rules.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { compileSelector, SELECTOR_BYTES_MAX, selectorId, selectorText } from '../../model/shards/node-selector.ts';
@@ -45,7 +47,8 @@ export function ruleWarnings(
   });
   // The active map does not reflect the change yet.
   const unmet = unmetRules({ ...placement, placed: undefined });
-  return [...ruleFindings(unmet).map(({ text, advice }) => `${text} ${advice}`), ...unused];
+  const findings = describeCauses(placementConditions(unmet), factsOfMembers([]));
+  return [...findings.map(({ text, advice }) => `${text} ${advice}`), ...unused];
 }
 
 export function planMessage(report: ShardPlanReport, leaderId: NodeId): PlanShardsResponse {

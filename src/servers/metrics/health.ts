@@ -1,14 +1,33 @@
 /** Metrics for what works in the cluster. They use the same observations as `funkctl check`. */
-import { type HealthReport, parseHealthReport, SERVICES } from '../../model/health/health-report.ts';
+import { type HealthReport, type NodeList, parseHealthReport, SERVICES } from '../../model/health/health-report.ts';
 import { isReplicating } from '../../model/health/member-facts.ts';
-import { NODE_PROBLEMS } from '../../model/health/reported-problems.ts';
+import { findConditions } from '../../model/health/rules.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import { storeProblem } from '../../model/health/store-problem.ts';
 import { ownHttpAddress, TAG_HEALTH } from '../../model/gossip/tags.ts';
 import type { Families, Reading } from './families.ts';
-import { type ClusterFacts, spareVoters } from '../../model/health/verdict.ts';
-import { clusterFactsOf, problemSamples } from './problems.ts';
+import { type ClusterFacts, spareVoters } from '../../model/health/cluster-facts.ts';
+import { clusterFactsOf, nameSamples, problemSamples } from './problems.ts';
 import { TAG_EP_METRICS } from './service-discovery.ts';
+
+/** The fields of a node's report for which it exports a gauge with the label `peer`. */
+const PEER_GAUGES: readonly (readonly [field: NodeList, name: string, help: string])[] = [
+  [
+    'noEntities',
+    'funknode_health_owner_without_entities',
+    'A shard owner that does not run the entities that this node runs; always 1.',
+  ],
+  [
+    'small',
+    'funknode_health_node_too_small',
+    'A node that has too little memory for the stored data; always 1. Only on the leader.',
+  ],
+  [
+    'sameZone',
+    'funknode_health_voter_in_critical_zone',
+    'A voter in a zone whose loss would break the quorum, although there are three or more zones; always 1. Only on the leader.',
+  ],
+];
 
 export function registerHealth(families: Families): void {
   const factsOf = oncePerScrape(clusterFactsOf);
@@ -34,7 +53,7 @@ export function registerHealth(families: Families): void {
   );
   families.gauge(
     'funknode_health_store_full',
-    'Whether the store has no space for a request of the maximum size, or an etcd alarm is raised: 1 or 0. Only on the leader.',
+    'Whether the store has no space for the write that it last rejected or almost none at all, or an etcd alarm is raised: 1 or 0. Only on the leader.',
     ({ view, stats }) => (view.role === 'Leader' ? Number((storeProblem(stats.kv) ?? 'low') !== 'low') : undefined),
   );
   families.gauges(
@@ -58,19 +77,23 @@ export function registerHealth(families: Families): void {
     'Whether a pin or an avoid rule cannot be met: 1 or 0. Only on the leader.',
     (reading) => (reading.view.role === 'Leader' ? Number(reportOf(reading).unmetRules.length > 0) : undefined),
   );
-  for (const { field, metric } of NODE_PROBLEMS)
-    if (metric !== undefined)
-      families.gauges(metric.name, metric.help, ['peer'], (reading) =>
-        reportOf(reading)[field].map((node) => [node, 1]),
-      );
+  for (const [field, name, help] of PEER_GAUGES)
+    families.gauges(name, help, ['peer'], (reading) => reportOf(reading)[field].map((node) => [node, 1]));
 }
 
 function registerProblems(families: Families, factsOf: (reading: Reading) => ClusterFacts): void {
+  const conditionsOf = oncePerScrape((reading) => findConditions(factsOf(reading)));
   families.gauges(
     'funknode_health_problem',
     'A current problem, with at most 8 subjects; always 1. The scope is node if only this node can know it, and otherwise cluster.',
     ['problem', 'severity', 'scope', 'subject'],
-    (reading) => problemSamples(reading, factsOf(reading)),
+    (reading) => problemSamples(conditionsOf(reading), reading.view.id),
+  );
+  families.gauges(
+    'funknode_health_subject_host',
+    'The host name that stands for a generated ID in alerts, for this node and for the subjects of problems; always 1.',
+    ['subject', 'host_name'],
+    (reading) => nameSamples(conditionsOf(reading), factsOf(reading)),
   );
   families.gauge(
     'funknode_health_view_rank',

@@ -2,7 +2,9 @@
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import { SystemClock } from '../../io/system-clock.ts';
-import { certificateFindings } from '../../model/health/verdict.ts';
+import { factsOfMembers } from '../../model/health/cluster-facts.ts';
+import { certificateConditions } from '../../model/health/rules.ts';
+import { describeCauses } from '../../model/health/verdict.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TAG_ENTITIES } from '../../model/gossip/tags.ts';
@@ -135,7 +137,10 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   const isEntitiesAdvice = hasFailedEntities && (waiting === undefined || waiting.reason === 'shards');
   const loading = loadingAdvice(handle, view);
   const advice = isEntitiesAdvice ? entitiesAdvice(handle, entities) : (waiting?.advice ?? loading);
-  const [overdue] = certificateFindings({ node: view.id, certificate });
+  const [overdue] = describeCauses(
+    certificateConditions({ node: view.id, certificate, waiting: undefined }),
+    factsOfMembers([]),
+  );
   const renewal = overdue && `${overdue.text} ${overdue.advice}`;
   // Open connections keep the node Operational after its CA has expired, but nobody can connect to it.
   const hasExpired = overdue?.problem === 'CertificateExpired';

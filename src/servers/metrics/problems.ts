@@ -1,25 +1,26 @@
-/** Turns the findings of the health rules into the samples that the alerts select. */
+/** Turns the conditions that the health rules find into the samples that the alerts select. */
+import type { ClusterFacts } from '../../model/health/cluster-facts.ts';
+import { type Condition, subjectsOf } from '../../model/health/finding.ts';
 import { countUnserved, markDispensable, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
-import { GRADE_OF, type ProblemName, PROBLEMS } from '../../model/health/problems.ts';
-import { type ClusterFacts, findProblems } from '../../model/health/verdict.ts';
+import { GRADE_OF, PROBLEMS } from '../../model/health/problems.ts';
 import { TAG_YIELDS } from '../../model/gossip/tags.ts';
+import { NodeNames } from '../../model/text/node-names.ts';
 import type { Reading } from './families.ts';
 import { otherClusters } from './node.ts';
 
 const SUBJECTS_MAX = 8;
-/** The default of `funkctl check --loop-delay`. */
-const LOOP_DELAY_MS = 100;
-/** The findings that the leader cannot make for another node. */
-const OWN_PROBLEMS: readonly ProblemName[] = ['Waiting', 'SeveralClusters', 'CertificateOverdue', 'CertificateExpired'];
 
 type ProblemSample = readonly [problem: string, severity: string, scope: string, subject: string, value: number];
 
-export function clusterFactsOf({ view, nowMs, certificate }: Reading): ClusterFacts {
-  const { leader = '', waiting } = view;
+export function clusterFactsOf({ view, stats, nowMs, certificate }: Reading): ClusterFacts {
+  const { id, leader = '', waiting } = view;
   const owned = shardCountsOf(view);
-  const members = markDispensable(memberFactsOf(view), owned, leader);
+  // In a large cluster, a non-voter does not report a lost lease in gossip.
+  const lacksLease = view.role === 'NonVoter' && leader !== '' && !view.holdsLease && stats.sharding.shardsOwned > 0;
+  const known = memberFactsOf(view).map((one) => (lacksLease && one.name === id ? { ...one, lacksLease } : one));
+  const members = markDispensable(known, owned, leader);
   return {
-    node: view.id,
+    node: id,
     state: view.state,
     stateForMs: nowMs - view.stateSince,
     leader,
@@ -30,33 +31,28 @@ export function clusterFactsOf({ view, nowMs, certificate }: Reading): ClusterFa
     isMoving: view.pendingVersion !== undefined,
     waiting: waiting && { ...waiting, forMs: nowMs - waiting.since },
     certificate,
+    loopDelayMs: stats.loop.delayP99Ms,
+    hasRival: view.clusterId !== undefined && otherClusters(view) > 0,
+    hasYielded: view.members.some(({ name, tags }) => name === id && tags.has(TAG_YIELDS)),
   };
 }
 
-export function problemSamples(reading: Reading, facts: ClusterFacts): ProblemSample[] {
-  const samples = findProblems(facts).flatMap(({ problem, subjects = [] }) => {
+export function problemSamples(conditions: readonly Condition[], self: string): ProblemSample[] {
+  return conditions.flatMap((condition) => {
+    const { problem } = condition;
     if (problem === undefined) return [];
-    const scope = OWN_PROBLEMS.includes(problem) ? 'node' : 'cluster';
-    return (subjects.length === 0 ? [''] : subjects.slice(0, SUBJECTS_MAX)).map((one) => toSample(problem, scope, one));
+    const { severity, isNodeScoped } = PROBLEMS[problem];
+    const subjects = subjectsOf(condition).slice(0, SUBJECTS_MAX);
+    return (subjects.length === 0 ? [''] : subjects).map((subject): ProblemSample => {
+      const scope = isNodeScoped && (subject === '' || subject === self) ? 'node' : 'cluster';
+      return [problem, GRADE_OF[severity], scope, subject, 1];
+    });
   });
-  return [...samples, ...statusSamples(reading)];
 }
 
-/** Returns the problems that are not gossiped, and that `funkctl check` reads from each node's status. */
-function statusSamples({ view, stats }: Reading): ProblemSample[] {
-  const { id, leader, members } = view;
-  const samples: ProblemSample[] = [];
-  if (leader === undefined && view.kind !== 'non-member') samples.push(toSample('NoLeader', 'cluster', ''));
-  if (view.waiting !== undefined) samples.push(toSample('Waiting', 'node', id));
-  if (stats.loop.delayP99Ms >= LOOP_DELAY_MS) samples.push(toSample('Late', 'node', id));
-  const lacksLease = view.role === 'NonVoter' && leader !== undefined && !view.holdsLease;
-  if (lacksLease && stats.sharding.shardsOwned > 0) samples.push(toSample('ShardsUnserved', 'node', id));
-  if (view.clusterId !== undefined && otherClusters(view) > 0) samples.push(toSample('SeveralClusters', 'node', ''));
-  if (members.some(({ name, tags }) => name === id && tags.has(TAG_YIELDS)))
-    samples.push(toSample('ClusterStopped', 'node', ''));
-  return samples;
-}
-
-function toSample(problem: ProblemName, scope: 'node' | 'cluster', subject: string): ProblemSample {
-  return [problem, GRADE_OF[PROBLEMS[problem].severity], scope, subject, 1];
+/** Returns the host names that `funkctl` shows in place of this node's ID and those of the affected nodes. */
+export function nameSamples(conditions: readonly Condition[], facts: ClusterFacts): [string, string, number][] {
+  const names = new NodeNames(facts.members);
+  const nodes = new Set([facts.node, ...conditions.flatMap((condition) => condition.nodes.slice(0, SUBJECTS_MAX))]);
+  return [...nodes].filter((node) => names.nameOf(node) !== node).map((node) => [node, names.nameOf(node), 1]);
 }

@@ -3,14 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { factsFromTags, type MemberFacts } from '../../../src/model/health/member-facts.ts';
 import { TAG_EP_RAFT } from '../../../src/model/gossip/tags.ts';
-import {
-  allFindings,
-  type ClusterFacts,
-  diagnoseCluster,
-  diskFindings,
-  findProblems,
-  observedProblems,
-} from '../../../src/model/health/verdict.ts';
+import type { ClusterFacts } from '../../../src/model/health/cluster-facts.ts';
+import { allFindings, diagnoseCluster, observedProblems } from '../../../src/model/health/verdict.ts';
 
 function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
   return { name, status: 'alive', isVoter: true, diskSpace: '', unfitReason: '', ...given };
@@ -68,6 +62,7 @@ describe('the cluster health verdict', () => {
       nodes: ['n2', 'n4'],
       forMs: 3_000,
       advice: 'start one of them; only if both are lost, recover',
+      remedy: 'start one of them',
     };
     const found = diagnoseCluster(facts({ members, waiting, leader: '' }));
     assert.deepEqual(
@@ -81,7 +76,7 @@ describe('the cluster health verdict', () => {
 
   it('suggests --min-voters 1 only if a single voter is left', () => {
     const advice = (...members: MemberFacts[]): string | undefined =>
-      findProblems(facts({ members })).find(({ problem }) => problem === 'NextLossStopsCluster')?.advice;
+      allFindings(facts({ members })).find(({ problem }) => problem === 'NextLossStopsCluster')?.advice;
     assert.equal(
       advice(member('n1'), member('n2'), member('n3', { status: 'failed' })),
       'Repair any voter that is not working. If the cluster has fewer than three voters, add nodes.',
@@ -115,7 +110,7 @@ describe('the cluster health verdict', () => {
 
   it('does not advise removing a voter while there is no leader', () => {
     const down = member('n3', { status: 'failed' });
-    const found = findProblems(facts({ members: [member('n1'), member('n2'), down], leader: '' }));
+    const found = allFindings(facts({ members: [member('n1'), member('n2'), down], leader: '' }));
     assert.equal(found.find(({ problem }) => problem === 'NodeDown')?.advice, 'Start it, or repair the network.');
   });
 
@@ -156,7 +151,9 @@ describe('the cluster health verdict', () => {
 
   it('does not report a full disk as a stalling one too', () => {
     const problemsWith = (diskSpace: 'low' | 'full'): unknown[] =>
-      diskFindings([member('n1', { diskSpace, unfitReason: 'disk' })]).map(({ problem }) => problem);
+      diagnoseCluster(facts({ members: [member('n1', { diskSpace, unfitReason: 'disk', isVoter: false })] })).map(
+        ({ problem }) => problem,
+      );
     assert.deepEqual(problemsWith('full'), ['DiskFull']);
     assert.deepEqual(problemsWith('low'), ['DiskLow', 'DiskStalled']);
   });
@@ -184,7 +181,7 @@ describe('the diagnosis for people', () => {
     );
   const n1 = member('n1');
 
-  it('blames a firewall only for a member that responds, but still exports the ports', () => {
+  it('blames a firewall only for a member that responds', () => {
     const observer = reporting('n1', `stalled=${WEB3} raft=${WEB3}:7947`);
     assert.match(
       say([observer, web3({ isStalled: true })]).join('|'),
@@ -194,8 +191,8 @@ describe('the diagnosis for people', () => {
     assert.match(say(members).join('|'), /^web3 \(10\.0\.0\.3\) is down[^|]*: funkctl node rm web3$/);
     assert.deepEqual(observedProblems(members), []);
     assert.deepEqual(
-      findProblems(facts({ members: [member('n2'), ...members] })).map(({ problem }) => problem),
-      ['NodeDown', 'PortUnreachable', 'NextLossStopsCluster'],
+      allFindings(facts({ members: [member('n2'), ...members] })).map(({ problem }) => problem),
+      ['NodeDown', 'NextLossStopsCluster'],
     );
   });
 
@@ -220,7 +217,10 @@ describe('the diagnosis for people', () => {
 
   it('says why an application serves no shards', () => {
     const found = say([n1, web3({ isApplicationAbsent: true })], { unserved: 9 }).join('|');
-    assert.match(found, /^9 of 10,000 shards are not served.*\|No application is attached to web3/);
+    assert.match(
+      found,
+      /^9 of 10,000 shards are not served[^|]* No application is attached to web3[^|]*Start the application[^|]*$/,
+    );
   });
 
   it('mentions a removed node that is running, although the cluster is healthy', () => {

@@ -42,7 +42,13 @@ describe("the messages that a non-member reads from another node's watch", () =>
     } satisfies Handling<ShardMap__Output>);
     void ({ raftState: 'read', role: 'derived' } satisfies Handling<Omit<Member__Output, OwnMemberField>>);
     void ({ holder: 'read', reason: 'read', endsInMs: 'read' } satisfies Handling<MovePause__Output>);
-    void ({ reason: 'read', nodes: 'read', forMs: 'read', advice: 'read' } satisfies Handling<Waiting__Output>);
+    void ({
+      reason: 'read',
+      nodes: 'read',
+      forMs: 'read',
+      advice: 'read',
+      remedy: 'read',
+    } satisfies Handling<Waiting__Output>);
     void ({ from: 'read', to: 'read', nodeId: 'read' } satisfies Handling<ShardRule__Output>);
   });
 });

@@ -37,7 +37,8 @@ async function frame(
   const scrapes = new Map<string, Scrape>();
   for (const { name } of members.filter(({ status }) => status === undefined)) {
     const { body } = await sampleMetrics(new FakeNodeHandle(viewAt(name))).render('text');
-    scrapes.set(`${name}:7950`, parseScrape(body, RULES));
+    // The frames are taken one after another, so the nodes' clocks would seem to jump between them.
+    scrapes.set(`${name}:7950`, parseScrape(body.replace(/^(funknode_node_time_seconds) \S+$/m, `$1 ${at}`), RULES));
   }
   return { at, scrapes, discovered: scrapeTargets(viewAt('n1')) };
 }
@@ -197,7 +198,7 @@ describe('the alerts', { skip: skipWithout('promtool') }, () => {
     return expectAlerts(
       4,
       all.map(([name, { alert = name, severity }]) => [
-        alert,
+        alert || '',
         GRADE_OF[severity],
         { [`funknode_health_problem{problem="${name}",severity="${GRADE_OF[severity]}",subject="a"}`]: '1x30' },
       ]),

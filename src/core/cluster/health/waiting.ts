@@ -10,7 +10,7 @@ import { holdsLog } from '../peers/peers.ts';
 import { type EtcdStatus, type NodeStateInput, deriveNodeState } from './node-state.ts';
 import { SLOW_SYNC_MS, slowDiskAdvice } from './slow-disk.ts';
 import { waitingForData } from './waiting-for-data.ts';
-import { findOtherInterface, IF_CUT_OFF, IF_LOST } from '../../../model/text/waiting-text.ts';
+import { findOtherInterface } from '../../../model/text/waiting-text.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** How long to wait before reporting a missing quorum. The first election may take this long. */
@@ -64,7 +64,7 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
   if (nodes.length > 0 && nodes.every(isElsewhere)) return waitingOnConflict(input);
   const needed = Math.floor(voters.length / 2) + 1 - (voters.length - nodes.length);
   if (needed <= 0) return waitingForElection(input, isDown);
-  return { reason: 'quorum', nodes, since: input.leaderLostAt, advice: quorumAdvice(input, nodes, needed) };
+  return { reason: 'quorum', nodes, since: input.leaderLostAt, ...quorumAdvice(input, nodes, needed) };
 }
 
 /**
@@ -220,21 +220,28 @@ function waitingForGossip(input: NodeStateInput, leader: NodeId, since: Monotoni
  * Returns the advice for a lost quorum. If the node cannot see any others and does not use mDNS, its addresses for them
  * may be outdated, and they may be running elsewhere.
  */
-function quorumAdvice(input: NodeStateInput, missing: readonly NodeId[], needed: number): string {
+function quorumAdvice(
+  input: NodeStateInput,
+  missing: readonly NodeId[],
+  needed: number,
+): Pick<Waiting, 'advice' | 'remedy'> {
   const more = needed === 1 ? 'one more voter is needed' : `${needed} more voters are needed`;
   const refusals = input.refusals();
   // A node is already running at that address, so starting it again would not help.
-  if (refusals.length > 0) return `${more}, and other nodes refuse to gossip with this one${causes(refusals)}`;
+  if (refusals.length > 0)
+    return { advice: `${more}, and other nodes refuse to gossip with this one${causes(refusals)}` };
   const needsLast = input.mayHaveShrunk === true && needed < missing.length;
   const start = formatNodesToStart(describeAll(input, missing), needsLast ? missing.length : needed);
   const why = needsLast ? `${more}, and the one that stopped last may have become the only voter` : more;
   const isAlone = !input.mayCreate && input.aliveOthers().length === 0;
   const moved = isAlone ? '; if they are running at new addresses, specify one with --join or use --zeroconf' : '';
-  const cutOff = 2 * missing.length > input.configuration.voters.length ? IF_CUT_OFF : '';
-  return (
-    `start ${start} data: ${why}${moved}${cutOff}${IF_LOST}${formatFatalLosses(missing, needed)} permanently lost, ` +
-    'see funknode recover --help (a recovery can lose the latest writes)'
-  );
+  const isMajority = 2 * missing.length > input.configuration.voters.length;
+  const cutOff = isMajority ? '; if they are running, this node is cut off from them: repair the network' : '';
+  const remedy = `start ${start} data: ${why}${moved}`;
+  const advice =
+    `${remedy}${cutOff}; only if ${formatFatalLosses(missing, needed)} permanently lost, ` +
+    'see funknode recover --help (a recovery can lose the latest writes)';
+  return { advice, remedy };
 }
 
 function describeAll({ locations }: NodeStateInput, nodes: readonly NodeId[]): string[] {

@@ -129,12 +129,13 @@ export class KvService {
     const { quorum, lease, stale } = this.#reads.counts;
     const { kv } = this.#context.ownMember.replica.state;
     const { bytesMax = KV_BYTES_MAX, ...store } = kv.stats;
-    const { quotaBytes, chargedHistoryBytes = 0 } = this.#proposals.space;
+    const { quotaBytes, chargedHistoryBytes = 0, rejectedBytes } = this.#proposals.space;
     return {
       ...store,
       bytesMax: kv.keepsHistory ? quotaBytes : Math.min(bytesMax, quotaBytes),
       historyBytes: kv.position.historyBytes,
       chargedBytes: store.bytes + chargedHistoryBytes,
+      ...(rejectedBytes !== undefined && { rejectedBytes }),
       ...(kv.alarms.length > 0 && { alarms: kv.alarms }),
       waiting: this.#pending.open,
       proposed: items,

@@ -119,7 +119,7 @@ function measure(kv: Kv, operation: StoreOperation, changing: ChangingKeys, char
   return { growth, share };
 }
 
-function maxGrowthBy(requests: readonly OpenRequest[]): number {
+export function maxGrowthBy(requests: readonly OpenRequest[]): number {
   return requests.reduce((sum, { request }) => sum + sizeOf(request) + OVERHEAD_BYTES_MAX, 0);
 }
 

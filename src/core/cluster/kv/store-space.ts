@@ -16,6 +16,7 @@ import type { Features } from '../replica/features.ts';
 import type { Replica } from '../replica/replica.ts';
 import { CompactionSchedule, fallbackLimits, HISTORY, UNLIMITED_HISTORY } from './history.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
+import { maxGrowthBy } from './quota.ts';
 import { RESERVE_BYTES_MAX, reserveBytes } from './reserve.ts';
 
 /** The interval at which the versions and memory limits of the other nodes are checked. */
@@ -38,6 +39,8 @@ export class StoreSpace {
   readonly #pending: PendingRequests;
   readonly #propose: (request: OpenRequest) => void;
   readonly #schedule: CompactionSchedule;
+  /** The most space that the last rejected write needed. */
+  rejectedBytes: number | undefined;
   #quotaBytes: number;
   #reviewAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #proposed = { revision: 0, retryAt: Number.NEGATIVE_INFINITY };
@@ -68,6 +71,7 @@ export class StoreSpace {
 
   /** Rejects a write that exceeds the quota, or returns a placeholder that must be proposed in order to reject it. */
   reject(open: OpenRequest): OpenRequest | undefined {
+    this.rejectedBytes = maxGrowthBy([open]);
     const response = this.#refusal();
     const { request } = open;
     if (request.kind === 'item' && request.after !== undefined) {

@@ -7,6 +7,7 @@ export interface Waiting {
   'nodes'?: (string)[];
   'forMs'?: (number | string | Long);
   'advice'?: (string);
+  'remedy'?: (string);
 }
 
 export interface Waiting__Output {
@@ -14,4 +15,5 @@ export interface Waiting__Output {
   'nodes': (string)[];
   'forMs': (number);
   'advice': (string);
+  'remedy': (string);
 }

@@ -43,11 +43,11 @@ export function Freshness({ outage }: { readonly outage: Finding | undefined }):
   );
 }
 
-export function OutageBanner({ outage }: { readonly outage: Finding }): JSX.Element {
+export function OutageBanner({ outage: { forMs: _, ...outage } }: { readonly outage: Finding }): JSX.Element {
   const labels = useNodeLabels();
   return (
     <div class="strip outage" role="alert">
-      <b>{labels.inText(outage.text)}</b> <Advice finding={{ advice: outage.advice }} />
+      <b>{labels.inText(outage.text)}</b> <Advice finding={outage} />
     </div>
   );
 }

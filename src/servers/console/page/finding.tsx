@@ -5,23 +5,17 @@ import type { Finding } from '../../../model/health/finding.ts';
 import { usePageState, useElapsedSince } from './hooks.ts';
 
 export function Advice({
-  finding: { advice, forMs },
+  finding: { advice, command, forMs },
 }: {
-  readonly finding: Pick<Finding, 'advice' | 'forMs'>;
+  readonly finding: Pick<Finding, 'advice' | 'command' | 'forMs'>;
 }): JSX.Element {
   const { heardAt } = usePageState();
   const age = useElapsedSince(heardAt);
-  // Split at the first match only, because a name in the command may also contain the separator.
-  const [text, command] = advice.split(/: ((?:funkctl|etcdctl) .*)/s);
   return (
     <span class="advice">
       {forMs !== undefined && <span class="since">Started {formatShortDuration(forMs + age)} ago. </span>}
-      {text}
-      {command !== undefined && (
-        <>
-          : <code>{command}</code>
-        </>
-      )}
+      {advice.slice(0, advice.length - (command?.length ?? 0))}
+      {command !== undefined && <code>{command}</code>}
     </span>
   );
 }

@@ -2,7 +2,8 @@
 import type { JSX } from 'preact';
 import { TAG_FEATURES, TAG_ROLE } from '../../../model/gossip/tags.ts';
 import type { Finding } from '../../../model/health/finding.ts';
-import { type ClusterFacts, diagnoseCluster, spareVoters } from '../../../model/health/verdict.ts';
+import { type ClusterFacts, spareVoters } from '../../../model/health/cluster-facts.ts';
+import { diagnoseCluster } from '../../../model/health/verdict.ts';
 import { toClusterFacts, type ClusterState } from '../view/cluster-state.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { countText, formatExpiry } from '../view/times.ts';

@@ -8,7 +8,7 @@ import {
   type ListedMember,
   markDispensable,
 } from '../../../model/health/member-facts.ts';
-import { type ClusterFacts, FAILURE_CONFIRMATION_MS } from '../../../model/health/verdict.ts';
+import { type ClusterFacts, FAILURE_CONFIRMATION_MS } from '../../../model/health/cluster-facts.ts';
 import { NO_STANDBY } from '../../../model/shards/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
 

@@ -44,6 +44,7 @@ export interface NodePart {
     readonly nodes: readonly string[];
     readonly since: number;
     readonly advice: string;
+    readonly remedy?: string | undefined;
   } | null;
   readonly permit: { readonly holder: string; readonly node: string } | null;
   /** The pauses that are currently suspending voluntary shard moves. `endsAt` is a time on the node's clock. */

@@ -150,6 +150,7 @@ function toViewFields(status: Status__Output, now: number): Partial<NodeView> & 
             nodes: waiting.nodes as NodeId[],
             since: now - waiting.forMs,
             advice: waiting.advice,
+            remedy: waiting.remedy,
           },
   };
 }

@@ -1,0 +1,117 @@
+/** The input of the health rules, and the measurements that follow from it. */
+import { isReplicating, type MemberFacts } from './member-facts.ts';
+
+/** What only a node itself knows. */
+export interface NodeFacts {
+  readonly node: string;
+  readonly waiting:
+    | {
+        readonly reason: string;
+        readonly nodes: readonly string[];
+        readonly forMs: number;
+        readonly advice: string;
+        readonly remedy?: string | undefined;
+      }
+    | undefined;
+  /** The status of the node's certificate, or undefined if it has none. */
+  readonly certificate:
+    | {
+        readonly leftMs: number;
+        readonly isOverdue: boolean;
+        readonly lifetimeMs?: number;
+        readonly expiringCa?: string | undefined;
+      }
+    | undefined;
+  readonly loopDelayMs?: number;
+  readonly version?: string;
+}
+
+/** How far a node's clock is ahead of the reader's, with an uncertainty of half of `roundTripMs`. */
+export interface ClockReading {
+  readonly node: string;
+  readonly aheadMs: number;
+  readonly roundTripMs: number;
+}
+
+export interface Limits {
+  readonly warning: number;
+  readonly critical: number;
+}
+
+/** The options of `funkctl check`. */
+export interface Thresholds {
+  /** Without it, a cluster that has only ever had one voter is healthy. */
+  readonly spareVoters?: Limits | undefined;
+  readonly unserved: Limits;
+  readonly clock: Limits;
+  readonly loopDelay: Limits;
+  /** With `scalesWithLifetime`, the limits are lower for short-lived certificates. */
+  readonly certificate: Limits & { readonly scalesWithLifetime?: boolean };
+}
+
+/** One node's view of its cluster. */
+export interface ClusterFacts extends NodeFacts {
+  readonly state: string;
+  readonly stateForMs: number;
+  /** The leader, or an empty string while none is known. */
+  readonly leader: string;
+  /** A non-member does not track the leader, so an empty `leader` does not mean that the cluster has none. */
+  readonly isNonMember?: boolean;
+  readonly members: readonly MemberFacts[];
+  readonly shardCount: number;
+  /** The number of shards whose owner is down, or has no lease or no healthy application. */
+  readonly unserved: number;
+  /** Whether a new shard map has been proposed. */
+  readonly isMoving: boolean;
+  /** The active pauses on voluntary moves. The list is absent or empty if there are none. */
+  readonly pauses?: readonly { readonly holder: string; readonly reason: string }[];
+  /** The node that holds the restart permit, if there is one. */
+  readonly restarting?: string | undefined;
+  /** Whether a live member belongs to another cluster with the same name. */
+  readonly hasRival?: boolean;
+  /** Whether this cluster has stopped for another one with the same name. */
+  readonly hasYielded?: boolean;
+  readonly clocks?: readonly ClockReading[];
+  /** The result of querying every node. `silent` has the live members that did not respond. */
+  readonly survey?: { readonly nodes: readonly NodeFacts[]; readonly silent: readonly string[] };
+  readonly thresholds?: Thresholds;
+}
+
+/** How long a member's status is treated as uncertain. Gossip takes several seconds to confirm that a member is dead. */
+export const FAILURE_CONFIRMATION_MS = 15_000;
+
+/** Returns the facts of a caller that knows nothing but the members and their reports. */
+export function factsOfMembers(members: readonly MemberFacts[]): ClusterFacts {
+  const own = { node: '', state: '', stateForMs: 0, waiting: undefined, certificate: undefined };
+  return { ...own, leader: '', members, shardCount: 0, unserved: 0, isMoving: false };
+}
+
+export function votersOf({ members }: Pick<ClusterFacts, 'members'>): MemberFacts[] {
+  return members.filter(({ isVoter }) => isVoter);
+}
+
+/** Returns how many more voters can fail. The result is negative if there is no majority. */
+export function spareVoters(facts: Pick<ClusterFacts, 'members'>): number {
+  const voters = votersOf(facts);
+  return Math.floor((voters.length - 1) / 2) - voters.filter((voter) => !isReplicating(voter)).length;
+}
+
+export interface ClockSpread {
+  readonly apartMs: number;
+  /** The one of the two clocks that is further from the others, or from the reader's if there are no others. */
+  readonly odd: string;
+  readonly other: string;
+  readonly isAhead: boolean;
+}
+
+/** Compares the two clocks that differ the most. Returns undefined if there are fewer than two. */
+export function clockSpread({ clocks = [] }: Pick<ClusterFacts, 'clocks'>): ClockSpread | undefined {
+  const sorted = clocks.toSorted((a, b) => a.aheadMs - b.aheadMs);
+  const [slow, fast] = [sorted[0], sorted.at(-1)];
+  if (slow === undefined || fast === undefined || slow === fast) return undefined;
+  // Subtract the part of the difference that network latency could account for.
+  const apartMs = Math.max(0, Math.round(fast.aheadMs - slow.aheadMs - (fast.roundTripMs + slow.roundTripMs) / 2));
+  const usualMs = sorted.length > 2 ? (sorted[sorted.length >> 1]?.aheadMs ?? 0) : 0;
+  const isAhead = fast.aheadMs - usualMs >= usualMs - slow.aheadMs;
+  return { apartMs, odd: (isAhead ? fast : slow).node, other: (isAhead ? slow : fast).node, isAhead };
+}

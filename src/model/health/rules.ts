@@ -1,0 +1,415 @@
+/** The rules that judge a cluster's health, for `funkctl`, the console, the log and the alerts. They write no English. */
+import { selectorText } from '../shards/node-selector.ts';
+import { shellOperand, shellWord } from '../text/printed-text.ts';
+import { type JobName, recipePrefix } from '../workloads/recipe-keys.ts';
+import {
+  clockSpread,
+  type ClusterFacts,
+  type Limits,
+  type NodeFacts,
+  spareVoters,
+  type Thresholds,
+  votersOf,
+} from './cluster-facts.ts';
+import { type Condition, type Reason, type Severity, WORST_FIRST } from './finding.ts';
+import {
+  type HealthReport,
+  JOB_LISTS,
+  type JobList,
+  type NodeList,
+  RULE_PROBLEMS,
+  type UnmetRule,
+} from './health-report.ts';
+import {
+  blockedPorts,
+  isMissing,
+  isReplicating,
+  isRunning,
+  isServing,
+  lacksApplication,
+  lacksLease,
+  type MemberFacts,
+} from './member-facts.ts';
+import { type ProblemName, PROBLEMS } from './problems.ts';
+
+type Members = readonly MemberFacts[];
+type Test = (member: MemberFacts) => boolean | undefined;
+
+/** The defaults of `funkctl check`, except that the other tools trust a node to say when its certificate is overdue. */
+const THRESHOLDS: Thresholds = {
+  unserved: { warning: 1, critical: 1 },
+  clock: { warning: 500, critical: 5_000 },
+  loopDelay: { warning: 100, critical: 1_000 },
+  certificate: { warning: 0, critical: 0 },
+};
+
+/** Returns every problem and notice, including those that another one explains, with the most severe first. */
+export function findConditions(facts: ClusterFacts): Condition[] {
+  const { members, survey, thresholds = THRESHOLDS } = facts;
+  const statuses = survey?.nodes ?? [facts];
+  const noLeader = leaderConditions(facts);
+  // A node that is starting or cut off knows no leader, and its view says nothing about the shards or the majority.
+  const isInformed = facts.leader !== '' || noLeader.length > 0;
+  const redundancy = redundancyConditions(facts);
+  const isRemovalShown = redundancy.some(({ reason }) => reason === 'removedVoter');
+  return [
+    ...noLeader,
+    ...waitConditions(facts, statuses, noLeader.length > 0),
+    ...(isInformed ? shardConditions(facts, thresholds.unserved) : []),
+    ...(isInformed || spareVoters(facts) >= 0 ? gradeVoters(downVoterConditions(facts), facts) : []),
+    ...memberConditions(facts),
+    ...diskConditions(members),
+    ...observedConditions(members),
+    ...loopConditions(members, statuses, thresholds.loopDelay),
+    ...applicationConditions(members),
+    ...gradeVoters(redundancy, facts),
+    ...statuses.flatMap((status) => certificateConditions(status, thresholds.certificate)),
+    ...clockConditions(facts, thresholds.clock),
+    ...(new Set(statuses.map(({ version }) => version)).size > 1 ? [found('MixedVersions')] : []),
+    ...(isRemovalShown
+      ? []
+      : notice(
+          'removed',
+          namesOf(members, (member) => member.isRemoved),
+        )),
+    ...stateNotices(facts),
+  ].sort((a, b) => WORST_FIRST.indexOf(a.severity) - WORST_FIRST.indexOf(b.severity));
+}
+
+function found(problem: ProblemName, fields: Partial<Condition> = {}): Condition {
+  return { severity: PROBLEMS[problem].severity, problem, reason: problem, nodes: [], ...fields };
+}
+
+/** Returns a condition if there are any nodes. */
+function about(problem: ProblemName, nodes: readonly string[], fields: Partial<Condition> = {}): Condition[] {
+  return nodes.length === 0 ? [] : [found(problem, { nodes, ...fields })];
+}
+
+function notice(reason: Reason, nodes: readonly string[], fields: Partial<Condition> = {}): Condition[] {
+  return nodes.length === 0 ? [] : [{ severity: 'notice', reason, nodes, ...fields }];
+}
+
+function namesOf(members: Members, matches: Test): string[] {
+  return members.filter(matches).map(({ name }) => name);
+}
+
+function liveNames(members: Members, matches: Test): string[] {
+  return namesOf(members, (member) => member.status === 'alive' && matches(member));
+}
+
+function distinct<T>(items: readonly T[]): T[] {
+  return [...new Set(items)];
+}
+
+function above(value: number, { warning, critical }: Limits): Severity {
+  return value >= critical ? 'fault' : value >= warning ? 'warning' : 'notice';
+}
+
+function below(value: number, { warning, critical }: Limits): Severity {
+  return value < critical ? 'fault' : value < warning ? 'warning' : 'notice';
+}
+
+function leaderConditions(facts: ClusterFacts): Condition[] {
+  const { node, leader, waiting, state, members } = facts;
+  // If the leader's report names this node, then the cluster has a leader, and only this node is cut off from it.
+  if (leader !== '' || members.some(({ name, isStalled }) => name === node && isStalled)) return [];
+  if (waiting === undefined) {
+    const isExpected =
+      facts.isNonMember === true || state === 'Starting' || state === 'Joining' || state === 'Stopping';
+    return isExpected ? [] : [found('NoLeader', { reason: 'election', forMs: facts.stateForMs })];
+  }
+  // A new learner does not know its leader until it has received the entry that adds it.
+  if (waiting.reason === 'conflict' || (waiting.reason === 'data' && facts.survey === undefined)) return [];
+  const stopped = new Set(namesOf(members, ({ status }) => status === 'left'));
+  const mayBeRunning = waiting.reason === 'quorum' ? waiting.nodes.filter((name) => !stopped.has(name)) : [];
+  // If the missing voters are a majority, a network that has cut this node off looks just the same.
+  const reason = 2 * mayBeRunning.length > votersOf(facts).length ? 'noMajority' : 'waiting';
+  return [found('NoLeader', { reason, source: facts, forMs: waiting.forMs })];
+}
+
+function waitConditions(facts: ClusterFacts, statuses: readonly NodeFacts[], isLeaderless: boolean): Condition[] {
+  const quoting = (source: NodeFacts): Partial<Condition> => ({
+    reason: 'waiting',
+    source,
+    forMs: source.waiting?.forMs ?? 0,
+  });
+  const waits = statuses.filter(({ waiting }) => waiting !== undefined);
+  const conflict = waits.find(({ waiting }) => waiting?.reason === 'conflict');
+  const [only] = waits.length === 1 ? waits : [];
+  return [
+    ...(conflict || facts.hasRival ? [found('SeveralClusters', conflict && quoting(conflict))] : []),
+    ...(facts.hasYielded ? [found('ClusterStopped')] : []),
+    ...about(
+      'Waiting',
+      waits.map(({ node }) => node),
+      { ...(only ? quoting(only) : { reason: 'severalWaiting' }), ...(isLeaderless && { severity: 'fault' }) },
+    ),
+  ];
+}
+
+function shardConditions({ unserved, shardCount, isMoving, members }: ClusterFacts, limits: Limits): Condition[] {
+  if (shardCount === 0)
+    return liveNames(members, lacksApplication).length > 0 ? [found('ApplicationsDown', { reason: 'unassigned' })] : [];
+  if (unserved === 0) return isMoving ? [{ severity: 'notice', reason: 'moving', nodes: [] }] : [];
+  const isLoading: Test = ({ report }) => (report?.loading ?? 0) > 0;
+  const details = namesOf(members, (member) => member.isOwner && (!isServing(member) || isLoading(member)));
+  const fields = { reason: 'unserved', severity: above(unserved, limits), details } as const;
+  const unready = liveNames(members, (one) => one.isOwner !== false && (lacksApplication(one) || isLoading(one)));
+  if (unready.length > 0) return [found('ApplicationsDown', fields)];
+  const nodes = liveNames(members, lacksLease);
+  return [found(nodes.length > 0 ? 'ShardsUnserved' : 'ShardsNotReassigned', { ...fields, nodes })];
+}
+
+/** `--spare-voters` alone decides how severe the loss of voters is. */
+function gradeVoters(conditions: Condition[], facts: ClusterFacts): Condition[] {
+  const limits = facts.thresholds?.spareVoters;
+  return limits ? conditions.map((one) => ({ ...one, severity: below(spareVoters(facts), limits) })) : conditions;
+}
+
+function downVoterConditions({ members, restarting }: ClusterFacts): Condition[] {
+  const down = members.filter((member) => member.isVoter && !isRunning(member));
+  const successorOf = (voter: MemberFacts): string[] => liveNames(members, (member) => replaces(member, voter));
+  const reasonOf = (voter: MemberFacts): Reason => {
+    if (successorOf(voter).length > 0) return 'replaced';
+    if (voter.name === restarting) return 'restarting';
+    return voter.status === 'left' ? 'stopped' : voter.isFrozen ? 'frozen' : 'failed';
+  };
+  // A failure is more urgent than anything that someone has done on purpose.
+  return (['failed', 'frozen', 'replaced', 'restarting', 'stopped'] as const).flatMap((reason) => {
+    const voters = down.filter((voter) => reasonOf(voter) === reason);
+    if (reason !== 'replaced')
+      return about(
+        'NodeDown',
+        voters.map(({ name }) => name),
+        { reason },
+      );
+    return voters.map((voter) => found('NodeDown', { reason, nodes: [voter.name], details: successorOf(voter) }));
+  });
+}
+
+/** Two nodes cannot listen at one address. Another host name suggests that the address was reassigned instead. */
+function replaces(member: MemberFacts, voter: MemberFacts): boolean {
+  const isSameHost = (member.hostName ?? voter.hostName) === (voter.hostName ?? member.hostName);
+  const isSame = (key: 'raftAddress' | 'gossipAddress'): boolean =>
+    member[key] !== undefined && member[key] === voter[key];
+  return member.mayVote === true && !member.isVoter && isSameHost && (isSame('raftAddress') || isSame('gossipAddress'));
+}
+
+/** Reports a cluster that has a leader, but no voter to spare. One that has only ever had one voter is healthy. */
+function redundancyConditions(facts: ClusterFacts): Condition[] {
+  const voters = votersOf(facts);
+  const spare = spareVoters(facts);
+  if (facts.leader === '' || voters.length === 0) return [];
+  const broken = voters.filter((voter) => !isReplicating(voter));
+  const nodes = broken.map(({ name }) => name);
+  // A leader proves that a majority is running, whatever gossip says.
+  if (spare < 0 && broken.some(isRunning)) return [found('NoQuorum', { details: nodes })];
+  const wasRedundant = voters.length > 1 || voters.some(({ name, report }) => report?.lastVoter.includes(name));
+  if (below(spare, facts.thresholds?.spareVoters ?? { warning: Number(wasRedundant), critical: 0 }) === 'notice')
+    return [];
+  if (spare > 0) return [found('NextLossStopsCluster', { nodes, reason: 'fewSpareVoters' })];
+  const isRemovalToBlame = broken.length === 0 && facts.members.some(({ isRemoved }) => isRemoved);
+  return [found('NextLossStopsCluster', isRemovalToBlame ? { reason: 'removedVoter' } : { nodes })];
+}
+
+function memberConditions({ members, survey }: ClusterFacts): Condition[] {
+  // The `nodes` line of `funkctl check` covers the voters too, whatever `--spare-voters` accepts.
+  const missing = members.filter((member) => isMissing(member) && (!member.isVoter || survey !== undefined));
+  return [
+    ...about(
+      'MemberDown',
+      namesOf(missing, ({ isFrozen }) => !isFrozen),
+    ),
+    ...about(
+      'MemberDown',
+      namesOf(missing, ({ isFrozen }) => isFrozen),
+      { reason: 'frozen' },
+    ),
+    ...about('NodeSilent', survey?.silent ?? []),
+    ...notice(
+      'lostShards',
+      liveNames(members, (one) => one.isDoubtful && !one.isDrained && !one.isApplicationDown),
+    ),
+  ];
+}
+
+function diskConditions(members: Members): Condition[] {
+  // Once writes stop, these disks lead the list of faults. The critical alert for that is `NoQuorum`.
+  const severity = spareVoters({ members }) < 0 ? 'fault' : 'warning';
+  return [
+    ...about(
+      'DiskFull',
+      liveNames(members, ({ diskSpace }) => diskSpace === 'full'),
+      { severity },
+    ),
+    ...about(
+      'DiskLow',
+      liveNames(members, ({ diskSpace }) => diskSpace === 'low'),
+    ),
+    ...about(
+      'DiskStalled',
+      liveNames(members, (one) => one.unfitReason === 'disk' && one.diskSpace !== 'full'),
+      { severity },
+    ),
+  ];
+}
+
+function loopConditions(members: Members, statuses: readonly NodeFacts[], limits: Limits): Condition[] {
+  const late = statuses.filter(
+    ({ loopDelayMs }) => loopDelayMs !== undefined && above(loopDelayMs, limits) !== 'notice',
+  );
+  const isCritical = late.some(({ loopDelayMs = 0 }) => loopDelayMs >= limits.critical);
+  const nodes = [...liveNames(members, ({ unfitReason }) => unfitReason === 'loop'), ...late.map(({ node }) => node)];
+  return about('Late', distinct(nodes), isCritical ? { severity: 'fault' } : {});
+}
+
+const APPLICATION_TESTS: readonly (readonly [Reason, Test])[] = [
+  ['notAttached', ({ isApplicationAbsent }) => isApplicationAbsent],
+  ['noEndpoint', ({ awaitsEndpoint }) => awaitsEndpoint],
+  ['checkFailing', (member) => member.isApplicationDown && !member.isApplicationAbsent],
+  ['loading', ({ report }) => (report?.loading ?? 0) > 0],
+];
+
+function applicationConditions(members: Members): Condition[] {
+  return APPLICATION_TESTS.flatMap(([reason, test]) =>
+    about('ApplicationUnhealthy', liveNames(members, test), { reason }),
+  );
+}
+
+export function certificateConditions(
+  source: NodeFacts,
+  limits: Thresholds['certificate'] = THRESHOLDS.certificate,
+): Condition[] {
+  if (source.certificate === undefined) return [];
+  const { leftMs, isOverdue, lifetimeMs } = source.certificate;
+  const fields = { nodes: [source.node], source };
+  if (leftMs <= 0) return [found('CertificateExpired', fields)];
+  const spanMs = (limits.scalesWithLifetime && lifetimeMs) || Number.POSITIVE_INFINITY;
+  const severity = below(leftMs, {
+    warning: Math.min(limits.warning, spanMs / 4),
+    critical: Math.min(limits.critical, spanMs / 12),
+  });
+  if (isOverdue) return [found('CertificateOverdue', severity === 'fault' ? { ...fields, severity } : fields)];
+  return severity === 'notice' ? [] : [found('CertificateOverdue', { ...fields, severity, reason: 'expiring' })];
+}
+
+function clockConditions(facts: ClusterFacts, limits: Limits): Condition[] {
+  const spread = clockSpread(facts);
+  const severity = above(spread?.apartMs ?? 0, limits);
+  return spread && severity !== 'notice' ? [found('ClockSkew', { severity, nodes: [spread.odd] })] : [];
+}
+
+function stateNotices({
+  node,
+  state,
+  stateForMs: forMs,
+  leader,
+  members,
+  waiting,
+  isNonMember,
+}: ClusterFacts): Condition[] {
+  const drained = liveNames(members, ({ isDrained }) => isDrained);
+  const isInTransition = state === 'Starting' || state === 'Joining' || state === 'Stopping';
+  return [
+    ...notice('nonMember', isNonMember && leader === '' && waiting === undefined && !isInTransition ? [node] : []),
+    ...notice('drained', state === 'Draining' ? distinct([...drained, node]) : drained),
+    ...notice('ownState', isInTransition || (state === 'Voting' && leader !== '') ? [node] : [], { forMs }),
+  ];
+}
+
+/** The fields of the `fn.health` tag that list nodes with a problem. By default, only the running ones count. */
+export const NODE_PROBLEMS: readonly (readonly [field: NodeList, problem: ProblemName, applies?: Test])[] = [
+  ['noEntities', 'DatabaseDown', (member) => isRunning(member) && member.isDatabaseDown],
+  ['noEntities', 'OwnerWithoutEntities', (member) => isRunning(member) && !member.isDatabaseDown],
+  ['small', 'NodeTooSmall'],
+  ['sameZone', 'ZoneLossStopsCluster'],
+  ['flapping', 'NodeFlapping', ({ status }) => status !== 'left'],
+  ['slowDisk', 'DiskSlow'],
+  ['slowWrites', 'WritesSlow'],
+  ['routingErrors', 'RoutedRequestsFailing'],
+  ['storeErrors', 'StoreRequestsFailing'],
+];
+
+const JOB_PROBLEMS: Readonly<Record<JobList, readonly [ProblemName, subjectOf: (job: JobName) => string]>> = {
+  stalledQueues: ['QueueStalled', queueSubject],
+  deadLetters: ['DeadLetters', queueSubject],
+  overdueSchedules: ['ScheduleOverdue', scheduleSubject],
+  failingSchedules: ['ScheduleFailing', scheduleSubject],
+};
+
+/** Returns the problems in the members' health reports, which gossip alone does not show. */
+export function observedConditions(members: Members): Condition[] {
+  const stalled = about(
+    'VoterNotReplicating',
+    liveNames(members, ({ isStalled }) => isStalled),
+  );
+  const reports = members.flatMap(({ report }) => report ?? []);
+  if (reports.length === 0) return stalled;
+  const running = new Set(namesOf(members, isRunning));
+  const noEndpoint = reports.flatMap((report) => report.noEndpoint).filter(({ node }) => running.has(node));
+  const noTasks = reports.flatMap((report) => report.noTasks).filter(({ node }) => running.has(node));
+  const nodesIn = (items: readonly { readonly node: string }[]): string[] =>
+    distinct(items.map(({ node }) => node)).sort();
+  const clusters = distinct(
+    reports.flatMap((report) => report.otherClusters.flatMap(({ ours, theirs }) => [ours, theirs])),
+  );
+  return [
+    ...stalled,
+    ...(clusters.length > 0 ? [found('ClustersShareName', { subjects: clusters })] : []),
+    ...distinct(reports.flatMap(storeProblems)).map((problem) => found(problem)),
+    ...NODE_PROBLEMS.flatMap(([field, problem, applies = isRunning]) => {
+      const listed = new Set(reports.flatMap((report) => report[field]));
+      return about(
+        problem,
+        namesOf(members, (member) => listed.has(member.name) && applies(member)),
+      );
+    }),
+    ...distinct(noEndpoint.map(({ service }) => service)).flatMap((name) =>
+      about('OwnerWithoutEndpoint', nodesIn(noEndpoint.filter(({ service }) => service === name)), { details: [name] }),
+    ),
+    ...about('OwnerWithoutTasks', nodesIn(noTasks), { details: distinct(noTasks.map(({ set }) => set)).sort() }),
+    ...about('EntitiesUnreachable', blockedEnds(members, true)),
+    ...about('PortUnreachable', blockedEnds(members, false)),
+    ...about('DiscoveredUnreachable', nodesIn(reports.flatMap(({ discovered }) => discovered))),
+    ...placementConditions(reports.flatMap(({ unmetRules }) => unmetRules)),
+    ...JOB_LISTS.flatMap((field) => {
+      const [problem, subjectOf] = JOB_PROBLEMS[field];
+      const subjects = distinct(reports.flatMap(({ jobs }) => jobs[field] ?? []).map(subjectOf));
+      return subjects.length === 0 ? [] : [found(problem, { subjects })];
+    }),
+  ];
+}
+
+function storeProblems({ store, isMostlyHistory }: HealthReport): ProblemName[] {
+  if (store === 'full') return [isMostlyHistory ? 'HistoryFull' : 'StoreFull'];
+  if (store === 'low') return [isMostlyHistory ? 'HistoryNearlyFull' : 'StoreNearlyFull'];
+  return store === 'alarm' ? ['StoreAlarm'] : [];
+}
+
+/** Attributes each blocked link to the end that has more of them, so that one firewall yields one subject. */
+function blockedEnds(members: Members, ofEntities: boolean): string[] {
+  const links = blockedPorts(members, ofEntities);
+  const counts = new Map<string, number>();
+  for (const { from, node } of links) for (const end of [from, node]) counts.set(end, (counts.get(end) ?? 0) + 1);
+  return distinct(
+    links.map(({ from, node }) => ((counts.get(from) ?? 0) > (counts.get(node) ?? 0) ? from : node)),
+  ).sort();
+}
+
+/** The details have the form that `funkctl shards set` accepts. */
+export function placementConditions(unmet: readonly UnmetRule[]): Condition[] {
+  const format = ({ from, to, node }: UnmetRule): string =>
+    `${from === to ? from : `${from}-${to}`}=${selectorText(node) ?? node}`;
+  return RULE_PROBLEMS.flatMap((reason) => {
+    const details = distinct(unmet.filter(({ problem }) => problem === reason).map(format));
+    return details.length === 0 ? [] : [found('PlacementRuleUnmet', { reason, details })];
+  });
+}
+
+function queueSubject({ namespace, name }: JobName): string {
+  return `${shellOperand(namespace)} ${namespace.startsWith('-') ? shellWord(name) : shellOperand(name)}`;
+}
+
+function scheduleSubject({ namespace, name }: JobName): string {
+  return shellOperand(recipePrefix(namespace, 'schedule', name).slice(0, -1));
+}
