@@ -23,13 +23,15 @@ interface Diagnosis {
   readonly problem: string;
   /** The whole text of the only problem, with its advice. */
   readonly says: RegExp;
+  /** Default: all. */
+  readonly tools?: readonly string[];
 }
 
 interface Incident {
   readonly name: string;
   readonly setup?: Setup;
   readonly cause: (lan: IncidentLan) => unknown;
-  /** The problems that pc1 exports for the alerts, which are those of version 0.9.0. */
+  /** The problems that pc1 exports for the alerts, including those that a cause hides. */
   readonly exported: readonly string[];
   readonly diagnoses: readonly Diagnosis[];
   /** Checks other commands while the incident lasts. */
@@ -39,6 +41,8 @@ interface Incident {
 }
 
 const NO_SPARE = 'The cluster cannot tolerate another voter failure\\.';
+const FROZEN = 'is accepting connections but not responding, as if frozen\\.';
+const RESUME = 'Resume its process, or kill it before you start the node again';
 const VOTER_DOWN = ['NextLossStopsCluster', 'NodeDown'];
 
 function warning(on: readonly number[], problem: string, says: string): Diagnosis {
@@ -75,7 +79,7 @@ const INCIDENTS: readonly Incident[] = [
   {
     name: 'a power cut',
     cause: (lan) => lan.powerOff(3),
-    exported: [...VOTER_DOWN, 'PortUnreachable'],
+    exported: VOTER_DOWN,
     diagnoses: [PC3_DOWN],
     follow: (lan) => lan.powerOn(3),
   },
@@ -120,14 +124,14 @@ const INCIDENTS: readonly Incident[] = [
       await lan.powerOff(3);
       await Promise.all([lan.run(1, 'nodes'), lan.run(2, 'shards set --move-cap 0')]);
     },
-    exported: [...VOTER_DOWN, 'PortUnreachable'],
+    exported: VOTER_DOWN,
     diagnoses: [PC3_DOWN],
     follow: (lan) => lan.powerOn(3),
   },
   {
     name: 'two of three off',
     cause: (lan) => Promise.all([lan.powerOff(2), lan.powerOff(3)]),
-    exported: ['NoLeader', 'PortUnreachable', 'Waiting'],
+    exported: ['NoLeader', 'NodeDown', 'ShardsNotReassigned', 'Waiting'],
     diagnoses: [alone(1, '23')],
     meanwhile: async (lan) => {
       const { code, output } = await lan.funkctl(1, 'node', 'rm', 'pc3');
@@ -141,7 +145,7 @@ const INCIDENTS: readonly Incident[] = [
   {
     name: 'a machine that is cut off',
     cause: (lan) => lan.setLink(3, false),
-    exported: [...VOTER_DOWN, 'PortUnreachable'],
+    exported: VOTER_DOWN,
     diagnoses: [PC3_DOWN, alone(3, '12')],
     follow: (lan) => lan.setLink(3, true),
   },
@@ -176,9 +180,73 @@ const INCIDENTS: readonly Incident[] = [
   {
     name: 'a frozen machine',
     cause: (lan) => lan.signal(3, 'SIGSTOP'),
-    exported: [...VOTER_DOWN, 'PortUnreachable'],
-    diagnoses: [PC3_DOWN],
+    exported: VOTER_DOWN,
+    diagnoses: [warning([1, 2], 'NodeDown', `pc3 \\S+ ${FROZEN} ${NO_SPARE} ${RESUME}`)],
+    meanwhile: async (lan) => {
+      for (const command of ['status', 'check'])
+        assert.match(
+          (await lan.funkctl(3, command)).output,
+          /node on this machine .* as if frozen: resume its process/,
+        );
+    },
     follow: (lan) => lan.signal(3, 'SIGCONT'),
+  },
+  {
+    name: 'a second node beside a frozen one',
+    cause: async (lan) => {
+      lan.signal(3, 'SIGSTOP');
+      await until('pc3 is frozen', async () => (await lan.run(1, 'status')).includes('frozen'));
+      await lan.startSecond(3);
+    },
+    exported: ['MemberDown'],
+    diagnoses: [warning([1], 'MemberDown', `\\w+ on pc3 \\S+ ${FROZEN} ${RESUME}`)],
+    follow: (lan) => lan.signal(3, 'SIGCONT'),
+  },
+  {
+    name: 'an unplugged machine',
+    cause: (lan) => lan.setCable(3, false),
+    exported: VOTER_DOWN,
+    diagnoses: [
+      PC3_DOWN,
+      {
+        on: [3],
+        exitCode: 2,
+        problem: 'NoLeader',
+        says: /^No quorum: pc3 cannot reach [^.]*\. The interface eth0 is disconnected, [^.]*: check its cable[^.]*\.?$/,
+      },
+    ],
+    follow: (lan) => lan.setCable(3, true),
+  },
+  {
+    name: 'a clock that is ten minutes ahead',
+    cause: async (lan) => {
+      await lan.stop(3);
+      lan.startAhead(3, 600_000);
+      await until('pc3 has returned', async () => (await lan.check(1, '--clock', '1h:1h')).code === 0);
+    },
+    exported: [],
+    diagnoses: [1, 3].map((at) => ({
+      on: [at],
+      exitCode: 2,
+      problem: 'ClockSkew',
+      says: /^The clock on pc3 is (?:9m|10m)\S* ahead of the clock on pc[12]\. Synchronize the clocks with NTP\./,
+      tools: ['status', 'check'],
+    })),
+    follow: async (lan) => {
+      await lan.stop(3);
+      lan.start(3);
+    },
+  },
+  {
+    name: 'a small store that is full',
+    setup: { options: ['--quota-backend-bytes', String(2 * 1024 * 1024)] },
+    cause: async (lan) => {
+      for (let at = 0; at < 20; at++) await lan.run(1, `kv put ${at < 9 ? 'old' : 'new'}/${at} ${'x'.repeat(100_000)}`);
+      assert.match((await lan.funkctl(1, 'kv', 'put', 'more', 'x'.repeat(100_000))).output, /quota/);
+    },
+    exported: ['StoreFull'],
+    diagnoses: [{ on: [2], exitCode: 2, problem: 'StoreFull', says: /^The store is full: .* Delete keys, / }],
+    follow: (lan) => lan.run(1, 'kv del old/ --prefix'),
   },
   {
     name: 'a blocked port',
@@ -270,13 +338,19 @@ async function readProblems(lan: IncidentLan, at: number): Promise<Readonly<Reco
 }
 
 /** Waits until every tool reports the one problem, and returns its text. */
-async function verify(lan: IncidentLan, at: number, { exitCode, problem, says }: Diagnosis): Promise<string> {
+async function verify(
+  lan: IncidentLan,
+  at: number,
+  { exitCode, problem, says, tools: names }: Diagnosis,
+): Promise<string> {
   let text = '';
   const agree = async (): Promise<true | string> => {
     const tools = await readProblems(lan, at);
     text = tools['status']?.[0] ?? '';
     const isRight = (texts: readonly string[]): boolean => texts.length === 1 && says.test(texts[0] ?? '');
-    return Object.values(tools).every(isRight) || JSON.stringify(tools, undefined, 2);
+    return (
+      (names ?? Object.keys(tools)).every((name) => isRight(tools[name] ?? [])) || JSON.stringify(tools, undefined, 2)
+    );
   };
   await until(`the tools on pc${at} say ${says}`, agree, TIMEOUT_MS / 2);
   assert.ok(text.split(' ').length < WORDS_MAX, text);

@@ -62,13 +62,9 @@ describe('a machine whose network changes', { skip: skipWithoutNamespaces() }, (
       event === 'endpointChanged' && fields['msg'] === 'member n2 has moved to 10.91.0.22:7946';
     await third.waitFor('the move of another', hasMoved, CONVERGENCE_TIMEOUT_MS, from[2]);
     namespaces.unplug(1);
-    await first.waitFor(
-      'the loss',
-      says(/^the interface eth0 has lost the address 10\.91\.0\.1: /),
-      CONVERGENCE_TIMEOUT_MS,
-    );
+    await first.waitFor('the loss', says(/^the interface eth0 is disconnected, /), CONVERGENCE_TIMEOUT_MS);
     const isWait = ({ event, fields }: LogLine): boolean =>
-      event === 'waiting' && /; the interface eth0 has lost the address/.test(String(fields['msg']));
+      event === 'waiting' && /; the interface eth0 is disconnected, /.test(String(fields['msg']));
     await first.waitFor('a wait that names the cause', isWait, CONVERGENCE_TIMEOUT_MS, from[0]);
     await third.waitFor(
       'a map without it',

@@ -141,7 +141,8 @@ async function verifyAlerts({ alerting }: Site, { grade, alerts, summary = /^/ }
   const active = (await alerting.alerts()).filter(({ labels }) => !TRENDS.test(labels.alertname));
   const text = active
     .map(
-      ({ labels, state, annotations }) => `${labels.alertname} (${labels.severity}, ${state}): ${annotations.summary}.`,
+      ({ labels, state, annotations }) =>
+        `${labels.alertname} instance=${labels.instance} (${labels.severity}, ${state}): ${annotations.summary}.`,
     )
     .join(' ');
   const names = new Set(active.map(({ labels }) => labels.alertname.replace('Funknode', '')));

@@ -15,7 +15,7 @@ const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_60
 
 interface Alert {
   readonly state: 'pending' | 'firing';
-  readonly labels: { readonly alertname: string; readonly severity: string };
+  readonly labels: { readonly alertname: string; readonly severity: string; readonly instance?: string };
   readonly annotations: { readonly summary: string; readonly description: string };
 }
 

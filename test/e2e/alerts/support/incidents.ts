@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Coordination } from '../../../../src/recipes.ts';
 import { PeerProcess } from '../../../peers/peer.ts';
+import { IN_EVERY_THREAD } from '../../../support/thread-preload.ts';
 import { until } from '../../../support/until.ts';
 import { ROOT } from '../../../tools/source-tree.ts';
 import { addressOf, MIDDLE } from '../../support/network-namespaces.ts';
@@ -22,6 +23,10 @@ const QUIET = { maxAttempts: 1, onError: () => undefined };
 const UNREACHABLE_SERVICE = { tag: ['ep.users=127.0.0.1:1'] };
 const EVERY_FIVE_SECONDS = '*/5 * * * * *';
 
+const GENERATED_ID = '3'.repeat(16);
+
+/** The third node has a generated ID. */
+const UNNAMED: Setup = { options: (at) => (at === 3 ? { nodeId: GENERATED_ID } : {}) };
 const DECLARED: Setup = { options: () => ({ minVoters: 3 }) };
 const ON_ETCD: Setup = {
   options: () => ({ etcdEndpoints: `http://${MIDDLE}:2379`, bootstrap: undefined }),
@@ -86,6 +91,17 @@ async function slowDownDisks(cluster: MonitoredCluster): Promise<void> {
   cluster.cleanups.push(() => clearInterval(timer));
 }
 
+/** Restarts the third node on a machine named web3. */
+async function restartOnWeb3(cluster: MonitoredCluster, clockAheadMs = 0): Promise<void> {
+  const preload = join(cluster.directory, 'web3.cjs');
+  const host = "require('node:os').hostname = () => 'web3'; require('node:module').syncBuiltinESMExports();";
+  writeFileSync(preload, `${IN_EVERY_THREAD} ${host} const { now } = Date; Date.now = () => now() + ${clockAheadMs};`);
+  await cluster.stop(3, 'SIGTERM');
+  cluster.start(3, { env: { NODE_OPTIONS: `--require ${preload}` } });
+  await until('web3 serves', async () => / alive .*web3/.test((await cluster.funkctl([1], 'members')).text));
+  await awaitVoters(cluster, 3);
+}
+
 const ROUTINE: readonly Scenario[] = [
   { name: 'one node', setup: { size: 1 }, ...HEALTHY },
   { name: 'two nodes', setup: { size: 2 }, ...HEALTHY },
@@ -144,6 +160,38 @@ const ROUTINE: readonly Scenario[] = [
 ];
 
 const INCIDENTS: readonly Scenario[] = [
+  {
+    name: 'a stopped voter with a generated ID',
+    setup: UNNAMED,
+    before: restartOnWeb3,
+    ...VOTER_DOWN,
+    summary: /instance=\S+:7950 [^.]*The voter web3 is down/,
+    cause: (cluster) => cluster.stop(3, 'SIGTERM'),
+  },
+  {
+    name: 'two of three machines off',
+    setup: UNNAMED,
+    before: restartOnWeb3,
+    grade: 'critical',
+    alerts: ['NoLeader'],
+    says: /No quorum/,
+    summary: /There is no leader\. Down or unreachable: n2, web3\./,
+    cause: async (cluster) => {
+      for (const at of [2, 3]) for (const hook of ['input', 'output'] as const) cluster.block(at, hook, '');
+      await kill(cluster, [2, 3]);
+      await sleep(30_000);
+    },
+  },
+  {
+    name: 'a clock that is ten minutes ahead',
+    setup: UNNAMED,
+    grade: 'warning',
+    alerts: ['ClockSkew'],
+    summary: /The clock on web3 differs/,
+    // `failures/incidents.test.ts` covers `status` and `check`, and the other tools do not compare clocks.
+    through: [],
+    cause: (cluster) => restartOnWeb3(cluster, 600_000),
+  },
   {
     name: 'one voter stopped, and then a second',
     ...VOTER_DOWN,

@@ -1,9 +1,10 @@
 /** Three machines that run the README's LAN command, and the things that can happen to them. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { rmSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SpawnedProcess } from '../../../support/spawned-process.ts';
+import { IN_EVERY_THREAD } from '../../../support/thread-preload.ts';
 import { until } from '../../../support/until.ts';
 import { BUILD, Lan, pressCtrlC } from '../../support/lan.ts';
 import { namespaceOf } from '../../support/network-namespaces.ts';
@@ -18,6 +19,7 @@ const CHECK = ['check', '--loop-delay', '1m:1m'];
 export interface Setup {
   readonly isLeader?: boolean;
   readonly hasSmallDisk?: boolean;
+  readonly options?: readonly string[];
 }
 
 interface Result {
@@ -29,14 +31,16 @@ export class IncidentLan implements AsyncDisposable {
   readonly #lan: Lan = new Lan(MACHINES.length);
   readonly #nodes: Map<number, SpawnedProcess> = new Map();
   #disk: SmallDisk | undefined;
+  #options: readonly string[] = OPTIONS;
 
   /** Starts the cluster. pc3 is a follower, unless `isLeader` is set. */
-  async form({ isLeader = false, hasSmallDisk = false }: Setup): Promise<void> {
+  async form({ isLeader = false, hasSmallDisk = false, options = [] }: Setup): Promise<void> {
+    this.#options = [...OPTIONS, ...options];
     if (hasSmallDisk) {
       this.#disk = await SmallDisk.mount(join(this.#lan.home(3), '.local'), 12);
       this.#lan.wrappers.set(3, this.#disk.wrap);
     }
-    for (const at of isLeader ? [3, 1, 2] : MACHINES) this.#nodes.set(at, await this.#lan.serve(at, OPTIONS));
+    for (const at of isLeader ? [3, 1, 2] : MACHINES) this.#nodes.set(at, await this.#lan.serve(at, this.#options));
     await this.untilHealthy();
     assert.equal(/^Role: +Leader$/m.test((await this.funkctl(3, 'status')).output), isLeader);
   }
@@ -83,7 +87,19 @@ export class IncidentLan implements AsyncDisposable {
   }
 
   start(at: number): void {
-    this.#nodes.set(at, this.#lan.start(at, OPTIONS));
+    this.#nodes.set(at, this.#lan.start(at, this.#options));
+  }
+
+  /** Starts a node whose wall clock is ahead. */
+  startAhead(at: number, ms: number): void {
+    const preload = join(this.#lan.home(at), 'clock.cjs');
+    writeFileSync(preload, `${IN_EVERY_THREAD} const { now } = Date; Date.now = () => now() + ${ms};`);
+    this.#nodes.set(at, this.#lan.spawn(at, ['--require', preload, BUILD.funknode, '--zeroconf', ...this.#options]));
+  }
+
+  /** Runs the usual command on a machine whose node is still running. */
+  startSecond(at: number): Promise<SpawnedProcess> {
+    return this.#lan.serve(at, this.#options);
   }
 
   signal(at: number, signal: NodeJS.Signals): void {
@@ -114,6 +130,11 @@ export class IncidentLan implements AsyncDisposable {
   setLink(at: number, isConnected: boolean): void {
     const link = ['link', 'set', `port${at}`, 'master', isConnected ? 'left' : 'right'];
     execFileSync('ip', ['-n', this.#lan.namespaces.middle, ...link]);
+  }
+
+  /** Takes the carrier from the machine's interface, which keeps its address. */
+  setCable(at: number, isPlugged: boolean): void {
+    execFileSync('ip', ['-n', this.#lan.namespaces.middle, 'link', 'set', `port${at}`, isPlugged ? 'up' : 'down']);
   }
 
   wipe(at: number): void {
