@@ -310,6 +310,14 @@ describe('a running node', () => {
     assert.deepEqual(moves, ['0: 169.254.7.7']);
   });
 
+  it('does not say that an unplugged interface has lost its address', async () => {
+    const { told } = await live([
+      [eth0('10.0.0.5'), 9],
+      [{ ...eth0(), disconnected: ['eth0'] }, 9],
+    ]);
+    assert.match(told.join('|'), /^the interface eth0 is disconnected, [^|]*: check its cable[^|]*$/);
+  });
+
   it('reports each change once, and retries if it could not listen', async () => {
     const { told, cuts } = await live(
       [

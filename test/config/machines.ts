@@ -17,6 +17,8 @@ export interface Machine {
   readonly temporary?: readonly string[];
   /** Addresses that are listed, but have not passed duplicate address detection yet. */
   readonly tentative?: readonly string[];
+  /** The interfaces without a carrier. */
+  readonly disconnected?: readonly string[];
   /** Interfaces that are not listed are physical. */
   readonly kinds?: Host['kinds'];
 }
@@ -26,7 +28,15 @@ export function addressEntry(address: string): NetworkInterfaceInfo {
   return isIPv6(address) ? { ...shared, family: 'IPv6', scopeid: 0 } : { ...shared, family: 'IPv4' };
 }
 
-export function fakeHost({ has, routes = [], routes6 = [], kinds, temporary = [], tentative = [] }: Machine): Host {
+export function fakeHost({
+  has,
+  routes = [],
+  routes6 = [],
+  kinds,
+  temporary = [],
+  tentative = [],
+  disconnected = [],
+}: Machine): Host {
   const all = { lo: ['127.0.0.1', '::1'], ...has };
   const zeros = '0'.repeat(32);
   return {
@@ -44,6 +54,7 @@ export function fakeHost({ has, routes = [], routes6 = [], kinds, temporary = []
       ...routes6.map((name, at) => `${zeros} 00 ${zeros} 00 fd${'0'.repeat(30)} 0000040${at} 1 0 00000003 ${name}`),
     ].join('\n'),
     kinds: kinds ?? Object.fromEntries(Object.keys(has).map((name) => [name, 'card'])),
+    isDisconnected: (name) => disconnected.includes(name),
     stateHome: '/state',
   };
 }

@@ -190,7 +190,7 @@ const COMPUTED: readonly Alert[] = [
     severity: 'warning',
     summary: "Prometheus does not get a node's health metrics, so alerts are missing",
     advice:
-      "Keep the funknode_health metrics in the job's metric_relabel_configs, and scrape each node's own HTTP port.",
+      "Check that the job's metric_relabel_configs keep the health metrics, and that it scrapes each node's own HTTP port.",
   },
   {
     name: 'Restarting',

@@ -35,12 +35,46 @@ import { type ProblemName, PROBLEMS } from './problems.ts';
 type Members = readonly MemberFacts[];
 type Test = (member: MemberFacts) => boolean | undefined;
 
+/** The states in which a node need not know a leader. */
+const IN_TRANSITION: readonly string[] = ['Starting', 'Joining', 'Stopping'];
+
 /** The defaults of `funkctl check`, except that the other tools trust a node to say when its certificate is overdue. */
 const THRESHOLDS: Thresholds = {
   unserved: { warning: 1, critical: 1 },
   clock: { warning: 500, critical: 5_000 },
   loopDelay: { warning: 100, critical: 1_000 },
   certificate: { warning: 0, critical: 0 },
+};
+
+/** The problems that follow from a live member's own tags. */
+const TAG_PROBLEMS: readonly (readonly [problem: ProblemName, applies: Test, reason?: Reason])[] = [
+  ['DiskFull', ({ diskSpace }) => diskSpace === 'full'],
+  ['DiskLow', ({ diskSpace }) => diskSpace === 'low'],
+  ['DiskStalled', ({ diskSpace, unfitReason }) => unfitReason === 'disk' && diskSpace !== 'full'],
+  ['ApplicationUnhealthy', (member) => member.isApplicationAbsent, 'notAttached'],
+  ['ApplicationUnhealthy', (member) => member.awaitsEndpoint, 'noEndpoint'],
+  ['ApplicationUnhealthy', (member) => member.isApplicationDown && !member.isApplicationAbsent, 'checkFailing'],
+  ['ApplicationUnhealthy', isLoading, 'loading'],
+];
+
+/** The fields of the `fn.health` tag that list nodes with a problem. By default, only the running ones count. */
+export const NODE_PROBLEMS: readonly (readonly [field: NodeList, problem: ProblemName, applies?: Test])[] = [
+  ['noEntities', 'DatabaseDown', (member) => isRunning(member) && member.isDatabaseDown],
+  ['noEntities', 'OwnerWithoutEntities', (member) => isRunning(member) && !member.isDatabaseDown],
+  ['small', 'NodeTooSmall'],
+  ['sameZone', 'ZoneLossStopsCluster'],
+  ['flapping', 'NodeFlapping', ({ status }) => status !== 'left'],
+  ['slowDisk', 'DiskSlow'],
+  ['slowWrites', 'WritesSlow'],
+  ['routingErrors', 'RoutedRequestsFailing'],
+  ['storeErrors', 'StoreRequestsFailing'],
+];
+
+const JOB_PROBLEMS: Readonly<Record<JobList, readonly [ProblemName, subjectOf: (job: JobName) => string]>> = {
+  stalledQueues: ['QueueStalled', queueSubject],
+  deadLetters: ['DeadLetters', queueSubject],
+  overdueSchedules: ['ScheduleOverdue', scheduleSubject],
+  failingSchedules: ['ScheduleFailing', scheduleSubject],
 };
 
 /** Returns every problem and notice, including those that another one explains, with the most severe first. */
@@ -52,26 +86,20 @@ export function findConditions(facts: ClusterFacts): Condition[] {
   const isInformed = facts.leader !== '' || noLeader.length > 0;
   const redundancy = redundancyConditions(facts);
   const isRemovalShown = redundancy.some(({ reason }) => reason === 'removedVoter');
+  const removed = isRemovalShown ? [] : namesOf(members, ({ isRemoved }) => isRemoved);
   return [
     ...noLeader,
     ...waitConditions(facts, statuses, noLeader.length > 0),
     ...(isInformed ? shardConditions(facts, thresholds.unserved) : []),
     ...(isInformed || spareVoters(facts) >= 0 ? gradeVoters(downVoterConditions(facts), facts) : []),
     ...memberConditions(facts),
-    ...diskConditions(members),
     ...observedConditions(members),
     ...loopConditions(members, statuses, thresholds.loopDelay),
-    ...applicationConditions(members),
     ...gradeVoters(redundancy, facts),
     ...statuses.flatMap((status) => certificateConditions(status, thresholds.certificate)),
     ...clockConditions(facts, thresholds.clock),
     ...(new Set(statuses.map(({ version }) => version)).size > 1 ? [found('MixedVersions')] : []),
-    ...(isRemovalShown
-      ? []
-      : notice(
-          'removed',
-          namesOf(members, (member) => member.isRemoved),
-        )),
+    ...notice('removed', removed),
     ...stateNotices(facts),
   ].sort((a, b) => WORST_FIRST.indexOf(a.severity) - WORST_FIRST.indexOf(b.severity));
 }
@@ -97,6 +125,10 @@ function liveNames(members: Members, matches: Test): string[] {
   return namesOf(members, (member) => member.status === 'alive' && matches(member));
 }
 
+function isLoading({ report }: MemberFacts): boolean {
+  return (report?.loading ?? 0) > 0;
+}
+
 function distinct<T>(items: readonly T[]): T[] {
   return [...new Set(items)];
 }
@@ -114,8 +146,7 @@ function leaderConditions(facts: ClusterFacts): Condition[] {
   // If the leader's report names this node, then the cluster has a leader, and only this node is cut off from it.
   if (leader !== '' || members.some(({ name, isStalled }) => name === node && isStalled)) return [];
   if (waiting === undefined) {
-    const isExpected =
-      facts.isNonMember === true || state === 'Starting' || state === 'Joining' || state === 'Stopping';
+    const isExpected = facts.isNonMember === true || IN_TRANSITION.includes(state);
     return isExpected ? [] : [found('NoLeader', { reason: 'election', forMs: facts.stateForMs })];
   }
   // A new learner does not know its leader until it has received the entry that adds it.
@@ -128,22 +159,16 @@ function leaderConditions(facts: ClusterFacts): Condition[] {
 }
 
 function waitConditions(facts: ClusterFacts, statuses: readonly NodeFacts[], isLeaderless: boolean): Condition[] {
-  const quoting = (source: NodeFacts): Partial<Condition> => ({
-    reason: 'waiting',
-    source,
-    forMs: source.waiting?.forMs ?? 0,
-  });
-  const waits = statuses.filter(({ waiting }) => waiting !== undefined);
-  const conflict = waits.find(({ waiting }) => waiting?.reason === 'conflict');
-  const [only] = waits.length === 1 ? waits : [];
+  const waits = statuses.flatMap((source) =>
+    source.waiting ? [{ reason: 'waiting', source, forMs: source.waiting.forMs } as const] : [],
+  );
+  const conflict = waits.find(({ source }) => source.waiting?.reason === 'conflict');
+  const nodes = waits.map(({ source }) => source.node);
+  const fields = waits.length === 1 ? waits[0] : ({ reason: 'severalWaiting' } as const);
   return [
-    ...(conflict || facts.hasRival ? [found('SeveralClusters', conflict && quoting(conflict))] : []),
+    ...(conflict || facts.hasRival ? [found('SeveralClusters', conflict)] : []),
     ...(facts.hasYielded ? [found('ClusterStopped')] : []),
-    ...about(
-      'Waiting',
-      waits.map(({ node }) => node),
-      { ...(only ? quoting(only) : { reason: 'severalWaiting' }), ...(isLeaderless && { severity: 'fault' }) },
-    ),
+    ...about('Waiting', nodes, { ...fields, severity: isLeaderless ? 'fault' : 'warning' }),
   ];
 }
 
@@ -151,7 +176,6 @@ function shardConditions({ unserved, shardCount, isMoving, members }: ClusterFac
   if (shardCount === 0)
     return liveNames(members, lacksApplication).length > 0 ? [found('ApplicationsDown', { reason: 'unassigned' })] : [];
   if (unserved === 0) return isMoving ? [{ severity: 'notice', reason: 'moving', nodes: [] }] : [];
-  const isLoading: Test = ({ report }) => (report?.loading ?? 0) > 0;
   const details = namesOf(members, (member) => member.isOwner && (!isServing(member) || isLoading(member)));
   const fields = { reason: 'unserved', severity: above(unserved, limits), details } as const;
   const unready = liveNames(members, (one) => one.isOwner !== false && (lacksApplication(one) || isLoading(one)));
@@ -177,12 +201,8 @@ function downVoterConditions({ members, restarting }: ClusterFacts): Condition[]
   // A failure is more urgent than anything that someone has done on purpose.
   return (['failed', 'frozen', 'replaced', 'restarting', 'stopped'] as const).flatMap((reason) => {
     const voters = down.filter((voter) => reasonOf(voter) === reason);
-    if (reason !== 'replaced')
-      return about(
-        'NodeDown',
-        voters.map(({ name }) => name),
-        { reason },
-      );
+    const nodes = voters.map(({ name }) => name);
+    if (reason !== 'replaced') return about('NodeDown', nodes, { reason });
     return voters.map((voter) => found('NodeDown', { reason, nodes: [voter.name], details: successorOf(voter) }));
   });
 }
@@ -212,44 +232,21 @@ function redundancyConditions(facts: ClusterFacts): Condition[] {
   return [found('NextLossStopsCluster', isRemovalToBlame ? { reason: 'removedVoter' } : { nodes })];
 }
 
-function memberConditions({ members, survey }: ClusterFacts): Condition[] {
-  // The `nodes` line of `funkctl check` covers the voters too, whatever `--spare-voters` accepts.
-  const missing = members.filter((member) => isMissing(member) && (!member.isVoter || survey !== undefined));
-  return [
-    ...about(
-      'MemberDown',
-      namesOf(missing, ({ isFrozen }) => !isFrozen),
-    ),
-    ...about(
-      'MemberDown',
-      namesOf(missing, ({ isFrozen }) => isFrozen),
-      { reason: 'frozen' },
-    ),
-    ...about('NodeSilent', survey?.silent ?? []),
-    ...notice(
-      'lostShards',
-      liveNames(members, (one) => one.isDoubtful && !one.isDrained && !one.isApplicationDown),
-    ),
-  ];
-}
-
-function diskConditions(members: Members): Condition[] {
+function memberConditions(facts: ClusterFacts): Condition[] {
   // Once writes stop, these disks lead the list of faults. The critical alert for that is `NoQuorum`.
-  const severity = spareVoters({ members }) < 0 ? 'fault' : 'warning';
+  const blockers: ProblemName[] = spareVoters(facts) < 0 ? ['DiskFull', 'DiskStalled'] : [];
+  // The `nodes` line of `funkctl check` covers the voters too, whatever `--spare-voters` accepts.
+  const missing = facts.members.filter((one) => isMissing(one) && (!one.isVoter || facts.survey !== undefined));
+  const [frozen, failed] = [namesOf(missing, (one) => one.isFrozen), namesOf(missing, (one) => !one.isFrozen)];
   return [
-    ...about(
-      'DiskFull',
-      liveNames(members, ({ diskSpace }) => diskSpace === 'full'),
-      { severity },
-    ),
-    ...about(
-      'DiskLow',
-      liveNames(members, ({ diskSpace }) => diskSpace === 'low'),
-    ),
-    ...about(
-      'DiskStalled',
-      liveNames(members, (one) => one.unfitReason === 'disk' && one.diskSpace !== 'full'),
-      { severity },
+    ...about('MemberDown', failed),
+    ...about('MemberDown', frozen, { reason: 'frozen' }),
+    ...about('NodeSilent', facts.survey?.silent ?? []),
+    ...TAG_PROBLEMS.flatMap(([problem, test, reason = problem]) =>
+      about(problem, liveNames(facts.members, test), {
+        reason,
+        ...(blockers.includes(problem) && { severity: 'fault' }),
+      }),
     ),
   ];
 }
@@ -261,19 +258,6 @@ function loopConditions(members: Members, statuses: readonly NodeFacts[], limits
   const isCritical = late.some(({ loopDelayMs = 0 }) => loopDelayMs >= limits.critical);
   const nodes = [...liveNames(members, ({ unfitReason }) => unfitReason === 'loop'), ...late.map(({ node }) => node)];
   return about('Late', distinct(nodes), isCritical ? { severity: 'fault' } : {});
-}
-
-const APPLICATION_TESTS: readonly (readonly [Reason, Test])[] = [
-  ['notAttached', ({ isApplicationAbsent }) => isApplicationAbsent],
-  ['noEndpoint', ({ awaitsEndpoint }) => awaitsEndpoint],
-  ['checkFailing', (member) => member.isApplicationDown && !member.isApplicationAbsent],
-  ['loading', ({ report }) => (report?.loading ?? 0) > 0],
-];
-
-function applicationConditions(members: Members): Condition[] {
-  return APPLICATION_TESTS.flatMap(([reason, test]) =>
-    about('ApplicationUnhealthy', liveNames(members, test), { reason }),
-  );
 }
 
 export function certificateConditions(
@@ -299,43 +283,18 @@ function clockConditions(facts: ClusterFacts, limits: Limits): Condition[] {
   return spread && severity !== 'notice' ? [found('ClockSkew', { severity, nodes: [spread.odd] })] : [];
 }
 
-function stateNotices({
-  node,
-  state,
-  stateForMs: forMs,
-  leader,
-  members,
-  waiting,
-  isNonMember,
-}: ClusterFacts): Condition[] {
+function stateNotices(facts: ClusterFacts): Condition[] {
+  const { node, state, leader, members } = facts;
+  const doubtful = liveNames(members, (one) => one.isDoubtful && !one.isDrained && !one.isApplicationDown);
   const drained = liveNames(members, ({ isDrained }) => isDrained);
-  const isInTransition = state === 'Starting' || state === 'Joining' || state === 'Stopping';
+  const isChanging = IN_TRANSITION.includes(state) || (state === 'Voting' && leader !== '');
   return [
-    ...notice('nonMember', isNonMember && leader === '' && waiting === undefined && !isInTransition ? [node] : []),
+    ...notice('nonMember', facts.isNonMember && leader === '' && !facts.waiting && !isChanging ? [node] : []),
+    ...notice('lostShards', doubtful),
     ...notice('drained', state === 'Draining' ? distinct([...drained, node]) : drained),
-    ...notice('ownState', isInTransition || (state === 'Voting' && leader !== '') ? [node] : [], { forMs }),
+    ...notice('ownState', isChanging ? [node] : [], { forMs: facts.stateForMs }),
   ];
 }
-
-/** The fields of the `fn.health` tag that list nodes with a problem. By default, only the running ones count. */
-export const NODE_PROBLEMS: readonly (readonly [field: NodeList, problem: ProblemName, applies?: Test])[] = [
-  ['noEntities', 'DatabaseDown', (member) => isRunning(member) && member.isDatabaseDown],
-  ['noEntities', 'OwnerWithoutEntities', (member) => isRunning(member) && !member.isDatabaseDown],
-  ['small', 'NodeTooSmall'],
-  ['sameZone', 'ZoneLossStopsCluster'],
-  ['flapping', 'NodeFlapping', ({ status }) => status !== 'left'],
-  ['slowDisk', 'DiskSlow'],
-  ['slowWrites', 'WritesSlow'],
-  ['routingErrors', 'RoutedRequestsFailing'],
-  ['storeErrors', 'StoreRequestsFailing'],
-];
-
-const JOB_PROBLEMS: Readonly<Record<JobList, readonly [ProblemName, subjectOf: (job: JobName) => string]>> = {
-  stalledQueues: ['QueueStalled', queueSubject],
-  deadLetters: ['DeadLetters', queueSubject],
-  overdueSchedules: ['ScheduleOverdue', scheduleSubject],
-  failingSchedules: ['ScheduleFailing', scheduleSubject],
-};
 
 /** Returns the problems in the members' health reports, which gossip alone does not show. */
 export function observedConditions(members: Members): Condition[] {

@@ -1,5 +1,4 @@
 /** Metrics for the node's state and identity. */
-import { SystemClock } from '../../io/system-clock.ts';
 import type { NodeRole, NodeState } from '../../model/node/node-state.ts';
 import type { NodeView, Waiting } from '../../model/node/node-view.ts';
 import { TAG_CLUSTER_ID, TAG_SERVICE_NAME, TAG_YIELDS } from '../../model/gossip/tags.ts';
@@ -37,7 +36,7 @@ export function registerNode(families: Families): void {
   families.gauge(
     'funknode_node_time_seconds',
     "The time on this node's clock, as a Unix timestamp.",
-    () => new SystemClock().wall() / 1_000,
+    ({ wallMs }) => wallMs / 1_000,
   );
   families.gauge(
     'funknode_node_cluster_created_timestamp_seconds',

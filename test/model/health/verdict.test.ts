@@ -1,7 +1,13 @@
 /** Tests the sentence that summarizes a cluster's health. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { factsFromTags, type MemberFacts } from '../../../src/model/health/member-facts.ts';
+import { findConditions } from '../../../src/model/health/rules.ts';
+import {
+  buildMemberFacts,
+  factsFromTags,
+  markDispensable,
+  type MemberFacts,
+} from '../../../src/model/health/member-facts.ts';
 import { TAG_EP_RAFT } from '../../../src/model/gossip/tags.ts';
 import type { ClusterFacts } from '../../../src/model/health/cluster-facts.ts';
 import { allFindings, diagnoseCluster, observedProblems } from '../../../src/model/health/verdict.ts';
@@ -151,11 +157,11 @@ describe('the cluster health verdict', () => {
 
   it('does not report a full disk as a stalling one too', () => {
     const problemsWith = (diskSpace: 'low' | 'full'): unknown[] =>
-      diagnoseCluster(facts({ members: [member('n1', { diskSpace, unfitReason: 'disk', isVoter: false })] })).map(
+      diagnoseCluster(facts({ members: [member('n1', { diskSpace, unfitReason: 'disk' })] })).map(
         ({ problem }) => problem,
       );
-    assert.deepEqual(problemsWith('full'), ['DiskFull']);
-    assert.deepEqual(problemsWith('low'), ['DiskLow', 'DiskStalled']);
+    assert.deepEqual(problemsWith('full'), ['DiskFull', 'NoQuorum']);
+    assert.deepEqual(problemsWith('low'), ['DiskStalled', 'NoQuorum', 'DiskLow']);
   });
 
   it('does not list thousands of names', () => {
@@ -205,6 +211,53 @@ describe('the diagnosis for people', () => {
       replaced,
       new RegExp(`^a{16} on web3 .* in place of the voter ${WEB3}[^|]*: funkctl node rm ${WEB3}$`),
     );
+  });
+
+  it('has a condition for each machine that is off when there is no leader, and none for their ports', () => {
+    const observer = reporting('n1', 'raft=n2:7947,n3:7947 ping=n2:7946,n3:7946');
+    const members = [observer, member('n2', { status: 'failed' }), member('n3', { status: 'failed' })];
+    const waiting = { reason: 'quorum', nodes: ['n2', 'n3'], forMs: 0, advice: '' };
+    const off = facts({ members, waiting, leader: '' });
+    assert.deepEqual(
+      findConditions(off).map(({ problem, reason, nodes }) => `${problem} ${reason} ${nodes}`),
+      ['NoLeader noMajority ', 'Waiting waiting n1', 'NodeDown failed n2,n3'],
+    );
+    assert.equal(diagnoseCluster(off).length, 1);
+  });
+
+  it("shows a node's whole advice if it has no remedy, as when its cable is unplugged", () => {
+    const waiting = { reason: 'quorum', nodes: ['n2', WEB3], forMs: 0, advice: 'the interface eth0 is disconnected' };
+    assert.deepEqual(say([n1, web3({})], { leader: '', waiting }), [
+      'No quorum: n1 cannot reach n2, web3, and serves nothing. The interface eth0 is disconnected.',
+    ]);
+  });
+
+  it('tells a frozen node from a machine that is off, and reports it even after it has been replaced', () => {
+    const reasons = (report: string, isVoter: boolean): string[] => {
+      const listed = ['n1', 'n2', 'n3', 'n4'].map((name) => ({
+        name,
+        status: name === 'n3' ? ('failed' as const) : ('alive' as const),
+        isVoter: name !== (isVoter ? 'n4' : 'n3'),
+        tag: (tag: string) => (name === 'n1' && tag === 'fn.health' ? report : undefined),
+      }));
+      const members = markDispensable(buildMemberFacts(listed, { node: 'n1', leader: 'n1', clusterId: '' }), [], 'n1');
+      return diagnoseCluster(facts({ members })).map(({ problem, reason }) => `${problem} ${reason}`);
+    };
+    assert.deepEqual(reasons('ping=n3:7946', true), ['NodeDown frozen']);
+    assert.deepEqual(reasons('ping=n3:7946', false), ['MemberDown frozen']);
+    assert.deepEqual(reasons('ping=n3:7946 raft=n3:7947', true), ['NodeDown failed']);
+    assert.deepEqual(reasons('ping=n3:7946 raft=n3:7947', false), ['undefined healthy']);
+  });
+
+  it('names the clock that differs from the others, and the remedy', () => {
+    const sayWith = (...aheadMs: number[]): string => {
+      const clocks = ['n1', 'n2', WEB3].map((node, at) => ({ node, aheadMs: aheadMs[at] ?? 0, roundTripMs: 0 }));
+      return say([n1, web3({})], { clocks }).join('|');
+    };
+    assert.match(sayWith(0, 1, 600_000), /^The clock on web3 is 10m\S* ahead of the clock on n1\. Synchronize [^|]*$/);
+    // On web3 itself, the other two seem to be wrong.
+    assert.match(sayWith(600_000, 599_999, 0), /^The clock on web3 is 10m\S* behind the clock on n1\./);
+    assert.match(sayWith(0, 100, 400), /^Operational/);
   });
 
   it('keeps independent problems apart', () => {

@@ -48,7 +48,8 @@ test('a full store raises an alarm that clears when keys are deleted', async () 
   assert.equal(await ask(context, put('a', MIB)), 'done');
   assert.deepEqual(await alarms(), []);
   assert.equal(await ask(context, put('b', MIB)), 'done');
-  assert.equal(await ask(context, put('c', 1.2 * MIB)), 'NO_SPACE');
+  assert.equal(await ask(context, put('c', 0.8 * MIB)), 'done');
+  assert.equal(await ask(context, put('d', 1.2 * MIB)), 'NO_SPACE');
   assert.deepEqual(await alarms(), ['NOSPACE']);
   const status = await reply(service, '/etcdserverpb.Maintenance/Status', {});
   assert.deepEqual(status.errors, [`memberID:${idOf('n1')} alarm:NOSPACE `]);

@@ -70,14 +70,12 @@ async function expectAlerts(
     eval_time: `${minutes}m`,
     exp_samples: expected.map((labels) => ({ labels, value: 1 })),
   };
+  await testRules({ interval: '1m', input_series: series, promql_expr_test: [query] });
+}
+
+async function testRules(test: object, interval = '1m'): Promise<void> {
   const file = join(tempDir('alerts'), 'cases.yml');
-  writeFileSync(
-    file,
-    JSON.stringify({
-      rule_files: [RULES_PATH],
-      tests: [{ interval: '1m', input_series: series, promql_expr_test: [query] }],
-    }),
-  );
+  writeFileSync(file, JSON.stringify({ rule_files: [RULES_PATH], evaluation_interval: interval, tests: [test] }));
   const run = new PeerProcess('promtool', ['test', 'rules', file]);
   assert.equal((await run.ended).code, 0, run.lines.join('\n'));
 }
@@ -173,6 +171,49 @@ describe('the alerts', { skip: skipWithout('promtool') }, () => {
       ],
       ',env="prod",instance="a",node="a"',
     ));
+
+  it('name the machines that are down or whose clock is wrong, and keep the labels of one that has left /sd', async () => {
+    const web3 = '3'.repeat(16);
+    const problem = (name: string): string => `funknode_health_problem{problem="${name}",subject="${web3}"}`;
+    const named = { [`funknode_health_subject_host{subject="${web3}",host_name="web3"}`]: '1x20' };
+    const time = (aheadS: number) => ({ funknode_node_time_seconds: `${aheadS}+15x20` });
+    const jobs: Record<string, Record<string, Record<string, string>>> = {
+      stopped: { a: { ...named, [problem('NodeDown')]: '_ _ 1x18' }, [web3]: { up: '1 1 0x4 stale' } },
+      off: { a: { ...named, [problem('NodeDown')]: '1x20', 'funknode_health_problem{problem="NoLeader"}': '1x20' } },
+      clock: { a: time(0), b: time(0), [web3]: { ...named, ...time(600) } },
+    };
+    const series = Object.entries(jobs).flatMap(([job, nodes]) =>
+      Object.entries(nodes).flatMap(([node, own]) => {
+        const lifetime = own['up'] === undefined ? '1x20' : '1 1 stale';
+        const info = `funknode_node_info{cluster="c",node="${node}",kind="voter"}`;
+        return Object.entries({ up: lifetime, [info]: lifetime, funknode_health_view_rank: lifetime, ...own }).map(
+          ([selector, values]) => {
+            const [name, labels = '}'] = selector.split('{');
+            return { series: `${name}{job="${job}",instance="${node}:7950",${labels}`, values };
+          },
+        );
+      }),
+    );
+    const fires = (name: ProblemName, job: string, summary: string, command = '') => ({
+      eval_time: '165s',
+      alertname: `Funknode${name}`,
+      exp_alerts: [
+        {
+          exp_labels: {
+            ...{ job, cluster: 'c', problem: name, severity: GRADE_OF[PROBLEMS[name].severity] },
+            ...(name !== 'NoLeader' && { instance: `${web3}:7950`, node: web3, subject: web3 }),
+          },
+          exp_annotations: { summary: `c (${job}): ${summary}`, description: PROBLEMS[name].advice + command },
+        },
+      ],
+    });
+    const expected = [
+      fires('NodeDown', 'stopped', 'The voter web3 is down or cut off', ': funkctl node rm web3'),
+      fires('NoLeader', 'off', 'There is no leader. Down or unreachable: web3'),
+      fires('ClockSkew', 'clock', "The clock on web3 differs from the other nodes' clocks"),
+    ];
+    await testRules({ interval: '15s', input_series: series, alert_rule_test: expected }, '15s');
+  });
 
   it('ignore a replaced node that an outdated list still has', async () => {
     const replaced = await frame({ n1: {}, n3: {}, n4: {} });

@@ -110,7 +110,7 @@ describe('the Grafana dashboard', () => {
       }
     }
     for (const [name] of alerts.matchAll(/\bfunknode_[a-z0-9_]+/g))
-      assert.ok(series.has(name), `${name} does not exist`);
+      assert.ok(series.has(name) || families.some((family) => family.name === name), `${name} does not exist`);
   });
 
   it('has only expressions that promtool can parse', (test) => {

@@ -171,7 +171,7 @@ describe('metrics: health', () => {
   it("only the leader reports the cluster's figures, and every node reports its own observations", async () => {
     const HEALTH = /health_(?!problem)/;
     const view = withTags({ 'fn.health': 'raft=n3:7947 discovered=n4@10.0.0.4:7946' });
-    const full = { kv: { ...kv, bytes: 9_000_000, bytesMax: 10_000_000 } };
+    const full = { kv: { ...kv, bytes: 9_000_000, bytesMax: 10_000_000, rejectedBytes: 1_200_000 } };
     const common = [
       'health_store_used_ratio 0.9',
       'health_port_unreachable{peer="n3",protocol="TCP",port="7947",purpose="Raft"} 1',

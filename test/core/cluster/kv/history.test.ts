@@ -2,6 +2,8 @@
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { EMPTY_BYTES, utf8 } from '../../../../src/base/bytes.ts';
+import { storeProblem } from '../../../../src/model/health/store-problem.ts';
 import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';
 import { CompactionSchedule, HISTORY_BYTES } from '../../../../src/core/cluster/kv/history.ts';
 import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
@@ -144,6 +146,20 @@ describe('the history of a cluster', () => {
     const remove = store({ kind: 'delete', ...one('b'), prevKv: false });
     assert.equal(describeOutcome(callStore(simulation, leaderOf(simulation), remove)), 'done');
     assert.equal(put(simulation, 'a', 30_000), 'done');
+  });
+
+  it('is reported as full only until the write that it rejected would fit', () => {
+    for (const quotaBytes of [2 * MIB, 5 * MIB]) {
+      const simulation = clusterWith([{ quotaBytes }]);
+      const leader = leaderOf(simulation);
+      const problem = () => storeProblem(leader.process?.cluster.stats().kv ?? assert.fail());
+      for (let count = 0; put(simulation, `${count}`, 300_000) === 'done'; count++) simulation.run(10);
+      assert.equal(problem(), 'full');
+      for (const key of '012')
+        callStore(simulation, leader, store({ kind: 'delete', key: utf8(key), rangeEnd: EMPTY_BYTES, prevKv: false }));
+      assert.equal(put(simulation, 'a', 1_000), 'done');
+      assert.equal(problem(), quotaBytes === 2 * MIB ? undefined : 'low');
+    }
   });
 
   it('leaves the whole quota free after all keys are deleted and the deletion is compacted', () => {
