@@ -28,21 +28,13 @@ groups:
         expr: >-
           funknode:view_rank > 0 == on (job, namespace, cluster) group_left max by (job, namespace, cluster) (funknode:view_rank)
 
-      # How far each node's clock is ahead of Prometheus's.
-      - record: funknode:clock_offset_seconds
-        expr: >-
-          max by (job, namespace, instance) (funknode_node_time_seconds - timestamp(funknode_node_time_seconds)) * on (job, namespace, instance) group_right group by (job, namespace, instance, cluster, node, node_kind) (topk by (job, namespace, instance) (1, funknode:target))
-
       # The current problems of each cluster, including those that do not alert because another one explains them.
       - record: funknode:problem
         expr: >-
           group by (job, namespace, cluster, problem, severity, subject) (
           group by (job, namespace, instance, problem, severity, subject) (
           funknode_health_problem{scope="node"} or funknode_health_problem and on (job, namespace, instance) funknode:witness)
-          * on (job, namespace, instance) group_left (cluster) topk by (job, namespace, instance) (1, funknode:target)
-          or label_replace(label_replace(label_replace(abs(funknode:clock_offset_seconds - on (job, namespace, cluster) group_left
-          quantile by (job, namespace, cluster) (0.5, funknode:clock_offset_seconds)) > 5,
-          "subject", "$1", "node", "(.*)"), "problem", "ClockSkew", "", ""), "severity", "warning", "", ""))
+          * on (job, namespace, instance) group_left (cluster) topk by (job, namespace, instance) (1, funknode:target))
 
       # The problems that no other problem explains.
       - record: funknode:problem:unexplained
@@ -649,7 +641,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Prometheus does not get a node''s health metrics, so alerts are missing'
-          description: 'Keep the funknode_health metrics in the job''s metric_relabel_configs, and scrape each node''s own HTTP port.'
+          description: 'Check that the job''s metric_relabel_configs keep the health metrics, and that it scrapes each node''s own HTTP port.'
 
       # No leader remembers the failures of a single node, or of nodes that crash together.
       - alert: FunknodeRestarting

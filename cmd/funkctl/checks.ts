@@ -1,7 +1,6 @@
 /** Turns the nodes' responses into the facts that the health rules judge, and measures the lines of `funkctl check`. */
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
 import {
-  type ClockReading,
   clockSpread,
   type ClusterFacts,
   spareVoters,
@@ -30,10 +29,12 @@ export interface CheckOptions extends Thresholds {
   readonly ignoreJobs?: boolean;
 }
 
-export interface NodeReading extends Omit<ClockReading, 'node'> {
+export interface NodeReading {
   readonly status: NodeStatus;
   /** The node's own tags, which can be newer than those in gossip. */
   readonly tags?: ClusterMember['tags'] | undefined;
+  readonly aheadMs: number;
+  readonly roundTripMs: number;
 }
 
 export interface ClusterReading {
@@ -94,12 +95,14 @@ function surveyFacts(reading: ClusterReading, thresholds: Thresholds): SurveyFac
   const observer = witness ?? statuses.find(({ waiting }) => waiting);
   const isSilent = ({ name, serfState, managementAddress }: ClusterMember): boolean =>
     serfState === 'alive' && managementAddress !== '' && !reading.nodes.has(name);
-  const nodes = statuses.map((status) => ({
+  const nodes = [...reading.nodes.values()].map(({ status, aheadMs, roundTripMs }) => ({
     node: status.nodeId,
     waiting: status.waiting ?? undefined,
     certificate: certificateOf(status),
     loopDelayMs: Math.round(status.loopDelayMs),
     version: status.version,
+    aheadMs,
+    roundTripMs,
   }));
   return {
     node: observer?.nodeId ?? '',
@@ -114,7 +117,6 @@ function surveyFacts(reading: ClusterReading, thresholds: Thresholds): SurveyFac
     waiting: observer?.waiting ?? undefined,
     certificate: undefined,
     restarting: witness?.restartPermit?.nodeId,
-    clocks: [...reading.nodes].map(([node, { aheadMs, roundTripMs }]) => ({ node, aheadMs, roundTripMs })),
     survey: { nodes, silent: reading.members.filter(isSilent).map(({ name }) => name) },
     thresholds,
   };
@@ -173,9 +175,9 @@ function nodesLine({ members, survey: { nodes, silent } }: SurveyFacts): Line {
 function clocksLine(facts: ClusterFacts, names: NodeNames): Line {
   const spread = clockSpread(facts);
   if (spread === undefined) return { name: 'clocks', text: 'there is no other node to compare with', value: 0 };
-  const { apartMs, odd, other } = spread;
-  const apart = `the clocks on ${names.nameOf(odd)} and ${names.nameOf(other)} differ by ${formatDuration(apartMs)}`;
-  return { name: 'clocks', text: apartMs === 0 ? 'no measurable difference' : apart, value: apartMs };
+  const value = Math.abs(spread.aheadMs);
+  const apart = `the largest difference is ${formatDuration(value)}, on ${names.nameOf(spread.odd)}`;
+  return { name: 'clocks', text: value === 0 ? 'no measurable difference' : apart, value };
 }
 
 function loopLine({ survey }: SurveyFacts, names: NodeNames): Line {

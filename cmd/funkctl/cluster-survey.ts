@@ -1,12 +1,5 @@
-/** Queries all nodes of a cluster for `funkctl check`, and the voters' clocks for `funkctl status`. */
-import {
-  CallRefusedError,
-  type ClusterMember,
-  connectManagement,
-  type ManagementClient,
-  type NodeStatus,
-} from '../../src/client.ts';
-import type { ClockReading } from '../../src/model/health/cluster-facts.ts';
+/** Queries all nodes of a cluster for `funkctl check`. */
+import { CallRefusedError, type ClusterMember, connectManagement, type ManagementClient } from '../../src/client.ts';
 import { TAG_CLUSTER_ID, TAG_EP_RAFT } from '../../src/model/gossip/tags.ts';
 import { type ClusterReading, memberFacts, type NodeReading } from './checks.ts';
 
@@ -15,8 +8,6 @@ const CONCURRENCY = 32;
 export const REQUEST_TIMEOUT_MS = 3_000;
 /** A node takes 3 s to find that a peer's port is unreachable. */
 const PROBE_TIMEOUT_MS = 6_000;
-/** `funkctl status` does not wait long for a voter that this machine cannot reach. */
-const CLOCK_TIMEOUT_MS = 500;
 
 interface Overview extends Omit<ClusterReading, 'nodes'> {
   readonly leaderId: string;
@@ -91,32 +82,6 @@ export class ClusterSurvey {
       return undefined;
     }
   }
-}
-
-/** Reads the clocks of the connected node and of the voters that respond at once. */
-export async function readClocks(
-  client: ManagementClient,
-  { nodeId, leaderId }: NodeStatus,
-  members: readonly ClusterMember[],
-): Promise<ClockReading[]> {
-  const others = members.filter(
-    ({ name, raftState, serfState }) => name !== nodeId && raftState === 'Voter' && serfState === 'alive',
-  );
-  if (leaderId === '' || others.length === 0) return [];
-  const { credentials } = client;
-  const options = {
-    timeoutMs: CLOCK_TIMEOUT_MS,
-    connectTimeoutMs: CLOCK_TIMEOUT_MS,
-    ...(credentials && { credentials }),
-  };
-  const readings = await Promise.allSettled([
-    readNode(client, false, false),
-    ...others.map(async ({ managementAddress }) => {
-      using node = await connectManagement(managementAddress, options);
-      return await readNode(node, false, false);
-    }),
-  ]);
-  return readings.flatMap((one) => (one.status === 'fulfilled' ? { ...one.value, node: one.value.status.nodeId } : []));
 }
 
 function clusterIdOf({ members, nodeId }: Pick<Overview, 'members' | 'nodeId'>): string | undefined {

@@ -334,6 +334,8 @@ export class LocalNode implements NodeRunner {
         confirm: (peers) => this.#discovery?.confirm(peers),
       },
       readLocations: () => readLocations(this.dataDir),
+      isSecured: () => this.identity?.plain === 'refused',
+      wall: () => clock.wall(),
       logger: this.#logger('health'),
       reportFailure: this.#failures.reporter('other'),
     });

@@ -94,7 +94,7 @@ describe('the cluster check', () => {
   it('gives a remedy for a measurement that exceeds its threshold', () => {
     const [clocks] = check({ n3: { aheadMs: 600_000 } }).causes;
     assert.deepEqual([clocks?.grade, clocks?.problem, clocks?.subject], ['critical', 'ClockSkew', 'n3']);
-    assert.match(clocks?.text ?? '', /ahead of the clock on n1\. Synchronize the clocks with NTP/);
+    assert.match(clocks?.text ?? '', /ahead of the other nodes' clocks\. Synchronize the clocks with NTP/);
     const [voters] = check({}, {}, { ...LIMITS, spareVoters: { warning: 2, critical: 0 } }).causes;
     assert.match(`${voters?.grade} ${voters?.text}`, /^warning Only 1 of 3 voters can fail\. .* add nodes$/);
   });

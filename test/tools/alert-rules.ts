@@ -24,8 +24,6 @@ const RESPONDING = 'funknode:up{node_kind!="non-member"} == 1';
 const ONE_TARGET = `topk by (${TARGET}) (1, funknode:target)`;
 /** Out of the 20 evaluations in five minutes. Two bad scrapes at an interval of 60 s make 8. */
 const FREQUENT = 9;
-/** The default of `funkctl check --clock` at which it is critical. A scrape can take too long to measure less. */
-const CLOCK_SKEW_S = 5;
 const ALERTING = Object.entries(PROBLEMS).filter(([, { alert }]) => alert !== false);
 const NODE = nameOf('$labels.node');
 
@@ -57,21 +55,13 @@ const RECORDS: readonly (readonly [name: string, comment: string, expr: readonly
     [`funknode:view_rank > 0 == on (${CLUSTER}) group_left max by (${CLUSTER}) (funknode:view_rank)`],
   ],
   [
-    'funknode:clock_offset_seconds',
-    "How far each node's clock is ahead of Prometheus's.",
-    [identified('funknode_node_time_seconds - timestamp(funknode_node_time_seconds)')],
-  ],
-  [
     'funknode:problem',
     'The current problems of each cluster, including those that do not alert because another one explains them.',
     [
       `group by (${CLUSTER}, problem, severity, subject) (`,
       `group by (${TARGET}, problem, severity, subject) (`,
       `funknode_health_problem{scope="node"} or funknode_health_problem and on (${TARGET}) funknode:witness)`,
-      `* on (${TARGET}) group_left (cluster) ${ONE_TARGET}`,
-      `or label_replace(label_replace(label_replace(abs(funknode:clock_offset_seconds - on (${CLUSTER}) group_left`,
-      `quantile by (${CLUSTER}) (0.5, funknode:clock_offset_seconds)) > ${CLOCK_SKEW_S},`,
-      `"subject", "$1", "node", "(.*)"), "problem", "ClockSkew", "", ""), "severity", "${GRADE_OF[PROBLEMS.ClockSkew.severity]}", "", ""))`,
+      `* on (${TARGET}) group_left (cluster) ${ONE_TARGET})`,
     ],
   ],
   [
@@ -430,7 +420,7 @@ These are the alerts in \`grafana/alerts.yaml\`. Their names start with \`Funkno
 
 A critical alert fires once its problem has lasted ${DELAY.fault}, and a warning after ${DELAY.warning}. The \`problem\` label is in parentheses where it differs from the alert's name. \`FunknodeProblem\` covers any problem that is newer than the loaded rules.
 
-The labels \`subject\` and \`node\` hold a node's ID. The summary and the description show its host name in place of a generated ID, as \`funkctl\` does. An alert about one node also has the labels of that node's target, such as \`instance\`. \`NoLeader\` lists the voters that are down or unreachable. \`ClockSkew\` fires for a clock that is more than ${CLOCK_SKEW_S} s from the cluster's median.
+The labels \`subject\` and \`node\` hold a node's ID. The summary and the description show its host name in place of a generated ID, as \`funkctl\` does. An alert about one node also has the labels of that node's target, such as \`instance\`. \`NoLeader\` lists the voters that are down or unreachable.
 
 | Alert | Severity | Line in \`funkctl check\` | Meaning | What to do |
 |---|---|---|---|---|

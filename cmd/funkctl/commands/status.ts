@@ -8,7 +8,6 @@ import { clusterFacts, listedMember } from '../cluster-facts.ts';
 import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
 import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { lacksClusterState, requireContact, warnIfStale } from '../any-node.ts';
-import { readClocks } from '../cluster-survey.ts';
 import { withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import { describeNodes, hostPairs, readMembers } from '../host-names.ts';
@@ -18,11 +17,11 @@ import { pausesText, timingText } from './operations.ts';
 
 /** `funkctl status`: shows the state of a node and its cluster. */
 export async function showStatus(options: GlobalOptions): Promise<void> {
-  const { status, yourAddress, members, owned, clocks } = await withNodeOrOnlyCluster(options, async (client) => {
+  const { status, yourAddress, members, owned } = await withNodeOrOnlyCluster(options, async (client) => {
     const response = await client.status();
-    if (options.json) return { ...response, members: [], owned: new Map<string, number>(), clocks: [] };
+    if (options.json) return { ...response, members: [], owned: new Map<string, number>() };
     const [members, owned] = await Promise.all([readMembers(client), readShardCounts(client, response.status)]);
-    return { ...response, members, owned, clocks: await readClocks(client, response.status, members) };
+    return { ...response, members, owned };
   });
   warnIfStale(status);
   if (options.json) return printJson({ ...status, yourAddress });
@@ -31,7 +30,7 @@ export async function showStatus(options: GlobalOptions): Promise<void> {
     members.map((member) => listedMember(member)),
     owned,
   );
-  printPairs([...statusPairs(withLocations(status, members), { ...facts, clocks }), ['Your IP', yourAddress]]);
+  printPairs([...statusPairs(withLocations(status, members), facts), ['Your IP', yourAddress]]);
 }
 
 async function readShardCounts(

@@ -24,13 +24,9 @@ export interface NodeFacts {
     | undefined;
   readonly loopDelayMs?: number;
   readonly version?: string;
-}
-
-/** How far a node's clock is ahead of the reader's, with an uncertainty of half of `roundTripMs`. */
-export interface ClockReading {
-  readonly node: string;
-  readonly aheadMs: number;
-  readonly roundTripMs: number;
+  /** How far the node's clock is ahead of the reader's, with an uncertainty of half of `roundTripMs`. */
+  readonly aheadMs?: number;
+  readonly roundTripMs?: number;
 }
 
 export interface Limits {
@@ -71,7 +67,6 @@ export interface ClusterFacts extends NodeFacts {
   readonly hasRival?: boolean;
   /** Whether this cluster has stopped for another one with the same name. */
   readonly hasYielded?: boolean;
-  readonly clocks?: readonly ClockReading[];
   /** The result of querying every node. `silent` has the live members that did not respond. */
   readonly survey?: { readonly nodes: readonly NodeFacts[]; readonly silent: readonly string[] };
   readonly thresholds?: Thresholds;
@@ -96,22 +91,19 @@ export function spareVoters(facts: Pick<ClusterFacts, 'members'>): number {
   return Math.floor((voters.length - 1) / 2) - voters.filter((voter) => !isReplicating(voter)).length;
 }
 
-export interface ClockSpread {
-  readonly apartMs: number;
-  /** The one of the two clocks that is further from the others, or from the reader's if there are no others. */
-  readonly odd: string;
-  readonly other: string;
-  readonly isAhead: boolean;
-}
-
-/** Compares the two clocks that differ the most. Returns undefined if there are fewer than two. */
-export function clockSpread({ clocks = [] }: Pick<ClusterFacts, 'clocks'>): ClockSpread | undefined {
-  const sorted = clocks.toSorted((a, b) => a.aheadMs - b.aheadMs);
-  const [slow, fast] = [sorted[0], sorted.at(-1)];
+/** Compares the two surveyed clocks that differ the most. `odd` is the one that is further from the rest. */
+export function clockSpread({ survey }: ClusterFacts): { readonly odd: string; readonly aheadMs: number } | undefined {
+  const clocks = (survey?.nodes ?? []).map(({ node, aheadMs = 0, roundTripMs = 0 }) => ({
+    node,
+    aheadMs,
+    roundTripMs,
+  }));
+  const [slow, fast] = [clocks.sort((a, b) => a.aheadMs - b.aheadMs)[0], clocks.at(-1)];
   if (slow === undefined || fast === undefined || slow === fast) return undefined;
   // Subtract the part of the difference that network latency could account for.
   const apartMs = Math.max(0, Math.round(fast.aheadMs - slow.aheadMs - (fast.roundTripMs + slow.roundTripMs) / 2));
-  const usualMs = sorted.length > 2 ? (sorted[sorted.length >> 1]?.aheadMs ?? 0) : 0;
+  // Between two nodes, the reader's clock decides.
+  const usualMs = clocks.length > 2 ? (clocks[clocks.length >> 1]?.aheadMs ?? 0) : 0;
   const isAhead = fast.aheadMs - usualMs >= usualMs - slow.aheadMs;
-  return { apartMs, odd: (isAhead ? fast : slow).node, other: (isAhead ? slow : fast).node, isAhead };
+  return isAhead ? { odd: fast.node, aheadMs: apartMs } : { odd: slow.node, aheadMs: -apartMs };
 }

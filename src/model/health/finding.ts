@@ -32,6 +32,8 @@ export interface Condition {
   readonly subjects?: readonly string[];
   /** The names that the sentence mentions besides the subjects, such as a service. */
   readonly details?: readonly string[];
+  /** How far a clock is ahead. It is negative if the clock is behind. */
+  readonly aheadMs?: number;
   /** The node whose status the sentence quotes. */
   readonly source?: NodeFacts;
   /** How long the condition has lasted, if that is known. */

@@ -121,6 +121,8 @@ export interface HealthReport extends Readonly<Record<NodeList, readonly string[
   readonly lastSeen: readonly NodeLocation[];
   /** The number of shards that this node's application has failed to load, or has been loading for a while. */
   readonly loading: number;
+  /** How far this node's clock is ahead of most of its peers' clocks. It is negative if the clock is behind. */
+  readonly minutesAhead: number;
   /** From the leader, whose quota is the one in force. */
   readonly store: StoreProblem | undefined;
   /** Whether most of the used quota is history. It is reported only together with `store`. */
@@ -166,6 +168,7 @@ function formatFields(report: HealthReport, itemsMax: number): string | undefine
       report.noTasks.map(({ node, set }) => formatJob({ namespace: node, name: set })),
     ),
     ...field('loading', report.loading > 0 ? [String(report.loading)] : []),
+    ...field('clock', report.minutesAhead ? [String(report.minutesAhead)] : []),
     ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
     ...RULE_PROBLEMS.flatMap((name) => field(name, rulesWith(name))),
     ...field(
@@ -219,6 +222,7 @@ export function parseHealthReport(text: string): HealthReport {
     ),
     ...(lists as Record<NodeList, NodeId[]>),
     loading: Number(items('loading').find((item) => /^\d{1,5}$/.test(item)) ?? 0),
+    minutesAhead: Number(items('clock').find((item) => /^-?\d{1,9}$/.test(item)) ?? 0),
     store: STORE_PROBLEMS.find((problem) => problem === fields.get('store')),
     isMostlyHistory: fields.has('history'),
     jobs: Object.fromEntries(JOB_LISTS.map((name) => [name, items(name).flatMap(parseJob)])),

@@ -93,7 +93,8 @@ export function findConditions(facts: ClusterFacts): Condition[] {
     ...(isInformed ? shardConditions(facts, thresholds.unserved) : []),
     ...(isInformed || spareVoters(facts) >= 0 ? gradeVoters(downVoterConditions(facts), facts) : []),
     ...memberConditions(facts),
-    ...observedConditions(members),
+    // A survey has measured the clocks, and `--clock` decides instead of the nodes.
+    ...observedConditions(members).filter(({ problem }) => problem !== 'ClockSkew' || survey === undefined),
     ...loopConditions(members, statuses, thresholds.loopDelay),
     ...gradeVoters(redundancy, facts),
     ...statuses.flatMap((status) => certificateConditions(status, thresholds.certificate)),
@@ -279,8 +280,10 @@ export function certificateConditions(
 
 function clockConditions(facts: ClusterFacts, limits: Limits): Condition[] {
   const spread = clockSpread(facts);
-  const severity = above(spread?.apartMs ?? 0, limits);
-  return spread && severity !== 'notice' ? [found('ClockSkew', { severity, nodes: [spread.odd] })] : [];
+  const severity = above(Math.abs(spread?.aheadMs ?? 0), limits);
+  return spread && severity !== 'notice'
+    ? [found('ClockSkew', { severity, nodes: [spread.odd], aheadMs: spread.aheadMs })]
+    : [];
 }
 
 function stateNotices(facts: ClusterFacts): Condition[] {
@@ -314,6 +317,9 @@ export function observedConditions(members: Members): Condition[] {
   );
   return [
     ...stalled,
+    ...members.flatMap(({ name, report }) =>
+      report?.minutesAhead ? found('ClockSkew', { nodes: [name], aheadMs: report.minutesAhead * 60_000 }) : [],
+    ),
     ...(clusters.length > 0 ? [found('ClustersShareName', { subjects: clusters })] : []),
     ...distinct(reports.flatMap(storeProblems)).map((problem) => found(problem)),
     ...NODE_PROBLEMS.flatMap(([field, problem, applies = isRunning]) => {

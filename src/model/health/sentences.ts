@@ -4,7 +4,7 @@ import { formatList } from '../text/lists.ts';
 import type { NodeNames } from '../text/node-names.ts';
 import { printable, shellOperand } from '../text/printed-text.ts';
 import { rootCause } from './causes.ts';
-import { clockSpread, type ClusterFacts, spareVoters, votersOf } from './cluster-facts.ts';
+import { type ClusterFacts, spareVoters, votersOf } from './cluster-facts.ts';
 import { type Condition, type Finding, type Reason, subjectsOf } from './finding.ts';
 import { SERVICES } from './health-report.ts';
 import { blockedPorts, machineOf, type MemberFacts } from './member-facts.ts';
@@ -228,10 +228,8 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
       ? `The loss of zone ${printable(member.zone)} would stop the cluster, because too many voters are in it: ${who}.`
       : `The loss of host ${machineOf(member) ?? 'unknown'} would stop the cluster, because too many voters run on it: ${who}.`;
   },
-  ClockSkew: ({ who, facts, names }) => {
-    const { apartMs = 0, other = '', isAhead } = clockSpread(facts) ?? {};
-    return `The clock on ${who} is ${formatDuration(apartMs)} ${isAhead ? 'ahead of' : 'behind'} the clock on ${names.nameOf(other)}.`;
-  },
+  ClockSkew: ({ who, aheadMs = 0 }) =>
+    `The clock on ${who} is ${formatDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} the other nodes' clocks.`,
   MixedVersions: ({ facts }) => `The ${versionsText(facts)}.`,
   CertificateOverdue: certificateWords,
   CertificateExpired: certificateWords,

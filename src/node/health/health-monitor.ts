@@ -11,8 +11,9 @@ import type { NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_HEALTH, TAG_HOST } from '../../model/gossip/tags.ts';
 import { observedProblems } from '../../model/health/verdict.ts';
+import { type ClockCheckOptions, minutesAhead } from './clock-check.ts';
 import type { PeerDiscovery } from './discovered-peers.ts';
-import { HealthObserver, type HealthSample } from './health-observer.ts';
+import { HealthObserver, type HealthSample, watchedPeers } from './health-observer.ts';
 import { PortChecks } from './port-checks.ts';
 import type { JobMonitor } from './job-monitor.ts';
 
@@ -21,8 +22,10 @@ const SAMPLE_MS = 1_000;
 const HEALTHY_SAMPLE_MS = 3_000;
 /** A report is logged once it has been unchanged for this long, which gives gossip time to detect a dead host. */
 const LOG_AFTER_MS = 5_000;
+/** The interval between comparisons of the clock with those of other nodes. */
+const CLOCK_CHECK_MS = 30_000;
 
-export interface HealthMonitorOptions {
+export interface HealthMonitorOptions extends ClockCheckOptions {
   readonly handle: Pick<NodeHandle, 'view' | 'stats' | 'now' | 'setTags' | 'subscribe'>;
   readonly jobs: Pick<JobMonitor, 'poll' | 'problems'>;
   readonly contactWith: HealthSample['contactWith'];
@@ -45,6 +48,8 @@ export class HealthMonitor implements Disposable {
   #logAt = Number.POSITIVE_INFINITY;
   #logged: readonly string[] = [];
   #locations: readonly NodeLocation[] = [];
+  #clockCheckAt = 0;
+  #minutesAhead = 0;
 
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
@@ -83,6 +88,7 @@ export class HealthMonitor implements Disposable {
     const view = handle.view();
     const now = handle.now();
     jobs.poll().catch((error: unknown) => reportFailure(error, 'observing queues and schedules'));
+    if (now >= this.#clockCheckAt) this.#checkClock(view, now);
     const report = this.#observer.observe({
       view,
       stats: handle.stats(),
@@ -90,6 +96,7 @@ export class HealthMonitor implements Disposable {
       contactWith,
       isRequested,
       jobs: jobs.problems,
+      minutesAhead: this.#minutesAhead,
       lastSeen: this.#locateAbsentVoters(view),
     });
     const text = formatHealthReport(report);
@@ -104,6 +111,17 @@ export class HealthMonitor implements Disposable {
       if (this.#stop.signal.aborted) return;
       logger.log('warn', 'health', { text: `failed to publish the health report "${text}": ${String(error)}` });
     });
+  }
+
+  #checkClock(view: NodeView, now: number): void {
+    const peers = watchedPeers(view).filter(({ status }) => status === 'alive');
+    if (peers.length > 0) this.#clockCheckAt = now + CLOCK_CHECK_MS;
+    minutesAhead(peers, this.#options).then(
+      (minutes) => {
+        this.#minutesAhead = minutes;
+      },
+      (error: unknown) => this.#options.reportFailure(error, 'comparing clocks'),
+    );
   }
 
   /**

@@ -68,6 +68,7 @@ export interface HealthSample {
   readonly isRequested: boolean;
   readonly jobs?: JobProblems;
   readonly lastSeen?: readonly NodeLocation[];
+  readonly minutesAhead?: number;
 }
 
 export class HealthObserver {
@@ -124,6 +125,7 @@ export class HealthObserver {
       unreachable,
       discovered: discovered.filter(({ node }) => !unreachable.some((port) => port.node === node)),
       lastSeen: sample.lastSeen ?? [],
+      minutesAhead: sample.minutesAhead ?? 0,
       otherClusters: this.#otherClusters(sample),
       stalled: isLeader ? this.#stalledVoters(sample) : [],
       responsive: responsive.map(({ name }) => name),

@@ -35,8 +35,8 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { type Identity, allowsRole, isSecretDomain } from '../../model/security/identity.ts';
 import { type ClusterId, type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { Configuration } from '../../model/cluster/log.ts';
+import { formatDuration } from '../../model/text/durations.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { clockText } from '../clock-check.ts';
 import { saveRound, readSavedRound, laterRound } from './secure-rounds.ts';
 
 const GOSSIP_KEY_BYTES = 32;
@@ -577,8 +577,9 @@ async function join(
 
 function warnOfClockSkew(logger: Logger, aheadMs: number): void {
   if (Math.abs(aheadMs) <= CLOCK_TOLERANCE_MS) return;
+  const offset = formatDuration(Math.round(Math.abs(aheadMs) / 60_000) * 60_000);
   const text =
-    `${clockText(aheadMs)} the cluster's clock: correct it, because ` +
+    `this machine's clock is ${offset} ${aheadMs > 0 ? 'behind' : 'ahead of'} the cluster's clock: correct it, because ` +
     'certificate and token validation depends on accurate time';
   logger.log('warn', 'security', { text });
 }

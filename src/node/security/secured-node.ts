@@ -16,7 +16,6 @@ import { CaFollower } from './ca-follower.ts';
 import type { UserAccess } from '../../servers/access/user-access.ts';
 import type { ManagementServerOptions } from '../../servers/management/server.ts';
 import { CertificateRenewal } from './certificate-renewal.ts';
-import { checkClock } from '../clock-check.ts';
 import { ForeignClusters } from './foreign-clusters.ts';
 import { GossipKeys } from './gossip-keys.ts';
 import { followJoinRevision } from './join-revision.ts';
@@ -60,7 +59,6 @@ export class SecuredNode implements AsyncDisposable {
   readonly #peers: readonly Endpoint[];
   #renewal: CertificateRenewal | undefined;
   #follower: CaFollower | undefined;
-  #endClockCheck: () => void = () => undefined;
   #endPeerCheck: () => void = () => undefined;
   #foreign: ForeignClusters | undefined;
   #endSecuring: () => void = () => undefined;
@@ -226,7 +224,6 @@ export class SecuredNode implements AsyncDisposable {
           else loop.request({ kind: 'checkGossip', ...checks }, () => resolve());
         }),
     });
-    this.#endClockCheck = checkClock(parts);
     this.#foreign = new ForeignClusters({ ...parts, identity });
     const store = new LocalStoreAccess(loop);
     // User-supplied certificates are renewed by another program.
@@ -308,7 +305,6 @@ export class SecuredNode implements AsyncDisposable {
     this.#security.own?.[Symbol.dispose]();
     this.#rounds[Symbol.dispose]();
     this.#follower?.[Symbol.dispose]();
-    this.#endClockCheck();
     this.#endPeerCheck();
     this.#renewal?.[Symbol.dispose]();
     this.#foreign?.[Symbol.dispose]();

@@ -34,11 +34,6 @@ export function registerNode(families: Families): void {
     ({ nowMs, tally }) => (nowMs - tally.since) / 1_000,
   );
   families.gauge(
-    'funknode_node_time_seconds',
-    "The time on this node's clock, as a Unix timestamp.",
-    ({ wallMs }) => wallMs / 1_000,
-  );
-  families.gauge(
     'funknode_node_cluster_created_timestamp_seconds',
     'Creation time of the cluster, as a Unix timestamp.',
     ({ view }) => (view.clusterCreatedMs === undefined ? undefined : view.clusterCreatedMs / 1_000),

@@ -23,8 +23,6 @@ interface Diagnosis {
   readonly problem: string;
   /** The whole text of the only problem, with its advice. */
   readonly says: RegExp;
-  /** Default: all. */
-  readonly tools?: readonly string[];
 }
 
 interface Incident {
@@ -224,14 +222,15 @@ const INCIDENTS: readonly Incident[] = [
       lan.startAhead(3, 600_000);
       await until('pc3 has returned', async () => (await lan.check(1, '--clock', '1h:1h')).code === 0);
     },
-    exported: [],
-    diagnoses: [1, 3].map((at) => ({
-      on: [at],
-      exitCode: 2,
-      problem: 'ClockSkew',
-      says: /^The clock on pc3 is (?:9m|10m)\S* ahead of the clock on pc[12]\. Synchronize the clocks with NTP\./,
-      tools: ['status', 'check'],
-    })),
+    exported: ['ClockSkew'],
+    diagnoses: [
+      {
+        on: [1, 3],
+        exitCode: 2,
+        problem: 'ClockSkew',
+        says: /^The clock on pc3 is (?:9m|10m)\S* ahead of the other nodes' clocks\. Synchronize the clocks with NTP\./,
+      },
+    ],
     follow: async (lan) => {
       await lan.stop(3);
       lan.start(3);
@@ -338,19 +337,13 @@ async function readProblems(lan: IncidentLan, at: number): Promise<Readonly<Reco
 }
 
 /** Waits until every tool reports the one problem, and returns its text. */
-async function verify(
-  lan: IncidentLan,
-  at: number,
-  { exitCode, problem, says, tools: names }: Diagnosis,
-): Promise<string> {
+async function verify(lan: IncidentLan, at: number, { exitCode, problem, says }: Diagnosis): Promise<string> {
   let text = '';
   const agree = async (): Promise<true | string> => {
     const tools = await readProblems(lan, at);
     text = tools['status']?.[0] ?? '';
     const isRight = (texts: readonly string[]): boolean => texts.length === 1 && says.test(texts[0] ?? '');
-    return (
-      (names ?? Object.keys(tools)).every((name) => isRight(tools[name] ?? [])) || JSON.stringify(tools, undefined, 2)
-    );
+    return Object.values(tools).every(isRight) || JSON.stringify(tools, undefined, 2);
   };
   await until(`the tools on pc${at} say ${says}`, agree, TIMEOUT_MS / 2);
   assert.ok(text.split(' ').length < WORDS_MAX, text);

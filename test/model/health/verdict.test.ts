@@ -250,14 +250,13 @@ describe('the diagnosis for people', () => {
   });
 
   it('names the clock that differs from the others, and the remedy', () => {
-    const sayWith = (...aheadMs: number[]): string => {
-      const clocks = ['n1', 'n2', WEB3].map((node, at) => ({ node, aheadMs: aheadMs[at] ?? 0, roundTripMs: 0 }));
-      return say([n1, web3({})], { clocks }).join('|');
-    };
-    assert.match(sayWith(0, 1, 600_000), /^The clock on web3 is 10m\S* ahead of the clock on n1\. Synchronize [^|]*$/);
-    // On web3 itself, the other two seem to be wrong.
-    assert.match(sayWith(600_000, 599_999, 0), /^The clock on web3 is 10m\S* behind the clock on n1\./);
-    assert.match(sayWith(0, 100, 400), /^Operational/);
+    const sayWith = (tag: string): string => say([n1, web3({ report: reporting(WEB3, tag).report })]).join('|');
+    assert.match(
+      sayWith('clock=10'),
+      /^The clock on web3 is 10m\S* ahead of the other nodes' clocks\. Synchronize [^|]*$/,
+    );
+    assert.match(sayWith('clock=-60'), /^The clock on web3 is 1h\S* behind /);
+    assert.match(sayWith('clock=x'), /^Operational/);
   });
 
   it('keeps independent problems apart', () => {

@@ -37,8 +37,7 @@ async function frame(
   const scrapes = new Map<string, Scrape>();
   for (const { name } of members.filter(({ status }) => status === undefined)) {
     const { body } = await sampleMetrics(new FakeNodeHandle(viewAt(name))).render('text');
-    // The frames are taken one after another, so the nodes' clocks would seem to jump between them.
-    scrapes.set(`${name}:7950`, parseScrape(body.replace(/^(funknode_node_time_seconds) \S+$/m, `$1 ${at}`), RULES));
+    scrapes.set(`${name}:7950`, parseScrape(body, RULES));
   }
   return { at, scrapes, discovered: scrapeTargets(viewAt('n1')) };
 }
@@ -176,11 +175,10 @@ describe('the alerts', { skip: skipWithout('promtool') }, () => {
     const web3 = '3'.repeat(16);
     const problem = (name: string): string => `funknode_health_problem{problem="${name}",subject="${web3}"}`;
     const named = { [`funknode_health_subject_host{subject="${web3}",host_name="web3"}`]: '1x20' };
-    const time = (aheadS: number) => ({ funknode_node_time_seconds: `${aheadS}+15x20` });
     const jobs: Record<string, Record<string, Record<string, string>>> = {
       stopped: { a: { ...named, [problem('NodeDown')]: '_ _ 1x18' }, [web3]: { up: '1 1 0x4 stale' } },
       off: { a: { ...named, [problem('NodeDown')]: '1x20', 'funknode_health_problem{problem="NoLeader"}': '1x20' } },
-      clock: { a: time(0), b: time(0), [web3]: { ...named, ...time(600) } },
+      clock: { a: { ...named, [problem('ClockSkew')]: '1x20' }, [web3]: {} },
     };
     const series = Object.entries(jobs).flatMap(([job, nodes]) =>
       Object.entries(nodes).flatMap(([node, own]) => {

@@ -126,7 +126,7 @@ function seriesOf(timeline: readonly Frame[], cell: Cell, cluster: string, jobLa
   const values = new Map<string, string[]>();
   for (const [index, address] of addresses.entries()) {
     let previous = new Map<string, number>();
-    for (const [step, { at, scrapes, discovered }] of timeline.entries()) {
+    for (const [step, { scrapes, discovered }] of timeline.entries()) {
       // Prometheus spreads its targets over the interval.
       if ((step * STEP_S + 25 * index) % cell.intervalS !== cell.offsetS) continue;
       const scrape = scrapes.get(address);
@@ -136,14 +136,7 @@ function seriesOf(timeline: readonly Frame[], cell: Cell, cluster: string, jobLa
       for (const target of cell.isStatic ? [{}] : listed)
         for (const [name, labels, value] of [['up', {}, Number(scrape !== undefined)] as const, ...(scrape ?? [])]) {
           const key = seriesName(name, { ...jobLabels, instance, ...target, ...labels }, cluster);
-          // A frame is repeated, but the clocks keep running.
-          const shiftS =
-            name === 'funknode_node_time_seconds'
-              ? at - step * STEP_S
-              : name.endsWith('_timestamp_seconds')
-                ? originS
-                : 0;
-          current.set(key, value - shiftS);
+          current.set(key, name.endsWith('_timestamp_seconds') ? value - originS : value);
         }
       for (const key of new Set([...previous.keys(), ...current.keys()])) {
         const row = values.get(key) ?? timeline.map(() => '_');

@@ -134,7 +134,6 @@ funknode_node_info{node="n1",cluster="demo",cluster_id="AAAAAAAAAAAAAAAAAAAAAA",
 funknode_node_cluster_created_timestamp_seconds 1700000000
 funknode_node_state{state="Operational"} 1
 funknode_node_state_age_seconds 10
-funknode_node_time_seconds 1700000090
 funknode_node_state_entries_total{state="Operational"} 1
 funknode_node_role{role="Leader"} 1
 funknode_node_lease_held 1
@@ -321,7 +320,6 @@ describe('the whole scrape', () => {
     const expected = `
 funknode_build_info{version="1.2.3",node_version="${process.version}"} 1
 funknode_node_info{node="n1",cluster="demo",cluster_id="",kind="voter"} 1
-funknode_node_time_seconds 1700000090
 funknode_node_state{state="Starting"} 1
 funknode_node_state_entries_total{state="Starting"} 1
 funknode_node_role{role="Unknown"} 1

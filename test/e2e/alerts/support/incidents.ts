@@ -188,7 +188,7 @@ const INCIDENTS: readonly Scenario[] = [
     grade: 'warning',
     alerts: ['ClockSkew'],
     summary: /The clock on web3 differs/,
-    // `failures/incidents.test.ts` covers `status` and `check`, and the other tools do not compare clocks.
+    // `failures/incidents.test.ts` covers the other tools. By default, `check` finds such a clock critical.
     through: [],
     cause: (cluster) => restartOnWeb3(cluster, 600_000),
   },
