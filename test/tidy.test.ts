@@ -77,6 +77,7 @@ const PUBLIC = [
   'src/io/offline/offline-recovery.ts',
   'src/io/tls/credential-file.ts',
   'src/io/offline/local-directories.ts',
+  'src/io/transport/tcp-probe.ts',
   'src/io/user-file.ts',
 ];
 

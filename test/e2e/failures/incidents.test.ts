@@ -195,6 +195,8 @@ const INCIDENTS: readonly Incident[] = [
       lan.signal(3, 'SIGSTOP');
       await until('pc3 is frozen', async () => (await lan.run(1, 'status')).includes('frozen'));
       await lan.startSecond(3);
+      const isReplaced = async (): Promise<boolean> => /^Voters: +3: 1 can fail/m.test(await lan.run(1, 'status'));
+      await until('the second node has the vote', isReplaced, TIMEOUT_MS);
     },
     exported: ['MemberDown'],
     diagnoses: [warning([1], 'MemberDown', `\\w+ on pc3 \\S+ ${FROZEN} ${RESUME}`)],
