@@ -304,7 +304,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     check: 'network',
     summary: `Traffic to or from ${SUBJECT} is blocked`,
     advice: NETWORK_ADVICE,
-    // Nodes of version 0.10.0 also export the ports of members that are down.
+    // Among the nodes that Prometheus scrapes, one may still report the ports of a member that another knows to be down.
     localCauses: ['NodeDown', 'MemberDown'],
   },
   DiscoveredUnreachable: {
