@@ -109,8 +109,7 @@ async function readNode(node: ManagementClient, probe: boolean, testsPorts: bool
   const requestedAt = Date.now();
   const { status } = await node.status();
   const roundTripMs = Date.now() - requestedAt;
-  const nowMs = status.nowMs === 0 ? requestedAt : status.nowMs;
   const own = testsPorts ? await node.members({ name: status.nodeId.replaceAll('.', '\\.') }) : undefined;
   const tags = own?.members.find(({ name }) => name === status.nodeId)?.tags;
-  return { status, tags, roundTripMs, aheadMs: nowMs - requestedAt - roundTripMs / 2 };
+  return { status, tags, roundTripMs, aheadMs: status.nowMs - requestedAt - roundTripMs / 2 };
 }

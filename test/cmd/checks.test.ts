@@ -1,7 +1,8 @@
 /** Tests how `funkctl check` evaluates the nodes' responses. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type ClusterReading, runChecks, type NodeReading, type Thresholds } from '../../cmd/funkctl/checks.ts';
+import { type ClusterReading, runChecks, type NodeReading } from '../../cmd/funkctl/checks.ts';
+import type { Thresholds } from '../../src/model/health/cluster-facts.ts';
 import { type CheckReport, worstGrade } from '../../cmd/funkctl/check-report.ts';
 import { plainLines } from '../../cmd/funkctl/commands/monitoring.ts';
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
@@ -74,7 +75,7 @@ describe('the cluster check', () => {
       full.causes.map(({ name, problem, subject }) => [name, problem, subject]),
       [
         ['disk', 'DiskFull', 'n2'],
-        ['versions', undefined, undefined],
+        ['versions', 'MixedVersions', ''],
       ],
     );
     assert.equal(full.findings[0]?.text, 'a consequence of the problem in "disk"');
@@ -90,13 +91,22 @@ describe('the cluster check', () => {
     assert.match(causes.map(({ name, text }) => `${name}: ${text}`).join('|'), /^nodes: n3 is down[^|]*$/);
   });
 
+  it('gives a remedy for a measurement that exceeds its threshold', () => {
+    const [clocks] = check({ n3: { aheadMs: 600_000 } }).causes;
+    assert.deepEqual([clocks?.grade, clocks?.problem, clocks?.subject], ['critical', 'ClockSkew', 'n3']);
+    assert.match(clocks?.text ?? '', /ahead of the other nodes' clocks\. Synchronize the clocks with NTP/);
+    const [voters] = check({}, {}, { ...LIMITS, spareVoters: { warning: 2, critical: 0 } }).causes;
+    assert.match(`${voters?.grade} ${voters?.text}`, /^warning Only 1 of 3 voters can fail\. .* add nodes$/);
+  });
+
   it('reports no problems for a healthy cluster', () => {
     assert.deepEqual(grades({}), { all: 'ok' });
   });
 
   it('counts how many more voters can fail, according to the leader', () => {
-    assert.deepEqual(grades({ n1: { votersDown: 1 } }), { all: 'warning', voters: 'warning' });
-    assert.deepEqual(grades({ n1: { votersDown: 2 } }), { all: 'critical', voters: 'critical' });
+    const stalled = (voters: string) => grades({}, { members: { n1: { tags: { 'fn.health': `stalled=${voters}` } } } });
+    assert.deepEqual(stalled('n2'), { all: 'warning', voters: 'warning', replication: 'warning' });
+    assert.deepEqual(stalled('n2,n3'), { all: 'critical', voters: 'critical', replication: 'warning' });
     assert.deepEqual(grades({ n1: { role: 'Follower' } }), { all: 'critical', voters: 'critical' });
   });
 
@@ -110,12 +120,12 @@ describe('the cluster check', () => {
     for (const silent of ['n1', 'n3']) assert.deepEqual(grades({}, { silent }), { all: 'warning', nodes: 'warning' });
   });
 
-  it('finds a voter that is cut off from a leader of an older version', () => {
+  it('finds a voter that is cut off before the leader reports it', () => {
     assert.deepEqual(grades({ n3: { leaderId: '' } }), { all: 'warning', voters: 'warning', replication: 'warning' });
   });
 
   it('is critical for a cluster that has yielded', () => {
-    const waiting = { reason: 'conflict', nodes: ['x'], forMs: 0, advice: 'move this node' };
+    const waiting = { reason: 'conflict', nodes: ['x'], forMs: 0, advice: 'move this node', remedy: '' };
     assert.deepEqual(grades({ n1: { waiting } }), { all: 'critical', progress: 'critical' });
   });
 

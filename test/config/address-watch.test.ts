@@ -310,6 +310,14 @@ describe('a running node', () => {
     assert.deepEqual(moves, ['0: 169.254.7.7']);
   });
 
+  it('does not say that an unplugged interface has lost its address', async () => {
+    const { told } = await live([
+      [eth0('10.0.0.5'), 9],
+      [{ ...eth0(), disconnected: ['eth0'] }, 9],
+    ]);
+    assert.match(told.join('|'), /^the interface eth0 is disconnected, [^|]*: check its cable[^|]*$/);
+  });
+
   it('reports each change once, and retries if it could not listen', async () => {
     const { told, cuts } = await live(
       [
@@ -322,7 +330,7 @@ describe('a running node', () => {
       3,
     );
     assert.deepEqual(told, [
-      'eth0 has lost the address 10.0.0.5: this node is unreachable until it has an address',
+      'the interface eth0 has lost the address 10.0.0.5: this node is unreachable until it has an address',
       'eth0 has the address 10.0.0.5 again',
       'this node cannot listen on its new address yet and will retry every second: the port is already in use',
       'eth0 has the address 10.0.0.9 instead of 10.0.0.5: this node has switched to that address',

@@ -1,16 +1,16 @@
 /** Tests the sentence that summarizes a cluster's health. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { factsFromTags, type MemberFacts } from '../../../src/model/health/member-facts.ts';
-import { TAG_EP_RAFT } from '../../../src/model/gossip/tags.ts';
+import { findConditions } from '../../../src/model/health/rules.ts';
 import {
-  allFindings,
-  type ClusterFacts,
-  diagnoseCluster,
-  diskFindings,
-  findProblems,
-  observedProblems,
-} from '../../../src/model/health/verdict.ts';
+  buildMemberFacts,
+  factsFromTags,
+  markDispensable,
+  type MemberFacts,
+} from '../../../src/model/health/member-facts.ts';
+import { TAG_EP_RAFT } from '../../../src/model/gossip/tags.ts';
+import type { ClusterFacts } from '../../../src/model/health/cluster-facts.ts';
+import { allFindings, diagnoseCluster, observedProblems } from '../../../src/model/health/verdict.ts';
 
 function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
   return { name, status: 'alive', isVoter: true, diskSpace: '', unfitReason: '', ...given };
@@ -68,6 +68,7 @@ describe('the cluster health verdict', () => {
       nodes: ['n2', 'n4'],
       forMs: 3_000,
       advice: 'start one of them; only if both are lost, recover',
+      remedy: 'start one of them',
     };
     const found = diagnoseCluster(facts({ members, waiting, leader: '' }));
     assert.deepEqual(
@@ -81,7 +82,7 @@ describe('the cluster health verdict', () => {
 
   it('suggests --min-voters 1 only if a single voter is left', () => {
     const advice = (...members: MemberFacts[]): string | undefined =>
-      findProblems(facts({ members })).find(({ problem }) => problem === 'NextLossStopsCluster')?.advice;
+      allFindings(facts({ members })).find(({ problem }) => problem === 'NextLossStopsCluster')?.advice;
     assert.equal(
       advice(member('n1'), member('n2'), member('n3', { status: 'failed' })),
       'Repair any voter that is not working. If the cluster has fewer than three voters, add nodes.',
@@ -115,7 +116,7 @@ describe('the cluster health verdict', () => {
 
   it('does not advise removing a voter while there is no leader', () => {
     const down = member('n3', { status: 'failed' });
-    const found = findProblems(facts({ members: [member('n1'), member('n2'), down], leader: '' }));
+    const found = allFindings(facts({ members: [member('n1'), member('n2'), down], leader: '' }));
     assert.equal(found.find(({ problem }) => problem === 'NodeDown')?.advice, 'Start it, or repair the network.');
   });
 
@@ -156,9 +157,11 @@ describe('the cluster health verdict', () => {
 
   it('does not report a full disk as a stalling one too', () => {
     const problemsWith = (diskSpace: 'low' | 'full'): unknown[] =>
-      diskFindings([member('n1', { diskSpace, unfitReason: 'disk' })]).map(({ problem }) => problem);
-    assert.deepEqual(problemsWith('full'), ['DiskFull']);
-    assert.deepEqual(problemsWith('low'), ['DiskLow', 'DiskStalled']);
+      diagnoseCluster(facts({ members: [member('n1', { diskSpace, unfitReason: 'disk' })] })).map(
+        ({ problem }) => problem,
+      );
+    assert.deepEqual(problemsWith('full'), ['DiskFull', 'NoQuorum']);
+    assert.deepEqual(problemsWith('low'), ['DiskStalled', 'NoQuorum', 'DiskLow']);
   });
 
   it('does not list thousands of names', () => {
@@ -184,7 +187,7 @@ describe('the diagnosis for people', () => {
     );
   const n1 = member('n1');
 
-  it('blames a firewall only for a member that responds, but still exports the ports', () => {
+  it('blames a firewall only for a member that responds', () => {
     const observer = reporting('n1', `stalled=${WEB3} raft=${WEB3}:7947`);
     assert.match(
       say([observer, web3({ isStalled: true })]).join('|'),
@@ -194,8 +197,8 @@ describe('the diagnosis for people', () => {
     assert.match(say(members).join('|'), /^web3 \(10\.0\.0\.3\) is down[^|]*: funkctl node rm web3$/);
     assert.deepEqual(observedProblems(members), []);
     assert.deepEqual(
-      findProblems(facts({ members: [member('n2'), ...members] })).map(({ problem }) => problem),
-      ['NodeDown', 'PortUnreachable', 'NextLossStopsCluster'],
+      allFindings(facts({ members: [member('n2'), ...members] })).map(({ problem }) => problem),
+      ['NodeDown', 'NextLossStopsCluster'],
     );
   });
 
@@ -210,6 +213,52 @@ describe('the diagnosis for people', () => {
     );
   });
 
+  it('has a condition for each machine that is off when there is no leader, and none for their ports', () => {
+    const observer = reporting('n1', 'raft=n2:7947,n3:7947 ping=n2:7946,n3:7946');
+    const members = [observer, member('n2', { status: 'failed' }), member('n3', { status: 'failed' })];
+    const waiting = { reason: 'quorum', nodes: ['n2', 'n3'], forMs: 0, advice: '' };
+    const off = facts({ members, waiting, leader: '' });
+    assert.deepEqual(
+      findConditions(off).map(({ problem, reason, nodes }) => `${problem} ${reason} ${nodes}`),
+      ['NoLeader noMajority ', 'Waiting waiting n1', 'NodeDown failed n2,n3'],
+    );
+    assert.equal(diagnoseCluster(off).length, 1);
+  });
+
+  it("shows a node's whole advice if it has no remedy, as when its cable is unplugged", () => {
+    const waiting = { reason: 'quorum', nodes: ['n2', WEB3], forMs: 0, advice: 'the interface eth0 is disconnected' };
+    assert.deepEqual(say([n1, web3({})], { leader: '', waiting }), [
+      'No quorum: n1 cannot reach n2, web3, and serves nothing. The interface eth0 is disconnected.',
+    ]);
+  });
+
+  it('tells a frozen node from a machine that is off, and reports it even after it has been replaced', () => {
+    const reasons = (report: string, isVoter: boolean): string[] => {
+      const listed = ['n1', 'n2', 'n3', 'n4'].map((name) => ({
+        name,
+        status: name === 'n3' ? ('failed' as const) : ('alive' as const),
+        isVoter: name !== (isVoter ? 'n4' : 'n3'),
+        tag: (tag: string) => (name === 'n1' && tag === 'fn.health' ? report : undefined),
+      }));
+      const members = markDispensable(buildMemberFacts(listed, { node: 'n1', leader: 'n1', clusterId: '' }), [], 'n1');
+      return diagnoseCluster(facts({ members })).map(({ problem, reason }) => `${problem} ${reason}`);
+    };
+    assert.deepEqual(reasons('ping=n3:7946', true), ['NodeDown frozen']);
+    assert.deepEqual(reasons('ping=n3:7946', false), ['MemberDown frozen']);
+    assert.deepEqual(reasons('ping=n3:7946 raft=n3:7947', true), ['NodeDown failed']);
+    assert.deepEqual(reasons('ping=n3:7946 raft=n3:7947', false), ['undefined healthy']);
+  });
+
+  it('names the clock that differs from the others, and the remedy', () => {
+    const sayWith = (tag: string): string => say([n1, web3({ report: reporting(WEB3, tag).report })]).join('|');
+    assert.match(
+      sayWith('clock=10'),
+      /^The clock on web3 is 10m\S* ahead of the other nodes' clocks\. Synchronize [^|]*$/,
+    );
+    assert.match(sayWith('clock=-60'), /^The clock on web3 is 1h\S* behind /);
+    assert.match(sayWith('clock=x'), /^Operational/);
+  });
+
   it('keeps independent problems apart', () => {
     const found = say([n1, web3({ status: 'failed' }), member('n4', { diskSpace: 'full' }), member('n5')]);
     assert.deepEqual(
@@ -220,7 +269,10 @@ describe('the diagnosis for people', () => {
 
   it('says why an application serves no shards', () => {
     const found = say([n1, web3({ isApplicationAbsent: true })], { unserved: 9 }).join('|');
-    assert.match(found, /^9 of 10,000 shards are not served.*\|No application is attached to web3/);
+    assert.match(
+      found,
+      /^9 of 10,000 shards are not served[^|]* No application is attached to web3[^|]*Start the application[^|]*$/,
+    );
   });
 
   it('mentions a removed node that is running, although the cluster is healthy', () => {
