@@ -25,7 +25,7 @@ import { buildReport, type CheckReport, type Line } from './check-report.ts';
 import { certificateOf, listedMember } from './cluster-facts.ts';
 
 export interface CheckOptions extends Thresholds {
-  /** Whether to leave out the line about queues and schedules. */
+  /** Whether to leave out the line about tasks, queues and schedules. */
   readonly ignoreJobs?: boolean;
 }
 

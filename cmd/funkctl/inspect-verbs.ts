@@ -206,7 +206,7 @@ function addCheckVerb(funkctl: Command): void {
         parseValidity,
       ),
     )
-    .option('--ignore-jobs', 'do not check queues and schedules, for example when waiting between restarts')
+    .option('--ignore-jobs', 'do not check tasks, queues and schedules, for example when waiting between restarts')
     .action(async ({ format, ...thresholds }: CheckFlags, command) => {
       const options = globals(command);
       const { checkCluster } = await import('./commands/monitoring.ts');

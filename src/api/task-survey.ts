@@ -43,6 +43,11 @@ export async function findSetsInStore(read: ReadRange): Promise<string[]> {
   return names;
 }
 
+export async function isSetPaused(read: ReadRange, set: string): Promise<boolean> {
+  const mark = under(`${taskPrefix(set)}paused`);
+  return (await read({ ...mark, rangeEnd: keyAfter(mark.key), countOnly: true })).count > 0;
+}
+
 /** Counts a set's configs, and the paused ones among them. `isPaused` is about the whole set. */
 export async function countStoredTasks(
   read: ReadRange,
@@ -51,7 +56,6 @@ export async function countStoredTasks(
   const count = async (part: string): Promise<number> =>
     (await read({ ...under(taskPrefix(set) + part), countOnly: true })).count;
   const [tasks, single] = await Promise.all([count('config/'), count('paused/')]);
-  const mark = under(`${taskPrefix(set)}paused`);
-  const isPaused = (await read({ ...mark, rangeEnd: keyAfter(mark.key), countOnly: true })).count > 0;
+  const isPaused = await isSetPaused(read, set);
   return { tasks, paused: isPaused ? tasks : Math.min(tasks, single), isPaused };
 }

@@ -50,6 +50,7 @@ import { TrustedHosts } from '../io/transport/trusted-hosts.ts';
 import { GossipSnapshot } from './gossip-snapshot.ts';
 import { HealthMonitor } from './health/health-monitor.ts';
 import { JobMonitor } from './health/job-monitor.ts';
+import { TaskMonitor } from './health/task-monitor.ts';
 import { LocalNodeHandle } from './local-node-handle.ts';
 import { createUserAccess, LocalStoreAccess } from './local-store-access.ts';
 import { LoopDelay } from '../io/loop-delay.ts';
@@ -324,10 +325,12 @@ export class LocalNode implements NodeRunner {
 
   #monitorHealth(handle: LocalNodeHandle, cluster: Cluster): void {
     const clock = new SystemClock();
-    this.#jobs = new JobMonitor(handle, present(this.#store, 'a running node must have a store'), () => clock.wall());
+    const store = present(this.#store, 'a running node must have a store');
+    this.#jobs = new JobMonitor(handle, store, () => clock.wall());
     this.#health = new HealthMonitor({
       handle,
       jobs: this.#jobs,
+      tasks: new TaskMonitor(handle, store),
       contactWith: (node) => cluster.contactWith(node),
       discovery: {
         peers: () => allowedPeers(this.#discovery?.peers() ?? [], this.#config),

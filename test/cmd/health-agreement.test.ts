@@ -18,7 +18,7 @@ import { pictureOf } from '../servers/console/view/cluster-states.ts';
 import { sampleMetrics } from '../servers/metrics/sample-node.ts';
 import { NODE_PROBLEMS } from '../../src/model/health/rules.ts';
 import { PROBLEMS } from '../../src/model/health/problems.ts';
-import { JOB_LISTS } from '../../src/model/health/health-report.ts';
+import { JOB_LISTS, TASK_LISTS } from '../../src/model/health/health-report.ts';
 
 const DAY_MS = 86_400_000;
 const DEFAULTS: Thresholds = {
@@ -99,6 +99,7 @@ describe('check, top and the console', () => {
     ['an owner whose application is failing', 'fault', { tags: { 'fn.app': 'down' } }, ['n3']],
     ['a store that is full of history', 'fault', { tags: { 'fn.health': 'store=full history=1' } }],
     ['malformed jobs', 'healthy', { tags: { 'fn.health': 'deadLetters=%/x,y' } }],
+    ...TASK_LISTS.map((field): Case => [field, 'warning', { tags: { 'fn.health': `${field}=n2/relay` } }]),
     ...JOB_LISTS.map((field): Case => [field, 'warning', { tags: { 'fn.health': `${field}=a%2Fb/c%20d` } }]),
     ...NODE_PROBLEMS.map(
       ([field, problem]): Case => [problem, PROBLEMS[problem].severity, { tags: { 'fn.health': `${field}=n2` } }],

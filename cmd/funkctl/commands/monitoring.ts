@@ -4,6 +4,7 @@ import type { ManagementClient, WatchChange } from '../../../src/client.ts';
 import { allFindings } from '../../../src/model/health/verdict.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
+import { withAffectedTasks } from '../affected-tasks.ts';
 import { type CheckReport, type Grade, GRADES, worstGrade } from '../check-report.ts';
 import { type CheckOptions, runChecks } from '../checks.ts';
 import { ClusterSurvey, REQUEST_TIMEOUT_MS } from '../cluster-survey.ts';
@@ -52,7 +53,8 @@ async function collectFindings(thresholds: CheckOptions, options: GlobalOptions)
     const first = runChecks(await survey.read({ probe: true }), thresholds);
     if (worstGrade(first.findings) === 'ok') return first;
     await sleep(SETTLING_MS);
-    return runChecks(await survey.read({ probe: false }), thresholds);
+    const reading = await survey.read({ probe: false });
+    return await withAffectedTasks(runChecks(reading, thresholds), reading, client);
   };
   const endpoints = options.endpoint?.split(',').map((endpoint) => endpoint.trim()) ?? [];
   if (endpoints.length < 2) return await withNode(options, check);

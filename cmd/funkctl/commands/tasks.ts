@@ -54,7 +54,7 @@ export async function listTasks(set: string | undefined, flags: TaskListFlags, o
 }
 
 /** Without a set, it reads all that can have a match. */
-export async function readLists(
+async function readLists(
   { operations }: ManagementClient,
   only: string | undefined,
   filter: { readonly onlyFailing: boolean; readonly limit: number },

@@ -17,6 +17,7 @@ export type Reason =
   | ('election' | 'noMajority' | 'waiting' | 'severalWaiting' | 'removedVoter' | 'fewSpareVoters')
   | ('failed' | 'frozen' | 'stopped' | 'restarting' | 'replaced')
   | ('unassigned' | 'unserved' | 'notAttached' | 'noEndpoint' | 'checkFailing' | 'loading' | 'expiring')
+  | 'tasksMoved'
   | RuleProblem;
 
 /** What a rule has found. It contains no English, so that no decision can depend on the wording. */
@@ -28,7 +29,7 @@ export interface Condition {
   readonly reason: Reason | ProblemName;
   /** The IDs of the affected nodes. */
   readonly nodes: readonly string[];
-  /** The affected queues, schedules or clusters, quoted for a shell. They replace the nodes as the subjects. */
+  /** The affected task sets, queues, schedules or clusters, quoted for a shell. They replace the nodes as the subjects. */
   readonly subjects?: readonly string[];
   /** The names that the sentence mentions besides the subjects, such as a service. */
   readonly details?: readonly string[];

@@ -109,8 +109,13 @@ export const JOB_LISTS = ['stalledQueues', 'deadLetters', 'overdueSchedules', 'f
 export type JobList = (typeof JOB_LISTS)[number];
 export type JobProblems = Readonly<Partial<Record<JobList, readonly JobName[]>>>;
 
+/** The fields that list task sets, each with the node whose process has the problem, or else with the leader. */
+export const TASK_LISTS = ['failingTasks', 'avoidedTasks', 'stalledTasks', 'oddTaskLists', 'undeclaredTasks'] as const;
+export type TaskProblems = Readonly<Record<(typeof TASK_LISTS)[number], readonly MissingTasks[]>>;
+
 export interface HealthReport extends Readonly<Record<NodeList, readonly string[]>> {
   readonly jobs: JobProblems;
+  readonly tasks: TaskProblems;
   readonly unreachable: readonly NodePort[];
   readonly noEndpoint: readonly MissingEndpoint[];
   readonly noTasks: readonly MissingTasks[];
@@ -163,10 +168,8 @@ function formatFields(report: HealthReport, itemsMax: number): string | undefine
       'noEndpoint',
       report.noEndpoint.map(({ node, service }) => formatJob({ namespace: node, name: service })),
     ),
-    ...field(
-      'noTasks',
-      report.noTasks.map(({ node, set }) => formatJob({ namespace: node, name: set })),
-    ),
+    ...field('noTasks', report.noTasks.map(formatTaskSet)),
+    ...TASK_LISTS.flatMap((name) => field(name, report.tasks[name].map(formatTaskSet))),
     ...field('loading', report.loading > 0 ? [String(report.loading)] : []),
     ...field('clock', report.minutesAhead ? [String(report.minutesAhead)] : []),
     ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
@@ -191,6 +194,10 @@ function formatFields(report: HealthReport, itemsMax: number): string | undefine
 export function parseHealthReport(text: string): HealthReport {
   const fields = new Map(text.split(' ').map((field) => field.split('=', 2) as [string, string | undefined]));
   const items = (name: string): string[] => [...new Set(fields.get(name)?.split(',', ITEMS_MAX))];
+  const taskSets = (name: string): MissingTasks[] =>
+    items(name)
+      .flatMap(parseJob)
+      .flatMap(({ namespace: node, name: set }) => (isNodeId(node) && TASK_SET_NAME.test(set) ? [{ node, set }] : []));
   const lists = Object.fromEntries(NODE_LISTS.map((name) => [name, items(name).filter(isNodeId)]));
   return {
     unreachable: SERVICE_NAMES.flatMap((service) =>
@@ -202,9 +209,11 @@ export function parseHealthReport(text: string): HealthReport {
     noEndpoint: items('noEndpoint')
       .flatMap(parseJob)
       .flatMap(({ namespace: node, name: service }) => (isNodeId(node) ? [{ node, service }] : [])),
-    noTasks: items('noTasks')
-      .flatMap(parseJob)
-      .flatMap(({ namespace: node, name: set }) => (isNodeId(node) && TASK_SET_NAME.test(set) ? [{ node, set }] : [])),
+    noTasks: taskSets('noTasks'),
+    tasks: Object.fromEntries(TASK_LISTS.map((name) => [name, taskSets(name)])) as Record<
+      keyof TaskProblems,
+      MissingTasks[]
+    >,
     discovered: items('discovered')
       .map((item) => item.split('@'))
       .map(([node = '', address = '']) => ({ node, address }))
@@ -236,6 +245,10 @@ export function frozenNodes(reports: readonly HealthReport[]): Set<string> {
   for (const { node, service } of ports) if (service === 'raft' || service === 'gossip') frozen.delete(node);
   for (const node of reports.flatMap(({ responsive }) => responsive)) frozen.delete(node);
   return frozen;
+}
+
+function formatTaskSet({ node, set }: MissingTasks): string {
+  return formatJob({ namespace: node, name: set });
 }
 
 function formatJob({ namespace, name }: JobName): string {

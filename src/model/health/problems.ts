@@ -12,7 +12,7 @@ export const PLAIN_CHECKS = {
   zones: 'no avoidable dependence on one zone is reported',
   placement: 'no unmet pin or avoid rule is reported',
   requests: 'no node reports failing or slow requests',
-  jobs: 'no problem with a queue or schedule is reported',
+  jobs: 'no problem with a task, queue or schedule is reported',
   progress: 'no node is waiting',
 } as const;
 type MeasuredCheck =
@@ -26,7 +26,7 @@ type MeasuredCheck =
   | 'versions'
   | 'applications';
 
-/** Stands for the affected node, queue or schedule in a summary or a command. */
+/** Stands for the affected node, task set, queue or schedule in a summary or a command. */
 export const SUBJECT = '{subject}';
 
 /** The names are label values in metrics and alerts, so they never change. */
@@ -74,6 +74,10 @@ export type ProblemName =
   | 'PlacementRuleUnmet'
   | 'CertificateOverdue'
   | 'CertificateExpired'
+  | 'TasksFailing'
+  | 'TasksStalled'
+  | 'TaskListsDiffer'
+  | 'TasksUndeclared'
   | 'QueueStalled'
   | 'DeadLetters'
   | 'ScheduleOverdue'
@@ -91,7 +95,7 @@ export interface Problem {
   /** Whether a node can have the problem without the leader knowing. */
   readonly isNodeScoped?: true;
   /** Gives each subject its own alert, with this label. Otherwise, one alert lists them all. */
-  readonly alertPer?: 'node' | 'peer' | 'queue' | 'schedule';
+  readonly alertPer?: 'node' | 'peer' | 'set' | 'queue' | 'schedule';
   /** The problems that cause this one. It neither alerts nor is shown while the cluster has one of them. */
   readonly causes?: readonly ProblemName[];
   /** Like `causes`, for problems on the same node. */
@@ -271,7 +275,9 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     severity: 'fault',
     check: 'applications',
     summary: `${SUBJECT} owns shards but does not run a task set that other nodes run`,
-    advice: 'Call runTasks() for each set on every shard owner, and start other nodes with --no-shards.',
+    advice:
+      'Let a process that declares the set accept shards, and remove pins that put its shards elsewhere. A colocated set ' +
+      'must be declared by every shard owner. If the log reports too few shards, run funkctl shards resize.',
     causes: [...STOPPED, 'ApplicationsDown'],
   },
   OwnerWithoutEntities: {
@@ -454,6 +460,43 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
     isNodeScoped: true,
     alert: 'CertificateOverdue',
     alertPer: 'node',
+  },
+  TasksFailing: {
+    severity: 'warning',
+    check: 'jobs',
+    summary: `Tasks of ${SUBJECT} keep failing`,
+    advice: "The application's log has their errors. To list those that are failing now",
+    command: `funkctl tasks ls --failing ${SUBJECT}`,
+    alertPer: 'set',
+    causes: NO_WRITES,
+  },
+  TasksStalled: {
+    severity: 'warning',
+    check: 'jobs',
+    summary: `Tasks of ${SUBJECT} have stalled`,
+    advice: 'They made no progress for stallAfterMs. To list them',
+    command: `funkctl tasks ls --failing ${SUBJECT}`,
+    alertPer: 'set',
+    causes: NO_WRITES,
+  },
+  TaskListsDiffer: {
+    severity: 'warning',
+    check: 'jobs',
+    summary: `The processes have different keys for ${SUBJECT}`,
+    advice:
+      'Call setKeys() with the same list in every process, or use a stored set. To list the tasks that run nowhere',
+    command: `funkctl tasks ls --failing ${SUBJECT}`,
+    alertPer: 'set',
+    causes: STOPPED,
+  },
+  TasksUndeclared: {
+    severity: 'warning',
+    check: 'jobs',
+    summary: `The stored tasks of ${SUBJECT} run nowhere, because no live process declares the set`,
+    advice: 'Start a process that calls runTasks() for it. If the set is not in use, delete its tasks, or pause it',
+    command: `funkctl tasks pause ${SUBJECT}`,
+    alertPer: 'set',
+    causes: [...STOPPED, 'ApplicationsDown'],
   },
   QueueStalled: {
     severity: 'warning',

@@ -16,8 +16,11 @@ import {
   type HealthReport,
   JOB_LISTS,
   type JobList,
+  type MissingTasks,
   type NodeList,
   RULE_PROBLEMS,
+  TASK_LISTS,
+  type TaskProblems,
   type UnmetRule,
 } from './health-report.ts';
 import {
@@ -75,6 +78,14 @@ const JOB_PROBLEMS: Readonly<Record<JobList, readonly [ProblemName, subjectOf: (
   deadLetters: ['DeadLetters', queueSubject],
   overdueSchedules: ['ScheduleOverdue', scheduleSubject],
   failingSchedules: ['ScheduleFailing', scheduleSubject],
+};
+
+const TASK_PROBLEMS: Readonly<Record<keyof TaskProblems, readonly [ProblemName, Reason?]>> = {
+  failingTasks: ['TasksFailing'],
+  avoidedTasks: ['TasksFailing', 'tasksMoved'],
+  stalledTasks: ['TasksStalled'],
+  oddTaskLists: ['TaskListsDiffer'],
+  undeclaredTasks: ['TasksUndeclared'],
 };
 
 /** Returns every problem and notice, including those that another one explains, with the most severe first. */
@@ -337,12 +348,31 @@ export function observedConditions(members: Members): Condition[] {
     ...about('PortUnreachable', blockedEnds(members, false)),
     ...about('DiscoveredUnreachable', nodesIn(reports.flatMap(({ discovered }) => discovered))),
     ...placementConditions(reports.flatMap(({ unmetRules }) => unmetRules)),
+    ...taskConditions(reports, running),
     ...JOB_LISTS.flatMap((field) => {
       const [problem, subjectOf] = JOB_PROBLEMS[field];
       const subjects = distinct(reports.flatMap(({ jobs }) => jobs[field] ?? []).map(subjectOf));
       return subjects.length === 0 ? [] : [found(problem, { subjects })];
     }),
   ];
+}
+
+/** Returns one condition for each problem of each set. */
+function taskConditions(reports: readonly HealthReport[], running: ReadonlySet<string>): Condition[] {
+  const failing = reports.flatMap(({ tasks }) => tasks.failingTasks);
+  return TASK_LISTS.flatMap((field) => {
+    const [problem, reason = problem] = TASK_PROBLEMS[field];
+    // Tasks stay in an avoided process if they fail in all others too.
+    const hasMoved = ({ node, set }: MissingTasks): boolean =>
+      !failing.some((one) => one.node === node && one.set === set);
+    const items = reports
+      .flatMap(({ tasks }) => tasks[field])
+      .filter((item) => running.has(item.node) && (reason !== 'tasksMoved' || hasMoved(item)));
+    return distinct(items.map(({ set }) => set).sort()).map((set) => {
+      const nodes = distinct(items.filter((item) => item.set === set).map(({ node }) => node)).sort();
+      return found(problem, { reason, subjects: [shellOperand(set)], nodes: field === 'undeclaredTasks' ? [] : nodes });
+    });
+  });
 }
 
 function storeProblems({ store, isMostlyHistory }: HealthReport): ProblemName[] {

@@ -188,6 +188,14 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
     `Requests for ${printable(service)} fail: ${who} ${number('owns shards but does', 'own shards but do')} not publish its endpoint.`,
   OwnerWithoutTasks: ({ who, number, details }) =>
     `Tasks are left out: ${who} ${number('owns shards but does', 'own shards but do')} not run the task set${details.length === 1 ? '' : 's'} ${list(details)}.`,
+  TasksFailing: ({ who, nodes, names }) => `Tasks of ${who} keep failing on ${listNodes(nodes, names)}.`,
+  tasksMoved: ({ who, nodes, names }) => ({
+    text: `The tasks of ${who} kept failing on ${listNodes(nodes, names)}, so they have moved to other processes.`,
+    advice: "See the application's log there for the error. They are tried there again later, or when it restarts.",
+  }),
+  TasksStalled: ({ who, nodes, names }) => `Tasks of ${who} have stalled on ${listNodes(nodes, names)}.`,
+  TaskListsDiffer: ({ who, nodes, names }) =>
+    `The processes have different keys for ${who}, and the list on ${listNodes(nodes, names)} has not changed for a minute.`,
   OwnerWithoutEntities: ({ who, number }) =>
     `Entity calls fail: ${who} ${number('owns shards but runs', 'own shards but run')} no entities.`,
   DatabaseDown: ({ who }) => `Entity calls fail: the entities on ${who} cannot use their database.`,

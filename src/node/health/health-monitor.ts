@@ -16,6 +16,7 @@ import type { PeerDiscovery } from './discovered-peers.ts';
 import { HealthObserver, type HealthSample, watchedPeers } from './health-observer.ts';
 import { PortChecks } from './port-checks.ts';
 import type { JobMonitor } from './job-monitor.ts';
+import type { TaskMonitor } from './task-monitor.ts';
 
 const SAMPLE_MS = 1_000;
 /** The interval while nothing is wrong. Sampling every second would add measurably to an idle node's CPU time. */
@@ -28,6 +29,7 @@ const CLOCK_CHECK_MS = 30_000;
 export interface HealthMonitorOptions extends ClockCheckOptions {
   readonly handle: Pick<NodeHandle, 'view' | 'stats' | 'now' | 'setTags' | 'subscribe'>;
   readonly jobs: Pick<JobMonitor, 'poll' | 'problems'>;
+  readonly tasks: Pick<TaskMonitor, 'poll' | 'sets'>;
   readonly contactWith: HealthSample['contactWith'];
   readonly discovery: PeerDiscovery;
   /** Reads where the other nodes last ran. It never rejects. */
@@ -84,10 +86,11 @@ export class HealthMonitor implements Disposable {
 
   #sample(isRequested: boolean): void {
     if (this.#stop.signal.aborted) return;
-    const { handle, contactWith, logger, jobs, reportFailure } = this.#options;
+    const { handle, contactWith, logger, jobs, tasks, reportFailure } = this.#options;
     const view = handle.view();
     const now = handle.now();
     jobs.poll().catch((error: unknown) => reportFailure(error, 'observing queues and schedules'));
+    tasks.poll().catch((error: unknown) => reportFailure(error, 'observing task sets'));
     if (now >= this.#clockCheckAt) this.#checkClock(view, now);
     const report = this.#observer.observe({
       view,
@@ -96,6 +99,7 @@ export class HealthMonitor implements Disposable {
       contactWith,
       isRequested,
       jobs: jobs.problems,
+      taskSets: tasks.sets,
       minutesAhead: this.#minutesAhead,
       lastSeen: this.#locateAbsentVoters(view),
     });

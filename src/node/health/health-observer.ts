@@ -39,6 +39,7 @@ import { findMissingTasks, tasksMissedByOthers } from './missing-tasks.ts';
 import type { PortChecks } from './port-checks.ts';
 import { RecentActivity } from './recent-activity.ts';
 import { missedByOthers, RoutedServices } from './routed-services.ts';
+import { findTaskProblems, type StoredSets } from './task-monitor.ts';
 
 /** A condition is reported once it has lasted this long, so that elections and restarts are not. */
 const PERSISTS_MS = 2_500;
@@ -67,6 +68,7 @@ export interface HealthSample {
   /** Whether a caller has asked for all ports to be tested now. */
   readonly isRequested: boolean;
   readonly jobs?: JobProblems;
+  readonly taskSets?: StoredSets;
   readonly lastSeen?: readonly NodeLocation[];
   readonly minutesAhead?: number;
 }
@@ -136,6 +138,7 @@ export class HealthObserver {
       ],
       noEndpoint: [...this.#missingEndpoints(sample, peers), ...missedByOthers(view)],
       noTasks: [...this.#missingTasks(sample, peers), ...tasksMissedByOthers(view)],
+      tasks: findTaskProblems(view, stats, (what, forMs) => this.#persists(what, now, forMs), sample.taskSets),
       noLease: this.#lacksLease(sample) ? [view.id] : [],
       loading: this.#countStillLoading(sample),
       sameZone: isLeader ? votersInCriticalZone(view) : [],
@@ -203,10 +206,10 @@ export class HealthObserver {
       .filter(({ node, service }) => this.#persists(`endpoint ${service} ${node}`, now, ENDPOINT_MS));
   }
 
-  #missingTasks({ view, now }: HealthSample, watched: readonly MemberView[]): MissingTasks[] {
+  #missingTasks({ view, now, taskSets }: HealthSample, watched: readonly MemberView[]): MissingTasks[] {
     if (view.leader === undefined) return [];
     return findMissingTasks(view, view.members.length > REPORTERS_MAX ? watched : view.members)
-      .filter(({ node }) => ownsShards(view, node))
+      .filter(({ node, set }) => ownsShards(view, node) && !taskSets?.paused.includes(set))
       .filter(({ node, set }) => this.#persists(`tasks ${set} ${node}`, now, ENDPOINT_MS));
   }
 

@@ -22,6 +22,7 @@ import {
   type QueueSummary,
   recipePrefix,
 } from '../../model/workloads/recipe-keys.ts';
+import { readLocalStore, StoreUnavailableError } from './local-store.ts';
 import { RevisionTimes } from './revision-times.ts';
 import { utf8 } from '../../base/bytes.ts';
 
@@ -59,13 +60,12 @@ interface QueueState {
   readonly progressAt: number;
 }
 
-class StoreUnavailableError extends Error {}
-
 export class JobMonitor {
   /** The result of the leader's last poll. */
   problems: JobProblems = {};
   readonly #handle: Pick<NodeHandle, 'view' | 'now'>;
   readonly #store: Pick<StoreAccess, 'submit' | 'revision' | 'isReplaying'>;
+  readonly #range: ReadRange;
   readonly #wall: () => number;
   readonly #times: RevisionTimes = new RevisionTimes();
   #namespaces: Set<string> = new Set();
@@ -86,6 +86,7 @@ export class JobMonitor {
   ) {
     this.#handle = handle;
     this.#store = store;
+    this.#range = readLocalStore(store);
     this.#wall = wall;
   }
 
@@ -126,15 +127,6 @@ export class JobMonitor {
       this.#pollAt = now + Math.min(POLL_MS_MAX, Math.max(POLL_MS, REST_FACTOR * (now - startedAt)));
     }
   }
-
-  readonly #range: ReadRange = (query) =>
-    new Promise((resolve, reject) => {
-      const operation = { kind: 'range', ...query } as const;
-      this.#store.submit({ kind: 'store', operation, consistency: 'stale', mayRegress: true }, (response) => {
-        if (response.kind === 'done' && response.result.kind === 'range') resolve(response.result);
-        else reject(new StoreUnavailableError());
-      });
-    });
 
   async #summarize(): Promise<JobSummaries> {
     const survey = await surveyStore(this.#range);

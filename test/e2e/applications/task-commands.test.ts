@@ -43,13 +43,16 @@ it('finds one throwing and one hung task among 10,000, through any node', async 
     [tasks.length, tasks[0].key, next],
     [2_500, 'site-000101', [{ set: 'checks', after: 'site-002600' }]],
   );
-  await cluster.expect('check', /^exit code 1: [^]*site-000007[^]*site-009001/);
+  await cluster.expect(
+    'check',
+    /^exit code 1: .*Tasks of checks keep failing on n\d.*have stalled on n\d.*Affected in checks: site-000007, site-009001 /,
+  );
 
   assert.equal(await cluster.ctl('tasks pause checks site-000007', { at: 'follower' }), 'checks/site-000007 paused');
   assert.equal(await cluster.ctl('tasks rm checks site-009001', { at: 'web' }), 'checks/site-009001 deleted');
   assert.equal(await cluster.ctl('tasks restart relay 3', { at: 'service' }), 'relay/3 restarted');
   await cluster.expect('tasks ls --failing', /^SET .*ERROR$/);
-  await cluster.expect('check', /^OK/);
+  await cluster.expect('check', /^FUNKNODE OK/);
 
   cluster.process('n2').signal('SIGUSR2');
   const incomplete =
@@ -85,6 +88,27 @@ it("works within a user's permissions", async () => {
     await assert.rejects(cluster.ctl(`tasks ${command}`, { user: 'ann' }), /user ann may not write/);
   await cluster.ctl('role grant viewer readwrite funknode-tasks/checks/ --prefix');
   await cluster.expect('tasks restart checks site-000001', /restarted$/, { user: 'ann', at: 'follower' });
+});
+
+it('reports tasks that have left a process, lists that disagree, and a stored set that nobody runs', async () => {
+  await using cluster = new OperatedCluster(false);
+  const feeds = Array.from({ length: 30 }, (_, at) => `feed-${at}`);
+  const { url } = await cluster.start('n1', { others: { relay: 6, feeds } });
+  await cluster.start('n2', { others: { relay: 6 }, fails: true });
+  await cluster.start('n3', { others: { feeds: [] } });
+  await cluster.start('n4', { others: { feeds } });
+  assert.equal(await cluster.ctl('tasks put later a 1'), 'later/a saved');
+  await cluster.expect('check', /The tasks of relay kept failing on n2, so they have moved/);
+  await cluster.expect('check', /The stored tasks of later run nowhere.*Affected in later: a/);
+  await cluster.expect(
+    'check',
+    /different keys for feeds, and the list on n3 has not.*Affected in feeds: feed-\d+, .*and more/,
+  );
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  assert.match(metrics, /problem="TaskListsDiffer".*subject="feeds"/);
+  assert.doesNotMatch(metrics, /feed-\d/);
+  for (const set of ['relay', 'feeds', 'later']) await cluster.ctl(`tasks pause ${set}`);
+  await cluster.expect('check', /^FUNKNODE OK/);
 });
 
 it('names a process of the last release', async (t) => {

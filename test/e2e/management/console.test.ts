@@ -86,7 +86,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
   });
 
   it('has no accessibility violations', async () => {
-    for (const view of ['Members', 'Shards', 'Services', 'Keys', 'Locks', 'Routing', 'Security', 'Overview']) {
+    for (const view of ['Members', 'Shards', 'Services', 'Tasks', 'Keys', 'Locks', 'Routing', 'Security', 'Overview']) {
       await page.getByRole('link', { name: view, exact: true }).click();
       assert.deepEqual(await accessibilityFaults(page), [], view);
     }

@@ -11,6 +11,7 @@ import { HealthObserver, tcpPortsOf, watchedPeers } from '../../../src/node/heal
 import { PortChecks } from '../../../src/node/health/port-checks.ts';
 import { type FakeMember, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 import { zeroStats } from '../../fake-node-stats.ts';
+import type { StoredSets } from '../../../src/node/health/task-monitor.ts';
 
 const WORKING: PeerContact = {
   respondsToRaft: true,
@@ -28,6 +29,7 @@ class Leader {
   lag = 0;
   probes = 0;
   routing: Partial<RoutingStats> = {};
+  taskSets: StoredSets = { paused: [], undeclared: [] };
   #now = 1_000_000;
   readonly #ports = new PortChecks(async ({ port }) => {
     this.probes += 1;
@@ -60,7 +62,9 @@ class Leader {
       const stats = { ...zero, raft, routing, kv: { ...zero.kv, bytes: 20e6, chargedBytes: 20e6, bytesMax: 64e6 } };
       const contactWith = (node: string): PeerContact => (node === 'n3' ? this.contact : WORKING);
       text =
-        formatHealthReport(this.#observer.observe({ view: this.view, stats, now, contactWith, isRequested })) ?? '';
+        formatHealthReport(
+          this.#observer.observe({ view: this.view, stats, now, contactWith, isRequested, taskSets: this.taskSets }),
+        ) ?? '';
       await this.#ports.settled();
     }
     return text;
@@ -274,5 +278,43 @@ describe('a missing task set', () => {
   it('is repeated by the node that it concerns, unless that runs the set by now', async () => {
     const leader = running('relay:32', { tags: { 'fn.health': 'noTasks=n1/relay,n1/tenants,n2/bank' } }, ['n1']);
     assert.equal(await leader.after(1), 'noTasks=n1/tenants');
+  });
+});
+
+describe('task sets', () => {
+  function declare(leader: Leader, ...sets: readonly string[]): Leader {
+    const members = sets.map((text, at) => ({ name: `n${at + 1}`, tags: { 'fn.tasks': text } }));
+    leader.view = fakeView({ id: 'n1', leader: 'n1', members });
+    return leader;
+  }
+
+  it('are reported if a list has differed for a minute, unless the set is paused', async () => {
+    const leader = declare(new Leader(), 'feeds:::30.a', 'feeds:::0.0', 'feeds:::30.a');
+    assert.equal(await leader.after(60), '');
+    assert.equal(await leader.after(1), 'oddTaskLists=n2/feeds');
+    leader.taskSets = { paused: ['feeds'], undeclared: [] };
+    assert.equal(await leader.after(1), '');
+  });
+
+  it('are not reported while all lists keep changing, but are if some stay behind', async () => {
+    const [leader, behind] = [new Leader(), new Leader()];
+    for (let size = 1; size < 9; size++) {
+      const [one, other] = [`feeds:::${size}.a`, `feeds:::${size + 1}.a`];
+      assert.equal(await declare(leader, one, other, one).after(20), '');
+      await declare(behind, 'feeds:::0.0', other, 'feeds:::0.0').after(20);
+    }
+    assert.equal(await behind.after(1), 'oddTaskLists=n1/feeds,n3/feeds');
+  });
+
+  it('are reported by a process that they avoid', async () => {
+    assert.equal(await declare(new Leader(), 'relay:4:x', 'relay:4:x', 'relay:4').after(1), 'avoidedTasks=n1/relay');
+  });
+
+  it('are reported if they are stored, and no process has declared them for a while', async () => {
+    const leader = declare(new Leader(), '', '', '');
+    leader.taskSets = { paused: [], undeclared: ['checks'] };
+    assert.equal(await leader.after(30), '');
+    assert.equal(await leader.after(1), 'undeclaredTasks=n1/checks');
+    assert.equal(await declare(leader, '', 'checks::s', '').after(1), '');
   });
 });
