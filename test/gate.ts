@@ -86,6 +86,7 @@ export const GATE_SIMULATIONS: readonly string[] = [
   'sim/pauses',
   'sim/lan-days',
   'sim/versions',
+  'sim/tasks',
   'sim/restarts',
   'sim/deployment-stories',
   'sim/stop-stories',

@@ -18,7 +18,7 @@ export interface Checker {
   onEvent?(simulation: Simulation, process: SimulatedProcess, event: NodeEvent): void;
 }
 
-export function makeCheckers(): readonly Checker[] {
+export function makeCheckers(): Checker[] {
   return [
     new ElectionSafety(),
     new CommittedLog(),

@@ -251,7 +251,15 @@ export class Nemesis {
   }
 
   #crash(machine: Machine, how: 'killed' | 'poweredOff', chance: Chance): void {
-    this.#simulation.crash(machine, how);
+    const simulation = this.#simulation;
+    const { process } = machine;
+    if (simulation.options.hasTasks === true && how === 'killed' && chance.isHit(0.5)) {
+      // As after an uncaught exception, the process ends at some point of its handover (O-45).
+      simulation.request(machine, { kind: 'exit' });
+      simulation.at(simulation.now + chance.between(0, 90), () => {
+        if (machine.process === process) simulation.crash(machine, how);
+      });
+    } else simulation.crash(machine, how);
     this.#after(chance.between(100, 8_000), () => this.#restart(machine));
   }
 

@@ -10,6 +10,7 @@ import { KV_BUGS } from './planted-kv-bugs.ts';
 import { PROGRESS_BUGS } from './planted-progress-bugs.ts';
 import { QUIET_BUGS } from './planted-quiet-bugs.ts';
 import { STOP_BUGS } from './planted-stop-bugs.ts';
+import { TASK_BUGS } from './planted-task-bugs.ts';
 import { TIMING_BUGS } from './planted-timing-bugs.ts';
 import type { Change } from './planting.ts';
 
@@ -444,6 +445,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...GOSSIP_BUGS,
   ...QUIET_BUGS,
   ...STOP_BUGS,
+  ...TASK_BUGS,
   ...TIMING_BUGS,
   ...PROGRESS_BUGS,
 ];

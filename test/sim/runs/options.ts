@@ -129,6 +129,8 @@ export interface SimulationOptions {
   readonly checksProgress: boolean;
   /** Whether new clusters derive their tokens from the time. Nodes of older versions cannot join such a cluster. */
   readonly raisesTokens: boolean;
+  /** Whether the processes run tasks, and report half of their crashes (task-clients.ts). No seed draws this. */
+  readonly hasTasks?: boolean;
   /** The maximum delay of a loop turn. */
   readonly turnDelayMs: number;
   /** The numbers of the seed's faults to omit, which is used to shrink a failing seed (shrink.ts). */

@@ -16,6 +16,7 @@ import { progressOptions } from './progress-plan.ts';
 import { type Machine, Simulation } from '../world/simulation.ts';
 import { Trace } from '../world/trace.ts';
 import { Violation } from '../checkers/violation.ts';
+import { TaskClients } from '../clients/task-clients.ts';
 import { WatchClients } from '../clients/watch-clients.ts';
 
 /** The interval at which conditions are polled. */
@@ -146,6 +147,7 @@ function live(simulation: Simulation, progress: Progress): void {
     progress.healedMs = new ProgressCheck(simulation).run(nemesis);
     return;
   }
+  const taskClients = options.hasTasks === true ? new TaskClients(simulation) : undefined;
   for (const machine of simulation.machines) simulation.start(machine);
   if (!options.isCreationDisturbed)
     progress.formedMs = mustBecome(simulation, 'creation', () => missing(simulation), FORMED_MS);
@@ -155,6 +157,7 @@ function live(simulation: Simulation, progress: Progress): void {
   const watchClients = options.hasWatches && !options.isCreationDisturbed ? new WatchClients(simulation) : undefined;
   if (!options.isCreationDisturbed) logClients.begin();
   watchClients?.begin();
+  taskClients?.begin();
   nemesis.begin();
   simulation.run(options.faultsForMs);
   nemesis.end();
@@ -187,6 +190,7 @@ function live(simulation: Simulation, progress: Progress): void {
   progress.watched = watchClients?.judge() ?? 0;
   mustBecome(simulation, 'gossip', () => missing(simulation), GOSSIP_MS);
   mustBecome(simulation, 'voters', () => missingVoters(simulation), VOTERS_MS);
+  if (taskClients !== undefined) mustBecome(simulation, 'tasks', () => taskClients.lacking(), REST_MS);
   mustBecome(simulation, 'nothing left over', () => findLeftover(simulation), REST_MS);
   stopAndStart(simulation);
 }

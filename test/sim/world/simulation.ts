@@ -22,6 +22,7 @@ import {
   TAG_PRIORITY,
   TAG_ROLE,
   TAG_SERVICE_NAME,
+  TAG_TASKS,
   TAG_ZONE,
 } from '../../../src/model/gossip/tags.ts';
 import { formatTimingChange } from '../../../src/model/text/timing-text.ts';
@@ -105,9 +106,13 @@ export class Simulation implements ProcessHost {
   readonly discovery: SimulatedDiscovery;
   readonly etcd: SimulatedEtcd;
   readonly machines: Machine[] = [];
-  readonly checkers: readonly Checker[];
+  readonly checkers: Checker[];
   readonly revisions: ReturnedRevisions = new ReturnedRevisions();
   readonly watchers: ((process: SimulatedProcess, event: NodeEvent) => void)[] = [];
+  /** Returns the `fn.tasks` tag for a machine's next process. */
+  tasksOf: ((machine: Machine) => string | undefined) | undefined;
+  /** Called when a process's application has finished a release. */
+  onReleased: ((process: SimulatedProcess) => void) | undefined;
   readonly #queue: EventQueue;
   #processes: readonly SimulatedProcess[] | undefined;
   now = 0;
@@ -216,6 +221,8 @@ export class Simulation implements ProcessHost {
     const tags = tagsOf(machine, endpoints, this.options.priorities[machine.number]);
     if (machine.zone !== undefined) tags.set(TAG_ZONE, machine.zone);
     if (machine.deployment !== undefined) tags.set(TAG_DEPLOYMENT, `${machine.deployment}@${Math.floor(clock.wall())}`);
+    const tasks = this.tasksOf?.(machine);
+    if (tasks !== undefined) tags.set(TAG_TASKS, tasks);
     const process = new SimulatedProcess(
       {
         name: machine.nodeId,
@@ -364,9 +371,10 @@ export class Simulation implements ProcessHost {
     const { seed, releaseMsMax, faultsForMs } = this.options;
     const chance = new Chance(seed, `release ${version} on ${process.machine}`);
     const isSlow = this.now < faultsForMs && chance.isHit(0.5);
-    this.at(this.now + chance.between(0, isSlow ? releaseMsMax : 5), () =>
-      process.receive({ kind: 'released', version, states: [] }),
-    );
+    this.at(this.now + chance.between(0, isSlow ? releaseMsMax : 5), () => {
+      this.onReleased?.(process);
+      process.receive({ kind: 'released', version, states: [] });
+    });
   }
 
   onEffect(process: SimulatedProcess, effect: ClusterEffect): void {
