@@ -63,6 +63,10 @@ groups:
           unless (funknode:problem{problem="StoreRequestsFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
           unless (funknode:problem{problem="WritesSlow"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|DiskSlow|DiskStalled|Late"})
           unless (funknode:problem{problem="DiskStalled"} and on (job, namespace, cluster, subject) funknode:problem{problem="DiskSlow"})
+          unless (funknode:problem{problem="TasksFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
+          unless (funknode:problem{problem="TasksStalled"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
+          unless (funknode:problem{problem="TaskListsDiffer"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped"})
+          unless (funknode:problem{problem="TasksUndeclared"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|ApplicationsDown"})
           unless (funknode:problem{problem="QueueStalled"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm|ApplicationsDown"})
           unless (funknode:problem{problem="ScheduleOverdue"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm|ApplicationsDown"})
           unless (funknode:problem{problem="ScheduleFailing"} and on (job, namespace, cluster) funknode:problem{problem=~"NoLeader|NoQuorum|ClusterStopped|StoreFull|HistoryFull|StoreAlarm"})
@@ -262,7 +266,7 @@ groups:
         labels: { severity: critical, problem: OwnerWithoutTasks }
         annotations:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="OwnerWithoutTasks"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} owns shards but does not run a task set that other nodes run'
-          description: 'Call runTasks() for each set on every shard owner, and start other nodes with --no-shards.'
+          description: 'Let a process that declares the set accept shards, and remove pins that put its shards elsewhere. A colocated set must be declared by every shard owner. If the log reports too few shards, run funkctl shards resize.'
 
       - alert: FunknodeOwnerWithoutEntities
         expr: >-
@@ -492,6 +496,86 @@ groups:
           summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The certificate for {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q,subject=%q}` $labels.job $labels.namespace $labels.cluster $labels.subject | query }}{{ . | first | label "host_name" }}{{ else }}{{ $labels.subject }}{{ end }}, or its CA, has expired'
           description: 'Renew the certificate that funkctl check names. With the built-in CA, see the node''s log for the cause.'
 
+      - alert: FunknodeTasksFailing
+        expr: >-
+          funknode:problem:alerting{problem="TasksFailing"} unless on (job, namespace, cluster) count by (job, namespace, cluster) (funknode:problem:alerting{problem="TasksFailing"}) > 2
+          or funknode:problem:alerting{problem="TasksFailing"} and on (job, namespace, cluster, subject) ALERTS{problem="TasksFailing", alertstate="firing"}
+        for: 2m
+        labels: { severity: warning, problem: TasksFailing, set: '{{ $labels.subject }}' }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Tasks of {{ $labels.subject }} keep failing'
+          description: 'The application''s log has their errors. To list those that are failing now: funkctl tasks ls --failing {{ $labels.subject }}'
+
+      # Three or more probably have one cause, so they share an alert.
+      - alert: FunknodeTasksFailing
+        expr: >-
+          count by (job, namespace, cluster) (funknode:problem:alerting{problem="TasksFailing"}) > 2
+        for: 2m
+        labels: { severity: warning, problem: TasksFailing }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Tasks of {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TasksFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} keep failing'
+          description: 'The application''s log has their errors. To list those that are failing now: funkctl tasks ls --failing {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TasksFailing"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}'
+
+      - alert: FunknodeTasksStalled
+        expr: >-
+          funknode:problem:alerting{problem="TasksStalled"} unless on (job, namespace, cluster) count by (job, namespace, cluster) (funknode:problem:alerting{problem="TasksStalled"}) > 2
+          or funknode:problem:alerting{problem="TasksStalled"} and on (job, namespace, cluster, subject) ALERTS{problem="TasksStalled", alertstate="firing"}
+        for: 2m
+        labels: { severity: warning, problem: TasksStalled, set: '{{ $labels.subject }}' }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Tasks of {{ $labels.subject }} have stalled'
+          description: 'They made no progress for stallAfterMs. To list them: funkctl tasks ls --failing {{ $labels.subject }}'
+
+      # Three or more probably have one cause, so they share an alert.
+      - alert: FunknodeTasksStalled
+        expr: >-
+          count by (job, namespace, cluster) (funknode:problem:alerting{problem="TasksStalled"}) > 2
+        for: 2m
+        labels: { severity: warning, problem: TasksStalled }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): Tasks of {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TasksStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} have stalled'
+          description: 'They made no progress for stallAfterMs. To list them: funkctl tasks ls --failing {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TasksStalled"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}'
+
+      - alert: FunknodeTaskListsDiffer
+        expr: >-
+          funknode:problem:alerting{problem="TaskListsDiffer"} unless on (job, namespace, cluster) count by (job, namespace, cluster) (funknode:problem:alerting{problem="TaskListsDiffer"}) > 2
+          or funknode:problem:alerting{problem="TaskListsDiffer"} and on (job, namespace, cluster, subject) ALERTS{problem="TaskListsDiffer", alertstate="firing"}
+        for: 2m
+        labels: { severity: warning, problem: TaskListsDiffer, set: '{{ $labels.subject }}' }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The processes have different keys for {{ $labels.subject }}'
+          description: 'Call setKeys() with the same list in every process, or use a stored set. To list the tasks that run nowhere: funkctl tasks ls --failing {{ $labels.subject }}'
+
+      # Three or more probably have one cause, so they share an alert.
+      - alert: FunknodeTaskListsDiffer
+        expr: >-
+          count by (job, namespace, cluster) (funknode:problem:alerting{problem="TaskListsDiffer"}) > 2
+        for: 2m
+        labels: { severity: warning, problem: TaskListsDiffer }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The processes have different keys for {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TaskListsDiffer"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }}'
+          description: 'Call setKeys() with the same list in every process, or use a stored set. To list the tasks that run nowhere: funkctl tasks ls --failing {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TaskListsDiffer"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}'
+
+      - alert: FunknodeTasksUndeclared
+        expr: >-
+          funknode:problem:alerting{problem="TasksUndeclared"} unless on (job, namespace, cluster) count by (job, namespace, cluster) (funknode:problem:alerting{problem="TasksUndeclared"}) > 2
+          or funknode:problem:alerting{problem="TasksUndeclared"} and on (job, namespace, cluster, subject) ALERTS{problem="TasksUndeclared", alertstate="firing"}
+        for: 2m
+        labels: { severity: warning, problem: TasksUndeclared, set: '{{ $labels.subject }}' }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The stored tasks of {{ $labels.subject }} run nowhere, because no live process declares the set'
+          description: 'Start a process that calls runTasks() for it. If the set is not in use, delete its tasks, or pause it: funkctl tasks pause {{ $labels.subject }}'
+
+      # Three or more probably have one cause, so they share an alert.
+      - alert: FunknodeTasksUndeclared
+        expr: >-
+          count by (job, namespace, cluster) (funknode:problem:alerting{problem="TasksUndeclared"}) > 2
+        for: 2m
+        labels: { severity: warning, problem: TasksUndeclared }
+        annotations:
+          summary: '{{ $labels.cluster }} ({{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}): The stored tasks of {{ range $i, $s := printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TasksUndeclared"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ if $i }}, {{ end }}{{ $s.Labels.host_name }}{{ end }} run nowhere, because no live process declares the set'
+          description: 'Start a process that calls runTasks() for it. If the set is not in use, delete its tasks, or pause it: funkctl tasks pause {{ with printf `funknode:subject_name{job=%q,namespace=%q,cluster=%q} and on (job, namespace, cluster, subject) funknode:problem:alerting{problem="TasksUndeclared"}` $labels.job $labels.namespace $labels.cluster | query | sortByLabel "host_name" }}{{ . | first | label "host_name" }}{{ end }}'
+
       - alert: FunknodeQueueStalled
         expr: >-
           funknode:problem:alerting{problem="QueueStalled"} unless on (job, namespace, cluster) count by (job, namespace, cluster) (funknode:problem:alerting{problem="QueueStalled"}) > 2
@@ -575,7 +659,7 @@ groups:
       # A problem that newer nodes report, and that has no rule above.
       - alert: FunknodeProblem
         expr: >-
-          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeSilent|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutTasks|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|ClockSkew|MixedVersions|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
+          group by (job, namespace, cluster, problem, severity) (funknode:problem:alerting{problem!~"NoLeader|NoQuorum|NextLossStopsCluster|NodeDown|MemberDown|NodeSilent|NodeFlapping|VoterNotReplicating|Waiting|SeveralClusters|ClustersShareName|ClusterStopped|ShardsNotReassigned|ShardsUnserved|ApplicationsDown|ApplicationUnhealthy|OwnerWithoutEndpoint|OwnerWithoutTasks|OwnerWithoutEntities|DatabaseDown|EntitiesUnreachable|PortUnreachable|DiscoveredUnreachable|RoutedRequestsFailing|StoreRequestsFailing|WritesSlow|DiskFull|DiskLow|DiskStalled|DiskSlow|Late|ClockSkew|MixedVersions|StoreFull|HistoryFull|StoreAlarm|StoreNearlyFull|HistoryNearlyFull|NodeTooSmall|ZoneLossStopsCluster|PlacementRuleUnmet|CertificateOverdue|CertificateExpired|TasksFailing|TasksStalled|TaskListsDiffer|TasksUndeclared|QueueStalled|DeadLetters|ScheduleOverdue|ScheduleFailing"})
         for: 2m
         labels: { severity: '{{ $labels.severity }}' }
         annotations:
