@@ -19,7 +19,7 @@ export function addDataVerbs(funkctl: Command): void {
   addEntityVerbs(funkctl);
   addQueueVerbs(funkctl);
   addShardVerbs(funkctl);
-  verb(funkctl, 'owner', "find a key's shard and the node that owns it")
+  verb(funkctl, 'owner', 'find a key\'s shard and the node that owns it; for a task, use "tasks show"')
     .summary("find a key's shard and its owner")
     .argument('<key>', 'the key, as the service passes it to shardOf')
     .option('--integer', 'hash the key as an integer instead of as text')

@@ -36,7 +36,7 @@ it('finds one throwing and one hung task among 10,000, through any node', async 
   });
   assert.match(
     await cluster.ctl('tasks show checks site-009001'),
-    /Shard: +\d+\n[^]*Config: +\{"hangs":true\}\nState: +none$/,
+    /Shard: +\d+\n[\s\S]*Config: +\{"hangs":true\}\nState: +none$/,
   );
   const { tasks, next } = JSON.parse(await cluster.ctl('tasks ls checks --json --after site-000100 --limit 2500'));
   assert.deepEqual(
@@ -56,7 +56,7 @@ it('finds one throwing and one hung task among 10,000, through any node', async 
 
   cluster.process('n2').signal('SIGUSR2');
   const incomplete =
-    /^exit code 1: [^]*incomplete: n2 has not reported its tasks \(the application's event loop is blocked\)/;
+    /^exit code 1: [\s\S]*incomplete: n2 has not reported its tasks \(the application's event loop is blocked\)/;
   await assert.rejects(cluster.ctl('tasks ls --failing'), { message: incomplete });
   await assert.rejects(cluster.ctl('tasks ls relay', { at: 'n2' }), { message: /\d +- +unknown/ });
 });
@@ -117,6 +117,7 @@ it('names a process of the last release', async (t) => {
   await using cluster = new OperatedCluster(false);
   await cluster.start('n1', { others: { relay: 4 } }, {}, released.root);
   await cluster.start('n2', { others: { relay: 4 } });
-  const expected = /^exit code 1: [^]*unknown[^]*n1 has not reported its tasks \(its version cannot report tasks\)/;
+  const expected =
+    /^exit code 1: [\s\S]*unknown[\s\S]*n1 has not reported its tasks \(its version cannot report tasks\)/;
   await cluster.expect('tasks ls relay', expected, { at: 'n2' });
 });
