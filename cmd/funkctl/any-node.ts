@@ -36,8 +36,7 @@ export function withReplica<T>(options: GlobalOptions, work: Work<T>): Promise<T
 
 /**
  * Connects for a command that acts on a running node, or on the called node if `argument` is undefined. `work` gets
- * that node's ID. A non-member is called directly, because a service node before version 0.8.0 cannot check a
- * forwarded certificate.
+ * that node's ID. A non-member is called directly, so that the command also works without a voter.
  */
 export async function withTarget<T>(
   argument: string | undefined,

@@ -198,7 +198,7 @@ export async function summarizeJobs(
       name,
       isRunning: values.has('running'),
       lastRunAt,
-      // Processes before version 0.7.0 update only `last`.
+      // A schedule that last ran before version 0.7.0 has only `last`.
       succeededAt:
         Math.max(parseTime(values.get('succeeded')) ?? 0, state === 'done' ? (lastRunAt ?? 0) : 0) || undefined,
       dueAt: nextAt !== undefined && nextAt <= (lastRunAt ?? 0) ? Number.POSITIVE_INFINITY : nextAt,

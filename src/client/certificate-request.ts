@@ -149,7 +149,6 @@ async function callIssueCertificate(
   }
 }
 
-/** Defaults to `refused`, because secured clusters that run earlier versions do not send this field. */
 export function parsePlainConnections({
   plainConnections: reported,
 }: {

@@ -207,12 +207,6 @@ export class ManagementClient implements Disposable {
     readonly settings: ShardSettingsAnswer;
     readonly warnings?: readonly string[];
   }> {
-    // Older versions would ignore the field, apply the rest of the change, and report success.
-    const current = change.balance === 'load' ? await this.shardMap({ ownersOnly: true }, options) : undefined;
-    if (current?.settings?.balance === '') {
-      const message = `placement by load requires version 0.5.0 or newer on every node: upgrade ${current.nodeId}`;
-      throw new CallRefusedError({ message, status: 'FAILED_PRECONDITION', reason: 'FUNK_REFUSED' });
-    }
     const request = { change: changeMessage(change) };
     const { leaderId, settings, warnings } = await this.#call(this.#node.ConfigureShards, request, options);
     if (settings === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });

@@ -51,7 +51,7 @@ export function identifyNode(
   };
 }
 
-/** A health check needs no permission. Nodes before version 0.6.0 do not send these headers. */
+/** A health check needs no permission. */
 async function fromHealthCheck(client: Client, signal: AbortSignal): Promise<NodeIdentity | undefined> {
   const request = authorizationMetadata();
   request.set(CLUSTER_ID_KEY, '?');

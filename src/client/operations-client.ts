@@ -126,7 +126,7 @@ export class OperationsClient {
 
   /**
    * Changes the cluster's timing, and resolves with the new values. The timing then stays fixed unless `isAdaptive` is
-   * true. Every node must run version 0.3.0 or newer.
+   * true.
    */
   async setTiming(change: TimingChange, options?: ManagementCallOptions): Promise<ClusterTiming> {
     const { leaseMs = 0, heartbeatMs = 0, electionMs = 0, isAdaptive = false } = change;

@@ -55,9 +55,7 @@ async function send(
   run?: MethodRun,
 ): Promise<unknown> {
   const result = await runtime.caller.call({ kind, entity, method: kind, payload: JSON.stringify(body) }, {}, run);
-  if (result !== '[]') return JSON.parse(result);
-  const owner = runtime.placement.placeOf(entity)?.owner;
-  throw new EntityError('FUNK_UNKNOWN_METHOD', `node ${owner} needs funknode 0.4.0 or later for this request`);
+  return JSON.parse(result);
 }
 
 async function list(

@@ -25,7 +25,7 @@ import { EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../model/n
 
 /**
  * The file that stores the other nodes' gossip addresses, so that this node can find them again after a restart. It has
- * one `host:port` per line, followed by one line for each {@link NodeLocation}, which older versions skip.
+ * one `host:port` per line, followed by one line for each {@link NodeLocation}.
  */
 const PEERS_FILE = 'PEERS';
 const FOLLOWED_FILE = 'FOLLOWED';

@@ -486,7 +486,7 @@ export class LocalNode implements NodeRunner {
     let written = Promise.resolve();
     loop.subscribe(({ kind }) => {
       const { boot } = loop.cluster;
-      // An older version would report the exit of an attached application's node (O-36).
+      // An attached application outlives its node, so that node's exit must not end its lease (O-36).
       if (kind !== 'leaseGained' || boot === recorded || isAttachedBoot(boot)) return;
       recorded = boot;
       written = written.then(() => recordLockHolder(dataDir, boot));

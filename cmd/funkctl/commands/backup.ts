@@ -47,7 +47,7 @@ async function save(
   }
 }
 
-/** A node before version 0.11.0 sends a backup even without a leader, and the first step of an upgrade is a backup. */
+/** A node of version 0.10.0 sends a backup even without a leader, and the first step of an upgrade is a backup. */
 function requireLeader({ ledBy, takenBy }: BackupSummary): void {
   if (ledBy === '') throw new ExitError(EXIT_REFUSED, staleBackupText(printable(takenBy), 'it has no leader'));
 }

@@ -4,7 +4,7 @@ import { CallRefusedError, type ClusterMember, type ManagementClient } from '../
 import {
   type AnnouncedCertificate,
   announcedCertificate,
-  mayShareCertificate,
+  haveSameCertificate,
 } from '../../../src/model/security/node-certificate.ts';
 import { namedKey, poolKeyAdvice, sharedCertificateText } from '../../../src/model/cluster/removal.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
@@ -69,7 +69,7 @@ function certificateWarning(members: readonly ClusterMember[], node: string): st
     ({ name, serfState, raftState, isRemoved }) =>
       name !== node && !isRemoved && (serfState === 'alive' || serfState === 'leaving' || raftState !== ''),
   );
-  const sharers = others.filter((member) => mayShareCertificate(own, certificateOf(member))).map(({ name }) => name);
+  const sharers = others.filter((member) => haveSameCertificate(own, certificateOf(member))).map(({ name }) => name);
   if (sharers.length > 0) return sharedCertificateText(node, own.id ?? '', sharers);
   // Only a certificate from the operator's CA has a name, and only its key can be shared.
   if (own.name === undefined || own.id === undefined) return undefined;

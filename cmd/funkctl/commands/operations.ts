@@ -85,7 +85,7 @@ export interface TimingFlags {
   readonly fixed?: boolean;
 }
 
-const UNKNOWN = 'this node does not report a timing: it has not joined a cluster, or runs a version before 0.3.0';
+const UNKNOWN = 'this node does not report a timing: it has not joined a cluster';
 
 export async function showOrSetTiming(flags: TimingFlags, options: GlobalOptions): Promise<void> {
   const change = toChange(flags);

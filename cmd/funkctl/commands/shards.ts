@@ -248,7 +248,7 @@ const REASONS: Readonly<Record<string, (from: string) => string>> = {
 
 export async function showSettings(options: GlobalOptions): Promise<void> {
   const [{ settings, map }] = await withNode(options, (client) =>
-    // Before version 0.7.0, a node without the settings reports the defaults, so its status must be checked.
+    // The status warns if the node has no leader, and so may have old settings.
     Promise.all([client.shardMap({ ownersOnly: true }), readClusterStatus(client)]),
   );
   if (settings === null)

@@ -250,9 +250,9 @@ export class Cluster {
     return startCheck.isHeldBack ? Number.NEGATIVE_INFINITY : ownMember.shardingDriver.sharding.leaseUntil;
   }
 
-  /** Returns the lease for the attached application, or the reason why this leader cannot grant one (O-35). */
-  applicationLease(now: MonotonicMs): { readonly leaseMs: number; readonly problem?: string | undefined } {
-    return now < this.mayServeUntil ? this.#context.ownMember.shardingDriver.applicationLease(now) : { leaseMs: 0 };
+  /** Returns the duration of the lease for the attached application, or 0 if it gets none (O-35). */
+  applicationLeaseMs(now: MonotonicMs): number {
+    return now < this.mayServeUntil ? this.#context.ownMember.shardingDriver.applicationLeaseMs(now) : 0;
   }
 
   /** The time after which any lease has expired on every clock. */

@@ -5,7 +5,6 @@ import type { MonotonicMs } from '../../base/machine.ts';
 import { isHealthy } from '../../model/gossip/endpoint-health.ts';
 import { type ClusterId, type MemberId, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
 import { parseHealthReport } from '../../model/health/health-report.ts';
-import { hasLongSelector } from '../../model/shards/node-selector.ts';
 import type { ShardSettingsChange, ShardWhatIf } from '../../model/shards/shard-plan.ts';
 import { stoppedReason } from '../../model/cluster/stopped-cluster.ts';
 import {
@@ -252,13 +251,8 @@ export class Requests {
     const refuse = (reason: string): void => done(refusal('REFUSED', reason), now, effects);
     const command = ownMember.shardingDriver.sharding.configure(change);
     if (command === undefined || 'problem' in command) return refuse(command?.problem ?? NOT_READY);
-    // An abort must be possible during an upgrade too, although the shards then keep their epochs.
-    if (change.resize?.kind === 'abort') ownMember.features.enable('resize', now, effects);
-    const obstacle =
-      (change.resize?.kind === 'done' ? ownMember.features.enable('resize', now, effects) : undefined) ??
-      (hasLongSelector(change.avoid) ? ownMember.features.enable('long-selectors', now, effects) : undefined) ??
-      (change.balance === 'load' ? ownMember.features.enable('load', now, effects) : undefined);
-    if (obstacle !== undefined) return refuse(obstacle);
+    const endsResize = change.resize?.kind === 'done' || change.resize?.kind === 'abort';
+    if (endsResize) ownMember.features.enable('resize', now, effects);
     ownMember.proposals.submit({ kind: 'shard', bytes: encodeShardCommand(command) }, done, now, effects, (index) => {
       const { settings } = ownMember.shardingDriver.sharding;
       // If two changes are based on the same settings, only the first takes effect.

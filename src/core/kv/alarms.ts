@@ -15,7 +15,7 @@ export function changeAlarms(alarms: readonly Alarm[], { alarm, isRaised }: Alar
   return others.length < ALARMS_MAX ? [...others, alarm] : `etcdserver: too many alarms: the limit is ${ALARMS_MAX}`;
 }
 
-/** Writes nothing if there are no alarms, so that older versions can read the image and compute the same digest. */
+/** Writes nothing if there are no alarms, so that all versions compute the same digest. */
 export function writeAlarmsPart(out: ByteWriter, alarms: readonly Alarm[]): void {
   if (alarms.length === 0) return;
   out.u8(IMAGE_WITH_ALARMS).varint(alarms.length);

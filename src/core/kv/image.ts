@@ -1,6 +1,6 @@
 /**
  * Serializes the complete key-value state for snapshots and backups. A state without history or leases is written in
- * the original format, which older versions can read.
+ * the original format, so that all versions compute the same digest.
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';

@@ -81,8 +81,8 @@ export function* readKv(input: IncomingBytes, end: number = input.size, keepsKey
 }
 
 /**
- * The storage quota in version 0.1.0, which does not support history. It applies while history is disabled, because all
- * members must reject the same writes.
+ * The size limit while history is disabled. It decides which writes in a stored log were rejected, so it must never
+ * change.
  */
 const BYTES_MAX_WITHOUT_HISTORY: number = 64 * 1024 * 1024;
 
@@ -544,7 +544,7 @@ export class Kv {
     if (oldest > firstRevision) this.#keys.compact(oldest);
   }
 
-  /** Whether the state contains anything that older versions do not support. */
+  /** Whether the state contains anything that the original image format lacks. */
   #isExtended(): boolean {
     return this.#retention.isOn || this.#keys.leases.size > 0 || this.#keys.firstRevision > FIRST_REVISION;
   }

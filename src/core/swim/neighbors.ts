@@ -4,7 +4,7 @@
  * and check on it (`refusals.ts`). No packets are sent in the meantime.
  *
  * A broken stream alone does not prove that a member has failed. A member that is unreachable over TCP, or that closes
- * the stream because it runs an older version, is not suspected because of that.
+ * the stream at once, is not suspected because of that.
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -124,7 +124,6 @@ export class Neighbors {
       this.#next = undefined;
       this.#refusals.doubt(name);
     };
-    // Older versions respond as they would to any ping, and close the stream.
     const ping: Ping = { kind: 'ping', node: name, sequence: this.#context.nextSequence(), ...sourceFields(config) };
     const stream = this.#streams.hold(row.endpoint, encodePing({ ...ping, isHeld: true }), { onClosed });
     return { name, stream, since: now };

@@ -22,8 +22,8 @@ import type { EntityRuntime } from '../runtime.ts';
 export interface Attempt {
   /** Removes it from the mailbox, unless its method has started. Only a withdrawn request gets further replies. */
   cancel(reason: CancelReason): void;
-  /** Whether the owner is another process that responds even to a withdrawal, as versions since 0.5.0 do. */
-  owesReply?(): boolean;
+  /** Whether the owner is another process, which responds even to a withdrawal. */
+  readonly owesReply?: boolean;
 }
 
 interface Link {
@@ -32,8 +32,6 @@ interface Link {
   readonly waiting: InFlightMap<number, (reply: Reply) => void>;
   /** When the last reply arrived, on the monotonic clock. */
   heardAt: number;
-  /** Whether the owner has responded like a version before 0.5.0. */
-  isOld?: boolean;
 }
 
 /**
@@ -77,7 +75,7 @@ export class Links {
       link.channel.send(encodeRequest(id, { ...controlRequest('cancel'), method: reason }));
       if (timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS) this.#checkAlive(link);
     };
-    return { cancel, owesReply: () => link.isOld !== true };
+    return { cancel, owesReply: true };
   }
 
   /** A connection that carries only long polls is silent too, so it gets a request with an immediate response. */
@@ -105,7 +103,7 @@ export class Links {
     const { host, placement } = this.#runtime;
     const jobs = new InFlightMap<number, Job>();
     const broken = new BrokenLanes();
-    const receive = (id: number, request: Request, isOld: boolean): void => {
+    const receive = (id: number, request: Request): void => {
       if (request.kind === 'cancel') {
         const reason = request.method === 'withdrawn' || request.method === 'retrying' ? request.method : 'gone';
         jobs.get(id)?.cancel(reason);
@@ -114,7 +112,7 @@ export class Links {
       }
       const job = new Job(request, this.#runtime, broken, (reply) => {
         if (isFinal(reply)) jobs.delete(id);
-        channel.send(encodeReply(id, reply, isOld));
+        channel.send(encodeReply(id, reply));
       });
       jobs.set(id, job);
       const untrusted = channel.untrusted?.();
@@ -165,9 +163,8 @@ export class Links {
     const waiting: Link['waiting'] = new InFlightMap();
     const channel = this.#runtime.network.connect(endpoint, {
       onLine: (line) => {
-        const [id, reply, isOld] = decodeReply(line);
+        const [id, reply] = decodeReply(line);
         link.heardAt = this.#runtime.timers.now();
-        link.isOld = isOld;
         const onReply = waiting.get(id);
         if (isFinal(reply)) waiting.delete(id);
         onReply?.(reply);

@@ -15,7 +15,7 @@ export interface CallId {
   readonly slot: string;
   readonly seq: number;
   readonly floor: number;
-  /** The slot of the outermost call. Versions before 0.5.0 do not send it. */
+  /** The slot of the outermost call. */
   readonly root?: string | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface Request extends CallId {
   /** The IDs of the method runs that are waiting for this call. */
   readonly chain: readonly string[];
   readonly trace: Readonly<Record<string, string>> | undefined;
-  /** See `lane.ts`. Version 0.3.0 sends neither this nor the following fields. */
+  /** See `lane.ts`. */
   readonly lane?: number | undefined;
   /**
    * How often the calling methods have started again on purpose, after `waitFor` or a failed alarm. Unlike a rerun
@@ -49,7 +49,7 @@ export interface Request extends CallId {
   readonly round?: number | undefined;
   /** Set if an earlier attempt ended with a failed save, or with the loss of the connection to its owner. */
   readonly lastFailure?: 'save' | 'owner' | undefined;
-  /** Whether the reply `started` is in force. Version 0.4.0 sends neither this nor the following fields. */
+  /** Whether the reply `started` is in force. */
   readonly hasStarted?: boolean | undefined;
   /** For a nested call, the time until the earliest deadline of the outer calls. A long poll must end before that. */
   readonly waitMs?: number | undefined;
@@ -74,20 +74,20 @@ export interface Reply {
   readonly payload: string;
   /** Whether the owner has saved a receipt, so that a retry would get the same result. */
   readonly isSaved?: boolean;
-  /** Whether a nested call may have changed something. Versions before 0.5.0 send neither this nor `isBusy`. */
+  /** Whether a nested call may have changed something. */
   readonly hasEffects?: boolean | undefined;
   /** Whether nested calls that the method has given up may still be running under the call's ID. */
   readonly isBusy?: boolean | undefined;
 }
 
-/** Callers recognize the first two by their text, which must stay as it is in version 0.3.0. */
+/** Callers recognize the first two by their text, which is therefore part of the protocol. */
 export const MOVED: Reply = { kind: 'retry', payload: 'the node that received the call does not serve the shard' };
 export const EXPIRED: Reply = { kind: 'retry', payload: 'the call waited for earlier calls to the entity' };
 export const OUT_OF_ORDER: Reply = { kind: 'retry', payload: 'an earlier call to the entity must be sent again' };
 export const WITHDRAWN: Reply = { kind: 'withdrawn', payload: '' };
 
 /**
- * What the caller does after a `cancel`, which carries this in its `method`. Version 0.4.0 knows only `gone`.
+ * What the caller does after a `cancel`, which carries this in its `method`.
  *
  * - `withdrawn`: its application no longer waits, but the caller still wants the reply.
  * - `retrying`: it sends the call to the next owner.
@@ -121,33 +121,17 @@ export function controlRequest(kind: 'cancel' | 'describe'): Request {
 
 export function encodeRequest(id: number, request: Request): string {
   const { kind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace } = request;
-  // Version 0.3.0 closes the connection on an unknown kind, but responds to a probe with an empty list.
-  const oldKind = kind === 'call' || kind === 'alarm' ? kind : 'probe';
-  const header: unknown[] = [
-    id,
-    oldKind,
-    entity,
-    method,
-    caller,
-    slot,
-    seq,
-    floor,
-    epoch,
-    timeoutMs,
-    deadline,
-    chain,
-    trace,
-  ];
-  header.push(request.lane ?? 0, request.round ?? 0, request.lastFailure, kind);
+  const header: unknown[] = [id, kind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain];
+  header.push(trace, request.lane ?? 0, request.round ?? 0, request.lastFailure, kind);
   header.push(request.root, request.hasStarted, request.waitMs, request.hasEffects);
   return `${JSON.stringify(header)}\t${request.payload}`;
 }
 
-/** Throws if the line is malformed. `isOld` says that it comes from a version before 0.5.0. */
-export function decodeRequest(line: string): [id: number, request: Request, isOld: boolean] {
+/** Throws if the line is malformed. */
+export function decodeRequest(line: string): [id: number, request: Request] {
   const [header, payload] = split(line);
-  const [id, oldKind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace] = header;
-  const { 13: lane = 0, 14: round = 0, 15: lastFailure, 16: kind = oldKind } = header;
+  const [id, , entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace] = header;
+  const { 13: lane, 14: round, 15: lastFailure, 16: kind } = header;
   const root = header[17] ?? undefined;
   const hasStarted = header[18] ?? undefined;
   const waitMs = header[19] ?? undefined;
@@ -179,22 +163,20 @@ export function decodeRequest(line: string): [id: number, request: Request, isOl
     waitMs,
     hasEffects: header[20] === true,
   };
-  return [id as number, request as Request, header.length <= 17];
+  return [id as number, request as Request];
 }
 
-/** `isOld` says that the request came from a version before 0.5.0, which gets the header that it knows. */
-export function encodeReply(id: number, { kind, payload, isSaved, hasEffects, isBusy }: Reply, isOld: boolean): string {
-  const saved = isSaved === true ? ',1' : isOld ? '' : ',0';
-  const extras = isOld ? '' : `,${hasEffects === true ? 1 : 0},${isBusy === true ? 1 : 0}`;
-  return `[${id},"${kind}"${saved}${extras}]\t${payload.replaceAll('\n', ' ')}`;
+export function encodeReply(id: number, { kind, payload, isSaved, hasEffects, isBusy }: Reply): string {
+  const flags = `${isSaved === true ? 1 : 0},${hasEffects === true ? 1 : 0},${isBusy === true ? 1 : 0}`;
+  return `[${id},"${kind}",${flags}]\t${payload.replaceAll('\n', ' ')}`;
 }
 
-/** Throws if the line is malformed. `isOld` says that it comes from a version before 0.5.0. */
-export function decodeReply(line: string): [id: number, reply: Reply, isOld: boolean] {
+/** Throws if the line is malformed. */
+export function decodeReply(line: string): [id: number, reply: Reply] {
   const [[id, kind, saved, effects, busy], payload] = split(line);
   if (!REPLY_KINDS.includes(kind as never)) throw new SyntaxError('malformed reply');
   const reply = { kind, payload, isSaved: saved === 1, hasEffects: effects === 1, isBusy: busy === 1 };
-  return [id as number, reply as Reply, busy === undefined];
+  return [id as number, reply as Reply];
 }
 
 function split(line: string): [header: unknown[], payload: string] {

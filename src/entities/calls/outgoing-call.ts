@@ -278,7 +278,7 @@ export class OutgoingCall {
     this.#hasLostAttempt ||= this.sentUnder !== undefined;
     // The next owner can only tell what its own run has done.
     this.#hasEffects ||= this.#hasStarted;
-    this.#mayHaveStarted ||= this.#isMethod && this.#attempt?.owesReply?.() === true;
+    this.#mayHaveStarted ||= this.#isMethod && this.#attempt?.owesReply === true;
   }
 
   #quarantine(owners: ReadonlyMap<number, string>): void {

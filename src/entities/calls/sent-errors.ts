@@ -13,7 +13,7 @@ const PROPERTIES_MAX = 64;
 const INNER_LENGTH_MAX = 64 * 1024;
 const DEPTH_MAX = 16;
 
-/** Versions before 0.6.0 neither send nor read `extras`, which has the hidden properties and those that hold errors. */
+/** `extras` has the hidden properties and those that hold errors. A journal saved before 0.6.0 lacks it. */
 type SentError = [
   name: string,
   message: string,
@@ -118,7 +118,7 @@ function fromSent([name, message, stack, properties, extras = []]: SentError): E
     try {
       define(key, Array.isArray(value) ? value.map(fromMember) : fromMember(value), isEnumerable);
     } catch {
-      // Versions before 0.6.0 can send an instance of the application's own class named `Map`, which is left out.
+      // A journal saved before 0.6.0 can have an instance of the application's own class `Map`, which is left out.
     }
   }
   if (stack !== '') define('stack', stack, false);

@@ -22,7 +22,7 @@ export const CLOCK_SKEW_MS = 60_000;
 const RECEIPTS_MAX = 4_000;
 /**
  * Once an entity has this many receipts, a call also replaces the earlier ones with the same root. It does not do so
- * sooner, because version 0.4.0 would not recognize a delayed copy of a call whose receipt has been replaced.
+ * sooner, because a delayed copy of a call gets its result only while its receipt exists.
  */
 const CROWDED = 200;
 /** Results are kept up to this total length. Beyond it, the oldest are dropped and only their IDs remain. */
@@ -77,7 +77,7 @@ export function withReceipt(receipts: Receipts, call: FinishedCall, result: stri
 export function findJournal(receipts: Receipts, { caller, slot, seq }: CallId): string | undefined {
   const calls = receipts.find((one) => one[0] === caller)?.[3];
   const text = calls?.find((one) => one[0] === JOURNAL + slot && one[1] === seq)?.[2];
-  // Version 0.3.0 drops a journal's text like that of a result.
+  // In a row that version 0.3.0 has saved, a journal can lack its text.
   return text === null ? '0' : text;
 }
 

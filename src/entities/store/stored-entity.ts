@@ -31,19 +31,19 @@ export interface Contents {
   readonly receipts: Receipts;
 }
 
-/** The part of a row's `meta` that version 0.3.0 ignores, and drops when it saves the row. */
+/** The optional part of a row's `meta`. */
 interface Extras {
   readonly attempts?: AlarmAttempts | undefined;
   /** The second line of the encoded state. */
   readonly shared?: string | undefined;
-  /** Its third line. Versions up to 0.10.0 drop it. */
+  /** Its third line. Version 0.10.0 drops it. */
   readonly deleted?: string | undefined;
   /** The difference between the fencing token that methods see and the row's token. */
   readonly tokenBase?: number | undefined;
-  /** The number of the last alarm, if none is set. Version 0.4.0 drops this and the following field too. */
+  /** The number of the last alarm, if none is set. */
   readonly alarmNumber?: number | undefined;
   readonly busyAlarms?: readonly BusyAlarm[] | undefined;
-  /** See `StoredEntity.nextAlarmAt`. Versions before 0.6.0 drop it. */
+  /** See `StoredEntity.nextAlarmAt`. */
   readonly nextAlarmAt?: number | undefined;
 }
 

@@ -436,7 +436,7 @@ export class HomeCluster {
   }
 }
 
-/** Servers that are not such a copy, including etcd and older nodes, do not know the service. */
+/** Servers that are not such a copy, including etcd, do not know the service. */
 function isBesideOriginal(client: Client, signal: AbortSignal): Promise<boolean> {
   return checkHealth(client, new Metadata(), signal, BESIDE_ORIGINAL_SERVICE).then(
     ({ isServing }) => isServing,
@@ -444,7 +444,7 @@ function isBesideOriginal(client: Client, signal: AbortSignal): Promise<boolean>
   );
 }
 
-/** Servers whose cluster has not stopped, including etcd and older nodes, do not know the service. */
+/** Servers whose cluster has not stopped, including etcd, do not know the service. */
 function findStopped(client: Client, signal: AbortSignal): Promise<StoppedCluster | undefined> {
   return checkHealth(client, new Metadata(), signal, STOPPED_SERVICE).then(
     ({ trailers }) => {

@@ -33,10 +33,7 @@ import { encodePersistBatch, Wal } from '../storage/disk-log-wal.ts';
 
 const CLUSTER_ID_BYTES = 16;
 const DATA_ID_BYTES = 8;
-/**
- * Releases before 0.3.0 compute a different state from the same backup, so their nodes must not derive the same cluster
- * ID.
- */
+/** Increase this if the same backup leads to another state, so that the nodes do not derive the same cluster ID. */
 const DERIVATION = 2;
 
 /** The directory contains no state that can be recovered. */

@@ -3,7 +3,7 @@
  * own method:
  *
  * - macOS, BSD and Windows use an `open` flag.
- * - Linux uses the `flock` program, as versions 0.1.0 and 0.2.0 do.
+ * - Linux uses the `flock` program.
  * - Linux without `flock` uses a listening Unix socket (`socket-lock.ts`).
  *
  * On Linux, the lock's path is a file for `flock` and a directory for the socket. It cannot be both, so the two methods

@@ -36,7 +36,8 @@ import type { CertificateOwner, TlsMaterial } from './tls-identity.ts';
 
 export type AnnouncingMember = Pick<MemberView, 'name' | 'status' | 'tags' | 'raft' | 'memberId' | 'isRemoved'>;
 
-interface Announcement extends Omit<AnnouncedCertificate, 'expiresAt'> {
+interface Announcement extends Pick<AnnouncedCertificate, 'id' | 'validAt'> {
+  readonly name: string;
   readonly member: string | undefined;
   /** Whether the member is running, or is in the Raft group and therefore expected to return. */
   readonly isPresent: boolean;
@@ -74,7 +75,6 @@ export class PeerRegistry {
   #announcements: readonly Announcement[] | undefined;
   /** The announcements of the members that have not been removed. */
   #byName: ReadonlyMap<string, readonly Announcement[]> = new Map();
-  #hasOldMember = false;
   #shutOut: readonly ShutOutNode[] = [];
   #revocations: readonly StoredRevocation[] = [];
   #removalsState: RemovalsState = 'confirmed';
@@ -97,12 +97,13 @@ export class PeerRegistry {
       const isRunning = status === 'alive' || status === 'leaving' || isRemoved === true;
       const isGone = status === 'left' && raft === '' && !isRunning;
       if (!tags.has(TAG_PLAIN) || isGone) return [];
-      const { name, id, validAt } = announcedCertificate(tags);
-      if (isOwnCa ? name === undefined && !isRunning : validAt === 0) return [];
+      const { name: commonName, id, validAt } = announcedCertificate(tags);
+      const name = isOwnCa ? commonName : node;
+      if (name === undefined || (!isOwnCa && validAt === 0)) return [];
       // Another cluster's revisions are unrelated to this cluster's.
       const isOurs = clusterId === undefined || tags.get(TAG_CLUSTER_ID) === clusterId;
       const state = { isPresent: isRunning || raft !== '', isVoter: raft === 'Voter' };
-      return { member, name: isOwnCa ? name : node, id, validAt: isOurs ? validAt : 0, ...state };
+      return { member, name, id, validAt: isOurs ? validAt : 0, ...state };
     });
     if (isDeepStrictEqual(announcements, this.#announcements)) return false;
     this.#announcements = announcements;
@@ -137,7 +138,7 @@ export class PeerRegistry {
   #isKnown({ name }: Candidate): boolean {
     const { domain, peerRules } = this.#material;
     if (domain !== undefined || this.#announcements === undefined || listsNames(peerRules)) return true;
-    return this.#hasOldMember || this.#byName.has(name);
+    return this.#byName.has(name);
   }
 
   #removalOf(candidate: Candidate, node: Identity): Removal | undefined {
@@ -168,7 +169,7 @@ export class PeerRegistry {
     const present = this.#byName.get(candidate.name)?.filter(({ isPresent }) => isPresent) ?? [];
     // A node cannot become a voter with a revoked key, so a voter that announces one has switched to it.
     if (hasKey && sharing === 'own') return !present.some(({ id, isVoter }) => isVoter && id === key);
-    if (this.#hasOldMember || present.some(({ id = candidate.id }) => id === candidate.id)) return false;
+    if (present.some(({ id }) => id === candidate.id)) return false;
     if (key === '') return expiresAt === 0 || (candidate.expiresAt ?? 0) < expiresAt;
     // A member that has taken over the name uses a renewed key before its announcement arrives.
     return hasKey || present.every(({ id }) => id === key && sharing === 'own');
@@ -177,13 +178,10 @@ export class PeerRegistry {
   #index(): void {
     const removed = new Set<string | undefined>(this.#revocations.map(({ member }) => member));
     const byName = new Map<string, Announcement[]>();
-    this.#hasOldMember = false;
     for (const announcement of this.#announcements ?? []) {
       const { name, member } = announcement;
       if (removed.has(member)) continue;
-      // Versions before 0.4.0 do not announce their names, so any server certificate can be theirs while they run.
-      if (name === undefined) this.#hasOldMember = true;
-      else if (byName.get(name)?.push(announcement) === undefined) byName.set(name, [announcement]);
+      if (byName.get(name)?.push(announcement) === undefined) byName.set(name, [announcement]);
     }
     this.#byName = byName;
   }

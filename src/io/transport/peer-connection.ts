@@ -7,7 +7,7 @@ import { BATCH_FRAMES_MAX, encodePeerBatch, encodeUnconfirmedBatch } from '../..
 import { PeerStream } from './peer-stream.ts';
 
 export const EXCHANGE_PATH = '/funk.v1.Peer/Exchange';
-/** The echo of a receiver that can read unconfirmed batches. Versions before 0.3.0 send 1, and ignore the value. */
+/** The value of an echo. For any other, a sender of 0.10.0 would request an echo with every batch. */
 export const ECHO_VALUE = 2;
 /** The maximum size of a batched frame. Larger frames are sent separately, because batching would copy them. */
 export const SMALL_FRAME_BYTES_MAX = 4_096;
@@ -64,9 +64,9 @@ export class PeerConnection {
     });
     const options = { path: EXCHANGE_PATH, authority: formatEndpoint(endpoint) };
     this.stream = new PeerStream(socket, options, {
-      responded: (value) => {
+      responded: () => {
         this.#isEchoAwaited = false;
-        if (value === ECHO_VALUE) this.#confirmedUntil = dialer.now() + CONFIRM_MS;
+        this.#confirmedUntil = dialer.now() + CONFIRM_MS;
       },
       marksReturned: (count) => {
         onProgress();

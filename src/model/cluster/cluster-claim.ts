@@ -18,8 +18,7 @@ export interface ClusterClaim {
   readonly hasKeys: boolean;
   /**
    * What the cluster has to lose: its `data`, only the service of its `shards`, or nothing because it is empty and
-   * `new`. It is undefined if any of its nodes runs a version before 0.8.0, which would compare the claims without it
-   * and might reach the opposite result.
+   * `new`.
    */
   readonly contents?: (typeof CLUSTER_CONTENTS)[number] | undefined;
   /** The log index of the active shard map, which shows how long the cluster has been in use. */

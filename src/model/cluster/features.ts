@@ -7,19 +7,14 @@
 import type { NodeId } from '../ids.ts';
 
 /**
- * The names of the features. `store` covers etcd client requests to the key-value store, including history, leases and
- * nested transactions. `pause` covers pausing voluntary shard moves (pause.ts).
- * `large-store` lets the store grow beyond 512 MiB.
- * `etcd-3.5` covers raised alarms, and requests that exceed etcd's default size and transaction limits.
- * `timing` covers changes of the lease, the heartbeat interval and the election timeout (timing.ts).
- * `load` covers shard settings that select placement by load, and the load reports between nodes (shard-load.ts).
- * `applications` lets a leader grant a lease to its attached application, which every successor must wait for (O-36).
- * `murmur3` makes that the cluster's shard hash. Only the entry that creates the cluster enables it.
- * `long-selectors` covers avoid rules whose selector is too long for a node ID (node-selector.ts).
- * `resize` covers the commit that gives every shard a new epoch at the end of a resize (O-40).
- * `pipelining` covers forwarded writes that name earlier writes (raft.md 6.4). It adds nothing to the log, so it is
- * never enabled.
- * `default-timing` is never enabled either. A leader without it would make an adaptive cluster faster than the default.
+ * The names of the features. Every node supports those up to {@link BASE_FEATURE}, so they are never refused, and only
+ * these are still written to the log:
+ *
+ * - `pause` and `timing`, because a state image has those sections only if a feature is enabled.
+ * - `large-store` raises the size limit that all replicas enforce above 512 MiB.
+ * - `murmur3` makes that the cluster's shard hash. Only the entry that creates the cluster enables it.
+ * - `resize`, without which a leader of 0.10.0 would not renew the epochs at the end of a resize (O-40).
+ *
  * `token-floor` covers the entries that raise the fencing tokens: when a cluster is created, or another yields to it.
  */
 export type FeatureName =
@@ -60,8 +55,13 @@ export const FEATURES: readonly Feature[] = [
   { name: 'token-floor', number: 13, since: '0.11.0' },
 ];
 
-/** The highest feature number that this version supports. Version 0.1.0 supports none. */
+/** The highest feature number that this version supports. */
 export const LAST_FEATURE: number = FEATURES.length;
+
+/** The oldest version that can run in a cluster with this one. */
+export const OLDEST_PEER_VERSION = '0.10.0';
+/** The highest feature number that {@link OLDEST_PEER_VERSION} supports. A node that advertises less is refused. */
+export const BASE_FEATURE = 12;
 
 export function featureNumber(name: FeatureName): number {
   return (FEATURES.find((feature) => feature.name === name) as Feature).number;

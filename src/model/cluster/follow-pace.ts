@@ -14,10 +14,10 @@ export interface FollowPace {
   readonly relayDelayMs: number;
 }
 
-/** The pace for a lease that has no time to spare beyond an election. Versions before 0.3.0 always use it. */
+/** The pace for a lease that has no time to spare beyond an election. */
 export const FAST_PACE: FollowPace = { intervalMs: 100, retryMs: 100, relayDelayMs: 0 };
 
-/** Voters before 0.3.0 stop pushing entries to a follower that has been silent for a second. */
+/** Limits how long a follower takes to notice that its voter is gone. */
 const INTERVAL_MAX_MS = 750;
 /** An interval below this saves too little to justify delaying renewals. */
 const INTERVAL_MIN_MS = 125;
@@ -38,7 +38,7 @@ export function followLagMs(pace: FollowPace): number {
 
 /** Returns the slowest pace at which a lease still outlasts an election with a split vote. */
 export function followPace({ leaseMs, clockDrift, electionMs }: Timing): FollowPace {
-  // Other timings keep the pace that leaders before 0.8.0 expect, whose elections take up to three timeouts.
+  // Other timings allow three timeouts for an election. The leader computes the same pace, so the rule is fixed.
   const isDefault = leaseMs === DEFAULT_TIMING.leaseMs && electionMs === DEFAULT_TIMING.electionMs;
   const worstMs = isDefault
     ? worstElectionMs({ electionMs, clockDrift })

@@ -3,14 +3,14 @@ import { CLUSTER_CONTENTS } from './cluster-claim.ts';
 import { TAG_MERGE, TAG_YIELDS } from '../gossip/tags.ts';
 
 const MERGE_MODES = ['eligible', 'creating', 'open', 'ranked', 'closed'] as const;
-/** The version of the rules for comparing claims. Versions before 0.8.0 neither publish nor read it. */
+/** The version of the rules for comparing claims. Only 0.10.0 reads it. */
 const RULES_VERSION = 2;
 
 /**
  * A node without a cluster may be `eligible` to create one, or `creating` it. A cluster is in one of these modes:
  *
  * - `open`: it has little to lose, and yields to a closed cluster.
- * - `ranked`: it compares claims with any cluster that is not closed. Versions before 0.4.0 count as ranked.
+ * - `ranked`: it compares claims with any cluster that is not closed.
  * - `closed`: it yields only to a cluster with the same origin, which exists after a restore or a forced start.
  */
 export type MergeMode = (typeof MERGE_MODES)[number];
@@ -19,11 +19,9 @@ export interface MergeStatus {
   readonly mode: MergeMode;
   /** The cluster's creation time in base 36, which a restored or forced cluster inherits. It is empty if unknown. */
   readonly origin: string;
-  /** Whether the node's version uses `contents` when it compares claims. */
-  readonly comparesAge?: boolean;
-  /** It is absent before version 0.9.0, and while the node does not know its cluster's origin. */
+  /** It is absent while the node does not know its cluster's origin. */
   readonly profile?: ClusterProfile | undefined;
-  /** Set for a node that has the `voter` role, but only follows the cluster. Versions before 0.10.0 do not say so. */
+  /** Set for a node that has the `voter` role, but only follows the cluster. */
   readonly hasNoLog?: boolean;
 }
 
@@ -64,7 +62,7 @@ export function formatMergeStatus({ mode, origin, profile, hasNoLog }: MergeStat
 }
 
 export function parseMergeStatus(text: string, defaultMode: MergeMode = 'ranked'): MergeStatus {
-  const [name, origin = '', rules, summary = '', generation = '', replaces, beside, follows] = text.split(':');
+  const [name, origin = '', , summary = '', generation = '', replaces, beside, follows] = text.split(':');
   const mode = MERGE_MODES.find((known) => known === name) ?? defaultMode;
   const contents = CLUSTER_CONTENTS.find(([initial]) => initial === summary[1]);
   const profile = contents && {
@@ -78,7 +76,6 @@ export function parseMergeStatus(text: string, defaultMode: MergeMode = 'ranked'
   return {
     mode,
     origin,
-    comparesAge: Number(rules) >= RULES_VERSION,
     profile,
     ...(follows === 'f' && { hasNoLog: true }),
   };

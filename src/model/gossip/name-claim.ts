@@ -6,11 +6,8 @@ import type { Endpoint } from '../endpoint.ts';
 export interface NameClaim {
   readonly node: string;
   readonly clusterName: string;
-  /**
-   * The process's cluster, with its origin and its whole status (merge-status.ts). It is absent without a cluster, and
-   * before 0.4.0. The status is absent before 0.9.0.
-   */
-  readonly cluster?: { readonly claim: ClusterClaim; readonly origin: string; readonly status?: string } | undefined;
+  /** The process's cluster and its status (merge-status.ts), if it has one. */
+  readonly cluster?: { readonly claim: ClusterClaim; readonly status: string } | undefined;
   /** A random value that is generated each time a process starts. */
   readonly run: string;
   /** The data ID. A copy of the data has the same ID. */

@@ -8,10 +8,7 @@ export const TAG_ROLE = 'fn.role';
 /** The data ID. Together with the node ID, it identifies the Raft member. */
 export const TAG_DATA_ID = 'fn.stamp';
 
-/**
- * The highest log feature that the node supports (model/cluster/features.ts). It is absent in version 0.1.0, which
- * supports none.
- */
+/** The highest log feature that the node supports (model/cluster/features.ts). */
 export const TAG_FEATURES = 'fn.reads';
 
 /** The node's share of the shards relative to other nodes. It is absent if the weight is 1. */

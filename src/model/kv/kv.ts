@@ -131,7 +131,7 @@ export interface StoreTransaction {
   readonly compares: readonly StoreCompare[];
   readonly success: readonly StoreOperation[];
   readonly failure: readonly StoreOperation[];
-  /** Set on an outermost transaction that exceeds the default operation limit, which older versions cannot read. */
+  /** Set on an outermost transaction that exceeds the default operation limit. */
   readonly isLarge?: true;
 }
 

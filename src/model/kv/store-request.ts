@@ -71,7 +71,7 @@ export type StoreRefusal =
   | KvRefusal
   | 'INVALID'
   | 'NO_SPACE'
-  /** A cluster member runs a version that cannot read such requests from the log. The reason identifies the member. */
+  /** From a leader of 0.10.0 that does not know the version of every member. The reason identifies the member. */
   | 'OLD_MEMBER';
 
 export interface WatchRequest extends KeyRange {

@@ -6,16 +6,16 @@ import type { NodeId } from '../ids.ts';
 import { TAG_CERTIFICATE, TAG_CERTIFICATE_ID } from '../gossip/tags.ts';
 
 export interface AnnouncedCertificate {
-  /** A digest of the common name, if the certificate comes from the operator's CA. Versions before 0.4.0 omit it. */
+  /** A digest of the common name, if the certificate comes from the operator's CA. */
   readonly name: string | undefined;
   /**
    * Distinguishes certificates with the same name. It is a digest of the public key or, with the built-in CA, the
-   * revision at which the node joined. Versions before 0.5.0 omit it.
+   * revision at which the node joined.
    */
   readonly id: string | undefined;
   /** An auth revision at which the certificate was not revoked, or 0. Only voters announce one. */
   readonly validAt: number;
-  /** The expiry time in Unix milliseconds. It is 0 if the node has the built-in CA's key, and before version 0.6.0. */
+  /** The expiry time in Unix milliseconds. It is 0 if the node has the built-in CA's key. */
   readonly expiresAt: number;
 }
 
@@ -39,10 +39,9 @@ function parseTime(text = ''): number {
   return /^[0-9a-z]{1,8}$/.test(text) ? Number.parseInt(text, 36) * 1_000 : 0;
 }
 
-/** Returns true if two members have, or may have, the same certificate from the operator's CA. */
-export function mayShareCertificate(one: AnnouncedCertificate, other: AnnouncedCertificate): boolean {
-  if (one.name === undefined || one.name !== other.name) return false;
-  return one.id === undefined || other.id === undefined || one.id === other.id;
+/** Returns true if two members have the same certificate from the operator's CA. */
+export function haveSameCertificate(one: AnnouncedCertificate, other: AnnouncedCertificate): boolean {
+  return one.name !== undefined && one.name === other.name && one.id === other.id;
 }
 
 /**
@@ -87,8 +86,7 @@ const RECORD_PREFIX = 'certificate.';
 const RECORD_FIELDS = /^(\S+) (\S*) (\S*) (\S*) (own|shared|pending) (.*)$/s;
 
 /**
- * Returns the change that records a revocation. It is encoded as the removal of a nonexistent node, so that every
- * version can store it. Older versions ignore it.
+ * Returns the change that records a revocation. It is encoded as the removal of a nonexistent node.
  */
 export function revocationChange({
   node,

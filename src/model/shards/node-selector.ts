@@ -1,8 +1,6 @@
 /**
  * Selects nodes by tag wherever a shard rule accepts a node ID. Examples are `disk=ssd`, `disk!=ssd` and, for standbys
- * only, `standby:zone!=c`. In the log, a selector is encoded as a node ID that does not belong to any node, so that
- * members running any version can read it. Older versions place shards as if the rule did not exist. A selector of
- * more than 44 bytes is too long for a node ID, and needs the `long-selectors` feature.
+ * only, `standby:zone!=c`. In the log, a selector is encoded as a node ID that does not belong to any node.
  */
 import { decodeBase64, encodeBase64 } from '../../base/base64.ts';
 import { utf8 } from '../../base/bytes.ts';
@@ -31,10 +29,6 @@ export function selectorId(text: string): NodeId | undefined {
 /** Returns true for a node ID or an encoded selector. */
 export function isRuleTarget(id: string): id is NodeId {
   return isNodeId(id) || (id.length <= SELECTOR_ID_BYTES_MAX && /^_tag\.[\w-]+$/.test(id));
-}
-
-export function hasLongSelector(rules: readonly { readonly node: string }[] = []): boolean {
-  return rules.some(({ node }) => !isNodeId(node));
 }
 
 /** Decodes a selector from an ID. Returns undefined for an ordinary node ID. */

@@ -30,10 +30,9 @@ export interface KeyLayout {
   readonly shardHash?: string | undefined;
 }
 
-/** Returns the hash that a node has reported. Versions before 0.6.0 leave the field empty, and have only `crc64`. */
+/** Returns the hash that a node has reported. An unknown one is kept, so that `shardIn` rejects it. */
 export function reportedHash(field: string): ShardHash {
-  // A hash from a newer version is kept, so that `shardIn` rejects it.
-  return (field || 'crc64') as ShardHash;
+  return field as ShardHash;
 }
 
 /** Returns the hash of a map that has left the core, which adds it to every map (cluster-hash.ts). */
@@ -48,7 +47,7 @@ export function shardIn(layout: KeyLayout, key: ShardKey, shardCount: number = l
   if (shardHash === 'murmur3') return murmur3Shard(key, shardCount);
   if (typeof shardHash !== 'string')
     throw new ShardKeyError("the layout has no shardHash: pass the cluster's shard map, such as reader.shardMap");
-  if (reportedHash(shardHash) === 'crc64') return crc64Shard(key, shardCount);
+  if (shardHash === 'crc64') return crc64Shard(key, shardCount);
   throw new ShardKeyError(
     `the shard hash ${JSON.stringify(shardHash)} is not murmur3 or crc64: if it is the cluster's, upgrade funknode`,
   );

@@ -329,13 +329,6 @@ export class ShardOwner implements OwnedShards {
         stream.write({ renew: renewal });
       };
       stream.on('data', (response: OwnResponse__Output) => {
-        // Version 0.5.0 does not release the new set of shards at the end of a resize, so their tokens may be too low.
-        if (
-          response.layout &&
-          response.layout.shardCount !== this.count &&
-          this.#held.list(LOADING, SERVING, RELEASING).length > 0
-        )
-          return end(new UnreachableError('the number of shards has changed'));
         this.#onResponse(response);
         if (!response.lease) return void (isWaiting && awaitResponse());
         isWaiting = false;

@@ -292,12 +292,12 @@ class Attachment implements ApplicationListener {
       throw new RefusedError('it did not release its shards in time (--release-timeout)');
     if (!this.isOpen) return;
     const isStarted = this.#boot !== undefined && !loop.isStopped;
-    const { leaseMs = 0, problem } = isStarted ? loop.cluster.applicationLease(now + loop.watch.peek()) : {};
+    const leaseMs = isStarted ? loop.cluster.applicationLeaseMs(now + loop.watch.peek()) : 0;
     const isServing = leaseMs > 0 && this.#holdsShards;
     const waiting = isServing || !isStarted ? undefined : handle.view().waiting;
     // A cluster that yields to another stops serving at once, and not when its leases expire.
     if (waiting?.reason === 'conflict' && this.#holdsShards) throw new StoppedError(waiting.advice);
-    const waitingFor = isServing ? '' : (problem ?? waiting?.advice ?? '');
+    const waitingFor = isServing ? '' : (waiting?.advice ?? '');
     const renewAfterMs = Math.max(RENEW_MS_MIN, Math.floor(leaseMs / RENEWALS_PER_LEASE));
     this.#extend();
     const map = this.#held.layout.shardCount === 0 ? loop.cluster.activeMap : undefined;

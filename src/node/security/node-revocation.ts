@@ -89,7 +89,7 @@ export class NodeRevocation implements MembershipChanges {
   }
 
   /**
-   * Brings the records up to date. A removal may have been interrupted or made by an older version, a removed member
+   * Brings the records up to date. A removal may have been interrupted or stored without a record, a removed member
    * may have renewed its certificate, another member may have taken its name, and certificates may have expired.
    */
   async update(): Promise<void> {

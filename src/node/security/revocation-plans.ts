@@ -10,7 +10,7 @@ import type { AuthChange, AuthView } from '../../model/security/auth.ts';
 import type { NodeId } from '../../model/ids.ts';
 import {
   type AnnouncedCertificate,
-  mayShareCertificate,
+  haveSameCertificate,
   type RevokedCertificate,
   revocationChange,
   type Sharing,
@@ -130,9 +130,8 @@ export class OperatorCaPlans implements RevocationPlans {
     });
   }
 
-  /** Version 0.4.0 announces only a name, so it may have any key. */
   #usersOf(key: string): Holder[] {
-    return this.#remaining.filter(({ name, id = key }) => name !== undefined && id === key);
+    return this.#remaining.filter(({ id }) => id === key);
   }
 
   #onlyKeyOf(node: NodeId): string | undefined {
@@ -153,7 +152,7 @@ export class OperatorCaPlans implements RevocationPlans {
     const sameName = this.#othersThan(holder).filter((one) => one.name === name);
     // If the others share a certificate, the removed node may have been the first to receive its renewal.
     const othersShare = new Set(sameName.map(({ id }) => id)).size < sameName.length;
-    const sharers = sameName.filter((one) => mayShareCertificate(holder, one));
+    const sharers = sameName.filter((one) => haveSameCertificate(holder, one));
     const staysShared = earlier.some((record) => record.sharing === 'shared');
     const sharing = staysShared
       ? 'shared'

@@ -1,7 +1,6 @@
 /**
- * The key layout for a queue. Processes that run version 0.2.0 know only `items/` and `taken/`. They still respect a
- * back-off, because it is stored as a key in `taken/` that is attached to its own lease. The store therefore times the
- * back-off, and the processes' clocks are not involved.
+ * The key layout for a queue. A back-off is stored as a key in `taken/` that is attached to its own lease. The store
+ * therefore times the back-off, and the processes' clocks are not involved.
  *
  * Consumers follow the keys from `items/` to `wants/` with one watch, so the alphabetical order of the names matters.
  */

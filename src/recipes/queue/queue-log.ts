@@ -1,7 +1,4 @@
-/**
- * An item's attempt log, and how each delivery changes it. Version 0.4.0 reads only `attempts` and `error`, and drops
- * the other fields when it claims the item.
- */
+/** An item's attempt log, and how each delivery changes it. */
 import type { KeyValue, StoreOperation } from '../../model/kv/kv.ts';
 import { initialAttemptLog, LARGE_ITEM_BYTES } from '../../model/workloads/recipe-keys.ts';
 import type { QueueKeys } from './queue-keys.ts';

@@ -78,10 +78,7 @@ function planMoves(keys: QueueKeys, timers: readonly KeyValue[], bytesMax: numbe
   return writes.map(({ compares, operations }) => ({ compares, operations }));
 }
 
-/**
- * Deletes the attempt logs for items that were removed by an operator or by a process that runs version 0.2.0. It is
- * called when all remaining items are claimed.
- */
+/** Deletes the attempt logs for items that an operator has removed. It is called when all remaining items are claimed. */
 export async function sweepAttemptLogs({ store }: Context, keys: QueueKeys, taken: ReadonlySet<string>): Promise<void> {
   const { kvs } = await store.read(reading({ prefix: keys.attempts }, { keysOnly: true }));
   const ids = kvs

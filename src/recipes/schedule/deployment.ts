@@ -19,7 +19,7 @@ interface Plan {
   readonly earlier: readonly number[];
 }
 
-/** The value of the `times` key. Versions before 0.7.0 ignore it. */
+/** The value of the `times` key. */
 export interface StoredDeployment extends Plan {
   /** The expression and its time zone. They are absent for an object with `nextRun`, which only `next` identifies. */
   readonly cron?: string | undefined;

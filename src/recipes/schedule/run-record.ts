@@ -1,6 +1,6 @@
 /**
- * The record of a schedule's latest run, such as `2030-01-01T03:00:00.000Z done {"attempt":1,…}`. Version 0.2.0 reads
- * and writes only the first two fields, and treats every state except `done` as unfinished.
+ * The record of a schedule's latest run, such as `2030-01-01T03:00:00.000Z done {"attempt":1,…}`. A record that
+ * version 0.2.0 has written has only the first two fields.
  */
 import { isObject } from '../../base/arguments.ts';
 

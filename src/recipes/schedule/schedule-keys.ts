@@ -1,7 +1,4 @@
-/**
- * The keys for a schedule, and all operations that change them. Processes that run version 0.2.0 use `last` and
- * `running` in the same way.
- */
+/** The keys for a schedule, and all operations that change them. */
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import { toKvEntry } from '../../api/kv/kv-entries.ts';
 import type { Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';

@@ -80,8 +80,7 @@ export class SecurityStateTracker {
         const refusal = response.kind === 'refused' ? response : undefined;
         this.#refusalReason = refusal?.code === 'NOT_A_MEMBER' ? refusal.reason : undefined;
         if (response.kind === 'done' && response.result.kind === 'auth') this.onRead(response.result.auth);
-        // If the leader's version does not support users, the cluster cannot have any.
-        else this.onRead(refusal?.code === 'OLD_MEMBER' && !this.#options.isSecured ? store.auth : undefined);
+        else this.onRead(undefined);
         resolve();
       });
     });

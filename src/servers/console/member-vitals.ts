@@ -93,10 +93,7 @@ export class MemberVitals {
   }
 }
 
-/**
- * Returns whether the member can report vitals. Serf agents and nodes running version 0.1.0 cannot, and are recognized
- * by their missing features tag.
- */
+/** Serf agents cannot report vitals, and are recognized by their missing features tag. */
 function canReportVitals({ status, tags }: Member): boolean {
   return status === 'alive' && tags.has(TAG_FEATURES);
 }

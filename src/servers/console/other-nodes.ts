@@ -11,7 +11,7 @@ const SOURCE = /^[A-Za-z0-9.-]+$/;
 /** Returns origins such as `http://10.0.0.2:7950`, with voters first. */
 export function otherOrigins(view: NodeView, scheme: 'http' | 'https'): readonly string[] {
   const voters = new Set<string>(view.members.filter(({ raft }) => raft === 'Voter').map(({ name }) => name));
-  // Skip nodes running version 0.1.0, which do not serve a console and do not have this tag.
+  // Serf agents have no console, and do not have this tag.
   const serving = view.members.filter(({ status, tags }) => status === 'alive' && tags.has(TAG_FEATURES));
   return serving
     .flatMap(({ name, tags }) => {

@@ -103,7 +103,7 @@ export class PageCalls {
 
   /**
    * Identifies the caller. A token that was entered as a password is passed on as a bearer token, which is the form
-   * that older nodes accept in forwarded calls.
+   * that forwarded calls use.
    */
   #identify(request: IncomingMessage, peer: Peer): LocalCaller {
     const caller = toManagementCaller(request, peer);

@@ -109,7 +109,7 @@ export function announcedCluster(text: readonly string[]): string | undefined {
 
 /**
  * Returns the name that a node adds to its queries to offer to move to the link on which they are sent. No record has
- * this name, so older versions and other responders ignore it.
+ * this name, so other responders ignore it.
  */
 export function offerName({ clusterName, nodeId }: Identity): string {
   return `${clusterName}_move_${nodeId}.${SERVICE_TYPE}`;

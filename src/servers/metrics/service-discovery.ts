@@ -48,8 +48,8 @@ export function scrapeTargets(view: NodeView, endpoint?: string): ScrapeTarget[]
 }
 
 /**
- * Returns the applications that have published their own server as `http`, which older releases listed in place of the
- * node. Their `node_kind` keeps the alerts from taking them for nodes, because they may have no metrics.
+ * Returns the applications that have published their own server as `http`. Their `node_kind` keeps the alerts from
+ * taking them for nodes, because they may have no metrics.
  */
 export function httpApplications(view: NodeView): ScrapeTarget[] {
   const members = view.members.filter(({ tags }) => tags.has(TAG_OWN_HTTP) && !tags.has(TAG_EP_METRICS));

@@ -64,8 +64,7 @@ const RAISE_EPOCHS = 70;
 const TOKEN_FLOOR_SINCE = '0.11.0';
 /**
  * Commands with this type number or higher are safe to skip. They do not change the replicated state, so a member that
- * cannot read one ignores it. Members running version 0.1.0 halt at such a command instead, so it may be written only
- * after a feature has been enabled.
+ * cannot read one ignores it.
  */
 const HARMLESS = 192;
 

@@ -38,10 +38,6 @@ const MUTATE_IN_SESSION = 2;
 const OPEN_SESSION = 3;
 const CLOSE_SESSION = 4;
 const EXPIRE_SESSIONS = 5;
-/**
- * Older versions do not recognize the following types, and halt at an entry that contains one. They are therefore not
- * proposed until all members can read them.
- */
 const STORE = 6;
 const COMPACT = 7;
 const KEEP_HISTORY = 8;
@@ -50,7 +46,6 @@ const REVOKE_LEASE = 10;
 const EXPIRE_LEASE = 11;
 const CHECKPOINT_LEASES = 12;
 const AUTH = 13;
-/** This type requires the `etcd-3.5` feature. */
 const ALARM = 14;
 /** This type requires the `token-floor` feature. */
 const RAISE_REVISION = 15;

@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { EARLIER_WRITES_MAX, type KvRequest, type StoreOperation, type WriteId } from '../../model/kv/kv.ts';
 import type { StoreRequest } from '../../model/kv/store-request.ts';
-import { decodeKvItem, encodeKvItem, isEtcd35Item, isStoreItem, type KvItem } from './batch.ts';
+import { decodeKvItem, encodeKvItem, isStoreItem, type KvItem } from './batch.ts';
 import { readLease, writeLease } from './lease.ts';
 import { readQuery, writeQuery } from './operation.ts';
 import { isReadOnly } from './store-checks.ts';
@@ -12,17 +12,12 @@ import { readStoreOperation, writeStoreOperation } from './store-operation.ts';
 
 const ITEM = 1;
 const READ = 2;
-/** Older versions do not recognize the following types. */
 const STORE_READ = 3;
 const RENEW_LEASE = 4;
 const READ_LEASE = 5;
 const LIST_LEASES = 6;
 const READ_AUTH = 7;
-/** Requires the `pipelining` feature. */
 const PIPELINED_ITEM = 8;
-
-/** The size of the largest read that always fits in a frame for version 0.2.0. */
-const OLD_READ_BYTES_MAX: number = 4 * 1024 * 1024;
 
 /** The requests that only the leader can serve, because it tracks the remaining time of leases. */
 export type LeaderLeaseRequest = Extract<StoreRequest, { kind: 'renewLease' | 'readLease' | 'listLeases' }>;
@@ -37,20 +32,8 @@ export type ForwardedKvRequest =
   | LeaderLeaseRequest
   | Extract<StoreRequest, { kind: 'readAuth' }>;
 
-/**
- * Returns whether the request belongs to the etcd API. Older versions cannot decode such requests, whether they come
- * from another node or from the log.
- */
 export function isEtcdApiRequest(request: ForwardedKvRequest): boolean {
   return request.kind === 'item' ? isStoreItem(request.item) : request.kind !== 'read';
-}
-
-/** Returns whether only nodes that support the `etcd-3.5` feature can decode the request. */
-export function isEtcd35Request(request: ForwardedKvRequest): boolean {
-  if (request.kind === 'item') return isEtcd35Item(request.item);
-  if (request.kind !== 'store') return false;
-  const { operation } = request;
-  return (operation.kind === 'txn' && operation.isLarge === true) || sizeOfRead(operation) > OLD_READ_BYTES_MAX;
 }
 
 /** Returns the approximate size of an encoded request. */

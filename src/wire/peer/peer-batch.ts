@@ -8,7 +8,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 
 const BATCH = 0xb0;
-/** Marks a batch that the receiver does not confirm. Versions before 0.3.0 cannot read it. */
+/** Marks a batch that the receiver does not confirm. */
 const UNCONFIRMED_BATCH = 0xb1;
 /**
  * The maximum number of frames in a batch, which is more than one turn sends to a peer. It prevents a hostile peer from

@@ -17,10 +17,7 @@ import { type ForwardedKvRequest, readForwardedRequest, writeForwardedRequest } 
 import { decodeConfiguration, encodeConfiguration, readEntry, writeEntry } from '../raft/entry.ts';
 import { readClaim, writeClaim } from './cluster-claim.ts';
 
-/**
- * Both sides reject larger frames. The limit fits the largest log entry. Version 0.2.0 accepts only 5 MiB, and never
- * receives such entries because they require a feature that it does not support.
- */
+/** Both sides reject larger frames. The limit fits the largest log entry. */
 export const PEER_FRAME_BYTES_MAX: number = 12 * 1024 * 1024;
 const ENTRIES_MAX = 10_000;
 /**
@@ -160,10 +157,7 @@ export interface StatePiece {
 }
 
 export type PeerRequest =
-  /**
-   * The sender is stopping and expects to be removed. It is a learner or a former sole voter, except in versions before
-   * 0.3.0, where every member sends this (raft.md 9.6).
-   */
+  /** The sender is stopping and expects to be removed. It is a learner or a former sole voter (raft.md 9.6). */
   | 'retire'
   /** The sender is a voter that is stopping. The response is `done` if it was removed, and `voteKept` otherwise. */
   | 'stopping'

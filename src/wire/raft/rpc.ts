@@ -41,10 +41,7 @@ export type RaftMessage =
       readonly cancelledTransfers: number;
     }
   | { readonly kind: 'heartbeatResp'; readonly term: Term; readonly readSeq: number; readonly durableLast: LogIndex }
-  /**
-   * Sent after a heartbeat response if the sender's acknowledgments are being delayed by its disk. Releases before
-   * 0.3.0 drop this message.
-   */
+  /** Sent after a heartbeat response if the sender's acknowledgments are being delayed by its disk. */
   | { readonly kind: 'diskWait'; readonly term: Term }
   | { readonly kind: 'timeoutNow'; readonly term: Term; readonly transferSeq: number }
   | { readonly kind: 'readIndexReq'; readonly term: Term; readonly id: number }

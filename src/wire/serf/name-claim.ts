@@ -25,12 +25,11 @@ export const NAME_CLAIM_BYTES_MAX: number = 4_096;
 
 export function encodeNameClaim({ kind, claim, to }: NameClaimMessage): Uint8Array {
   const { node, clusterName, run, dataId, stage, lastIndex, term, address, cluster } = claim;
-  const out = new MsgpackWriter().u8(TYPES[kind]).mapHeader(cluster === undefined ? 10 : 13);
+  const out = new MsgpackWriter().u8(TYPES[kind]).mapHeader(cluster === undefined ? 10 : 12);
   if (cluster !== undefined) {
     const encoded = new ByteWriter();
     writeClaim(encoded, cluster.claim);
-    out.text('Claim').bytes(encoded.finish()).text('Origin').text(cluster.origin);
-    out.text('Status').text(cluster.status ?? '');
+    out.text('Claim').bytes(encoded.finish()).text('Status').text(cluster.status);
   }
   out
     .text('Cluster')
@@ -111,8 +110,7 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
       ...(raw.Claim && {
         cluster: {
           claim: readClaim(new ByteReader(raw.Claim)),
-          origin: raw.Origin,
-          ...(raw.Status && { status: raw.Status }),
+          status: raw.Status,
         },
       }),
       run: raw.Run,

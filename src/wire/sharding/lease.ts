@@ -26,15 +26,15 @@ export interface LeaseRenew {
    * The version of the latest proposal for which this holder has released its outgoing shards, or 0 if there is none.
    */
   readonly releasedVersion: LogIndex;
-  /** Set while the holder's application is releasing shards slowly (O-30). Releases before 0.3.0 ignore it. */
+  /** Set while the holder's application is releasing shards slowly (O-30). */
   readonly isReleasing?: boolean;
-  /** Set if that release only has to send state again for a newer proposal (O-41). Releases before 0.6.0 ignore it. */
+  /** Set if that release only has to send state again for a newer proposal (O-41). */
   readonly isResending?: boolean;
-  /** Set if the holder or its application is stopping, so that the move cap does not apply (PL-6). Likewise ignored. */
+  /** Set if the holder or its application is stopping, so that the move cap does not apply (PL-6). */
   readonly isStopping?: boolean;
   /**
    * An earlier process of this node that has exited, which the sender knows because it holds the same lock (O-13). It
-   * is encoded in place of `respondedSeq`, which must be 0, because older releases reject additional bytes.
+   * is encoded in place of `respondedSeq`, which must be 0.
    */
   readonly exitedBoot?: Boot;
   /** Whether the leader should assign shards to the node. This is false with `--no-shards` and while draining. */
@@ -46,7 +46,7 @@ export interface LeaseRenew {
   readonly respondedSeq: number;
   /**
    * Set by a former leader that has just been deposed. It is the length of the series of incidents that this ended,
-   * from 1 to {@link INCIDENTS_MAX} (docs/internals/ownership.md section 12). Releases before 0.3.0 ignore it.
+   * from 1 to {@link INCIDENTS_MAX} (docs/internals/ownership.md section 12).
    */
   readonly incidents?: number;
 }
@@ -60,8 +60,7 @@ export interface LeaseGrant {
   /** The leader's monotonic time when it responded. */
   readonly leaderNow: number;
   /**
-   * The duration of the lease (O-24). It is absent while the cluster has the timing that it was created with, because
-   * releases before 0.3.0 cannot read it.
+   * The duration of the lease (O-24). It is absent while the cluster has the timing that it was created with.
    */
   readonly leaseMs?: number;
 }
@@ -82,10 +81,7 @@ export interface LeaseRelease {
   readonly boot: Boot;
 }
 
-/**
- * Lists the shards that a slow release is still waiting for (O-33). It is separate from the renewal that it follows,
- * because releases before 0.4.0 drop it.
- */
+/** Lists the shards that a slow release is still waiting for (O-33). It follows a renewal. */
 export interface LeaseHolds {
   readonly kind: 'holds';
   readonly node: NodeId;
@@ -93,7 +89,7 @@ export interface LeaseHolds {
   readonly shards: readonly ShardId[];
 }
 
-/** Reports that the holder's attached application was this late with a renewal. Releases before 0.6.0 drop it. */
+/** Reports that the holder's attached application was this late with a renewal. */
 export interface LeaseStall {
   readonly kind: 'stall';
   readonly node: NodeId;
@@ -115,7 +111,7 @@ const HOLDS = 6;
 const STALL = 7;
 const REASON_NUMBERS: Readonly<Record<LeaseRefusalReason, number>> = { behind: 1, leftOut: 2, idInUse: 3 };
 const REASONS: readonly (LeaseRefusalReason | undefined)[] = [undefined, 'behind', 'leftOut', 'idInUse'];
-/** Flag 1 must stay unset: leaders before 0.4.0 take it as proof that all earlier processes of the node have exited. */
+/** Flag 1 is unused. */
 const WANTS_SHARDS = 2;
 /** The number of incidents is stored in the next two bits of the flags. */
 const INCIDENTS_SHIFT = 2;

@@ -31,7 +31,7 @@ import type { Gossip } from '../peers/gossip.ts';
 import { holdsLog, type Peers } from '../peers/peers.ts';
 import type { ClusterIdentity, Conflict } from './cluster-identity.ts';
 import { avoidedCopyAdvice, strangerAdvice } from './conflict-advice.ts';
-import { isCopyOf, isRestoredCopy, mustYield, verdictFor } from './merge-rules.ts';
+import { isCopyOf, mustYield, verdictFor } from './merge-rules.ts';
 import { OwnStatus, type OwnStatusContext } from './own-status.ts';
 
 type Tags = ReadonlyMap<string, string>;
@@ -91,9 +91,7 @@ export class ClusterBoundary implements ClusterRelations {
   /** The description of this cluster for a process that has the same node name. */
   get ownClaim(): NameClaim['cluster'] {
     const claim = this.#context.ownMember.claim(this.#now);
-    const { status } = this.own;
-    // An older version reads only `origin`, and would yield to a copy that has its own.
-    return claim && { claim, origin: isRestoredCopy(status) ? '' : status.origin, status: this.#published };
+    return claim && { claim, status: this.#published };
   }
 
   /** The clusters with this name that were recently seen running, and that this node ignores. */
@@ -232,7 +230,7 @@ export class ClusterBoundary implements ClusterRelations {
     if (ours.clusterId === theirs) return true;
     this.duplicateIdCluster = theirs;
     // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
-    const status = parseMergeStatus(cluster.status || `:${cluster.origin}`);
+    const status = parseMergeStatus(cluster.status);
     const isRelated = areRelated(this.own.status, status);
     if (isRelated && ours.voters > 0 && mustYield(this.own, ours, status, claim))
       clusterIdentity.onReplaced({ ours: ours.clusterId, to: theirs, node: config.nodeId, gossip }, this.#now);

@@ -17,7 +17,7 @@ import { holdsLog, type Peer, type Peers } from '../peers/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { ClusterCreation } from './cluster-creation.ts';
 import { isCopyOf, type OwnCluster } from './merge-rules.ts';
-import { type ClaimRequest, type ClusterDescription, OtherClusters } from './other-clusters.ts';
+import { OtherClusters } from './other-clusters.ts';
 
 /**
  * How long a second cluster must be visible before any decision is made. When a node switches clusters, its updated
@@ -53,7 +53,7 @@ export type ClusterIdentityStep =
   | { readonly kind: 'follow'; readonly clusterId: ClusterId }
   /** Stop following a cluster. */
   | { readonly kind: 'forget' }
-  | ({ readonly kind: 'requestClaim' } & ClaimRequest)
+  | { readonly kind: 'requestClaim'; readonly member: MemberId }
   /** Quarantine this node's data and join the other cluster. */
   | { readonly kind: 'abandon'; readonly into: ClusterId; readonly hasHigherTokens?: true }
   /** Ask a former voter, which has become a member of another cluster, whether it has abandoned this one. */
@@ -237,12 +237,6 @@ export class ClusterIdentity {
   onAbandoned(from: MemberId, { clusterId, member }: AbandonedCluster, now: MonotonicMs): void {
     if (from !== this.#queriedFormer || clusterId !== this.#clusterId || nodeIdOf(member) !== nodeIdOf(from)) return;
     this.#abandonedBy = member;
-    this.evaluateSoon(now);
-  }
-
-  /** Handles a cluster description from a node in another cluster with the same name. */
-  onDescription(other: ClusterDescription, now: MonotonicMs): void {
-    this.#others.onDescription(other, this.#claim, now);
     this.evaluateSoon(now);
   }
 
@@ -430,8 +424,8 @@ export class ClusterIdentity {
   #requestClaim(foreignPeers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
     // Once this cluster has yielded, it needs prompt responses only if it may still be abandoned.
     const isWaiting = this.#others.yielded !== undefined && this.#claim?.hasKeys === false;
-    const request = this.#others.nextClaimRequest(foreignPeers, isWaiting, now);
-    return request && { kind: 'requestClaim', ...request };
+    const member = this.#others.nextClaimRequest(foreignPeers, isWaiting, now);
+    return member && { kind: 'requestClaim', member };
   }
 
   /** Queries this cluster's voters that have become members of another cluster, one at a time. */

@@ -30,7 +30,6 @@ import { TokenLift } from '../replica/token-lift.ts';
 import { logOfNewCluster, mintBoot, mintClusterId } from './cluster-creation.ts';
 import { isOnlyVoter } from './cluster-identity.ts';
 import { conflictAdvice } from './conflict-advice.ts';
-import type { ClaimRequest } from './other-clusters.ts';
 
 /** The sequence number of the batch that holds a new cluster's first entries. Raft numbers its own batches from 1. */
 const CREATION_BATCH = 0;
@@ -90,7 +89,7 @@ export class ClusterJoin {
         this.#replaceOwnMember(ownMember.self, now, effects);
         return;
       case 'requestClaim':
-        this.#requestClaim(step, now, effects);
+        this.#requestClaim(step.member, now, effects);
         return;
       case 'yield':
       case 'resume':
@@ -125,25 +124,19 @@ export class ClusterJoin {
 
   onResponse(from: MemberId, response: PeerResponse, now: MonotonicMs): void {
     const { clusterIdentity, peers } = this.#context;
-    // Accept claims and descriptions only from known gossip members with this cluster name.
+    // Accept claims only from known gossip members with this cluster name.
     const isKnown = peers.peer(nodeIdOf(from))?.member === from;
     if (response.kind === 'abandoned') clusterIdentity.onAbandoned(from, response, now);
-    else if (response.kind === 'description' && isKnown) clusterIdentity.onDescription(response, now);
     else if (response.kind === 'claim' && isKnown) clusterIdentity.onClaim(response.claim, now);
   }
 
-  /**
-   * Sends this cluster's claim and requests the other cluster's. Responses arrive in request order. Older versions
-   * understand only the last request.
-   */
-  #requestClaim({ member, lacksClaims }: ClaimRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
+  /** Sends this cluster's claim and requests the other cluster's. */
+  #requestClaim(member: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { router, ownMember } = this.#context;
-    const claim = lacksClaims ? undefined : ownMember.claim(now);
-    if (claim !== undefined) {
-      router.send(member, { kind: 'response', id: 0, response: { kind: 'claim', claim } }, effects);
-      router.send(member, { kind: 'request', id: 0, subject: 'claim' }, effects);
-    }
-    router.send(member, { kind: 'request', id: 0, subject: 'describe' }, effects);
+    const claim = ownMember.claim(now);
+    if (claim === undefined) return;
+    router.send(member, { kind: 'response', id: 0, response: { kind: 'claim', claim } }, effects);
+    router.send(member, { kind: 'request', id: 0, subject: 'claim' }, effects);
   }
 
   /**

@@ -33,7 +33,7 @@ export function verdictFor(ours: Party, theirs: Party): Verdict {
   if (settled !== undefined) return settled;
   if (areCopyAndOriginal(ours, theirs)) {
     if (ours.profile && theirs.profile) return either(isLargerOriginal) ?? 'ignore';
-    // An older version would yield to a copy's claim, and only its own claim shows whether it is a replacement.
+    // Without a profile, only the claim shows whether a cluster is a replacement.
     return isRestoredCopy(ours) || isRestoredCopy(theirs) ? 'ignore' : 'compare';
   }
   if (mayYield(ours, theirs) && mayYield(theirs, ours)) return 'compare';
@@ -45,14 +45,14 @@ export function mustYield(own: OwnCluster, ours: ClusterClaim, status: MergeStat
   if (!theirs.isLed || theirs.yieldsTo !== undefined) return false;
   if (ours.yieldsTo !== undefined || theirs.replaces.includes(ours.clusterId)) return true;
   // A node that has just joined a copy does not publish its origin yet.
-  if (ours.replaces.includes(theirs.clusterId) || (status.comparesAge === true && status.origin === '')) return false;
+  if (ours.replaces.includes(theirs.clusterId) || status.origin === '') return false;
   const we = { ...own.status, clusterId: ours.clusterId, hasYielded: false };
   const they = { ...status, clusterId: theirs.clusterId, hasYielded: false };
   const verdict = verdictFor(we, they);
   if (verdict !== 'yield' && !(verdict === 'compare' && prevails(theirs, ours))) return false;
   if (areCopyAndOriginal(we, they))
     return isRestoredCopy(we) && ours.voters === 1 && theirs.voters > 1 && own.lastIndex > theirs.mapIndex;
-  // An older version does not publish its hash and shard count, which may differ.
+  // Without a profile, the other cluster's hash and shard count may differ.
   return we.profile?.contents !== 'shards' || we.profile.layout === they.profile?.layout;
 }
 

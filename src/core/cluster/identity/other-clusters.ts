@@ -14,11 +14,6 @@ import { mustYield, type OwnCluster, prevails } from './merge-rules.ts';
 const CLAIM_REQUEST_INTERVAL_MS = 500;
 /** The request interval once it is clear which cluster prevails. */
 const SETTLED_CLAIM_REQUEST_INTERVAL_MS = 10_000;
-/**
- * How often, in number of requests, to ask a node that runs an older version for a claim anyway, in case it has been
- * upgraded.
- */
-const OLD_VERSION_RECHECK_EVERY = 64;
 /** Claims older than this are ignored, because the cluster may have changed. */
 const CLAIM_MAX_AGE_MS = 3_000;
 /** A cluster that has responded within this time is considered alive, regardless of gossip. */
@@ -32,20 +27,6 @@ interface OtherClusterState {
   requestedAt: MonotonicMs;
   /** The number of requests sent so far, which is used to query the cluster's nodes in round-robin order. */
   turn: number;
-  /** Whether the cluster runs a version that does not support claims, and responds with a description instead. */
-  lacksClaims: boolean;
-}
-
-export interface ClaimRequest {
-  readonly member: MemberId;
-  /** See {@link OtherClusterState}. */
-  readonly lacksClaims: boolean;
-}
-
-export interface ClusterDescription {
-  readonly clusterId: ClusterId | undefined;
-  readonly voters: number;
-  readonly isEmpty: boolean;
 }
 
 export class OtherClusters {
@@ -86,40 +67,6 @@ export class OtherClusters {
     const other = this.#get(claim.clusterId);
     other.claim = claim;
     other.heardAt = now;
-    other.lacksClaims = false;
-  }
-
-  /**
-   * Handles a description, which is how older versions respond. A node that supports claims has already sent its claim
-   * over the same link.
-   */
-  onDescription(
-    { clusterId, voters, isEmpty }: ClusterDescription,
-    ours: ClusterClaim | undefined,
-    now: MonotonicMs,
-  ): void {
-    if (clusterId === undefined || ours === undefined) return;
-    const other = this.#get(clusterId);
-    if (other.heardAt >= other.requestedAt && !other.lacksClaims) return;
-    other.lacksClaims = true;
-    other.heardAt = now;
-    // A cluster that runs an older version yields only if it has a single voter and no keys, and only to another such
-    // cluster with a smaller ID.
-    const isSameKind = isEmpty && voters <= 1 && !ours.hasKeys && ours.voters <= 1;
-    const mapIndex = isSameKind ? ours.mapIndex : Number.MAX_SAFE_INTEGER;
-    other.claim = {
-      clusterId,
-      isLed: true,
-      voters,
-      learners: ours.learners,
-      hasKeys: !isEmpty,
-      mapIndex,
-      highestEpoch: 0,
-      revision: 0,
-      lowestEpoch: Number.MAX_SAFE_INTEGER,
-      replaces: [],
-      yieldsTo: undefined,
-    };
   }
 
   /** Returns the highest fencing tokens of all clusters that have yielded to this one, or 0 if there are none. */
@@ -140,7 +87,7 @@ export class OtherClusters {
   }
 
   /** Returns the node to query now. The nodes in each cluster are queried in round-robin order. */
-  nextClaimRequest(foreignPeers: readonly Peer[], isWaiting: boolean, now: MonotonicMs): ClaimRequest | undefined {
+  nextClaimRequest(foreignPeers: readonly Peer[], isWaiting: boolean, now: MonotonicMs): MemberId | undefined {
     for (const clusterId of new Set(foreignPeers.map((peer) => peer.clusterId))) {
       if (clusterId === undefined) continue;
       const other = this.#get(clusterId);
@@ -150,8 +97,7 @@ export class OtherClusters {
       const nodes = foreignPeers.filter((peer) => peer.clusterId === clusterId);
       other.requestedAt = now;
       other.turn += 1;
-      const member = nodes[other.turn % nodes.length]?.member;
-      return member && { member, lacksClaims: other.lacksClaims && other.turn % OLD_VERSION_RECHECK_EVERY !== 0 };
+      return nodes[other.turn % nodes.length]?.member;
     }
     return undefined;
   }
@@ -168,7 +114,7 @@ export class OtherClusters {
       if (claim === undefined || now - heardAt > CLAIM_MAX_AGE_MS) continue;
       const nodes = foreignPeers.filter((peer) => peer.clusterId === clusterId);
       const beatsOurs = ({ merge = parseMergeStatus('') }: Peer): boolean => mustYield(cluster, ours, merge, claim);
-      // Any one voter can make its cluster yield, and one that runs an older version applies other rules.
+      // Any one voter can make its cluster yield, so this cluster yields only if it loses against all of them.
       const voters = nodes.filter(({ isAlive, kind }) => isAlive && kind === 'voter');
       if (nodes.some(beatsOurs) && voters.every(beatsOurs) && (best === undefined || prevails(claim, best)))
         best = claim;
@@ -204,7 +150,7 @@ export class OtherClusters {
       this.#others.delete(oldest);
     }
     const never = Number.NEGATIVE_INFINITY;
-    const other = { claim: undefined, heardAt: never, requestedAt: never, turn: 0, lacksClaims: false };
+    const other = { claim: undefined, heardAt: never, requestedAt: never, turn: 0 };
     this.#others.set(clusterId, other);
     return other;
   }

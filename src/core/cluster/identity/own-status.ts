@@ -74,11 +74,7 @@ export class OwnStatus implements OwnCluster {
 
   /** See {@link ClusterClaim.contents}. */
   get contents(): ClusterClaim['contents'] {
-    const { ownMember, peers } = this.#context;
-    const { clusterId, configuration } = ownMember.replica;
-    const members = peers.withVoterRole().filter((peer) => peer.isAlive && peer.clusterId === clusterId);
-    if (members.some(({ merge }) => merge?.comparesAge !== true)) return undefined;
-    return this.#contents(this.status.origin, configuration.voters.length);
+    return this.#contents(this.status.origin, this.#context.ownMember.replica.configuration.voters.length);
   }
 
   /** Called when the node has left its cluster, even if it has joined another in the same turn. */

@@ -1,6 +1,6 @@
 /**
  * The checks that the leader performs on a write before it enters the log. Replicas cannot perform these checks when
- * they apply an entry, because they must reach the same state as replicas of older versions, which have no such limits.
+ * they apply an entry, because they must reach the same state whatever their own limits are.
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { Steps, Work } from '../../../base/steps.ts';

@@ -5,12 +5,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { AutoCompaction, HistoryLimits, Revision } from '../../../model/kv/kv.ts';
 
-/**
- * The limits that replicas enforce on their own while the cluster has a node of version 0.2.0, which does not propose
- * compactions when it is the leader.
- */
-export const HISTORY: HistoryLimits = { revisions: 1_000_000, ageMs: 3_600_000, bytes: 32 * 1024 * 1024 };
-/** The limits that leave all compactions to the leader and to clients, once a downgrade to 0.2.0 is impossible. */
+/** The limits that leave all compactions to the leader and to clients. The log of an older release can have others. */
 export const UNLIMITED_HISTORY: HistoryLimits = { revisions: 2 ** 48, ageMs: 0, bytes: 0 };
 
 /**
@@ -23,7 +18,7 @@ const AGE_MAX_MS = 3_600_000;
 /** The size of the history that is kept beyond the minimum age, and that a full store keeps on top of its quota. */
 export const HISTORY_BYTES: number = 32 * 1024 * 1024;
 /** The number of revisions that are kept beyond the minimum age. */
-const HISTORY_REVISIONS = 1_000_000;
+export const HISTORY_REVISIONS = 1_000_000;
 /** A compaction for lack of space frees this much more than necessary, so that not every write needs another one. */
 const SPARE_BYTES: number = HISTORY_BYTES / 8;
 const DEFAULT_INTERVAL_MS = 60_000;
@@ -34,14 +29,6 @@ const PERIODIC_INTERVAL_MAX_MS = 3_600_000;
 const MARKS_PER_AGE = 360;
 const MARK_BYTES: number = 1024 * 1024;
 const MARKS_MAX = 4_096;
-
-/**
- * Returns the limits for a cluster that is upgraded but can still be downgraded. They take effect only if the leader
- * does not keep the history within the quota, so they bound the memory of a cluster that is back on version 0.2.0.
- */
-export function fallbackLimits(quotaBytes: number): HistoryLimits {
-  return { ...UNLIMITED_HISTORY, bytes: quotaBytes + 2 * HISTORY_BYTES };
-}
 
 /** The figures of the store that the schedule needs. */
 export interface StorePosition {

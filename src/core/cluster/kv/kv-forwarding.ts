@@ -22,7 +22,7 @@ import {
 } from './large-responses.ts';
 import type { MonotonicReads } from './monotonic-reads.ts';
 import { Pace } from './pace.ts';
-import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRequests } from './pending-requests.ts';
+import { committedWithoutResult, type OpenRequest, type PendingRequests } from './pending-requests.ts';
 
 /** A leader that does not respond within this time has either not received the request or lost its leadership. */
 const RESPONSE_TIMEOUT_MS = 3_000;
@@ -34,7 +34,6 @@ const LARGE_WRITE_TIMEOUT_MS = 30_000;
  */
 const FORMER_LEADER_GRACE_MS = 250;
 const FRAME_BYTES = 512 * 1024;
-const TOO_LARGE_FOR_OLD_LEADER = 'its response is too large for a leader of version 0.2.0 or older to forward';
 
 interface Sent {
   readonly request: OpenRequest;
@@ -131,8 +130,6 @@ export class KvForwarding {
       if (response.kind === 'refused' && response.code === 'NO_LEADER') this.#pending.retry(sent.request, now);
       else if (response.kind === 'readLocally' && id >= FIRST_REPLICA_ID)
         this.#reads.serveAt(sent.request, response.index, now);
-      else if (sent.request.request.kind === 'item' && response.kind === 'refused' && response.reason === OLD_TOO_LARGE)
-        this.#pending.respond(sent.request.caller, committedWithoutResult(TOO_LARGE_FOR_OLD_LEADER));
       else this.#monotonic.respond(sent.request, response, now);
     }
   }

@@ -14,16 +14,15 @@ import type { Entry } from '../../../model/cluster/log.ts';
 import { encodeKvCommand } from '../../../wire/command/command.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, isPlainPut } from '../../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX } from '../../../wire/kv/limits.ts';
-import { isEtcd35Request, isEtcdApiRequest } from '../../../wire/kv/request.ts';
+import { isEtcdApiRequest } from '../../../wire/kv/request.ts';
 import { ResultLimits, SLICE_WORK, type WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Features } from '../replica/features.ts';
 import type { Replica } from '../replica/replica.ts';
 import { assessWrite } from './admission.ts';
 import { refusalByAlarm } from './alarm-checks.ts';
-import { HISTORY } from './history.ts';
+import { UNLIMITED_HISTORY } from './history.ts';
 import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { beyondQuota } from './quota.ts';
@@ -46,7 +45,6 @@ interface Batch {
 export type KvProposalsContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'wallMs'> &
   StoreSpaceContext & {
     readonly ownMember: {
-      readonly features: Pick<Features, 'enable'>;
       readonly replica: Pick<Replica, 'backlog' | 'raft' | 'state' | 'step'>;
     };
   };
@@ -144,10 +142,7 @@ export class KvProposals {
     if (now < this.nextDeadline()) return;
     this.space.tick(now, effects);
     this.#pace.onSent(now);
-    if (this.#hasStoreRequests || this.#context.ownMember.replica.state.kv.needsFullQuota) {
-      this.#openStore(now, effects);
-      this.#enableEtcd35(now, effects);
-    }
+    if (this.#hasStoreRequests || this.#context.ownMember.replica.state.kv.needsFullQuota) this.#beginHistory(now);
     const { admitted, shares } = this.#admit();
     const gathered = this.#withinQuota(admitted);
     for (let from = 0; from < gathered.length; ) {
@@ -283,34 +278,12 @@ export class KvProposals {
     this.#indexOf.clear();
   }
 
-  /**
-   * Enables requests from etcd clients, which may be written to the log only if all members can read them. The first
-   * such request also turns on history retention, as does a store that is about to need its full quota.
-   */
-  #openStore(now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#hasStoreRequests = false;
-    const { features, replica } = this.#context.ownMember;
-    const reason = features.enable('store', now, effects);
-    if (reason !== undefined) {
-      const unreadable = this.#queued.filter(({ request }) => isEtcdApiRequest(request));
-      this.#queued = this.#queued.filter(({ request }) => !isEtcdApiRequest(request));
-      for (const { caller } of unreadable)
-        this.#pending.respond(caller, { kind: 'refused', code: 'OLD_MEMBER', reason });
-    } else if (!replica.state.kv.keepsHistory) {
-      this.#pending.open += 1;
-      const item = encodeKvItem({ kind: 'keepHistory', limits: HISTORY });
-      this.#queued.unshift({ caller: { kind: 'nobody' }, request: { kind: 'item', item }, hops: 0, deadline: now });
-    }
-  }
-
-  /** Enables the `etcd-3.5` feature if a queued request needs it, or else rejects those requests. */
-  #enableEtcd35(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (!this.#queued.some(({ request }) => isEtcd35Request(request))) return;
-    const reason = this.#context.ownMember.features.enable('etcd-3.5', now, effects);
-    if (reason === undefined) return;
-    const unreadable = this.#queued.filter(({ request }) => isEtcd35Request(request));
-    this.#queued = this.#queued.filter(({ request }) => !isEtcd35Request(request));
-    for (const { caller } of unreadable) this.#pending.respond(caller, { kind: 'refused', code: 'OLD_MEMBER', reason });
+  /** The first request from an etcd client turns on history retention, as does a store that needs its full quota. */
+  #beginHistory(now: MonotonicMs): void {
+    if (this.#context.ownMember.replica.state.kv.keepsHistory) return;
+    this.#pending.open += 1;
+    const item = encodeKvItem({ kind: 'keepHistory', limits: UNLIMITED_HISTORY });
+    this.#queued.unshift({ caller: { kind: 'nobody' }, request: { kind: 'item', item }, hops: 0, deadline: now });
   }
 
   #propose({ requests, share }: Pick<Batch, 'requests' | 'share'>, now: MonotonicMs, effects: ClusterEffect[]): void {

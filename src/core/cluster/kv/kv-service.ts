@@ -23,8 +23,6 @@ import {
   toForwardedRequest,
   type ForwardedKvRequest,
   checkForwardedRequest,
-  isEtcd35Request,
-  isEtcdApiRequest,
 } from '../../../wire/kv/request.ts';
 import type { KvMessage } from '../../../wire/peer/peer-message.ts';
 import type { WantedResults } from '../../kv/kv.ts';
@@ -32,13 +30,12 @@ import type { RaftOutcome } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect, KvCall, StoreCall } from '../messages.ts';
 import type { Peers } from '../peers/peers.ts';
-import type { Features } from '../replica/features.ts';
 import type { Replica } from '../replica/replica.ts';
-import { HISTORY } from './history.ts';
+import { UNLIMITED_HISTORY } from './history.ts';
 import { KvForwarding, type KvForwardingContext } from './kv-forwarding.ts';
 import { KvProposals, type KvProposalsContext } from './kv-proposals.ts';
 import { KvReads, type KvReadsContext } from './kv-reads.ts';
-import { announcePreparing, FIRST_PULLING_ID, type LargeResponsesContext } from './large-responses.ts';
+import { announcePreparing, type LargeResponsesContext } from './large-responses.ts';
 import { LeaseClock, type LeaseClockContext } from './lease-clock.ts';
 import { MonotonicReads, type MonotonicReadsContext } from './monotonic-reads.ts';
 import {
@@ -49,7 +46,6 @@ import {
   PendingRequests,
   type PendingRequestsContext,
   refused,
-  type WriteKind,
 } from './pending-requests.ts';
 import { type ForwardedStoreRequest, toForwardedStoreRequest } from './store-requests.ts';
 
@@ -80,7 +76,6 @@ type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs
   KvForwardingContext &
   LargeResponsesContext & {
     readonly ownMember: {
-      readonly features: Pick<Features, 'refusalBy'>;
       readonly replica: Pick<
         Replica,
         'clusterId' | 'isInGroup' | 'isLeader' | 'knownLeader' | 'raft' | 'state' | 'yieldsTo'
@@ -232,7 +227,7 @@ export class KvService {
 
   /** Turns on history retention, which the first write from an etcd client also does. */
   beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const request: ForwardedKvRequest = { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits: HISTORY }) };
+    const request: ForwardedKvRequest = { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits: UNLIMITED_HISTORY }) };
     this.#accept({ kind: 'nobody' }, request, { hops: 0, until: now + this.#leaderTimeoutMs }, now, effects);
   }
 
@@ -265,9 +260,9 @@ export class KvService {
           kind: 'peer',
           from,
           id,
-          write: writeKindOf(request),
+          isWrite: request.kind === 'item',
           hidesPasswords: role === 'non-member',
-          reader: id >= FIRST_PULLING_ID ? PULLING_READER : undefined,
+          reader: PULLING_READER,
         },
         request,
         { hops: message.hops, until: now + FORWARDED_TIMEOUT_MS },
@@ -394,7 +389,7 @@ export class KvService {
 
   /** Passes a request to the component or node that can execute it. Returns false if none is currently known. */
   #dispatch(open: OpenRequest, now: MonotonicMs, effects: ClusterEffect[]): boolean {
-    const { self, replica, features, supersededBy } = this.#context.ownMember;
+    const { self, replica, supersededBy } = this.#context.ownMember;
     const { request } = open;
     const isInGroup = replica.isInGroup(self);
     if (supersededBy !== undefined && !isServedWhenStopped(open, isInGroup)) {
@@ -434,18 +429,6 @@ export class KvService {
     }
     const to = isInGroup ? replica.raft?.leader : this.#outsideTarget(open, now);
     if (to === undefined || to === self) return false;
-    const reason = isEtcdApiRequest(request)
-      ? features.refusalBy(to, isEtcd35Request(request) ? 'etcd-3.5' : 'store')
-      : undefined;
-    if (reason !== undefined) {
-      this.#pending.respond(open.caller, { kind: 'refused', code: 'OLD_MEMBER', reason });
-      return true;
-    }
-    const isPipelined = request.kind === 'item' && request.after !== undefined;
-    if (isPipelined && features.refusalBy(to, 'pipelining') !== undefined) {
-      this.#pending.respond(open.caller, refused('BUSY', 'a node with an older version cannot order pipelined writes'));
-      return true;
-    }
     const isGuarded = isStale && !mayRegress && !needsVoter;
     this.#forwarding.forward(isGuarded ? this.#monotonic.forForwarding(open) : open, to, now, effects);
     return true;
@@ -462,13 +445,10 @@ export class KvService {
     if (open.request.kind !== 'readAuth') return refuse(NO_PEER_PORT);
     const voters = clusterId === undefined ? [] : peers.votersOf(clusterId, []).possible;
     if (voters.length === 0) return refuse(`it knows no voter of the cluster "${config.clusterName}"`);
-    // Voters respond to a node without a Raft port since the version that introduced this feature.
-    const able = voters.filter((voter) => ownMember.features.refusalBy(voter, 'default-timing') === undefined);
     // Staying with one voter saves a TLS handshake for each read.
-    const current = open.isRetried === true ? undefined : able.find((voter) => voter === this.#authSource);
-    const to = current ?? able[randomBelow(random, Math.max(1, able.length))];
+    const current = open.isRetried === true ? undefined : voters.find((voter) => voter === this.#authSource);
+    const to = current ?? (voters[randomBelow(random, voters.length)] as MemberId);
     this.#authSource = to;
-    if (to === undefined) return refuse('the voters run a version before 0.8.0');
     this.#forwarding.forward(open, to, now, effects);
   }
 
@@ -549,11 +529,6 @@ function readRequest(request: KvRequest): ForwardedKvRequest | string {
 function isServedWhenStopped({ request, caller }: OpenRequest, isInGroup: boolean): boolean {
   if ('consistency' in request) return request.consistency === 'stale' || (caller.kind === 'nobody' && isInGroup);
   return request.kind === 'readAuth';
-}
-
-function writeKindOf(request: ForwardedKvRequest): WriteKind | undefined {
-  if (request.kind !== 'item') return undefined;
-  return isEtcdApiRequest(request) ? 'etcd' : 'kv';
 }
 
 /**

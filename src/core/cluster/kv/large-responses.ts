@@ -17,11 +17,9 @@ import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Replica } from '../replica/replica.ts';
 
-/**
- * Request IDs at or above this value indicate that the sender supports pulling responses. Version 0.2.0 uses lower IDs.
- */
+/** The lowest request ID. A node of 0.10.0 does not offer large responses for lower ones. */
 export const FIRST_PULLING_ID: number = 2 ** 52;
-/** Request IDs at or above this value also indicate that the sender can serve a large read from its own replica. */
+/** Request IDs at or above this value indicate that the sender can serve a large read from its own replica. */
 export const FIRST_REPLICA_ID: number = 2 ** 52 + 2 ** 51;
 /** The maximum number of bytes that a node keeps for other nodes to pull, unless a single response is larger. */
 const KEPT_BYTES_MAX: number = KV_BYTES_MAX;
@@ -81,7 +79,6 @@ export function announcePreparing(
   { from, id }: { readonly from: MemberId; readonly id: number },
   effects: ClusterEffect[],
 ): void {
-  if (id >= FIRST_PULLING_ID)
     router.send(from, { kind: 'kvResponsePart', id, index: 0, state: 'preparing', bytes: EMPTY_BYTES }, effects);
 }
 

@@ -10,15 +10,8 @@ import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import type { NumberedResponse } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect, KvOutcome, StoreOutcome } from '../messages.ts';
-import { FIRST_PULLING_ID, KeptResponses, type LargeResponsesContext } from './large-responses.ts';
+import { KeptResponses, type LargeResponsesContext } from './large-responses.ts';
 
-/**
- * The maximum size of a response to a version 0.2.0 node. That version cannot pull responses, so the response must fit
- * in one frame.
- */
-const OLD_RESPONSE_BYTES_MAX: number = 4 * 1024 * 1024;
-/** The error message that version 0.2.0 sends instead of a larger response, even for a committed write. */
-export const OLD_TOO_LARGE = 'the answer is too large to be sent between nodes: ask for a part of the range';
 /**
  * The maximum number of response bytes to push to one node in a turn, because a link drops whatever it cannot queue.
  * The node must pull any further responses, except for small ones.
@@ -37,10 +30,8 @@ export const NODE_REMOVED = 'this node was removed from the cluster and no longe
 
 const MISMATCH = { kind: 'unknown', reason: 'the response does not match the request' } as const;
 
-export type WriteKind = 'kv' | 'etcd';
-
 interface PeerResponse extends NumberedResponse {
-  readonly write: WriteKind | undefined;
+  readonly isWrite: boolean;
 }
 
 export type KvCaller = Caller & { readonly reader?: Reader | undefined };
@@ -55,8 +46,7 @@ type Caller =
       readonly from: MemberId;
       readonly id: number;
       readonly done?: StoreOnlyResult;
-      /** The API through which the request arrived if it is a write, and undefined otherwise. */
-      readonly write?: WriteKind | undefined;
+      readonly isWrite?: boolean;
       /** Whether password hashes are removed from the users in the response. */
       readonly hidesPasswords?: boolean;
     }
@@ -155,7 +145,7 @@ export class PendingRequests {
       const given = caller.hidesPasswords === true ? withoutPasswords(response) : response;
       const forwarded = {
         id: caller.id,
-        write: caller.write,
+        isWrite: caller.isWrite === true,
         response: caller.done === undefined ? given : withStoreResult(given, caller.done),
       };
       const responses = this.#peers.get(caller.from);
@@ -184,16 +174,12 @@ export class PendingRequests {
     let responses: NumberedResponse[] = [];
     let frameBytes = 0;
     let pushedBytes = this.kept.hasAnyFor(to) ? PUSHED_BYTES_MAX : 0;
-    for (const { id, response, write } of all) {
-      const canPull = id >= FIRST_PULLING_ID;
-      const bytesMax = canPull
-        ? Math.max(SMALL_RESPONSE_BYTES, PUSHED_BYTES_MAX - pushedBytes)
-        : OLD_RESPONSE_BYTES_MAX;
+    for (const { id, response, isWrite } of all) {
+      const bytesMax = Math.max(SMALL_RESPONSE_BYTES, PUSHED_BYTES_MAX - pushedBytes);
       const encodedSize = sizeToPush(response, bytesMax);
       const isPushed = encodedSize <= bytesMax;
-      if (!isPushed && canPull && this.#offer(to, { id, response }, effects)) continue;
-      if (canPull) responses.push({ id, response: isPushed ? response : whenOutOfSpace(write) });
-      else responses.push({ id, response: forOldNode(isPushed ? response : whenTooLargeForOldNode(write), write) });
+      if (!isPushed && this.#offer(to, { id, response }, effects)) continue;
+      responses.push({ id, response: isPushed ? response : whenOutOfSpace(isWrite) });
       const size = isPushed ? encodedSize : SMALLEST_RESPONSE_BYTES;
       pushedBytes += size;
       frameBytes += size;
@@ -220,14 +206,9 @@ export function listsOf(response: ForwardedResponse): PinnedLists | undefined {
   return response.kind === 'reply' && response.reply.kind === 'done' ? response.reply.lists : undefined;
 }
 
-function whenOutOfSpace(write: WriteKind | undefined): KvResponse {
+function whenOutOfSpace(isWrite: boolean): KvResponse {
   const why = 'too many large responses are being sent between nodes';
-  return write === undefined ? refused('BUSY', why) : committedWithoutResult(why);
-}
-
-function whenTooLargeForOldNode(write: WriteKind | undefined): KvResponse {
-  if (write === undefined) return refused('TOO_LARGE', OLD_TOO_LARGE);
-  return committedWithoutResult('its response is too large for a node of version 0.2.0 or older');
+  return isWrite ? committedWithoutResult(why) : refused('BUSY', why);
 }
 
 function withoutPasswords(response: ForwardedResponse): ForwardedResponse {
@@ -248,12 +229,6 @@ export function invalid(reason: string): KvResponse {
 /** Returns the response to a write that took effect, but whose result cannot reach the caller. */
 export function committedWithoutResult(why: string): KvResponse {
   return { kind: 'reply', reply: { kind: 'refused', code: 'REPLY_GONE', reason: `the request took effect; ${why}` } };
-}
-
-/** Adapts a response for version 0.2.0, which would report REPLY_GONE to an etcd client as a rejection. */
-function forOldNode(response: ForwardedResponse, write: WriteKind | undefined): ForwardedResponse {
-  if (write !== 'etcd' || response.kind !== 'reply' || response.reply.kind === 'done') return response;
-  return response.reply.code === 'REPLY_GONE' ? { kind: 'unknown', reason: response.reply.reason } : response;
 }
 
 function toKvResponse(response: ForwardedResponse): KvResponse {

@@ -4,7 +4,6 @@
  */
 import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { featureNumber } from '../../../model/cluster/features.ts';
 import { type KvResponse, sizeLimitReason } from '../../../model/kv/kv.ts';
 import { decodeKvItem, encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
@@ -14,11 +13,11 @@ import type { ClusterEffect } from '../messages.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { Features } from '../replica/features.ts';
 import type { Replica } from '../replica/replica.ts';
-import { CompactionSchedule, fallbackLimits, HISTORY, UNLIMITED_HISTORY } from './history.ts';
+import { CompactionSchedule, UNLIMITED_HISTORY } from './history.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { RESERVE_BYTES_MAX, reserveBytes } from './reserve.ts';
 
-/** The interval at which the versions and memory limits of the other nodes are checked. */
+/** The interval at which the memory limits of the other nodes are checked. */
 const REVIEW_MS = 1_000;
 /** A compaction that has not been applied after this long is considered lost. */
 const RETRY_MS = 1_000;
@@ -27,7 +26,7 @@ const QUOTA_BYTES_MAX: number = KV_LARGE_BYTES_MAX - RESERVE_BYTES_MAX;
 
 export interface StoreSpaceContext extends Pick<BaseContext, 'config'> {
   readonly ownMember: {
-    readonly features: Pick<Features, 'enable' | 'isSupported'>;
+    readonly features: Pick<Features, 'enable'>;
     readonly replica: Pick<Replica, 'configuration' | 'isLeader' | 'raft' | 'state' | 'yieldsTo'>;
   };
   readonly peers: Pick<Peers, 'peer'>;
@@ -132,16 +131,13 @@ export class StoreSpace {
     const { voters } = replica.configuration;
     const own = config.quotaBytes ?? KV_BYTES_MAX;
     this.#reviewAt = now + REVIEW_MS;
-    const isUpgraded = (mayPropose || own > KV_BYTES_MAX) && features.isSupported('large-store');
     const capacities = voters.map((member) => peers.peer(member)?.capacityBytes ?? own);
-    this.#quotaBytes = Math.min(own, isUpgraded ? QUOTA_BYTES_MAX : KV_BYTES_MAX, ...capacities);
+    this.#quotaBytes = Math.min(own, QUOTA_BYTES_MAX, ...capacities);
     if (!mayPropose || !kv.keepsHistory) return;
-    const canDowngrade = replica.state.highestFeature < featureNumber('large-store');
-    const upgraded = canDowngrade ? fallbackLimits(this.#quotaBytes) : UNLIMITED_HISTORY;
-    const limits = isUpgraded ? upgraded : HISTORY;
+    const limits = UNLIMITED_HISTORY;
     const { revisions, bytes } = kv.historyLimits;
     if (revisions !== limits.revisions || bytes !== limits.bytes) this.propose({ kind: 'keepHistory', limits }, now);
-    // The feature prevents a downgrade, so it is enabled only when the store is about to need it.
+    // The replicas' own size limit is raised shortly before the store needs it.
     const neededFrom = KV_BYTES_MAX * (this.#quotaBytes > KV_BYTES_MAX ? 1 / 2 : 7 / 8);
     if (this.#quotaBytes + reserveBytes(this.#quotaBytes) > KV_BYTES_MAX && kv.position.bytes > neededFrom)
       features.enable('large-store', now, effects);

@@ -1,6 +1,6 @@
 /**
  * Keeps a pipelined write out of the log until it is certain to be applied after the writes that it follows (raft.md
- * 6.4). Only the leader checks this, so the log stays readable for older versions.
+ * 6.4). Only the leader checks this.
  */
 import type { WriteId } from '../../../model/kv/kv.ts';
 import { sessionMarkOf } from '../../../wire/kv/batch.ts';

@@ -45,7 +45,7 @@ interface PeerRouterContext extends Pick<BaseContext, 'hasChanged' | 'hasOnlySto
   readonly ownMember: {
     readonly autopilot: Pick<Autopilot, 'onStopRequest'>;
     claim(now: MonotonicMs): ClusterClaim | undefined;
-    readonly features: Pick<Features, 'onTooOld'>;
+    readonly features: Pick<Features, 'acceptsFrame' | 'onTooOld'>;
     readonly kv: Pick<KvService, 'onPeerMessage'>;
     readonly loadReports: Pick<LoadReports, 'onMessage'>;
     readonly replica: Pick<
@@ -137,6 +137,7 @@ export class PeerRouter {
       return;
     }
     peers.onHeardFrom(frame.from, now);
+    if (!ownMember.features.acceptsFrame(frame, effects)) return;
     livenessWatch.onHeardFrom(frame.from, now);
     this.#deliver(frame, sender, now, effects);
   }
@@ -228,7 +229,7 @@ export class PeerRouter {
       respond({ kind: 'refused', reason: 'not the leader', leader: replica.knownLeader(self, now).leader }, effects);
     } else {
       const isRetire = request.subject === 'retire';
-      // Nodes older than 0.3.0 send only `retire`, and understand only `done`.
+      // A sender of `retire` waits only for `done`.
       const onDecision: RespondToStop = (decision, out) =>
         respond({ kind: decision === 'removed' || isRetire ? 'done' : 'voteKept' }, out);
       autopilot.onStopRequest(frame.from, { hasSuccessor: isRetire, respond: onDecision }, now);

@@ -74,7 +74,7 @@ export interface Peer {
   readonly isAlive: boolean;
   /** Whether the peer should not be the leader, because its disk is nearly full or it has a health problem. */
   readonly isUnfit: boolean;
-  /** The highest log feature that the peer supports, or 0 if it supports none. */
+  /** The highest log feature that the peer supports. */
   readonly reads: number;
   /** The leader priority that operators have given the peer. See {@link LEADER_PRIORITY_MAX}. */
   readonly priority: number;

@@ -3,19 +3,24 @@
  * (model/cluster/features.ts). The leader then enables the feature with a log entry. From then on, nodes that run older
  * versions are locked out. They do not receive entries, snapshots or leases, so they never stop on data that they
  * cannot read. They resume once they are upgraded.
+ *
+ * A node that lacks even the base features is always locked out, and its frames are dropped as if it were cut off.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import {
+  BASE_FEATURE,
   FEATURES,
   type Feature,
   type FeatureName,
   type FeatureState,
   featureNumber,
   LAST_FEATURE,
+  OLDEST_PEER_VERSION,
 } from '../../../model/cluster/features.ts';
 import { type MemberId, type NodeId, nodeIdOf, type RequestId, type Term } from '../../../model/ids.ts';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
+import type { PeerFrame } from '../../../wire/peer/peer-message.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
@@ -68,14 +73,14 @@ export class Features {
   /**
    * Enables the feature. The leader calls this before it proposes entries that need it. Returns undefined if the log
    * may now contain such entries, because the feature is enabled or the enabling entry has just been appended.
-   * Otherwise returns the reason, which names the nodes that block the feature.
+   * Otherwise returns the reason, which names the nodes that block the feature. A base feature is never refused.
    */
   enable(name: FeatureName, now: MonotonicMs, effects: ClusterEffect[]): string | undefined {
     const feature = FEATURES.find((one) => one.name === name) as Feature;
     const { number } = feature;
     const { replica } = this.#context.ownMember;
     if (replica.state.features.has(number) || this.#pending().includes(number)) return undefined;
-    const laggards = this.#laggards(number);
+    const laggards = number > BASE_FEATURE ? this.#laggards(number) : [];
     if (laggards.length > 0) return refusalText(feature, laggards, this.#context);
     const requestId = this.#context.nextRequestId();
     this.#proposing = requestId;
@@ -95,14 +100,6 @@ export class Features {
     return this.needed >= number || this.#laggards(number).length === 0;
   }
 
-  /** Returns an error message if the member does not support the feature, or undefined if it does. */
-  refusalBy(member: MemberId, name: FeatureName): string | undefined {
-    const feature = FEATURES.find((one) => one.name === name) as Feature;
-    const node = nodeIdOf(member);
-    const reads = this.#context.peers.peer(node)?.reads ?? 0;
-    return reads >= feature.number ? undefined : refusalText(feature, [{ node, condition: 'alive' }], this.#context);
-  }
-
   /** The highest feature that this node supports. */
   get reads(): number {
     return this.#context.config.reads ?? LAST_FEATURE;
@@ -115,17 +112,15 @@ export class Features {
     return true;
   }
 
-  /**
-   * The feature level that a node must support to participate in the cluster, or 0 if every version can participate.
-   */
+  /** The feature level that a node must support to participate in the cluster. */
   get needed(): number {
-    return Math.max(...this.#pending(), this.#context.ownMember.replica.state.highestFeature);
+    return Math.max(BASE_FEATURE, ...this.#pending(), this.#context.ownMember.replica.state.highestFeature);
   }
 
   /** Returns true if the log may contain entries that the member cannot read. */
   isLockedOut(member: MemberId): boolean {
     const { needed } = this;
-    return needed > 0 && (this.#context.peers.peer(nodeIdOf(member))?.reads ?? needed) < needed;
+    return (this.#context.peers.peer(nodeIdOf(member))?.reads ?? needed) < needed;
   }
 
   /** Returns a message that tells operators why the member is locked out, or undefined if it is not. */
@@ -133,6 +128,11 @@ export class Features {
     if (!this.isLockedOut(member)) return undefined;
     const since = this.#firstVersionWith(this.needed);
     const node = this.#context.locations.describe(nodeIdOf(member));
+    if (this.#lacksBase(member))
+      return (
+        `node ${node} runs a version of funknode older than ${OLDEST_PEER_VERSION}, which cannot run in a cluster with ` +
+        `this node: install version ${since} or newer on that node, and on all others that are as old`
+      );
     return (
       `node ${node} runs a version of funknode that cannot read this cluster's log, ` +
       `so it cannot participate: install version ${since} or newer on that node`
@@ -153,14 +153,6 @@ export class Features {
   }
 
   /**
-   * Returns the feature level to advertise when requesting the log from `voter`. Version 0.1.0 can parse the request
-   * only if the feature level is omitted.
-   */
-  readsFor(voter: MemberId): number {
-    return (this.#context.peers.peer(nodeIdOf(voter))?.reads ?? 0) === 0 ? 0 : this.reads;
-  }
-
-  /**
    * Returns true if the member may receive the log from this node. `reads` is the highest feature that the member
    * claims to support.
    */
@@ -168,9 +160,25 @@ export class Features {
     if (reads >= this.needed) return true;
     // Gossip may not know yet that the node has been upgraded or downgraded.
     if (this.isLockedOut(member)) this.#report(member, effects);
-    const response = { kind: 'tooOld', since: this.#firstVersionWith(this.needed) } as const;
-    if (reads > 0) this.#context.router.send(member, { kind: 'response', id: 0, response }, effects);
+    this.#sendRefusal(member, effects);
     return false;
+  }
+
+  /** Returns false, and tells the sender which version it needs, if it lacks a base feature. */
+  acceptsFrame({ from, message }: PeerFrame, effects: ClusterEffect[]): boolean {
+    if (!this.#lacksBase(from)) return true;
+    this.#report(from, effects);
+    if (message.kind !== 'response') this.#sendRefusal(from, effects);
+    return false;
+  }
+
+  #lacksBase(member: MemberId): boolean {
+    return (this.#context.peers.peer(member)?.reads ?? BASE_FEATURE) < BASE_FEATURE;
+  }
+
+  #sendRefusal(member: MemberId, effects: ClusterEffect[]): void {
+    const response = { kind: 'tooOld', since: this.#firstVersionWith(this.needed) } as const;
+    this.#context.router.send(member, { kind: 'response', id: 0, response }, effects);
   }
 
   /** Records that a voter has refused to send the log to this node. */
@@ -189,7 +197,6 @@ export class Features {
   /** Runs after a change, or every 250 ms. On the leader, reports the nodes that are locked out. */
   evaluate(effects: ClusterEffect[]): void {
     const { needed } = this;
-    if (needed === 0) return;
     const { isLeader } = this.#context.ownMember.replica;
     const all = this.#context.peers.all();
     const seen = this.#seen;
@@ -217,24 +224,20 @@ export class Features {
     if (lowest !== recorded) records.write('all-read', lowest, now, effects);
   }
 
-  /** Returns the state of each feature, or an empty list if this node does not have the cluster's state yet. */
+  /** Returns the state of each feature that a node can lack, or an empty list without the cluster's state. */
   states(): FeatureState[] {
     const { state } = this.#context.ownMember.replica;
     if (state.creation === undefined) return [];
-    // No upgrade enables `murmur3` in an existing cluster, so no node is holding it back.
-    const possible = FEATURES.filter(({ name }) => name !== 'murmur3' || state.shardHash === name);
-    const states = possible.map(({ name, number, since }) => ({
+    return FEATURES.slice(BASE_FEATURE).map(({ name, number, since }) => ({
       name,
       since,
       isOn: state.features.has(number),
       lagging: this.#laggards(number).map(({ node }) => node),
     }));
-    // These two work without being enabled, so they are listed only while older nodes hold them back.
-    return states.filter(({ name, lagging }) => !['pipelining', 'default-timing'].includes(name) || lagging.length > 0);
   }
 
   #firstVersionWith(number: number): string {
-    return this.#known[number - 1]?.since ?? '';
+    return number <= BASE_FEATURE ? OLDEST_PEER_VERSION : (this.#known[number - 1]?.since ?? '');
   }
 
   #pending(): readonly number[] {

@@ -9,13 +9,13 @@ import { type Command, encodeCommand } from '../../../wire/command/command.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import { buildStore, listContents, Retention, summarizeStore } from '../../kv/kv.ts';
 import { MapState } from '../../sharding/sharding.ts';
-import { fallbackLimits, HISTORY, HISTORY_BYTES, UNLIMITED_HISTORY } from '../kv/history.ts';
+import { HISTORY_BYTES, HISTORY_REVISIONS, UNLIMITED_HISTORY } from '../kv/history.ts';
 import { recordMembers } from './number-records.ts';
 import { type NewCluster, readImage, ReplicatedState } from './replicated-state.ts';
 
 const TERM = 1 as Term;
 /** The quota is not known yet, so the history is limited to what even a full store keeps. */
-const LIMITS = { bytes: KV_LARGE_BYTES_MAX, historyBytes: HISTORY_BYTES, historyRevisions: HISTORY.revisions };
+const LIMITS = { bytes: KV_LARGE_BYTES_MAX, historyBytes: HISTORY_BYTES, historyRevisions: HISTORY_REVISIONS };
 const EMPTY_STORE: StoreContents = {
   revision: 1,
   compacted: 1,
@@ -36,7 +36,7 @@ export function importStore(
   creation: NewCluster,
 ): { readonly copy: StateCopy; readonly store: StoreSummary } {
   const built = buildStore(contents, LIMITS);
-  const features: FeatureName[] = built.keys.bytes > KV_BYTES_MAX ? ['store', 'large-store'] : ['store'];
+  const features: FeatureName[] = built.keys.bytes > KV_BYTES_MAX ? ['large-store'] : [];
   const commands: Command[] = [
     { kind: 'create', ...creation },
     ...features.map((name) => ({ kind: 'feature', number: featureNumber(name) }) as const),
@@ -45,7 +45,7 @@ export function importStore(
   const state = new ReplicatedState();
   for (const [at, command] of commands.entries())
     state.apply({ index: (at + 1) as LogIndex, term: TERM, kind: 'command', data: encodeCommand(command) });
-  const retention = new Retention(features.includes('large-store') ? UNLIMITED_HISTORY : fallbackLimits(KV_BYTES_MAX));
+  const retention = new Retention(UNLIMITED_HISTORY);
   state.kv.replaceBy({ ...built, retention, timeMs: creation.createdMs, sessions: [], trace: 0 });
   const image = state.image(new MapState().image());
   const meta = state.metaFor(clusterId);

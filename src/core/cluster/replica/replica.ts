@@ -71,7 +71,7 @@ type ReplicaContext = Pick<
       ): void;
     };
     readonly ownMember: {
-      readonly features: Pick<Features, 'isWithheld' | 'mayFollow' | 'readsFor'>;
+      readonly features: Pick<Features, 'isWithheld' | 'mayFollow' | 'reads'>;
       readonly kv: {
         wantedResults(entry: Entry): WantedResults;
       };
@@ -409,7 +409,7 @@ export class Replica {
     const poll = {
       kind: 'follow',
       appliedIndex: this.state.appliedIndex,
-      reads: ownMember.features.readsFor(voter),
+      reads: ownMember.features.reads,
     } as const;
     router.send(voter, poll, effects, hasResponded && voter === followed ? 'routine' : undefined);
   }

@@ -134,7 +134,7 @@ class Transfer {
   #chunks: Chunk[] = [];
   /** How many of these chunks are in flight. The others must be resent. */
   #inFlight = 0;
-  /** It is halved after a loss, because receivers before 0.4.0 drop the chunks that their disk is not ready for. */
+  /** It is halved after a loss, so that less has to be resent after the next one. */
   #inFlightMax: number = CHUNKS_IN_FLIGHT_MAX;
   #acknowledged = 0;
   /** The highest acknowledged offset. Sending earlier chunks again does not count as progress. */

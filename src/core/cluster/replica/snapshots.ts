@@ -382,7 +382,7 @@ export class Snapshots {
    */
   onChunk(from: MemberId, chunk: SnapshotChunk, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#isReading) return;
-    // A former leader's chunks must not interrupt the transfer from the current one. Version 0.2.0 keeps sending them.
+    // A former leader's chunks must not interrupt the transfer from the current one.
     if (chunk.forRaft && chunk.term < (this.#replica.raft?.term ?? NO_TERM)) return;
     this.#replica.catchUp.onChunk(from, chunk, now);
     if (this.#isLarge(chunk.size) && isPlausible(chunk)) return this.#onLargeChunk(from, chunk, now, effects);

@@ -14,10 +14,7 @@ export const FLOOR_TIME_MIN_MS = 1_735_689_600_000;
 /** 2200-01-01T00:00:00Z. The revision floor is then 5.5e15, which leaves more than a century before it reaches 2^53. */
 export const FLOOR_TIME_MAX_MS = 7_258_118_400_000;
 const REVISIONS_PER_MS = 1_000;
-/**
- * This rate is lower than the revision rate because an entry holds many writes, and because releases before 0.3.0
- * require an index below 2^43. The floor stays below that until December 2031.
- */
+/** This rate is lower than the revision rate because an entry holds many writes. */
 const ENTRIES_PER_MS = 40;
 const MS_PER_TERM = 100;
 

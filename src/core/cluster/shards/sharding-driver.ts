@@ -6,7 +6,6 @@
 import { unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { featureNumber } from '../../../model/cluster/features.ts';
 import { FAST_PACE } from '../../../model/cluster/follow-pace.ts';
 import type { Boot, LogIndex, MemberId, NodeId, ShardId, Term } from '../../../model/ids.ts';
 import { isAttachedBoot, NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
@@ -71,7 +70,7 @@ type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router
     readonly livenessWatch: Pick<LivenessWatch, 'onRenewal'>;
     readonly locations: { describe(node: NodeId): string };
     readonly ownMember: {
-      readonly features: Pick<Features, 'enable' | 'needed'>;
+      readonly features: Pick<Features, 'needed'>;
       readonly hash: Pick<ClusterHash, 'addTo'>;
       readonly kv: Pick<KvService, 'isLogSettled'>;
       readonly replica: Pick<
@@ -115,8 +114,6 @@ export class ShardingDriver {
   #renewIntervalMs: number | undefined;
   /** The last lease message that this node sent through a voter. */
   #relayed: { readonly voter: MemberId | undefined; readonly at: MonotonicMs } | undefined;
-  /** Why this leader cannot grant its application a lease, if older nodes prevent it (O-36). */
-  #applicationProblem: string | undefined;
   /** Whether this node was asked to drain and no longer appears in any shard map. */
   isDrained = false;
 
@@ -182,14 +179,8 @@ export class ShardingDriver {
     this.stateTransfer.onNewBoot(this.boot);
   }
 
-  applicationLease(now: MonotonicMs): { readonly leaseMs: number; readonly problem: string | undefined } {
-    const mayGrant = isAttachedBoot(this.boot) && !this.#needsApplicationsFeature();
-    return { leaseMs: mayGrant ? this.sharding.applicationLeaseMs(now) : 0, problem: this.#applicationProblem };
-  }
-
-  #needsApplicationsFeature(): boolean {
-    if (this.#election === undefined || !isAttachedBoot(this.boot)) return false;
-    return !this.#context.ownMember.replica.state.features.has(featureNumber('applications'));
+  applicationLeaseMs(now: MonotonicMs): number {
+    return isAttachedBoot(this.boot) ? this.sharding.applicationLeaseMs(now) : 0;
   }
 
   #reportReleased(version: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -310,13 +301,7 @@ export class ShardingDriver {
   }
 
   #refreshAdmission(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { ownMember, peers } = this.#context;
-    const needsFeature = this.#last.isReady && this.#needsApplicationsFeature();
-    const refusal = needsFeature ? ownMember.features.enable('applications', now, effects) : undefined;
-    const problem = refusal && `the application on the leader cannot own shards, because ${refusal}`;
-    if (problem !== undefined && this.#applicationProblem === undefined) warn(problem, effects);
-    this.#applicationProblem = problem;
-    const active = awaitsAdmission(peers.tags) || problem !== undefined;
+    const active = awaitsAdmission(this.#context.peers.tags);
     if (active !== this.sharding.isWithheld) this.step({ kind: 'withheld', active }, now, effects);
   }
 
@@ -598,9 +583,7 @@ export class ShardingDriver {
   }
 
   #encode(command: WrittenShardCommand): Uint8Array {
-    const mayRenew = this.#context.ownMember.replica.state.features.has(featureNumber('resize'));
-    const readable = command.kind === 'shardCommit' && !mayRenew ? { ...command, renewsEpochs: false } : command;
-    return encodeCommand({ kind: 'shard', bytes: encodeShardCommand(readable, this.sharding.activeMap()) });
+    return encodeCommand({ kind: 'shard', bytes: encodeShardCommand(command, this.sharding.activeMap()) });
   }
 }
 

@@ -39,8 +39,6 @@ export interface Observation {
   readonly timing: Timing;
   /** The cause of the last change, or undefined if there has been none. */
   readonly cause: TimingCause | undefined;
-  /** Returns true if a node runs a version that would make the timing faster than the default again. */
-  readonly hasOlderNodes: () => boolean;
   /** The length of the current series of incidents. */
   readonly incidents: number;
   /** The node that has suffered all of these incidents, if no other node has suffered any. */
@@ -58,7 +56,7 @@ export interface Observation {
 export interface Decision {
   readonly step: Durations;
   readonly cause: TimingCause;
-  /** The kind of instability. The log entry cannot carry it, because older nodes reject an unknown cause. */
+  /** The kind of instability. It is only logged. */
   readonly reason?: string;
   /** Set if only long round trips, which may be the leader's own, call for the step. */
   readonly suspectsLeader?: true;
@@ -101,7 +99,7 @@ export class Adaptation {
     this.#distantSince =
       ROUND_TRIPS_PER_ELECTION * roundTripMs > timing.electionMs ? (this.#distantSince ?? now) : undefined;
     const isTooFast = timing.leaseMs < DEFAULT_TIMING.leaseMs || timing.electionMs < DEFAULT_TIMING.electionMs;
-    if (isTooFast && (!observed.hasOlderNodes() || hasManyIncidents(observed)))
+    if (isTooFast)
       return { step: { ...DEFAULT_TIMING, leaseMs: Math.max(timing.leaseMs, DEFAULT_TIMING.leaseMs) }, cause: 'size' };
     const slower = slowerStep(timing);
     const isUnstable = hasManyIncidents(observed) && observed.onlyAffectedNode === undefined;

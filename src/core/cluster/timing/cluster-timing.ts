@@ -35,7 +35,7 @@ interface ClusterTimingContext extends Pick<BaseContext, 'config'> {
 export class ClusterTiming {
   readonly #context: ClusterTimingContext;
   readonly #own: Timing;
-  /** What this node's options meant before 0.8.0. The other nodes assume it if the log records no timing. */
+  /** The timing of a log that records none. Such a log is older than 0.8.0, which changed the default. */
   readonly #formerOwn: Timing;
   /** The timing that the cluster was created with. Until that is known, it is the timing in this node's options. */
   #initial: Timing;

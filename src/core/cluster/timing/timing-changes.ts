@@ -51,7 +51,7 @@ const NO_ELECTIONS =
 interface TimingChangesContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'wallMs'> {
   readonly clusterJoin: Pick<ClusterJoin, 'createdMs'>;
   readonly ownMember: {
-    readonly features: Pick<Features, 'enable' | 'isSupported'>;
+    readonly features: Pick<Features, 'enable'>;
     readonly proposals: Pick<Proposals, 'submit'>;
     readonly records: Pick<NumberRecords, 'isWriting' | 'write'>;
     readonly replica: Pick<
@@ -74,7 +74,6 @@ export class TimingChanges {
   #evaluateAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #handOverAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #distantHandOverAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  #hasReportedLaggards = false;
 
   constructor(context: TimingChangesContext) {
     this.#context = context;
@@ -106,9 +105,9 @@ export class TimingChanges {
     const isAdaptive = change.isAdaptive ?? false;
     if (isSameTiming(next, current) && isAdaptive === timing.isAdaptive && replica.state.creation?.timing !== undefined)
       return done({ kind: 'done', count: 1 }, now, effects);
-    const problem =
-      (setsDurations ? timingProblem(next, replica.hasVoters) : undefined) ?? features.enable('timing', now, effects);
+    const problem = setsDurations ? timingProblem(next, replica.hasVoters) : undefined;
     if (problem !== undefined) return refuse(problem);
+    features.enable('timing', now, effects);
     this.#propose(this.#recordFor(next, { isAdaptive, cause: 'operator' }, now), done, now, effects);
   }
 
@@ -135,10 +134,7 @@ export class TimingChanges {
     else queued.done(refusal('NOT_LEADER', 'this node is not the leader'), now, effects);
   }
 
-  /**
-   * Records that the cluster that this process has created is adaptive. Every released version can read this record, so
-   * older nodes can join the cluster until its timing changes for the first time.
-   */
+  /** Records that the cluster that this process has created is adaptive. */
   #markNewCluster(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, clusterJoin, ownMember } = this.#context;
     const { replica, records, timing } = ownMember;
@@ -165,7 +161,6 @@ export class TimingChanges {
       ...evidence,
       // The incidents of a leader that no other voter can replace are the whole cluster's problem.
       onlyAffectedNode: isOwnProblem && !this.#isReplaceable() ? undefined : evidence.onlyAffectedNode,
-      hasOlderNodes: () => !features.isSupported('default-timing'),
       cause: record?.cause,
       roundTripMs,
       roundMs: replica.hasVoters ? roundMs : 0,
@@ -178,12 +173,7 @@ export class TimingChanges {
     if (decision === undefined) return;
     const isAlone = evidence.incidents === 0 || isOwnProblem;
     if (decision.suspectsLeader === true && isAlone && this.#triesCloserLeader(now, effects)) return;
-    const problem = features.enable('timing', now, effects);
-    if (problem !== undefined) {
-      if (!this.#hasReportedLaggards) warn(`the cluster cannot adapt its timing: ${problem}`, effects);
-      this.#hasReportedLaggards = true;
-      return;
-    }
+    features.enable('timing', now, effects);
     const { step, cause, reason } = decision;
     if (reason !== undefined) warn(`this leader slows the cluster's timing down because ${reason}`, effects);
     const next = replica.hasVoters ? step : { ...current, leaseMs: step.leaseMs };

@@ -61,7 +61,7 @@ export interface AutopilotInput extends Zones {
   readonly isAutoJoin: boolean;
   /** Whether an operator has paused voluntary moves. */
   readonly isPaused: boolean;
-  /** Whether the restart permit is held, or a member of the group has yet to be upgraded. */
+  /** Whether the restart permit is held. */
   readonly isRestarting: boolean;
   /**
    * The live nodes, including this one, that may vote, are not excluded, and belong to this cluster or to none. They

@@ -4,7 +4,6 @@
  * change at a time (raft.md 9.2 rule 2).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { featureNumber, LAST_FEATURE } from '../../../model/cluster/features.ts';
 import type { MemberId, NodeId, RequestId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/cluster/log.ts';
@@ -490,9 +489,6 @@ export class Autopilot {
       .filter((peer) => initialNodes.length === 0 || initialNodes.includes(peer.node))
       .map((peer) => ({ member: peer.member, aliveSince: this.#aliveSince.get(peer.member) ?? now }))
       .sort((a, b) => a.aliveSince - b.aliveSince || (a.member < b.member ? -1 : 1));
-    // Before version 0.6.0, which introduced this feature, a running node lost its lease when it left the group.
-    const isOlder = (member: MemberId): boolean =>
-      (peers.peer(member)?.reads ?? LAST_FEATURE) < featureNumber('long-selectors');
     const hasZones = peers.withVoterRole().some(({ isAlive, zone }) => isAlive && zone);
     const zoneOf = (peer: Peer | undefined): string | undefined => (hasZones ? peer?.zone : peer?.raft.host);
     const hasLeftGossip = (member: MemberId): boolean => peers.hasLeft(member) || serf.hasLeftUnseen(nodeIdOf(member));
@@ -505,7 +501,7 @@ export class Autopilot {
       declaredSize: ownMember.size.declaredSize,
       isAutoJoin: config.isAutoJoin,
       isPaused: ownMember.pauses.active(now).length > 0,
-      isRestarting: replica.state.permit !== undefined || membersOf(replica.configuration).some(isOlder),
+      isRestarting: replica.state.permit !== undefined,
       candidates,
       zoneOf: (member) => zoneOf(peers.peer(nodeIdOf(member))) ?? '',
       priorityOf: (member) => peers.peer(member)?.priority ?? 0,

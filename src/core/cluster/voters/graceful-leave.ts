@@ -333,7 +333,6 @@ export class GracefulLeave {
       if (replica.isLeader) autopilot.handOverToStop(now, effects, this.#notifiedLeader);
       else if (leader !== undefined) {
         this.#notifiedLeader = leader;
-        // Leaders older than 0.3.0 remove every member that sends `retire`, and ignore `stopping`.
         const mayBeRemoved = this.#wasOnlyVoter || !replica.configuration.voters.includes(self);
         const subject = mayBeRemoved && !this.#isRemovalUnconfirmed() ? 'retire' : 'stopping';
         router.send(leader, { kind: 'request', id: requestId, subject }, effects);

@@ -71,11 +71,12 @@ export class Pauses {
     effects: ClusterEffect[],
   ): void {
     const { replica, features, proposals } = this.#context.ownMember;
-    const problem = this.#validate(request, now) ?? features.enable('pause', now, effects);
+    const problem = this.#validate(request, now);
     if (problem !== undefined) {
       done(refusal('REFUSED', problem), now, effects);
       return;
     }
+    features.enable('pause', now, effects);
     const timeMs = Math.floor(this.#context.wallMs(now));
     const { holder } = request;
     const command: Command =

@@ -77,7 +77,7 @@ function statusRows(status: Status, labels: NodeLabels): readonly (readonly [tit
       ? []
       : [['Problem', problem === 'disk' ? 'disk writes are stalling' : 'the machine is overloaded'] as const]),
     ...(certificateMs === 0 ? [] : [['Certificate expiry', formatExpiry(certificateMs)] as const]),
-    ['Version', status.version || 'older than 0.2.0'],
+    ['Version', status.version],
   ];
 }
 

@@ -1,6 +1,6 @@
 /** The default view, which shows whether the cluster is healthy and, if not, what to do. */
 import type { JSX } from 'preact';
-import { TAG_FEATURES, TAG_ROLE } from '../../../model/gossip/tags.ts';
+import { TAG_ROLE } from '../../../model/gossip/tags.ts';
 import type { Finding } from '../../../model/health/finding.ts';
 import { type ClusterFacts, diagnoseCluster, spareVoters } from '../../../model/health/verdict.ts';
 import { toClusterFacts, type ClusterState } from '../view/cluster-state.ts';
@@ -170,7 +170,6 @@ const VITALS_MS = 60_000;
 function PolledFacts({ clusterState: { node, members, wall } }: { readonly clusterState: ClusterState }): JSX.Element {
   const labels = useNodeLabels();
   const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);
-  const older = nodes.filter(({ status, tags }) => status === 'alive' && !(TAG_FEATURES in tags)).length;
   const names = [...new Set([node.id, ...node.voters, ...nodes.slice(0, VITALS_NAMES_MAX).map(({ name }) => name)])];
   const known = new Map([...useVitals(names, VITALS_MS)].filter(([name]) => names.includes(name)));
   const reportedVersions = [...known.values()].flatMap((vitals) => vitals?.version ?? []);
@@ -185,7 +184,7 @@ function PolledFacts({ clusterState: { node, members, wall } }: { readonly clust
     <>
       <Fact
         name={versions.length === 1 ? 'Version' : 'Versions'}
-        note={older === 0 ? coverage : `${countText(older)} still on 0.1.0`}
+        note={coverage}
       >
         {versions.join(', ')}
       </Fact>

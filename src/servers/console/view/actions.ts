@@ -29,7 +29,7 @@ const PERMIT_MS = 300_000;
 /** Returns the available actions for a member. `permit` is the holder of the member's restart permit, if any. */
 export function actionsFor(row: MemberRow, permit: string | undefined): readonly Action[] {
   const { name, role, shards, status } = row;
-  // Older nodes do not advertise that they are drained, so treat any node without shards as possibly drained.
+  // A node without shards has nothing to drain, and its tag may not have arrived yet.
   const mayBeDrained = TAG_DRAINED in row.tags || shards === 0;
   const isAlive = status === 'alive';
   const canOwnShards = role !== 'non-member' && role !== 'serf agent';

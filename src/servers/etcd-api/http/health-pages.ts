@@ -42,7 +42,7 @@ async function healthProblem({ handle, store }: HealthContext, query: URLSearchP
   return problem === undefined ? undefined : `RANGE ERROR:${problem}`;
 }
 
-/** A healthy response has no `reason` field, because probes compare it with the text that earlier releases send. */
+/** A healthy response has no `reason` field, because probes compare the whole text. */
 function healthPage(reason: string | undefined): Page {
   if (reason === undefined) return { status: 200, contentType: TEXT, body: JSON.stringify({ health: 'true' }) };
   return { status: 503, contentType: TEXT, body: `${JSON.stringify({ health: 'false', reason })}\n` };

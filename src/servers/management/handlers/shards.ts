@@ -5,8 +5,6 @@ import { InvalidRequestError, NotOperationalError } from '../../../api/managemen
 import type { NodeHandle } from '../../../api/node-handle.ts';
 import type { ConfigureShardsRequest__Output } from '../../../gen/funk/v1/ConfigureShardsRequest.ts';
 import type { ConfigureShardsResponse } from '../../../gen/funk/v1/ConfigureShardsResponse.ts';
-import type { FeatureName } from '../../../model/cluster/features.ts';
-import { hasLongSelector } from '../../../model/shards/node-selector.ts';
 import type { GetLoadRequest__Output } from '../../../gen/funk/v1/GetLoadRequest.ts';
 import type { GetLoadResponse } from '../../../gen/funk/v1/GetLoadResponse.ts';
 import type { GetShardDistributionRequest__Output } from '../../../gen/funk/v1/GetShardDistributionRequest.ts';
@@ -193,18 +191,6 @@ export function configureShards(
 ): Promise<ConfigureShardsResponse> {
   const { handle, protos } = context;
   const change = parseSettingsChange(call.request.change);
-  const { leader = '', features = [], members } = handle.view();
-  const leaderLacks = (feature: FeatureName): boolean =>
-    features.some(({ name, lagging }) => name === feature && lagging.some((node) => node === leader));
-  if (hasLongSelector(change.avoid) && leaderLacks('long-selectors'))
-    throw new RefusedError(
-      `a selector of more than 44 bytes requires version 0.6.0 or newer on every node: upgrade ${describeMember(leader, members)}`,
-    );
-  // An older leader would ignore the field, apply the rest of the change, and report success.
-  if (change.balance === 'load' && leaderLacks('load'))
-    throw new RefusedError(
-      `placement by load requires version 0.5.0 or newer on every node: upgrade ${describeMember(leader, members)}`,
-    );
   return atLeader(context, call, protos.node.ConfigureShards, async (): Promise<ConfigureShardsResponse> => {
     const settings = await handle.ask('configureShards', { change }, call);
     const view = handle.view();

@@ -116,9 +116,9 @@ export class NonMemberForwarding implements Disposable {
     const field = OWN_ID_FIELDS[method];
     const given = call.request as Fields;
     const request = field !== undefined && given[field] === '' ? { ...given, [field]: id } : given;
-    const { bytes, from } = await forwardUnary(this.#upstream, definition, { ...call, request });
-    // The last occurrence of a field wins. Before version 0.7.0, a node does not mark its own map as stale.
-    const own = { ...(NAMES_CALLED_NODE.has(method) && { nodeId: id }), ...(!from.hasLeader && { mayBeStale: true }) };
+    const { bytes } = await forwardUnary(this.#upstream, definition, { ...call, request });
+    // The last occurrence of a field wins.
+    const own = NAMES_CALLED_NODE.has(method) ? { nodeId: id } : {};
     const response = Buffer.concat([bytes, definition.responseSerialize(own)]);
     // clusterfunk's responses contain the error code that is counted.
     return method.startsWith('managepb.') ? definition.responseDeserialize(response) : response;
