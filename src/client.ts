@@ -20,7 +20,6 @@ export type {
   ManagementCallOptions,
   RoleChange,
   CreateTokenOptions,
-  TokenQuestion,
   UserChange,
   WatchOptions,
 } from './client/client-options.ts';
@@ -29,7 +28,6 @@ export type {
   EntityAddress,
   EntityFilter,
   EventFilter,
-  EventQuestion,
   OperationsClient,
   SavedEntity,
 } from './client/operations-client.ts';
@@ -71,12 +69,10 @@ export type {
   KeysAnswer,
   MemberList,
   MemberFilter,
-  MemberQuestion,
   NodeNotice,
   NodeStatus,
   QueryMessage,
   ClusterQuery,
-  QueryQuestion,
   RoundTripEstimate,
   ShardAnswer,
   WatchChange,
@@ -85,14 +81,12 @@ export type {
   LoadAnswer,
   ShardPlan,
   PlanShardsOptions,
-  ShardQuestion,
   ShardSettingsAnswer,
   ShardSettingsChange,
-  ShardStretch,
 } from './client/client-shards.ts';
 export { secretCredentials } from './client/secret-credentials.ts';
 export { withDelta } from './api/management/map-delta.ts';
-export type { ClusterState, ClusterPicture, ClusterSource, SeenMember } from './model/node/cluster-source.ts';
+export type { ClusterState, ClusterSource, SeenMember } from './model/node/cluster-source.ts';
 export type { Endpoint } from './model/endpoint.ts';
 export type { ListedEndpoint } from './model/node/cluster-source.ts';
 export type { EndpointHealth } from './model/gossip/endpoint-health.ts';

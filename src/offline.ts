@@ -9,10 +9,9 @@ export type { Credential } from './io/tls/credential-file.ts';
 export type { Backup } from './model/cluster/backup.ts';
 export { BackupExistsError, BadBackupError, storeBackup, verifyBackup } from './io/storage/backup-store.ts';
 export { StorageError } from './io/storage/disk-errors.ts';
-export { describeEntry, meaningOf } from './io/storage/describe-entry.ts';
+export { describeEntry } from './io/storage/describe-entry.ts';
 export {
   type RecoveredCluster,
-  type BegunCluster,
   NotAPeerError,
   NothingToRecoverError,
 } from './io/offline/new-cluster.ts';
@@ -34,12 +33,10 @@ export {
   inspectDirectory,
   type Outcome,
   requireNodeData,
-  refuseWithoutNode,
   restoreBackup,
   type RestoreOptions,
   setAside,
   type JointRecoveryOptions,
-  type SharedBeginning,
 } from './io/offline/offline-recovery.ts';
 export { type SnapshotVerdict, verifySnapshots } from './io/storage/snapshot-verify.ts';
 export { type BatchDump, type SegmentDump, type WalDump, walDump } from './io/offline/wal-dump.ts';

@@ -56,18 +56,16 @@ export function addSecurityVerbs(funkctl: Command): void {
       const { writeCertificate } = await import('./commands/credentials.ts');
       await writeCertificate(directory, globals(command));
     });
-  // `rotate-authority` is kept for compatibility with 0.2.0.
-  for (const name of ['rotate-ca', 'rotate-authority'])
-    verb(certificate, name, "replace the cluster's CA without downtime", { hidden: name !== 'rotate-ca' })
-      .option(
-        '--drop-old',
-        'stop trusting the old CA; users who have not renewed their credential must log in again',
-        false,
-      )
-      .action(async ({ dropOld }: { dropOld: boolean }, command) => {
-        const { rotateCa } = await import('./commands/credentials.ts');
-        await rotateCa(dropOld, globals(command));
-      });
+  verb(certificate, 'rotate-ca', "replace the cluster's CA without downtime")
+    .option(
+      '--drop-old',
+      'stop trusting the old CA; users who have not renewed their credential must log in again',
+      false,
+    )
+    .action(async ({ dropOld }: { dropOld: boolean }, command) => {
+      const { rotateCa } = await import('./commands/credentials.ts');
+      await rotateCa(dropOld, globals(command));
+    });
   verb(
     funkctl,
     'secure',
@@ -113,9 +111,9 @@ function addTokenVerbs(funkctl: Command): void {
     )
     .addOption(new Option('--for <duration>', 'how long the token is valid (default: 24h)').argParser(parseTimeout))
     .option('--once', 'allow the token to be used only once', false)
-    .action(async (user: string | undefined, { for: lastsMs, ...flags }: TokenVerbFlags, command) => {
+    .action(async (user: string | undefined, { for: ttlMs, ...flags }: TokenVerbFlags, command) => {
       const { createToken } = await import('./commands/users.ts');
-      const given = { ...flags, ...(user !== undefined && { user }), ...(lastsMs !== undefined && { lastsMs }) };
+      const given = { ...flags, ...(user !== undefined && { user }), ...(ttlMs !== undefined && { ttlMs }) };
       await createToken(given, globals(command));
     });
   verb(token, 'list', 'list the valid tokens, without their secrets').action(async (_options, command) => {

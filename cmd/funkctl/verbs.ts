@@ -1,5 +1,5 @@
 /** Helpers shared by the command declarations. */
-import { type Command, type CommandOptions, Option } from 'commander';
+import { type Command, type CommandOptions } from 'commander';
 import { abbreviated } from '../../src/model/text/printed-text.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
 import { withHint } from './help.ts';
@@ -18,12 +18,8 @@ export function addUsageHints(command: Command): Command {
   return command.configureOutput({ outputError: (message, write) => write(abbreviated(withHint(message, command))) });
 }
 
-/** Adds `--permission`, and its alias `--right` for compatibility with 0.2.0. */
 export function withPermission(command: Command, description: string): Command {
-  return command
-    .option('--permission <permission>', description, parsePermission)
-    .addOption(new Option('--right <permission>').argParser(parsePermission).hideHelp())
-    .on('option:right', () => command.setOptionValue('permission', command.getOptionValue('right')));
+  return command.option('--permission <permission>', description, parsePermission);
 }
 
 /** Adds the node ID as an argument, and also as an option for compatibility with clusterfunk. */

@@ -209,11 +209,6 @@ export abstract class NodeHandle {
     return askChecked(this, 'releasePermit', { holder }, options);
   }
 
-  /** @deprecated Use {@link releaseRestartPermit}. */
-  giveRestartPermit(holder: string, options?: CallOptions): Promise<void> {
-    return this.releaseRestartPermit(holder, options);
-  }
-
   /**
    * Sends a request to the key-value store. The node forwards it to the leader. Resolves with the result and its
    * revision.

@@ -71,7 +71,7 @@ export function clusterStates(
 ): AsyncGenerator<ClusterState, void, undefined> {
   let lastYielded: ClusterState | undefined;
   const take = (): ClusterState | undefined => {
-    const clusterState = source.picture();
+    const clusterState = source.clusterState();
     if (clusterState === lastYielded) return undefined;
     lastYielded = clusterState;
     return clusterState;
@@ -123,7 +123,7 @@ export function observeEndpoints(
   let soon: Timer | undefined;
   const check = (): void => {
     soon = undefined;
-    const clusterState = source.picture();
+    const clusterState = source.clusterState();
     if (clusterState === undefined) return;
     for (const change of table.replace(endpointsIn(clusterState, name))) {
       if (hasEnded) return;

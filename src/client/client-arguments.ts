@@ -127,7 +127,6 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
       options,
     },
     releaseRestartPermit: { holder: optional(text), options },
-    giveRestartPermit: { holder: optional(text), options },
     roundTrip: { from: text, to: optional(text), options },
     join: { addresses: listOf(text), options },
     keys: {
@@ -148,7 +147,6 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
         user: optional(text),
         roles: texts,
         ttlMs: optional(count),
-        lastsMs: optional(count),
         isForOneUse: optional(booleanValue),
       }),
       options,
@@ -158,7 +156,6 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
     revokeAllTokens: { options },
     finishSecuring: { options },
     rotateCa: { step: rotationStep, options },
-    exchangeAuthority: { step: rotationStep, options },
     users: { options },
     changeUser: {
       user: text,

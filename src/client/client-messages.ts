@@ -72,9 +72,6 @@ export interface ClusterQuery {
   readonly timeoutMs?: number;
 }
 
-/** @deprecated Use {@link ClusterQuery}. */
-export interface QueryQuestion extends ClusterQuery {}
-
 export type QueryMessage =
   | { readonly kind: 'ack'; readonly from: string }
   | { readonly kind: 'response'; readonly from: string; readonly payload: Uint8Array }
@@ -98,9 +95,6 @@ export interface MemberFilter {
    */
   readonly tags?: Readonly<Record<string, string>>;
 }
-
-/** @deprecated Use {@link MemberFilter}. */
-export interface MemberQuestion extends MemberFilter {}
 
 export interface MemberList {
   /** The ID of the node that responded. */

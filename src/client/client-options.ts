@@ -64,14 +64,9 @@ export interface CreateTokenOptions {
   readonly roles?: readonly string[];
   /** How long the token is valid, in milliseconds. Default: 24 hours. */
   readonly ttlMs?: number;
-  /** @deprecated Use `ttlMs`, which takes precedence. */
-  readonly lastsMs?: number;
   /** Whether the token can be used only once. Default: false. */
   readonly isForOneUse?: boolean;
 }
-
-/** @deprecated Use {@link CreateTokenOptions}. */
-export interface TokenQuestion extends CreateTokenOptions {}
 
 export interface UserChange {
   /** Whether to add or delete the user, grant or revoke roles, or set the password. */

@@ -16,9 +16,6 @@ export type LoadAnswer = GetLoadResponse__Output;
 /** The shard placement settings. */
 export type ShardSettingsAnswer = ShardSettings__Output;
 
-/** @deprecated Use {@link ShardRange}. */
-export interface ShardStretch extends ShardRange {}
-
 /** A change to the shard placement settings. Omitted fields stay unchanged. */
 export interface ShardSettingsChange {
   /** Whether nodes get equal numbers of shards, or equal shares of the measured load. Default: unchanged. */
@@ -63,9 +60,6 @@ export interface PlanShardsOptions {
   /** A settings change to assume in the plan. Default: no change. */
   readonly change?: ShardSettingsChange;
 }
-
-/** @deprecated Use {@link PlanShardsOptions}. */
-export interface ShardQuestion extends PlanShardsOptions {}
 
 export function toPlanShardsRequest({ without = [], joined = [], change = {} }: PlanShardsOptions): PlanShardsRequest {
   return { without: [...without], joined: [...joined], change: changeMessage(change) };

@@ -302,11 +302,6 @@ export class ManagementClient implements Disposable {
     return (await this.#call(this.#node.GiveRestartPermit, { holder }, options)).leaderId;
   }
 
-  /** @deprecated Use {@link releaseRestartPermit}. */
-  giveRestartPermit(holder?: string, options?: ManagementCallOptions): Promise<string> {
-    return this.releaseRestartPermit(holder, options);
-  }
-
   /**
    * Estimates the round-trip time between two members from their network coordinates. `to` defaults to the connected
    * node. The call is rejected if either coordinate is not yet known, or if the node has coordinates disabled.
@@ -437,7 +432,7 @@ export class ManagementClient implements Disposable {
    */
   async createToken(token: CreateTokenOptions, options?: ManagementCallOptions): Promise<CreatedToken> {
     const { nodeRole = '', user = '', roles = [], isForOneUse = false } = token;
-    const request = { nodeRole, user, roles: [...roles], lastsMs: token.ttlMs ?? token.lastsMs ?? 0, isForOneUse };
+    const request = { nodeRole, user, roles: [...roles], lastsMs: token.ttlMs ?? 0, isForOneUse };
     const { token: text, created } = await this.#call(this.#security.CreateToken, request, options);
     if (created === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
     return { ...created, token: text };
@@ -507,22 +502,6 @@ export class ManagementClient implements Disposable {
     options?: ManagementCallOptions,
   ): Promise<ExchangeAuthorityResponse__Output> {
     return this.#call(this.#security.ExchangeAuthority, { exchange, dropsFormer }, options);
-  }
-
-  /** @deprecated Use {@link rotateCa}. */
-  exchangeAuthority(
-    step?: {
-      /** The ID of the rotation, as returned by the first call. Omit it in the first call. Default: none. */
-      readonly exchange?: string;
-      /**
-       * Whether to stop trusting the old CA as soon as every live node has a certificate from the new one. Default:
-       * false.
-       */
-      readonly dropsFormer?: boolean;
-    },
-    options?: ManagementCallOptions,
-  ): Promise<ExchangeAuthorityResponse__Output> {
-    return this.rotateCa(step, options);
   }
 
   /**

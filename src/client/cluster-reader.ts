@@ -101,7 +101,6 @@ export class ClusterReader implements ClosableSource, AsyncDisposable {
         endpoints: { name: endpointName },
         endpointList: { name: endpointName },
         clusterStates: following,
-        pictures: following,
         leaders: following,
         memberLists: following,
         shardMaps: following,
@@ -129,12 +128,7 @@ export class ClusterReader implements ClosableSource, AsyncDisposable {
    * returned until something changes.
    */
   clusterState(): ClusterState | undefined {
-    return this.#deps.source.picture();
-  }
-
-  /** @deprecated Use {@link clusterState}. */
-  picture(): ClusterState | undefined {
-    return this.clusterState();
+    return this.#deps.source.clusterState();
   }
 
   /**
@@ -229,11 +223,6 @@ export class ClusterReader implements ClosableSource, AsyncDisposable {
    */
   clusterStates(options?: FollowOptions): AsyncGenerator<ClusterState, void, undefined> {
     return clusterStates(this, options);
-  }
-
-  /** @deprecated Use {@link clusterStates}. */
-  pictures(options?: FollowOptions): AsyncGenerator<ClusterState, void, undefined> {
-    return this.clusterStates(options);
   }
 
   leaders(options?: FollowOptions): AsyncGenerator<NodeId | undefined, void, undefined> {

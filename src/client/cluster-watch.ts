@@ -158,7 +158,7 @@ export class ClusterWatch implements ClusterSource {
     await this.#running;
   }
 
-  picture(): ClusterState | undefined {
+  clusterState(): ClusterState | undefined {
     return this.#state;
   }
 
@@ -411,7 +411,7 @@ export class ClusterWatch implements ClusterSource {
 
   #publish(cluster: WatchedCluster): void {
     const before = this.#state?.clusterId;
-    this.#state = cluster.picture(this.#state);
+    this.#state = cluster.clusterState(this.#state);
     // The watched node takes the reader along if its cluster merges into another.
     if (this.#state?.clusterId !== before) this.#home.id = this.#state?.clusterId ?? this.#home.id;
     this.#learnNodes(cluster.members);

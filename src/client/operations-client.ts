@@ -27,9 +27,6 @@ export interface EventFilter {
   readonly limit?: number;
 }
 
-/** @deprecated Use {@link EventFilter}. */
-export interface EventQuestion extends EventFilter {}
-
 /** A cluster's lease, heartbeat interval and election timeout, and the cause of their last change. */
 export type ClusterTiming = ClusterTiming__Output;
 

@@ -20,7 +20,7 @@ export class WatchedCluster {
   #isSynced = false;
   /** The converted members. Unchanged ones keep their identity, which makes states cheap to compare. */
   readonly #seen: WeakMap<ClusterMember, SeenMember | undefined> = new WeakMap();
-  /** The live members from an earlier watch that this node has not found yet. It is set by the first `picture`. */
+  /** The live members from an earlier watch that this node has not found yet. It is set by the first `clusterState`. */
   #undiscovered: readonly SeenMember[] | undefined;
   #discoveryTimer: NodeJS.Timeout | undefined;
   readonly #onChange: () => void;
@@ -80,7 +80,7 @@ export class WatchedCluster {
    * Returns the cluster's state in a form that does not depend on which node reported it. `before` is the last known
    * state, which may come from another node.
    */
-  picture(before: ClusterState | undefined): ClusterState | undefined {
+  clusterState(before: ClusterState | undefined): ClusterState | undefined {
     const status = this.#status;
     if (status === undefined) return undefined;
     const clusterId = isClusterId(status.clusterId) ? status.clusterId : undefined;

@@ -12,14 +12,7 @@ import { advertisedHost, advertisedInterface } from './advertised-address.ts';
 import { ConfigError } from './config-error.ts';
 import { type Host, type HostInterface, thisHost } from './host-interface.ts';
 import { nearestName } from './nearest-name.ts';
-import {
-  type NodeOptions,
-  OPTION_KEYS,
-  type OptionKey,
-  type OptionValues,
-  propertyName,
-  readOption,
-} from './option-table.ts';
+import { type NodeOptions, OPTION_KEYS, type OptionKey, type OptionValues, readOption } from './option-table.ts';
 import { findSecrets, unreadSecurityVariables } from './security-sources.ts';
 import { kindOf, openEndpoints, serviceProblems } from './service-node.ts';
 import { compactionProblems, requestSizeWarning } from './options/client.ts';
@@ -158,9 +151,9 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   const problems: string[] = [...(context.problems ?? [])];
   const host = context.host ?? thisHost();
   const given = options as Readonly<Record<string, unknown>>;
-  const nameOf = context.nameOf ?? ((key: OptionKey): string => (given[key] === undefined ? propertyName(key) : key));
+  const nameOf = context.nameOf ?? ((key: OptionKey): string => key);
   const placeOf = (key: OptionKey): string => context.places?.get(key) ?? nameOf(key);
-  const known = new Set([...OPTION_KEYS, ...OPTION_KEYS.map(propertyName)]);
+  const known = new Set<string>(OPTION_KEYS);
   for (const name of Object.keys(options)) {
     if (context.places === undefined && name in PROGRAM_OPTIONS) {
       problems.push(`${name}: this option is only available in the funknode program`);
@@ -231,7 +224,7 @@ function readAll(
   problems: string[],
 ): OptionValues {
   const entries = OPTION_KEYS.map((key) => {
-    const read = readOption(key, given[propertyName(key)] ?? given[key] ?? undefined);
+    const read = readOption(key, given[key] ?? undefined);
     if ('value' in read) return [key, read.value];
     problems.push(`${placeOf(key)}: ${read.problem}`);
     const fallback = readOption(key, undefined);

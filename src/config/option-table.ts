@@ -105,19 +105,7 @@ export function optionMeta(key: OptionKey): OptionMeta {
 
 /** Returns the name of an option's flag and YAML key, such as `cluster-name` for `clusterName`. */
 export function optionName(key: OptionKey): string {
-  return optionMeta(key).renamedTo ?? releasedName(key);
-}
-
-/**
- * Returns the name that an option had when it was first released. `funknode config --json` always includes this name.
- */
-export function releasedName(key: OptionKey): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-}
-
-/** The documented property name in `NodeOptions`. It differs from the key only if the option was renamed. */
-export function propertyName(key: OptionKey): string {
-  return optionMeta(key).renamedTo?.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase()) ?? key;
 }
 
 /** Returns the name of an option's environment variable, such as `FUNKNODE_CLUSTER_NAME` for `cluster-name`. */

@@ -51,8 +51,6 @@ export interface OptionMeta {
   /** The reason why the option has no effect, if it is accepted only for compatibility. */
   readonly idle?: string;
   readonly aliases?: readonly OptionAlias[];
-  /** The documented name, if the option was renamed after a release. The name derived from its key remains valid. */
-  readonly renamedTo?: string;
 }
 
 export interface Option<Value> {
@@ -64,7 +62,7 @@ export type OptionTable<Values> = { readonly [Key in keyof Values]: Option<Value
 
 /** The minimum and maximum value. */
 type Range = readonly [low: number, high: number];
-type Described = Pick<OptionMeta, 'group' | 'text' | 'isAdvanced' | 'aliases' | 'renamedTo'>;
+type Described = Pick<OptionMeta, 'group' | 'text' | 'isAdvanced' | 'aliases'>;
 
 export function option<Value>(schema: Schema<Value>, meta: OptionMeta): Option<Value> {
   return { schema, meta };

@@ -33,7 +33,7 @@ export interface EntityNetwork {
 
 /** The part of a `ClusterReader` from which a non-member gets the shard map. */
 export interface MapSource {
-  picture(): Pick<ClusterState, 'clusterId' | 'shardMap'> | undefined;
+  clusterState(): Pick<ClusterState, 'clusterId' | 'shardMap'> | undefined;
   subscribe(listener: () => void): unknown;
   close(): Promise<void>;
 }

@@ -6,7 +6,6 @@ import {
   type EntityRecord,
   type EntityRequest,
 } from '../model/workloads/entity-requests.ts';
-import { EntityError } from './errors.ts';
 import { classOf, keyOf } from './calls/messages.ts';
 import type { MethodRun } from './hosting/method-run.ts';
 import { checkClassName, checkKey } from './options.ts';

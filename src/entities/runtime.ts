@@ -212,7 +212,7 @@ export class EntityRuntime implements EntityService {
     }
     const version = placement.map?.version;
     const view = node.view();
-    placement.refresh(view, this.#mapSource?.picture() ?? view);
+    placement.refresh(view, this.#mapSource?.clusterState() ?? view);
     if (this.isHost) this.#requestAdmission(view.leader !== undefined);
     this.host.dropLost();
     this.links.prune();

@@ -17,11 +17,11 @@ export type EntityListeners = Map<string, { readonly network: SimulatedEntityNet
 export class SimulatedEntityNetwork implements EntityNetwork {
   readonly #environment: ProcessEnvironment;
   readonly #connections: Set<() => void> = new Set();
-  readonly #readState: MapSource['picture'];
+  readonly #readState: MapSource['clusterState'];
   #address = '';
   #isClosed = false;
 
-  constructor(environment: ProcessEnvironment, clusterState: MapSource['picture']) {
+  constructor(environment: ProcessEnvironment, clusterState: MapSource['clusterState']) {
     this.#environment = environment;
     this.#readState = clusterState;
   }
@@ -29,7 +29,7 @@ export class SimulatedEntityNetwork implements EntityNetwork {
   /** Replaces a non-member's watch on the management API, by polling the reachable hosts for the newest map. */
   openMapSource(): MapSource {
     const { network, clock } = this.#environment;
-    let newest: ReturnType<MapSource['picture']>;
+    let newest: ReturnType<MapSource['clusterState']>;
     const poll = (listener: () => void): void => {
       if (this.#isClosed) return;
       for (const { network: other } of network.entityListeners.values()) {
@@ -40,7 +40,7 @@ export class SimulatedEntityNetwork implements EntityNetwork {
       }
       clock.after(MAP_POLL_MS, () => poll(listener)).keepAlive(false);
     };
-    return { picture: () => newest, subscribe: poll, close: async () => undefined };
+    return { clusterState: () => newest, subscribe: poll, close: async () => undefined };
   }
 
   async listen(accept: Accept): Promise<Endpoint> {

@@ -3,11 +3,11 @@ import { checkCall, InvalidArgumentError, kind, optional, text, wholeNumber } fr
 import { SeededRandom } from '../base/random.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { NodeId, ShardId } from '../model/ids.ts';
+import type { NodeId } from '../model/ids.ts';
 import { FunkNode } from '../node/library/funk-node.ts';
 import { NotReadyError } from '../node/library/node-ready.ts';
 import { NotRunningError } from '../node/node-runner.ts';
-import type { ShardKey } from '../model/shards/shard-hash.ts';
+import type { KeyOnly, ShardKey } from '../model/shards/shard-hash.ts';
 import { ClusterClock } from './cluster-clock.ts';
 import {
   CLUSTER_OPTIONS,
@@ -106,12 +106,7 @@ export class TestCluster implements AsyncDisposable {
    *
    * @throws {NotReadyError} if no reachable node owns the shard.
    */
-  ownerOf(key: Exclude<ShardKey, number>): FunkNode;
-  /** @deprecated This hashes the shard's number as if it were a key. Pass the key instead. */
-  ownerOf(shard: ShardId): FunkNode;
-  /** A number is an integer key, not a shard. */
-  ownerOf(key: ShardKey): FunkNode;
-  ownerOf(key: ShardKey): FunkNode {
+  ownerOf<Key extends ShardKey>(key: KeyOnly<Key>): FunkNode {
     const id = this.leader.ownerOf(key);
     const owner = this.#findMajority().find((node) => node.id === id);
     if (owner === undefined) throw new NotReadyError('no reachable node owns the shard for this key');

@@ -158,10 +158,10 @@ describe('app-check-threshold', () => {
         { environment: { [`FUNKNODE_APP_CHECK_${word.toUpperCase()}`]: '7' } },
         { yaml: `app-check-${word}: 7` },
       ];
-      for (const source of sources) assert.equal(configOf(source).appCheckPatience, 7, JSON.stringify(source));
+      for (const source of sources) assert.equal(configOf(source).appCheckThreshold, 7, JSON.stringify(source));
     }
-    for (const name of ['appCheckThreshold', 'appCheckPatience']) {
-      assert.equal(resolveNodeConfig({ interface: H1, [name]: 7 }).appCheckPatience, 7);
+    for (const name of ['appCheckThreshold', 'appCheckThreshold']) {
+      assert.equal(resolveNodeConfig({ interface: H1, [name]: 7 }).appCheckThreshold, 7);
       assert.throws(() => resolveNodeConfig({ interface: H1, [name]: 1 }), { message: new RegExp(`^${name}: 1 `) });
     }
   });

@@ -43,7 +43,7 @@ const listener: Argument = ['listener', () => undefined, 'function'];
 const shard: Argument = ['shard', 7, 'number'];
 const numbering: Argument = ['of', undefined, 'undefined object'];
 const directory: Argument = ['directory', '/nowhere', 'text'];
-const source = { picture: () => undefined, subscribe: () => () => undefined };
+const source = { clusterState: () => undefined, subscribe: () => () => undefined };
 const key: Argument = ['key', 'k', 'text bytes'];
 const ask = { shardOf: () => 1, method: 'GET', bytes: 0, until: 0, signal: new AbortController().signal };
 const away = { owner: 'a', endpoint: { host: '127.0.0.1', port: 1 } };
@@ -137,7 +137,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
     ['delta', { sinceVersion: 1 }, ''],
   ],
 
-  'ClusterReader.picture': [],
+  'ClusterReader.clusterState': [],
   'ClusterReader.clusterState': [],
   'ClusterReader.subscribe': [listener],
   'ClusterReader.ownerOf': [shard],

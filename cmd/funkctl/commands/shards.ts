@@ -248,7 +248,7 @@ const REASONS: Readonly<Record<string, (from: string) => string>> = {
 
 export async function showSettings(options: GlobalOptions): Promise<void> {
   const [{ settings, map }] = await withNode(options, (client) =>
-    // The status warns if the node has no leader, and so may have old settings.
+    // Reading the status fails or warns if the node has no leader, and so may have old settings.
     Promise.all([client.shardMap({ ownersOnly: true }), readClusterStatus(client)]),
   );
   if (settings === null)

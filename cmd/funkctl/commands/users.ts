@@ -123,7 +123,7 @@ export interface TokenFlags {
   readonly user?: string;
   readonly permission?: ManagementPermission;
   readonly role: readonly string[];
-  readonly lastsMs?: number;
+  readonly ttlMs?: number;
   readonly once: boolean;
 }
 
@@ -185,10 +185,10 @@ function toTokenRequest({
   user,
   permission,
   role,
-  lastsMs,
+  ttlMs,
   once: isForOneUse,
 }: TokenFlags): CreateTokenOptions {
-  const times = { isForOneUse, ...(lastsMs !== undefined && { ttlMs: lastsMs }) };
+  const times = { isForOneUse, ...(ttlMs !== undefined && { ttlMs }) };
   const roles = [...(permission === undefined ? [] : [MANAGEMENT_ROLES[permission]]), ...role];
   if (user === undefined) {
     if (roles.length > 0)

@@ -1,7 +1,7 @@
 /** `funknode config`: prints every setting, its value and where it was set. */
 import { requireKnownInterface } from '../../../src/config/address-wait.ts';
 import type { EndpointName, NodeConfig } from '../../../src/config/node-config.ts';
-import { type OptionKey, optionMeta, optionName, readOption, releasedName } from '../../../src/config/option-table.ts';
+import { type OptionKey, optionMeta, optionName, readOption } from '../../../src/config/option-table.ts';
 import { orderedSettings, resolveSettings, type Settings } from '../settings.ts';
 import { printable, printableJson } from '../../../src/model/text/printed-text.ts';
 import { printedValue } from '../../../src/config/printed-value.ts';
@@ -11,7 +11,6 @@ const VALUE_COLUMNS = 44;
 
 interface Row {
   readonly name: string;
-  readonly releasedName: string;
   readonly value: unknown;
   readonly shown: string;
   readonly source: string;
@@ -28,7 +27,6 @@ export function configText(settings: Settings, asJson: boolean): string {
     const value = isHidden ? '(hidden)' : 'value' in read ? printedValue(read.value) : undefined;
     return {
       name: optionName(key),
-      releasedName: releasedName(key),
       value: value ?? null,
       shown: shownValue(key, value, config),
       source: setting?.source ?? 'default',
@@ -39,9 +37,7 @@ export function configText(settings: Settings, asJson: boolean): string {
 }
 
 function formatJson(rows: readonly Row[]): string {
-  const entries = rows.flatMap(({ name, releasedName, value, source, place }) =>
-    [releasedName, name].map((key) => [key, { value, source, ...(place && { place }) }]),
-  );
+  const entries = rows.map(({ name, value, source, place }) => [name, { value, source, ...(place && { place }) }]);
   return `${printableJson(JSON.stringify(Object.fromEntries(entries), null, 2))}\n`;
 }
 

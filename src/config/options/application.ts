@@ -7,7 +7,7 @@ export interface ApplicationValues {
   /** The health check: an `http://…` or `https://…` URL, `heartbeat`, or a command. */
   readonly appCheck: string | undefined;
   readonly appCheckInterval: number;
-  readonly appCheckPatience: number;
+  readonly appCheckThreshold: number;
   /** How long the node may be without a lease before `/healthz` fails. 0 disables this check. */
   readonly healthzLease: number;
   readonly deployment: string | undefined;
@@ -36,8 +36,6 @@ export interface ApplicationOptions {
    * consecutive successful checks brings them back. Default: 3.
    */
   readonly appCheckThreshold?: number | undefined;
-  /** @deprecated Use `appCheckThreshold`, which takes precedence. */
-  readonly appCheckPatience?: number | undefined;
   /**
    * The deployment that this process belongs to, such as a build number. During a rolling update, shards are moved only
    * off nodes that are stopping, and go to the newest deployment. For numbers, a larger value is newer. For other
@@ -73,10 +71,9 @@ export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {
     group: 'Shards',
     text: 'interval between application health checks, which is also the timeout for each check',
   }),
-  appCheckPatience: countOption([2, 100], 3, {
+  appCheckThreshold: countOption([2, 100], 3, {
     group: 'Shards',
     text: 'number of consecutive checks that must fail before shards are moved off the node; the same number must succeed before they are moved back',
-    renamedTo: 'app-check-threshold',
     aliases: [{ name: 'app-check-patience' }],
   }),
   deployment: option(matching(/^[A-Za-z0-9._+-]{1,64}$/).optional(), {

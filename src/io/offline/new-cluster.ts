@@ -105,9 +105,6 @@ export interface RecoveredCluster {
   readonly uncertain: number;
 }
 
-/** @deprecated Use {@link RecoveredCluster}. */
-export interface BegunCluster extends RecoveredCluster {}
-
 /** The state that a new cluster starts from. A large snapshot stays in its file until it is decoded. */
 export interface OldState {
   readonly clusterId: ClusterId | undefined;

@@ -112,11 +112,6 @@ export function requireNodeData(directory: string): void {
   if (!containsNodeData(directory)) throw new NothingToRecoverError(`${directory} contains no node data`);
 }
 
-/** @deprecated Use {@link requireNodeData}. */
-export function refuseWithoutNode(directory: string): void {
-  requireNodeData(directory);
-}
-
 /**
  * Moves the node's data to `quarantine/`. At its next start, the node is a new member. It keeps its ID if the ID was
  * readable or is specified with `--node-id`.
@@ -150,9 +145,6 @@ export interface JointRecoveryOptions {
   /** The backup that all of these nodes start from. */
   readonly backup: BackupFile;
 }
-
-/** @deprecated Use {@link JointRecoveryOptions}. */
-export interface SharedBeginning extends JointRecoveryOptions {}
 
 export interface TokenFloorOptions {
   /**

@@ -35,11 +35,6 @@ export function describeEntry(entry: Entry): object | string | undefined {
   }
 }
 
-/** @deprecated Use {@link describeEntry}. */
-export function meaningOf(entry: Entry): object | string | undefined {
-  return describeEntry(entry);
-}
-
 function describeShardCommand(command: ShardCommand | DecodeError): object | string {
   if (command instanceof DecodeError) return command.message;
   if (command.kind === 'shardStale')

@@ -27,9 +27,6 @@ export interface ClusterState {
   readonly shardMap: ShardMap | undefined;
 }
 
-/** @deprecated Use {@link ClusterState}. */
-export interface ClusterPicture extends ClusterState {}
-
 export interface ClusterSource {
   /** The timers that listeners should use, if they differ from the process's timers. */
   readonly timers?: Timers | undefined;
@@ -37,9 +34,9 @@ export interface ClusterSource {
    * Returns the latest state, or undefined if there is none yet. The call is cheap, and returns the same object until
    * something changes.
    */
-  picture(): ClusterState | undefined;
+  clusterState(): ClusterState | undefined;
   /**
-   * Calls `listener` after changes, but never from within `subscribe` or `picture`. The listener must return quickly
+   * Calls `listener` after changes, but never from within `subscribe` or `clusterState`. The listener must return quickly
    * and must not throw. Returns a function that unsubscribes.
    */
   subscribe(listener: () => void): () => void;

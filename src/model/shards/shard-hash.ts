@@ -23,6 +23,9 @@ export class NoShardMapError extends FunkError {
   readonly code = 'FUNK_NO_SHARD_MAP';
 }
 
+/** Makes a shard a type error where a key is expected, because its number would be hashed as an integer key. */
+export type KeyOnly<Key extends ShardKey> = Key & (Key extends ShardId ? never : unknown);
+
 /** The part of a shard map that determines a key's shard. Every shard map that a node or a client returns has it. */
 export interface KeyLayout {
   readonly shardCount: number;

@@ -42,7 +42,7 @@ import { entityServicesOf, provideIdentity } from '../../api/entity-services.ts'
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import { guardListener } from '../../api/guarded-calls.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
-import type { ShardKey, ShardNumbering } from '../../model/shards/shard-hash.ts';
+import type { KeyOnly, ShardKey, ShardNumbering } from '../../model/shards/shard-hash.ts';
 import { sendThroughHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { provideStart } from '../../api/node-start.ts';
@@ -422,12 +422,7 @@ export class FunkNode implements AsyncDisposable {
    * no map, so use {@link openReader} there.
    * @throws {ShardKeyError} if the key is not a string, bytes or a non-negative integer.
    */
-  ownerOf(key: Exclude<ShardKey, number>): NodeId | undefined;
-  /** @deprecated This hashes the shard's number as if it were a key. Pass the key, or call `shards.ownerOf(shard)`. */
-  ownerOf(shard: ShardId): NodeId | undefined;
-  /** A number is an integer key, not a shard. */
-  ownerOf(key: ShardKey): NodeId | undefined;
-  ownerOf(key: ShardKey): NodeId | undefined {
+  ownerOf<Key extends ShardKey>(key: KeyOnly<Key>): NodeId | undefined {
     return ownerOfKey(this.#runner?.handle?.view().shardMap, key);
   }
 

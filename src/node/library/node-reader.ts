@@ -43,9 +43,9 @@ class NonMemberSource implements ClusterSource {
   constructor(own: NodeSource, credentials: () => ClusterCredentials | undefined) {
     this.#own = own;
     this.#watch = new ClusterWatch({
-      contacts: () => managementAddresses(own.picture()),
+      contacts: () => managementAddresses(own.clusterState()),
       random: new SystemRandom(),
-      clusterName: own.picture().clusterName,
+      clusterName: own.clusterState().clusterName,
       credentials,
     });
     this.#watch.start();
@@ -55,9 +55,9 @@ class NonMemberSource implements ClusterSource {
     return this.#watch.stats().watched;
   }
 
-  picture(): ClusterState {
-    const own = this.#own.picture();
-    const seen = this.#watch.picture();
+  clusterState(): ClusterState {
+    const own = this.#own.clusterState();
+    const seen = this.#watch.clusterState();
     if (this.#combinedState === undefined || this.#parts?.[0] !== own || this.#parts[1] !== seen) {
       const { clusterId, leader, shardMap } = seen ?? own;
       this.#combinedState = reuseUnchanged(this.#combinedState, { ...own, clusterId, leader, shardMap });

@@ -14,7 +14,7 @@ import { formatExactDuration } from '../../model/text/durations.ts';
 
 export interface ApplicationCheckOptions {
   readonly handle: Pick<NodeHandle, 'setTags'>;
-  readonly config: Pick<NodeConfig, 'appCheckInterval' | 'appCheckPatience'>;
+  readonly config: Pick<NodeConfig, 'appCheckInterval' | 'appCheckThreshold'>;
   /**
    * Resolves with a description of the problem, or with undefined if the application is healthy. It never rejects, and
    * takes at most `appCheckInterval`.
@@ -59,7 +59,7 @@ export class ApplicationCheck implements Disposable {
     this.#failures = problem === undefined ? 0 : this.#failures + 1;
     this.#successes = problem === undefined ? this.#successes + 1 : 0;
     const before = this.#state;
-    this.#state = this.#next(config.appCheckPatience);
+    this.#state = this.#next(config.appCheckThreshold);
     if (this.#state === before || this.#isDisposed) return;
     if (this.#state === 'down')
       logger.log('warn', 'application', {

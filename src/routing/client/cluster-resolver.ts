@@ -206,7 +206,7 @@ class ClusterResolver implements experimental.Resolver {
   }
 
   #resolveNow(): void {
-    const clusterState = this.#slot.source?.picture();
+    const clusterState = this.#slot.source?.clusterState();
     if (clusterState === undefined) return;
     const members = preferHealthy(clusterState.members, this.#tag);
     const near = members.filter(({ tags }) => tags.get(TAG_ZONE) === this.#slot.zone);

@@ -86,7 +86,7 @@ export class OwnerCache {
 
   /** Returns the service's live endpoints, keyed by node. */
   endpoints(): ReadonlyMap<string, Endpoint> {
-    const clusterState = this.#source.picture();
+    const clusterState = this.#source.clusterState();
     if (clusterState !== this.#clusterState) {
       this.#clusterState = clusterState;
       const members = clusterState?.members ?? [];

@@ -14,7 +14,7 @@ import { closestName } from '../../base/closest-name.ts';
 import { count } from '../../api/shared-checks.ts';
 import { optionFields, unknownOption } from '../../io/option-fields.ts';
 
-const source: Check = fields({ picture: callback, subscribe: callback });
+const source: Check = fields({ clusterState: callback, subscribe: callback });
 const grpc: Check = optional(fields({ Channel: callback, ChannelCredentials: callback, Metadata: callback }));
 const clientOptions: ArgumentChecks = {
   source,
@@ -23,7 +23,6 @@ const clientOptions: ArgumentChecks = {
   redirect: optional(booleanValue),
   queuedMax: optional(count),
   waitTimeoutMs: optional(finiteMilliseconds),
-  patienceMs: optional(finiteMilliseconds),
 };
 export const SHARD_CALLS: ArgumentChecks = {
   options: optionFields({ ...clientOptions, credentials: fields({}), grpc, shardOf: optional(recordOf(callback)) }, [

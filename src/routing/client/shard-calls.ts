@@ -67,8 +67,6 @@ export interface ShardCallsOptions<Credentials extends object = ChannelCredentia
   readonly queuedMax?: number;
   /** How long a call waits for a reachable owner, in milliseconds, unless its deadline is earlier. Default: 10,000. */
   readonly waitTimeoutMs?: number;
-  /** @deprecated Use `waitTimeoutMs`, which takes precedence. */
-  readonly patienceMs?: number;
   /** The gRPC channel options to use when connecting to the nodes. Default: {@link CLUSTER_CHANNEL_OPTIONS}. */
   readonly channelOptions?: ChannelOptions;
   /** The source of randomness for retry jitter. */
@@ -108,7 +106,7 @@ export class ShardCalls implements Disposable {
       queue: queueFor(options),
       redirect: options.redirect ?? false,
       idempotent: new Set(options.idempotent),
-      waitTimeoutMs: options.waitTimeoutMs ?? options.patienceMs ?? OWNER_WAIT_TIMEOUT_MS,
+      waitTimeoutMs: options.waitTimeoutMs ?? OWNER_WAIT_TIMEOUT_MS,
       random: options.random,
       counts: { calls: 0, refused: 0, retries: new Map() },
     };

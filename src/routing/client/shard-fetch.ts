@@ -53,8 +53,6 @@ export interface ShardFetchOptions {
   readonly queuedMax?: number;
   /** How long a request waits for a reachable owner, in milliseconds. Default: 10,000. */
   readonly waitTimeoutMs?: number;
-  /** @deprecated Use `waitTimeoutMs`, which takes precedence. */
-  readonly patienceMs?: number;
   /** The function that sends the requests. Default: the global `fetch`. */
   readonly fetch?: typeof fetch;
   /** The source of randomness for retry jitter. */
@@ -140,8 +138,7 @@ export class ShardFetch {
   async #fetch(path: string, request: ShardRequest, trace: RequestTrace | undefined): Promise<Response> {
     const { shardOf, isIdempotent, signal } = request;
     const canRetry = !isStream(request.body);
-    const giveUpAt =
-      performance.now() + (this.#options.waitTimeoutMs ?? this.#options.patienceMs ?? OWNER_WAIT_TIMEOUT_MS);
+    const giveUpAt = performance.now() + (this.#options.waitTimeoutMs ?? OWNER_WAIT_TIMEOUT_MS);
     let redirects = 0;
     let caveat = '';
     for (let failures = 1; ; failures++) {

@@ -30,7 +30,7 @@ export class NodeSource implements ClusterSource {
     return this.#hasStopped;
   }
 
-  picture(): ClusterState {
+  clusterState(): ClusterState {
     // Reading the view may involve another thread, so it is cached until the next change.
     if (this.#clusterState === undefined || this.#isStale)
       this.#clusterState = reuseUnchanged(this.#clusterState, this.#read());

@@ -46,7 +46,6 @@ export function encodeNameClaim({ kind, claim, to }: NameClaimMessage): Uint8Arr
 
 interface RawClaim {
   readonly Claim: Uint8Array | undefined;
-  readonly Origin: string;
   readonly Status: string;
   readonly Cluster: string;
   readonly Host: string;
@@ -71,7 +70,6 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
     const reader = new MsgpackReader(bytes, 1, NAME_CLAIM_BYTES_MAX);
     const zero: RawClaim = {
       Claim: undefined,
-      Origin: '',
       Status: '',
       Cluster: '',
       Host: '',
@@ -89,7 +87,6 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
     const raw = reader.struct(
       {
         Claim: (r) => r.bytesOrNil(FIELD_BYTES_MAX),
-        Origin: text,
         Status: text,
         Cluster: text,
         Host: text,

@@ -45,7 +45,7 @@ describe('a secured cluster', () => {
     const stranger = await as(ann, 'status');
     assert.deepEqual([stranger.code, stranger.out], [1, '']);
     assert.match(stranger.err, /secured cluster for which you have no credential: log in/);
-    const forAnn = done(await as(admin, 'token', 'create', 'ann', '--right', 'read', '--once'));
+    const forAnn = done(await as(admin, 'token', 'create', 'ann', '--permission', 'read', '--once'));
     const login = done(await as(ann, 'login', '--token', fileWith('ann-token', forAnn)));
     assert.match(login, new RegExp(`^Logged in to cluster ${cluster} as ann`));
     assert.match(done(await as(ann, 'whoami')), /User: +ann[\s\S]*Permissions: +read\n/);

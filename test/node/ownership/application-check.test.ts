@@ -44,7 +44,7 @@ describe('the application check', () => {
       new Promise((resolve) => setTimeout(() => resolve('it hangs'), config.appCheckInterval));
     using check = new ApplicationCheck({ handle, config, probe, logger: new LineLogger() });
     check.start();
-    for (let turn = 0; turn < config.appCheckPatience; turn++) {
+    for (let turn = 0; turn < config.appCheckThreshold; turn++) {
       assert.deepEqual(told, []);
       t.mock.timers.tick(config.appCheckInterval);
       await new Promise(setImmediate);

@@ -287,8 +287,8 @@ describe('cluster:///ep.name', () => {
     const source = new FakeSource();
     const at = served(source);
     let asked = 0;
-    const picture = source.picture.bind(source);
-    source.picture = () => {
+    const picture = source.clusterState.bind(source);
+    source.clusterState = () => {
       asked += 1;
       return picture();
     };

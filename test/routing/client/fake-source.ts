@@ -12,7 +12,7 @@ export class FakeSource implements ClusterSource {
     return this.#listeners.size;
   }
 
-  picture(): ClusterState | undefined {
+  clusterState(): ClusterState | undefined {
     return this.#picture;
   }
 

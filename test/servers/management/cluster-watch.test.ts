@@ -35,7 +35,7 @@ async function seen(watch: ClusterWatch, fits: (picture: ClusterState) => boolea
     return await new Promise<ClusterState>((resolve, reject) => {
       const late = setTimeout(() => reject(new Error(`never seen: ${watch.stats().lastError?.message}`)), 8_000);
       const look = (): void => {
-        const picture = watch.picture();
+        const picture = watch.clusterState();
         if (picture === undefined || !fits(picture)) return;
         clearTimeout(late);
         resolve(picture);
@@ -58,7 +58,7 @@ describe('an external cluster watch', () => {
   it('includes the members, leader and shard map in its first state', async () => {
     const { leader } = await twoNodes();
     const watch = startWatch([leader.address]);
-    assert.equal(watch.picture(), undefined);
+    assert.equal(watch.clusterState(), undefined);
     const { clusterName, clusterId, members, leader: led, shardMap } = await seen(watch, () => true);
     assert.deepEqual([clusterName, clusterId, led], ['demo', 'AAAAAAAAAAAAAAAAAAAAAA', 'n1']);
     assert.deepEqual(
@@ -75,7 +75,7 @@ describe('an external cluster watch', () => {
     const { leader } = await twoNodes();
     const watch = startWatch([leader.address]);
     const first = await seen(watch, () => true);
-    assert.equal(watch.picture(), first);
+    assert.equal(watch.clusterState(), first);
     const map = fakeShardMap(['n1'], 100, 80);
     leader.handle.change({ shardMap: map, leader: 'n2' as NodeId });
     leader.handle.emit({ kind: 'shardMapChanged', map });
@@ -98,11 +98,11 @@ describe('an external cluster watch', () => {
     const watch = startWatch([leader.address]);
     await seen(watch, () => true);
     const counts: number[] = [];
-    watch.subscribe(() => counts.push(watch.picture()?.members.length ?? 0));
+    watch.subscribe(() => counts.push(watch.clusterState()?.members.length ?? 0));
     await leader.server.close();
     follower.handle.change({ leader: 'n2' as NodeId });
     follower.handle.emit({ kind: 'leaseGained' });
-    assert.equal(watch.picture()?.members.length, 3);
+    assert.equal(watch.clusterState()?.members.length, 3);
     await seen(watch, (picture) => picture.leader === 'n2');
     assert.equal(watch.stats().watched, follower.address);
     assert.deepEqual([...new Set(counts)], [3]);
@@ -141,7 +141,7 @@ describe('an external cluster watch', () => {
     await Promise.all([leader.server.close(), follower.server.close()]);
     await sleep(300);
     assert.equal(watch.stats().watched, undefined);
-    assert.equal(watch.picture()?.members.length, 3, 'the last picture stays');
+    assert.equal(watch.clusterState()?.members.length, 3, 'the last picture stays');
     const reborn = await serve(new FakeNodeHandle(fakeView({ id: 'n9', leader: 'n9', members: [{ name: 'n9' }] })));
     open.push(() => reborn.server.close());
     contacts[0] = reborn.address;
@@ -167,7 +167,7 @@ describe('an external cluster watch', () => {
     await leader.server.close();
     follower.handle.change({ leader: 'n2' as NodeId });
     await seen(watch, (picture) => picture.leader === 'n2');
-    assert.equal(watch.picture()?.shardMap?.version, 80);
+    assert.equal(watch.clusterState()?.shardMap?.version, 80);
     // A different cluster with the same name has its own map versions, so its lower version is accepted.
     follower.handle.change({ clusterId: 'BBBBBBBBBBBBBBBBBBBBBA' as never });
     follower.handle.emit({ kind: 'leaseGained' });

@@ -48,7 +48,7 @@ describe('users and roles', () => {
     assert.match(await done('user', 'add', 'ann', '--permission', 'read', '--role', 'shop'), /User ann added/);
     assert.match(await done('role', 'list'), /^shop +read prices, read and write shop\/\* +ann$/m);
     assert.match(await done('user', 'list'), /^ann +read +shop +no$/m);
-    await done('user', 'grant', 'ann', '--right', 'operate');
+    await done('user', 'grant', 'ann', '--permission', 'operate');
     await done('user', 'revoke', 'ann', '--role', 'shop');
     assert.match(await done('user', 'list'), /^ann +operate +- +no$/m);
     await done('role', 'revoke', 'shop', 'shop/', '--prefix');
@@ -61,10 +61,10 @@ describe('users and roles', () => {
     const table: readonly (readonly [string, RegExp])[] = [
       ['user add root', /user root already exists/],
       ['user delete eve', /user eve does not exist/],
-      ['user grant eve --right read', /user eve does not exist/],
+      ['user grant eve --permission read', /user eve does not exist/],
       ['user grant root', /specify a role to grant/],
       ['user delete root', /root user and its role cannot be removed/],
-      ['user revoke root --right admin', /root user and its role cannot be removed/],
+      ['user revoke root --permission admin', /root user and its role cannot be removed/],
       ['role grant none read a', /role none does not exist/],
       ['role grant none eat a', /Allowed choices are read, write, readwrite/],
     ];
@@ -76,7 +76,7 @@ describe('users and roles', () => {
   });
 
   it('lose all open streams when the user is deleted', async () => {
-    await done('user', 'add', 'eve', '--right', 'read');
+    await done('user', 'add', 'eve', '--permission', 'read');
     await users.setPassword('eve', 'eve');
     const eve = await connectManagement(node.address, as('eve'));
     const kv = connectKv(node.address, as('eve'));

@@ -308,7 +308,7 @@ export class ClusterIdentity {
     if (now < this.#queryUnreachableAt) return undefined;
     this.#queryUnreachableAt = now + UNREACHABLE_QUERY_INTERVAL_MS;
     const { member } = silent[Math.floor(now / UNREACHABLE_QUERY_INTERVAL_MS) % silent.length] as Peer;
-    return { kind: 'requestClaim', member, lacksClaims: false };
+    return { kind: 'requestClaim', member };
   }
 
   #checkYielded(ours: ClusterId, others: readonly Peer[]): ClusterIdentityStep | undefined {

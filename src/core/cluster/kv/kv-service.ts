@@ -19,11 +19,7 @@ import type { StoreRequest } from '../../../model/kv/store-request.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { decodeKvItem, encodeKvItem, isAuthItem, itemBytesMax } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_REQUEST_BYTES_MAX } from '../../../wire/kv/limits.ts';
-import {
-  toForwardedRequest,
-  type ForwardedKvRequest,
-  checkForwardedRequest,
-} from '../../../wire/kv/request.ts';
+import { toForwardedRequest, type ForwardedKvRequest, checkForwardedRequest } from '../../../wire/kv/request.ts';
 import type { KvMessage } from '../../../wire/peer/peer-message.ts';
 import type { WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
@@ -227,7 +223,10 @@ export class KvService {
 
   /** Turns on history retention, which the first write from an etcd client also does. */
   beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const request: ForwardedKvRequest = { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits: UNLIMITED_HISTORY }) };
+    const request: ForwardedKvRequest = {
+      kind: 'item',
+      item: encodeKvItem({ kind: 'keepHistory', limits: UNLIMITED_HISTORY }),
+    };
     this.#accept({ kind: 'nobody' }, request, { hops: 0, until: now + this.#leaderTimeoutMs }, now, effects);
   }
 

@@ -79,7 +79,7 @@ export function announcePreparing(
   { from, id }: { readonly from: MemberId; readonly id: number },
   effects: ClusterEffect[],
 ): void {
-    router.send(from, { kind: 'kvResponsePart', id, index: 0, state: 'preparing', bytes: EMPTY_BYTES }, effects);
+  router.send(from, { kind: 'kvResponsePart', id, index: 0, state: 'preparing', bytes: EMPTY_BYTES }, effects);
 }
 
 /** The sending side, which stores large responses until they are pulled. */

@@ -182,10 +182,7 @@ function PolledFacts({ clusterState: { node, members, wall } }: { readonly clust
     nextCertificate(known) ?? (node.certificate && { name: node.id, leftMs: node.certificate.endsAt - wall });
   return (
     <>
-      <Fact
-        name={versions.length === 1 ? 'Version' : 'Versions'}
-        note={coverage}
-      >
+      <Fact name={versions.length === 1 ? 'Version' : 'Versions'} note={coverage}>
         {versions.join(', ')}
       </Fact>
       <Fact

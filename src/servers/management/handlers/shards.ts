@@ -1,6 +1,4 @@
 /** Implements the methods of funk.v1.Node that read and configure the placement of shards. */
-import { describeMember } from '../../../model/node/node-location.ts';
-import { RefusedError } from '../../../api/handle-errors.ts';
 import { InvalidRequestError, NotOperationalError } from '../../../api/management/errors.ts';
 import type { NodeHandle } from '../../../api/node-handle.ts';
 import type { ConfigureShardsRequest__Output } from '../../../gen/funk/v1/ConfigureShardsRequest.ts';
