@@ -4,7 +4,7 @@
  * fixed lease in milliseconds, and half of it as `--ack-timeout`. By default, the cluster chooses its timing.
  *
  * Usage: `node dist/bench/owners.js --owners 1000 --seconds 20`. Set `BESIDE=/path/to/cmd/funknode/main.js` to repeat
- * the run with the voters of version 0.2.0.
+ * the run with the voters of another build.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectManagement } from '../src/client.ts';
@@ -43,7 +43,7 @@ async function run(main: string | undefined): Promise<void> {
   const voters = ['v1', 'v2', 'v3'].map((id) => new Funknode({ id, cluster: name, args, main }));
   if ((await whenSettled(voters, { owners: voters, voters: 3, ms: FORM_MS })) === undefined)
     throw new Error(`the voters did not settle\n${formatLastStates(voters)}`);
-  const cluster = await describeCluster(name, voters, main !== undefined);
+  const cluster = await describeCluster(name, voters);
   const owners = Array.from({ length: flags.owners }, (_, number) => new LightOwner(cluster, number));
   try {
     if (!(await form(cluster, voters, owners))) return;
@@ -55,7 +55,7 @@ async function run(main: string | undefined): Promise<void> {
   }
 }
 
-async function describeCluster(name: string, voters: readonly Funknode[], isOld: boolean): Promise<OwnersCluster> {
+async function describeCluster(name: string, voters: readonly Funknode[]): Promise<OwnersCluster> {
   using client = await connectManagement((voters[0] as Funknode).endpoint('ep.clusterfunk.management'));
   const { status } = await client.status();
   const { members } = await client.members();
@@ -63,7 +63,7 @@ async function describeCluster(name: string, voters: readonly Funknode[], isOld:
     const dataId = members.find((member) => member.name === voter.id)?.tags[TAG_DATA_ID] as DataId;
     return [memberId(voter.id as NodeId, dataId), endpointOf(voter, 'ep.raft')] as const;
   });
-  return { name, id: status.clusterId as ClusterId, voters: new Map(endpoints), log: new SharedLog(), isOld };
+  return { name, id: status.clusterId as ClusterId, voters: new Map(endpoints), log: new SharedLog() };
 }
 
 async function form(

@@ -34,10 +34,10 @@ async def run_job(tenant, token):
 
 
 def shard_of(key, shard_count, shard_hash):
-    """Returns the shard for a text key. Nodes before version 0.6.0 send no hash, and use crc64."""
+    """Returns the shard for a text key."""
     if shard_hash == "murmur3":
         return murmur3(key.encode()) * shard_count >> 32
-    if shard_hash in ("crc64", ""):
+    if shard_hash == "crc64":
         return crc64(key.encode()) % shard_count
     raise ValueError(f"this worker does not implement the cluster's shard hash, {shard_hash}")
 

@@ -2,13 +2,11 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { OPTION_KEYS, optionMeta, propertyName } from '../src/config/option-table.ts';
+import { OPTION_KEYS, optionMeta } from '../src/config/option-table.ts';
 import { PROGRAM_OPTIONS } from '../src/config/options/program.ts';
 import { type PublicOption, readPublicOptions } from './tools/public-options.ts';
 
-const all: readonly PublicOption[] = readPublicOptions();
-/** The comment of a deprecated option only names its replacement. */
-const options: readonly PublicOption[] = all.filter(({ isDeprecated }) => !isDeprecated);
+const options: readonly PublicOption[] = readPublicOptions();
 
 function find(isWrong: (option: PublicOption) => boolean): string[] {
   return options.filter(isWrong).map(({ file, owner, name }) => `${file}: ${owner}.${name}`);
@@ -28,11 +26,6 @@ describe('the options of the public API', () => {
     );
   });
 
-  it('keep their released names as deprecated aliases', () => {
-    const names = new Set(all.filter(({ isDeprecated }) => isDeprecated).map(({ name }) => name));
-    assert.deepEqual([...names].sort(), ['appCheckPatience', 'lastsMs', 'patienceMs']);
-  });
-
   it('each have a comment', () => {
     assert.deepEqual(
       find(({ comment }) => comment.trim() === ''),
@@ -45,10 +38,10 @@ describe('the options of the public API', () => {
       options.filter(({ owner }) => owner === 'NodeOptions').map(({ name, comment }) => [name, comment]),
     );
     const keys = OPTION_KEYS.filter((key) => !(key in PROGRAM_OPTIONS));
-    assert.deepEqual([...comments.keys()].sort(), keys.map(propertyName).sort());
+    assert.deepEqual([...comments.keys()].sort(), keys.sort());
     const listValues = (text = ''): string[] => text.match(/\d+|\btrue\b|\bfalse\b/g) ?? [];
     const wrong = keys.filter((key) => {
-      const comment = comments.get(propertyName(key)) ?? '';
+      const comment = comments.get(key) ?? '';
       return !listValues(optionMeta(key).fallback).every((value) => listValues(comment).includes(value));
     });
     assert.deepEqual(wrong, []);

@@ -17,7 +17,7 @@ import { PeerLinks } from '../../src/io/transport/peer-links.ts';
 import { UdpSocket } from '../../src/io/transport/udp-socket.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import { LAST_FEATURE } from '../../src/model/cluster/features.ts';
-import { FAST_PACE, followPace } from '../../src/model/cluster/follow-pace.ts';
+import { followPace } from '../../src/model/cluster/follow-pace.ts';
 import {
   type Boot,
   type ClusterId,
@@ -74,8 +74,6 @@ export interface OwnersCluster {
   /** The Raft endpoint of each voter. */
   readonly voters: ReadonlyMap<MemberId, Endpoint>;
   readonly log: SharedLog;
-  /** Whether to renew every 100 ms regardless of the lease, as versions before 0.3.0 do. */
-  readonly isOld: boolean;
 }
 
 export class LightOwner {
@@ -214,7 +212,7 @@ export class LightOwner {
     if (initial === undefined || timing === undefined || timing === this.#timing) return;
     this.#timing = timing;
     this.#step({ kind: 'timing', initial, record, isAdaptive: record?.isAdaptive ?? false });
-    const pace = this.#cluster.isOld ? FAST_PACE : followPace(timing);
+    const pace = followPace(timing);
     this.#client.pace = pace;
     this.#step({ kind: 'renewInterval', intervalMs: pace.intervalMs });
   }

@@ -69,7 +69,6 @@ describe('the full help', () => {
     const listed = findAll(overview, /^ {2}([a-z][a-z-]*) {2}/gm);
     assert.deepEqual(listed.sort(), [...commands].sort());
     assert.match(all, /--permission.*rotate-ca/s);
-    assert.doesNotMatch(all, /rotate-authority|--right/);
   });
 
   it('includes the global options in the help of a funkctl command', async () => {

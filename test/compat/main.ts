@@ -9,7 +9,6 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { ROOT } from '../tools/source-tree.ts';
 import { type Build, openBuild } from './build.ts';
-import { checkDocumentedCalls } from './documented-calls.ts';
 import { checkExpiringData, EXPIRING_CASES, type Security } from './expiring-data.ts';
 import { Findings } from './findings.ts';
 import { openDataSets, openPostgresData } from './open-data-sets.ts';
@@ -23,7 +22,6 @@ const CHECKS: Readonly<Record<string, Check>> = {
   surface: checkSurface,
   data: openDataSets,
   postgres: openPostgresData,
-  calls: checkDocumentedCalls,
   expiring: (build) => checkEach(build, checkExpiringData, EXPIRING_CASES),
   upgrade: (build) => checkEach(build, checkRollingUpgrade, UPGRADES),
 };

@@ -12,7 +12,7 @@ import type { TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { type Build, openBuild } from './build.ts';
 
-/** The commit of each release. Its options, types and data are recorded in `surface/` and `data/`. */
+/** The commit of each release. Its data is recorded in `data/`, and the latest one's API in `surface/`. */
 export const RELEASES = {
   '0.1.0': '74fbfdf',
   '0.2.0': 'b159bd6',

@@ -1,5 +1,15 @@
-/** Tests rolling upgrades from the latest release, which is the only one that this file needs to build. */
-import { LATEST_RELEASE } from './released-build.ts';
-import { testUpgradesFrom } from './upgrade-cases.ts';
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { ROOT } from '../tools/source-tree.ts';
+import { openBuild } from './build.ts';
+import { releasedBuildOrSkip } from './released-build.ts';
+import { checkRollingUpgrade, UPGRADES } from './rolling-upgrade.ts';
 
-testUpgradesFrom((release) => release === LATEST_RELEASE);
+for (const [release, security] of UPGRADES)
+  it(`upgrades a ${security} ${release} cluster node by node, and downgrades one node along the way`, async (t) => {
+    const released = releasedBuildOrSkip(t, release);
+    if (released === undefined) return;
+    const { lines, checked } = await checkRollingUpgrade(openBuild(ROOT), released, security);
+    assert.deepEqual(lines, []);
+    assert.ok(checked > 100, `${checked} checks`);
+  });

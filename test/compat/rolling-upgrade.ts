@@ -1,20 +1,14 @@
 /**
  * Upgrades three voters of a released version one at a time while keys are written and requests are served, and
  * downgrades one of them along the way. Checks that no write is lost or applied twice, no request fails, no shard has
- * two owners, every key keeps its shard, and no node exits.
- *
- * When upgrading from 0.2.0, plain or secured, etcd clients are served throughout and all replicas agree. Version 0.1.0
- * cannot read their requests in the log, so these are rejected until the last node has been upgraded, and a 0.1.0 node
- * that tries to join later is refused but keeps running. The long test then also secures that cluster.
- *
- * From 0.3.0 on, entities are also called through every node, and each call must take effect exactly once.
+ * two owners, every key keeps its shard, all replicas agree, each entity call takes effect once, and no node exits.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Random, randomBelow, SeededRandom } from '../../src/base/random.ts';
 import { type Credential, connectKv, openClusterReader, readCredential, shardFetch } from '../../src/client.ts';
 import type { NodeOptions } from '../../src/index.ts';
-import { budget, TEST_SEED } from '../budget.ts';
+import { TEST_SEED } from '../budget.ts';
 import { KvLoad } from '../e2e/support/kv-load.ts';
 import { type Answer, conflicts } from '../e2e/support/ownership-poll.ts';
 import { expectedShard } from '../support/expected-shard.ts';
@@ -26,30 +20,12 @@ import type { Security } from './expiring-data.ts';
 import { Findings } from './findings.ts';
 import { NodeRun, scratchFolder } from './program-runs.ts';
 import { freePort } from '../support/ports.ts';
-import type { Release } from './released-build.ts';
+import { LATEST_RELEASE, type Release } from './released-build.ts';
 import { checkReplicasAgree } from './replica-agreement.ts';
 
-/** Version 0.1.0 does not support secured clusters. */
 export const UPGRADES: readonly (readonly [Release, Security])[] = [
-  ['0.1.0', 'plain'],
-  ['0.2.0', 'plain'],
-  ['0.2.0', 'secured'],
-  ['0.3.0', 'plain'],
-  ['0.3.0', 'secured'],
-  ['0.4.0', 'plain'],
-  ['0.4.0', 'secured'],
-  ['0.5.0', 'plain'],
-  ['0.5.0', 'secured'],
-  ['0.6.0', 'plain'],
-  ['0.6.0', 'secured'],
-  ['0.7.0', 'plain'],
-  ['0.7.0', 'secured'],
-  ['0.8.0', 'plain'],
-  ['0.8.0', 'secured'],
-  ['0.9.0', 'plain'],
-  ['0.9.0', 'secured'],
-  ['0.10.0', 'plain'],
-  ['0.10.0', 'secured'],
+  [LATEST_RELEASE, 'plain'],
+  [LATEST_RELEASE, 'secured'],
 ];
 
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
@@ -61,12 +37,10 @@ const NAMES = ['a', 'b', 'c'];
 const PAUSE_MS = 25;
 /** How long the cluster runs undisturbed before and after each version change. */
 const STEADY_MS = 1_500;
-/** Securing the upgraded cluster takes three more restarts. */
-const SECURES_AFTER_UPGRADE: boolean = budget({ full: false, long: true });
 
 class RoutedNode extends NodeRun {
   servicePort = 0;
-  /** The port for etcd clients, which 0.1.0 does not have. */
+  /** The port for etcd clients. */
   clientPort = 0;
   options: NodeOptions = {};
 
@@ -89,15 +63,8 @@ class RoutedNode extends NodeRun {
 
   protected override command(): string[] {
     const clientEndpoint = `127.0.0.1:${this.clientPort}`;
-    const options = this.build.manifest.version === '0.1.0' ? this.options : { ...this.options, clientEndpoint };
+    const options = { ...this.options, clientEndpoint };
     return [PROGRAM, this.build.root, JSON.stringify(options), String(this.servicePort)];
-  }
-
-  /** Writes a key through the etcd API. */
-  async putByEtcd(): Promise<string> {
-    const body = JSON.stringify({ key: btoa('etcd'), value: btoa('1') });
-    const answer = await fetch(`http://127.0.0.1:${this.clientPort}/v3/kv/put`, { method: 'POST', body });
-    return `${answer.status} ${await answer.text()}`;
   }
 }
 
@@ -203,9 +170,6 @@ class EntityCalls {
   }
 }
 
-/** Restarts a node with a different build or with changed options. */
-type Restart = (node: RoutedNode, to: Build) => Promise<void>;
-
 export async function checkRollingUpgrade(build: Build, released: Build, security: Security): Promise<Findings> {
   const findings = new Findings(`upgrade from ${released.manifest.version}, ${security}`);
   const config = scratchFolder();
@@ -215,56 +179,40 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
   const load = new KvLoad(endpoints, 'upgrade', (at) => connectKv(at, credentials && { credentials }));
   load.begin(2);
   const requests = new ShardRequests(nodes, credentials);
-  const calls = './entities' in released.manifest.exports ? new EntityCalls(nodes) : undefined;
+  const calls = new EntityCalls(nodes);
   const [first, second, third] = nodes as [RoutedNode, RoutedNode, RoutedNode];
   const gateways = nodes.map(({ clientPort }) => new EtcdGateway(clientPort, { credential: credentials }));
-  const hasEtcdApi = released.manifest.version !== '0.1.0';
-  const isSecuredLater = SECURES_AFTER_UPGRADE && !hasEtcdApi;
 
   let restarts = 0;
-  const restart: Restart = async (node, to) => {
+  const restart = async (node: RoutedNode, to: Build): Promise<void> => {
     await sleep(STEADY_MS);
     for (const { name, exitCode, log } of nodes)
       findings.holds(`${name} runs`, exitCode === undefined, `exit code ${exitCode}: ${log.slice(-200)}`);
     requests.away = node;
-    await calls?.callThrough(nodes.filter((other) => other !== node));
+    await calls.callThrough(nodes.filter((other) => other !== node));
     findings.same(`${node.name} stops gracefully`, await node.stop(), 0);
     node.build = to;
     node.start();
     await allVote(nodes);
     requests.away = undefined;
-    await calls?.callThrough(nodes);
+    await calls.callThrough(nodes);
     restarts += 1;
     await checkKeyShards(findings, nodes, credentials);
-    if (hasEtcdApi) await checkReplicasAgree(findings, gateways, `restart-${restarts}`);
+    await checkReplicasAgree(findings, gateways, `restart-${restarts}`);
   };
   await findings.part('every node is upgraded, and one is downgraded', async () => {
-    if (hasEtcdApi) await checkReplicasAgree(findings, gateways, 'released');
+    await checkReplicasAgree(findings, gateways, 'released');
     await checkKeyShards(findings, nodes, credentials);
     await restart(first, build);
     await restart(second, build);
     await restart(second, released);
     await restart(third, build);
-    if (!hasEtcdApi) {
-      const refusal = await first.putByEtcd();
-      const namesOldNode = /^503 .* b (?:on|at) [^;]+ runs an older version: upgrade it/.test(refusal);
-      findings.holds('a request of etcd names the old node', namesOldNode, refusal);
-    }
     await restart(second, build);
-    if (!hasEtcdApi) {
-      const answer = await third.putByEtcd();
-      findings.holds('a request of etcd is served after the last upgrade', answer.startsWith('200 '), answer);
-    }
   });
-  if (!hasEtcdApi)
-    await findings.part('a node of 0.1.0 that comes later is kept out', () => joinLate(findings, nodes, released));
-  if (isSecuredLater) await findings.part('every node gets a certificate', () => issueCertificates(nodes, restart));
 
-  if (calls !== undefined) {
-    await calls.end();
-    findings.same('entity calls that did not take effect exactly once', calls.failures.slice(0, 5), []);
-    findings.holds('entities were called', calls.count > 2 * JOURNALS, calls.count);
-  }
+  await calls.end();
+  findings.same('entity calls that did not take effect exactly once', calls.failures.slice(0, 5), []);
+  findings.holds('entities were called', calls.count > 2 * JOURNALS, calls.count);
   await requests.end();
   const fault = conflicts(requests.answers);
   findings.same('shards with two owners', fault, []);
@@ -275,12 +223,11 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
     findings.holds('keys were written', acknowledgedWrites > 100, acknowledgedWrites);
     findings.checked += acknowledgedWrites + unknown;
   });
-  if (isSecuredLater) await findings.part('it is secured', () => finishSecuring(findings, nodes, config));
   await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
   return findings;
 }
 
-/** The releases create a cluster with crc64, and no node is given a hash. Every node and a reader must keep using it. */
+/** The release creates a cluster with crc64, and no node is given a hash. Every node and a reader must keep using it. */
 async function checkKeyShards(
   findings: Findings,
   nodes: readonly RoutedNode[],
@@ -298,49 +245,6 @@ async function checkKeyShards(
   await using reader = openClusterReader(endpoints, credentials && { credentials });
   await until('the reader has a shard map', () => reader.shardMap !== undefined);
   findings.same('keys in another shard for a reader', moved(KEYS.map((key) => reader.shardOf(key))), []);
-}
-
-async function joinLate(findings: Findings, nodes: readonly RoutedNode[], released: Build): Promise<void> {
-  const late = await RoutedNode.createOne(released, 'late', {
-    ...nodes[0]?.options,
-    dataDir: `${scratchFolder()}/late`,
-  });
-  late.start();
-  for (const node of nodes)
-    await until(`${node.name} names it`, async () => /cannot join .*: late/.test((await node.ctl(['status'])).out));
-  await sleep(STEADY_MS);
-  const { state } = await late.json<{ readonly state: string }>(['status']);
-  findings.same('it keeps running', `${state} ${late.exitCode}`, 'Joining undefined');
-  await late.stop('SIGKILL');
-}
-
-async function issueCertificates(nodes: readonly RoutedNode[], restart: Restart): Promise<void> {
-  const [first, ...others] = nodes as [RoutedNode, ...RoutedNode[]];
-  first.options = { ...first.options, secure: true };
-  await restart(first, first.build);
-  const token = await createToken(first);
-  for (const node of others) {
-    node.options = { ...node.options, token };
-    await restart(node, node.build);
-  }
-}
-
-/** Performs the last step of docs/guides/security.md while clients with a credential are writing. */
-async function finishSecuring(findings: Findings, nodes: readonly RoutedNode[], config: string): Promise<void> {
-  const [first, second] = nodes as [RoutedNode, RoutedNode];
-  const credentials = rootCredential(nodes, config);
-  const endpoints = nodes.map(({ management }) => management);
-  const load = new KvLoad(endpoints, 'secured', (at) => connectKv(at, { credentials }));
-  load.begin(2);
-  await sleep(STEADY_MS);
-  const { code, err } = await second.ctl(['secure']);
-  findings.same('funkctl secure', [code, err], [0, '']);
-  await sleep(STEADY_MS);
-  const { acknowledgedWrites, refused } = await load.end();
-  findings.holds('keys were written', acknowledgedWrites > 0, acknowledgedWrites);
-  findings.same('requests that were refused', refused, 0);
-  for (const node of nodes) node.env = { XDG_CONFIG_HOME: `${config}/of-nobody` };
-  findings.same('a stranger is refused', (await first.ctl(['status'])).code, 1);
 }
 
 function rootCredential(nodes: readonly RoutedNode[], config: string): Credential {

@@ -7,7 +7,6 @@ import { resolve } from 'node:path';
 import { describe, it } from 'node:test';
 import { initialNodesOf } from '../../src/config/options/creation.ts';
 import { programOption } from '../../cmd/funknode/settings.ts';
-import { configText } from '../../cmd/funknode/commands/config.ts';
 import { configWarnings, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { configOf, problemsOf, loadTestSettings } from './given-settings.ts';
 
@@ -160,14 +159,5 @@ describe('app-check-threshold', () => {
       ];
       for (const source of sources) assert.equal(configOf(source).appCheckThreshold, 7, JSON.stringify(source));
     }
-    for (const name of ['appCheckThreshold', 'appCheckThreshold']) {
-      assert.equal(resolveNodeConfig({ interface: H1, [name]: 7 }).appCheckThreshold, 7);
-      assert.throws(() => resolveNodeConfig({ interface: H1, [name]: 1 }), { message: new RegExp(`^${name}: 1 `) });
-    }
-  });
-
-  it('appears under both names in the JSON output of funknode config', () => {
-    const json = JSON.parse(configText(loadTestSettings({ argv: ['--app-check-threshold=7'] }), true));
-    assert.deepEqual([json['app-check-threshold'].value, json['app-check-patience'].value], [7, 7]);
   });
 });

@@ -60,8 +60,7 @@ const SPECIAL: Readonly<Record<string, Partial<Program>>> = {
   'examples/recipes.ts': { args: '10.0.0.1:2379' },
   'examples/demo/demo.ts': {
     args: '--rate 60 --seconds 4',
-    // The second wording is that of the demo in 0.2.0, which test/compat/ runs.
-    prints: [/^(?:Result|Counted): (\d+) (?:increments|additions) were acknowledged, the store holds \1\b/mu],
+    prints: [/^Result: (\d+) increments were acknowledged, the store holds \1\b/mu],
     isSelfContained: true,
     only: {
       placement: 'embedded',

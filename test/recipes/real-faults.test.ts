@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { coordination } from '../../src/recipes.ts';
-import { type Release, releasedBuildOrSkip } from '../compat/released-build.ts';
+import { LATEST_RELEASE, releasedBuildOrSkip } from '../compat/released-build.ts';
 import { freshClusterName, Scratch } from '../e2e/support/node-process.ts';
 import { SeverableProxy } from '../e2e/support/severable-proxy.ts';
 import { pause, PeerProcess, skipWithout } from '../peers/peer.ts';
@@ -119,8 +119,8 @@ function checkLocks(history: History): void {
   }
 }
 
-async function run(t: TestContext, kind: 'funknode' | 'etcd', release: Release): Promise<void> {
-  const released = releasedBuildOrSkip(t, release);
+async function run(t: TestContext, kind: 'funknode' | 'etcd'): Promise<void> {
+  const released = releasedBuildOrSkip(t, LATEST_RELEASE);
   if (released === undefined) return;
   await using scratch = new Scratch();
   const file = join(scratch.directory, 'history');
@@ -174,8 +174,6 @@ async function run(t: TestContext, kind: 'funknode' | 'etcd', release: Release):
   t.diagnostic(`items, locks and counter values: ${totals().join(', ')}`);
 }
 
-for (const release of ['0.4.0', '0.3.0'] as const) {
-  const title = `recipes shared with ${release} keep their guarantees under faults`;
-  it(`${title} on funknode`, (t) => run(t, 'funknode', release));
-  it(`${title} on etcd`, { skip: skipWithout('etcd') }, (t) => run(t, 'etcd', release));
-}
+const TITLE = `recipes shared with ${LATEST_RELEASE} keep their guarantees under faults`;
+it(`${TITLE} on funknode`, (t) => run(t, 'funknode'));
+it(`${TITLE} on etcd`, { skip: skipWithout('etcd') }, (t) => run(t, 'etcd'));

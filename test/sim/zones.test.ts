@@ -154,12 +154,6 @@ for (const leaseMs of [900, 6_000])
     },
   );
 
-story('no vote moves until the voters have been upgraded', {}, (simulation) => {
-  simulation.start(Object.assign(simulation.addMachine('voter', 'a0'), { zone: 'a', reads: 7 }));
-  startZones(simulation, 'abc');
-  assert.equal(spreadOf(simulation), '4/1/0');
-});
-
 story('the preferred leader keeps its vote', { votersWanted: 3, priorities: [0, 0, 5] }, (simulation) => {
   startZones(simulation, 'abc');
   reach(simulation, '1/1/1', 60_000);

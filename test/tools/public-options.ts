@@ -18,7 +18,6 @@ export interface PublicOption {
   readonly name: string;
   readonly isOptional: boolean;
   readonly comment: string;
-  readonly isDeprecated: boolean;
 }
 
 const OPTIONS_TYPE = /(?:Options|Hooks|Question|(?:Event|Member)Filter|ClusterQuery)$/;
@@ -103,14 +102,12 @@ class OptionSearch {
     const isNew = !this.options.some((one) => one.file === file && one.name === name && one.owner === owner);
     if (isOption && isNew) {
       const comment = property.getDocumentationComment(this.#checker);
-      const isDeprecated = property.getJsDocTags(this.#checker).some((tag) => tag.name === 'deprecated');
       this.options.push({
         file,
         owner,
         name,
         isOptional: Boolean(flags & SymbolFlags.Optional),
         comment,
-        isDeprecated,
       });
     }
     this.#visit(this.#checker.getTypeOfSymbol(property), `${owner}.${name}`, false);

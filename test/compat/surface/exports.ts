@@ -173,43 +173,9 @@ function wordsOf(text: string): readonly string[] {
   return text.match(/[\w$]+|[^\s\w$]/gu) ?? [];
 }
 
-/**
- * The current names of types, by their names in released versions. Either no entry point exports the type, or its
- * released name is still exported as a deprecated alias, whose members are checked too.
- */
-const RENAMED: ReadonlyMap<string, string> = new Map([
-  ['Stamp', 'DataId'],
-  ['Ailment', 'UnfitReason'],
-  ['HealthProblem', 'UnfitReason'],
-  ['KvDeskStats', 'KvServiceStats'],
-  ['StorageRoom', 'DiskSpace'],
-  ['Founding', 'CreationRecord'],
-  ['TokenQuestion', 'CreateTokenOptions'],
-  ['EventQuestion', 'EventFilter'],
-  ['MemberQuestion', 'MemberFilter'],
-  ['QueryQuestion', 'ClusterQuery'],
-  ['ShardQuestion', 'PlanShardsOptions'],
-  ['ClusterPicture', 'ClusterState'],
-  ['BegunCluster', 'RecoveredCluster'],
-  ['SharedBeginning', 'JointRecoveryOptions'],
-  ['ShardStretch', 'ShardRange'],
-  ['AgreedCopy', 'StateCopy'],
-  ['RouteAsk', 'RoutingRequest'],
-  ['RouteQuestion', 'RouteInput'],
-  ['OwnerAnswer', 'OwnerResponse'],
-  ['ReadAnswer', 'ReadResult'],
-  ['TxnAnswer', 'TxnResult'],
-  ['RequestAnswer', 'RequestResult'],
-  ['EndingSource', 'ClosableSource'],
-  ['DestinationTrouble', 'DestinationProblem'],
-  ['FoundingOptions', 'CreationOptions'],
-  ['FoundingValues', 'CreationValues'],
-  ['SessionParts', 'SessionDependencies'],
-]);
-
 /** Returns whether all words of `before` appear in `after` in the same order. */
 function isWithin(before: string, after: string): boolean {
-  const wanted = wordsOf(before).map((word) => RENAMED.get(word) ?? word);
+  const wanted = wordsOf(before);
   let at = 0;
   for (const word of wordsOf(after)) if (word === wanted[at]) at += 1;
   return at === wanted.length;
@@ -236,7 +202,7 @@ function parseCall(text: string): Call | undefined {
 }
 
 /** Matches the names of objects that users create and pass to the library. */
-const INPUT = /(?:Options?|Hooks|Settings|Question|Filter|ClusterQuery|Change|Request|Config)$/u;
+const INPUT = /(?:Options?|Hooks|Settings|Filter|ClusterQuery|Change|Request|Config)$/u;
 const typeIn = (name: string): string => name.split('.')[0] ?? '';
 
 /**

@@ -49,8 +49,6 @@ const ALIASES = [
   '--non-member',
 ];
 
-const RENAMED_FLAGS = [{ released: 'app-check-patience', current: 'app-check-threshold', value: 7 }];
-
 type Pair = readonly [name: string, value: string];
 
 export async function readOptionSurface(build: Build, folder: string): Promise<Surface> {
@@ -64,29 +62,10 @@ export async function readOptionSurface(build: Build, folder: string): Promise<S
     for (const flag of flags.split(', '))
       surface[`option funknode ${flag}`] = [value === '' ? 'switch' : 'value', given].join('; ');
   }
-  await addRenamedFlags(build, surface);
   await listCommands(build, build.funkctl, { program: 'funkctl', argument: 'status' }, surface);
   await listCommands(build, build.funknode, { program: 'funknode', argument: 'wal' }, surface);
   await readSettings(build, folder, surface);
   return surface;
-}
-
-/**
- * The help lists only the current name of a renamed flag. The released name counts as supported if it sets the same
- * option.
- */
-async function addRenamedFlags({ funknode }: Build, surface: Record<string, string>): Promise<void> {
-  for (const { released, current, value } of RENAMED_FLAGS) {
-    const offered = surface[`option funknode --${current}`];
-    if (offered === undefined) continue;
-    const { code, out } = await runHosted(
-      funknode,
-      ['config', '--json', '--interface', '127.0.0.1', `--${released}=${value}`],
-      {},
-    );
-    const config = (code === 0 ? JSON.parse(out) : {}) as Record<string, { readonly value: unknown }>;
-    if (config[current]?.value === value) surface[`option funknode --${released}`] = offered;
-  }
 }
 
 /** Parses the options in a help text, joining each description into one line. */

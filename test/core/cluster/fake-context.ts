@@ -81,7 +81,7 @@ export function createReplica(
     },
     timing: FIXED_TIMING,
     kv: { wantedResults: () => 'none' },
-    features: { readsFor: () => 0, mayFollow: () => true, isWithheld: () => false },
+    features: { reads: 0, mayFollow: () => true, isWithheld: () => false },
     ...ownMember,
   };
   const replica = new Replica(fakeContext({ config: { raft: DEFAULT_RAFT_CONFIG }, ownMember: listener, ...others }));

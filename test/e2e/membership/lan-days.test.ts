@@ -3,17 +3,14 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import type { SpawnedProcess } from '../../support/spawned-process.ts';
 import { until } from '../../support/until.ts';
-import { BUILD, Lan, logs, pressCtrlC } from '../support/lan.ts';
+import { Lan, logs, pressCtrlC } from '../support/lan.ts';
 import { cutOff, reconnect, skipWithoutNamespaces } from '../support/network-namespaces.ts';
 
 type Three = [SpawnedProcess, SpawnedProcess, SpawnedProcess];
 
 const CONSOLE = fileURLToPath(new URL('../programs/console-findings.js', import.meta.url));
-/** The settings of a cluster that a node of an older version can join. */
-const OLD_DEFAULTS = ['--raise-tokens=false'];
 const THREE_VOTERS = /1 of 3 voters can fail/;
 const START_PC3 = /[Ss]tart \w+ on pc3 \(10\.91\.0\.3:7946\) with its data/;
 /** The warnings that say what to do. The simulator checks that no lease is lost unless the machine is busy. */
@@ -51,22 +48,6 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
     await lan.expect(3, 'check', THREE_VOTERS);
     for (const { output } of nodes) assert.doesNotMatch(output, /recover rejoin|ERROR/);
   });
-
-  for (const older of ['the data', 'one new machine'])
-    it(`stops only one of two clusters if ${older} has an older version`, async (t) => {
-      const released = releasedBuildOrSkip(t, '0.7.0');
-      if (released === undefined) return;
-      const [withData, added] = older === 'the data' ? [released, BUILD] : [BUILD, released];
-      await using lan = new Lan(3);
-      const yesterday = await lan.serve(1, [], withData);
-      await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
-      await pressCtrlC(yesterday);
-      const nodes = [await lan.serve(2, OLD_DEFAULTS), await lan.serve(3, [], added)];
-      await logs(lan.start(1, [], withData), /takes precedence/);
-      for (const node of nodes) await logs(node, /has yielded to this one/);
-      for (const { output } of nodes) assert.doesNotMatch(output, /takes precedence/);
-      await lan.expect(1, 'kv get color --stale', /green/);
-    });
 
   for (const isSecured of [false, true]) {
     const kind = isSecured ? 'secured' : 'plain';
@@ -129,21 +110,19 @@ describe('a LAN cluster on the next morning', { skip: skipWithoutNamespaces() },
       });
   }
 
-  for (const when of ['was cut off', 'is powered on again', 'runs 0.7.0'])
-    it(`continues only the voters that were restored with --replace if the original ${when}`, async (t) => {
-      const build = when === 'runs 0.7.0' ? releasedBuildOrSkip(t, '0.7.0') : BUILD;
-      if (build === undefined) return;
+  for (const when of ['was cut off', 'is powered on again'])
+    it(`continues only the voters that were restored with --replace if the original ${when}`, async () => {
       await using lan = new Lan(6);
-      const serveAll = async (hosts: readonly number[], version = BUILD): Promise<SpawnedProcess[]> => {
+      const serveAll = async (hosts: readonly number[]): Promise<SpawnedProcess[]> => {
         const nodes: SpawnedProcess[] = [];
-        for (const at of hosts) nodes.push(lan.start(at, args, version));
+        for (const at of hosts) nodes.push(lan.start(at, args));
         await lan.expect(hosts[0] ?? 0, 'check', THREE_VOTERS);
         return nodes;
       };
       const args = ['--min-voters', '3', '--data-dir', 'data'];
       const [old, added, { prefix }] = [[1, 2, 3], [4, 5, 6], lan.namespaces];
       for (const at of [...old, ...added]) cutOff({ prefix, at, hook: 'input', others: at < 4 ? added : old });
-      let original = await serveAll(old, build);
+      let original = await serveAll(old);
       await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
       await lan.run(1, 'funkctl', 'backup', 'backup');
       await lan.run(4, 'funknode', 'restore', `${lan.home(1)}/backup`, '--data-dir', 'data', '--replace');

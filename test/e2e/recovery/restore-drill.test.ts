@@ -4,8 +4,6 @@ import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { Build } from '../../compat/build.ts';
-import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import type { SpawnedProcess } from '../../support/spawned-process.ts';
 import { BUILD, Lan, logs, pressCtrlC } from '../support/lan.ts';
 import { addressOf, skipWithoutNamespaces } from '../support/network-namespaces.ts';
@@ -30,13 +28,13 @@ class Site extends Lan {
   }
 
   /** Each `--join` list has one address that the other cluster has reused. */
-  launch(at: number, extra: readonly string[] = [], build: Build = BUILD): SpawnedProcess {
+  launch(at: number, extra: readonly string[] = []): SpawnedProcess {
     const join = (SPARES.includes(at) ? [...SPARES, 3] : [...VOTERS, 4]).map(addressOf).join();
     const joining = extra.includes('--bootstrap') ? [] : ['--join', join];
     const discovery = this.#discovery === '--join' ? joining : ['--zeroconf'];
     const role = at === NON_VOTER ? ['--role', 'non-voter'] : ['--min-voters', '3'];
     const common = ['--log-format', 'text', '--data-dir', 'data', '--node-id', `n${at > 3 && at < 7 ? at - 3 : at}`];
-    const node = this.spawn(at, [build.funknode, ...discovery, ...role, ...common, ...extra]);
+    const node = this.spawn(at, [BUILD.funknode, ...discovery, ...role, ...common, ...extra]);
     this.nodes.set(at, node);
     return node;
   }
@@ -45,11 +43,11 @@ class Site extends Lan {
     return this.nodes.get(at) as SpawnedProcess;
   }
 
-  async startProduction(build: Build = BUILD, extra: readonly string[] = []): Promise<void> {
+  async startProduction(extra: readonly string[] = []): Promise<void> {
     const first = ['--bootstrap', ...extra, ...(this.#isSecured ? ['--secure'] : [])];
-    await logs(this.launch(1, first, build), /state Operational/);
+    await logs(this.launch(1, first), /state Operational/);
     const token = this.#isSecured ? ['--token', ...(await this.expect(1, 'token create', /fnk1-\S+/))] : [];
-    await Promise.all([2, 3, NON_VOTER].map((at) => logs(this.launch(at, token, build), /state Operational/)));
+    await Promise.all([2, 3, NON_VOTER].map((at) => logs(this.launch(at, token), /state Operational/)));
     await this.expect(1, 'check', /1 of 3 voters can fail/);
     await this.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
     await this.run(1, 'funkctl', 'backup', 'backup');
@@ -57,16 +55,16 @@ class Site extends Lan {
   }
 
   /** The copy has production's node IDs and certificates, so nothing but the restore tells them apart. */
-  async startCopy(extra: readonly string[] = [], build: Build = BUILD): Promise<void> {
+  async startCopy(extra: readonly string[] = []): Promise<void> {
     const peers = `${this.home(1)}/peers.json`;
     writeFileSync(peers, '["n1", "n2", "n3"]');
     for (const at of SPARES) {
       mkdirSync(`${this.home(at)}/data`, { recursive: true, mode: 0o700 });
       if (this.#isSecured) cpSync(`${this.home(at - 3)}/data/tls`, `${this.home(at)}/data/tls`, { recursive: true });
       const args = [`${this.home(1)}/backup`, '--data-dir', 'data', '--node-id', `n${at - 3}`, '--peers', peers];
-      await logs(this.spawn(at, [build.funknode, 'restore', ...args, ...extra]), /of the new cluster/);
+      await logs(this.spawn(at, [BUILD.funknode, 'restore', ...args, ...extra]), /of the new cluster/);
     }
-    await Promise.all(SPARES.map((at) => logs(this.launch(at, [], build), /state Operational/)));
+    await Promise.all(SPARES.map((at) => logs(this.launch(at, []), /state Operational/)));
   }
 
   async expectColor(at: number, color: RegExp): Promise<void> {
@@ -121,34 +119,6 @@ describe('a restore drill', { skip: skipWithoutNamespaces() }, () => {
         assert.doesNotMatch(writer.output, /now uses the new cluster/);
         for (const { output } of site.nodes.values()) assert.doesNotMatch(output, STOPPED);
       });
-
-  for (const older of ['production', 'the copy'])
-    it(`does not stop production if ${older} runs 0.8.0`, async (t) => {
-      const released = releasedBuildOrSkip(t, '0.8.0');
-      if (released === undefined) return;
-      await using site = new Site('--zeroconf', false);
-      if (older === 'production') await site.startProduction(released);
-      else await site.startProduction(BUILD, ['--raise-tokens=false']);
-      await site.startCopy([], older === 'production' ? BUILD : released);
-      await sleep(OUTAGE_MS / 2);
-      await site.run(1, 'funkctl', 'kv', 'put', 'color', 'red');
-      await site.expectColor(NON_VOTER, /red/);
-      for (const at of VOTERS) assert.doesNotMatch(site.node(at).output, STOPPED);
-    });
-
-  it('does not stop a single node that runs 0.8.0', async (t) => {
-    const released = releasedBuildOrSkip(t, '0.8.0');
-    if (released === undefined) return;
-    await using lan = new Lan(2);
-    const production = await lan.serve(1, [], released);
-    await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'green');
-    await lan.run(1, 'funkctl', 'backup', 'backup');
-    await lan.run(2, 'funknode', 'restore', `${lan.home(1)}/backup`, '--data-dir', 'data', '--node-id', 'spare');
-    await logs(await lan.serve(2, ['--data-dir', 'data']), /another cluster with the same name/);
-    await sleep(OUTAGE_MS / 2);
-    assert.match(await lan.run(1, 'funkctl', 'kv', 'put', 'color', 'red'), /^Revision/);
-    assert.doesNotMatch(production.output, STOPPED);
-  });
 
   it('stops production with --replace, and its non-voter follows', async () => {
     await using site = new Site('--zeroconf', true);

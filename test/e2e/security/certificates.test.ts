@@ -50,12 +50,10 @@ it('a strict verifier accepts a node at every stage of two CA rotations', { skip
     assert.equal(code, 0, err);
   };
   verifyStage(1);
-  for (const command of ['rotate-ca', 'rotate-authority']) {
-    await rotate(command);
-    verifyStage(2);
-    await rotate(command, '--drop-old');
-    verifyStage(1);
-  }
+  await rotate('rotate-ca');
+  verifyStage(2);
+  await rotate('rotate-ca', '--drop-old');
+  verifyStage(1);
 });
 
 describe('an intermediate CA without its root', { skip }, () => {

@@ -5,13 +5,11 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { portKindAt } from '../../../src/client.ts';
 import { gossipKind } from '../../../src/io/transport/port-kind.ts';
 import { type Build, openBuild } from '../../compat/build.ts';
 import { NodeRun, run, scratchFolder } from '../../compat/program-runs.ts';
-import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { CA, type Issued, issue, leafFor } from '../../io/tls/openssl-authority.ts';
 import { programPath, skipWithout } from '../../peers/peer.ts';
 import { freePort } from '../../support/ports.ts';
@@ -155,41 +153,6 @@ for (const order of ['before', 'after'])
       await assert.rejects(site.etcdctl(n1, ...add), /Peer URLs already exists/);
     },
   );
-
-it('removals from before and during an upgrade lock out only the removed nodes', OPTIONS, async (t) => {
-  const site = new Site(t);
-  const released = releasedBuildOrSkip(t, '0.5.0');
-  if (released === undefined) return;
-  site.build = released;
-  const voters = await site.voters(site.issue('servers', 'peer'));
-  const [n1] = voters;
-  const shared = site.issue('workers', 'peer');
-  const [w1, w2] = await Promise.all([site.join('w1', shared, WORKER), site.join('w2', shared, WORKER)]);
-  await w1.stop();
-  await site.funkctl(n1, 'node', 'rm', 'w1');
-  const revoked = new Map<string, Issued>();
-  site.build = BUILD;
-  for (const voter of voters) {
-    const name = `before-${voter.name}`;
-    revoked.set(name, site.issue(name));
-    const worker = await site.join(name, revoked.get(name), WORKER);
-    await site.funkctl(n1, 'node', 'rm', name);
-    await worker.stop();
-    await voter.stop();
-    voter.build = BUILD;
-    voter.start();
-    await site.untilWrites(voter);
-    await site.untilThreeVote(voter);
-  }
-  await w2.stop();
-  // The leader checks the records twice while no worker runs.
-  await sleep(12_000);
-  w2.start();
-  await site.untilWrites(w2);
-  const isRejected = async ([name, files]: [string, Issued]): Promise<void> =>
-    await untilLogged(await site.start(`${name}-again`, files, WORKER), `${name} was removed`);
-  await Promise.all([...revoked].map(isRejected));
-});
 
 it('the probes that follow a refused join are not reported as unencrypted gossip', OPTIONS, async (t) => {
   const node = await new Site(t).join('n1');

@@ -15,7 +15,6 @@ import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { DirectoryLock, runningProcess } from '../../../src/io/storage/directory-lock.ts';
 import { budget, TEST_SEED } from '../../budget.ts';
-import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { skipWithoutNamespaces } from '../../e2e/support/network-namespaces.ts';
 import { programPath } from '../../peers/peer.ts';
 import { tempDir } from '../../support/temp-dir.ts';
@@ -127,35 +126,6 @@ describe('the data directory lock on Linux', { skip: process.platform !== 'linux
       assert.match((await start(inContainer(directory, command), otherPath)).line, /"isNew":false/);
     });
   }
-
-  for (const release of ['0.1.0', '0.2.0'] as const)
-    for (const [name, PATH] of [
-      ['with', WITH_FLOCK],
-      ['without', WITHOUT_FLOCK],
-    ] as const)
-      it(`excludes ${release} in both directions, ${name} flock`, { skip: skipWithoutNamespaces() }, async (test) => {
-        const build = releasedBuildOrSkip(test, release);
-        if (build === undefined) return;
-        const directory = newDirectory();
-        const flags = ['--zeroconf', '--interface', '127.0.0.1', '--log-format', 'json', '--data-dir', '$DIR'];
-        const startOld = (): Promise<Started> =>
-          start(inContainer(directory, [process.execPath, build.funknode, ...flags]), WITH_FLOCK);
-        const old = await startOld();
-        assert.match(old.line, HOLDS);
-        assert.match((await start(inContainer(directory, [process.execPath, HOLD, '$DIR']), PATH)).line, LOCKED);
-        await old.kill();
-        await until('the lock ends', async () => (await runningProcess(directory)) === undefined || 'held', 60_000);
-        const current = await hold(directory, PATH);
-        assert.match(current.line, HOLDS);
-        const refused = await startOld();
-        assert.match(refused.line, /is locked by another running node|its lock file cannot be opened/);
-        assert.equal(refused.child.exitCode, 78);
-        current.child.stdin?.end();
-        await once(current.child, 'close');
-        const rolledBack = await startOld();
-        assert.match(rolledBack.line, HOLDS);
-        await rolledBack.kill();
-      });
 
   for (const [name, paths] of [
     ['four processes without flock', [WITHOUT_FLOCK, WITHOUT_FLOCK, WITHOUT_FLOCK, WITHOUT_FLOCK]],

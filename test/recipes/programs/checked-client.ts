@@ -1,7 +1,6 @@
 /**
  * Uses a queue, locks and a counter until it is killed, and records its history for `real-faults.test.ts`. SIGUSR2
- * stops everything except its consumers. It also runs with release 0.4.0, and with 0.3.0, which ignores the options of
- * `put`.
+ * stops everything except its consumers. It also runs with the latest release.
  *
  * Usage: `checked-client.js RECIPES_MODULE_URL HISTORY_FILE ENDPOINT...`
  */

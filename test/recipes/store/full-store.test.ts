@@ -1,13 +1,9 @@
 /** Tests that a queue that has filled a real store can be drained, and that locks keep working meanwhile. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { pathToFileURL } from 'node:url';
-import { type Endpoint, FunkNode, type NodeOptions, formatEndpoint } from '../../../src/index.ts';
 import { coordination, type Queue, type QueueJob } from '../../../src/recipes.ts';
 import { IS_SOAK } from '../../budget.ts';
-import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { E2E_TIMEOUT_MS, freshClusterName } from '../../e2e/support/node-process.ts';
 import { EtcdMembers } from '../../peers/etcd-members.ts';
 import { skipWithout } from '../../peers/peer.ts';
@@ -90,23 +86,6 @@ describe('a full funknode store', () => {
     );
     const accepted = (await Promise.allSettled(orders)).filter(({ status }) => status === 'fulfilled').length;
     assert.ok(accepted >= 50 && accepted * 20_000 <= MIB, `${accepted} were accepted`);
-  });
-
-  it('is drained by a worker of version 0.4.0', { skip: !IS_SOAK }, async (t) => {
-    const build = releasedBuildOrSkip(t, '0.4.0');
-    if (build === undefined) return;
-    const url = pathToFileURL(join(build.root, 'dist/src/recipes.js')).href;
-    const released = (await import(url)) as { readonly coordination: typeof coordination };
-    await using node = await startNode({ quotaBackendBytes: 4 * MIB });
-    await using producer = coordination(node, SHOP);
-    const count = await fill(producer.queue('mail'), 100_000, 8);
-    await using consumer = released.coordination(
-      formatEndpoint(node.view().endpoints.get('ep.client') as Endpoint),
-      SHOP,
-    );
-    const attempts: number[] = [];
-    await drain(consumer.queue('mail'), ({ attempt }) => attempts.push(attempt), '0,0,0,0');
-    assert.deepEqual(attempts, Array(count).fill(1));
   });
 
   it('has a reserve above the default quota, which is also the size limit', { skip: !IS_SOAK }, async () => {

@@ -271,7 +271,7 @@ describe('a shard that has moved', () => {
     assert.equal(at.calls.counts().waiting, 0);
   });
 
-  it('holds a call without a deadline until patienceMs elapses, and drops a canceled call immediately', async () => {
+  it('holds a call without a deadline until waitTimeoutMs elapses, and drops a canceled call immediately', async () => {
     const at = await rig(['a'], { waitTimeoutMs: 80 });
     const said = await new Promise<{ code?: number }>((resolve) => {
       at.client.say('1', new Metadata(), {}, (error) => resolve((error ?? {}) as { code?: number }));

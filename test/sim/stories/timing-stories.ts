@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import type { ClusterOutcome } from '../../../src/core/cluster/messages.ts';
 import { RAFT_PROFILES } from '../../../src/core/raft/config.ts';
 import { shardingConfig } from '../../../src/core/sharding/config.ts';
-import { featureNumber } from '../../../src/model/cluster/features.ts';
 import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import type { TimingChange, TimingView } from '../../../src/model/cluster/timing.ts';
 import { DEFAULT_TIMING } from '../../../src/model/cluster/timing-steps.ts';
@@ -177,26 +176,14 @@ export const TIMING_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'a change is rejected if it is invalid or a node runs an older version, and an adaptive cluster reports that node',
+    name: 'a change is rejected if it is invalid',
     options: { nonVoters: 1, isTimingAdaptive: true },
     play: (simulation) => {
-      const [old] = nonVoters(simulation) as [Machine];
-      old.reads = 2;
       form(simulation);
       assert.match(setTiming(simulation, { leaseMs: 100 }), /^the lease must be .* from 300ms to 60s, not 100ms$/);
       assert.match(setTiming(simulation, { heartbeatMs: 100 }), /at least five times the heartbeat interval/);
       assert.match(setTiming(simulation, { electionMs: 1_000 }), /must not exceed the lease/);
-      assert.match(
-        setTiming(simulation, SLOW),
-        new RegExp(`requires version 0.3.0 .* ${old.nodeId} at \\S+:7946 runs an older`),
-      );
-      const warnings = collect(simulation, 'warning');
-      for (let i = 0; i < 4; i++) {
-        old.process?.pause(1_200, 'stopped');
-        simulation.run(4_000);
-      }
-      assert.equal(warnings.filter((event) => /cannot adapt its timing/.test(JSON.stringify(event))).length, 1);
-      return mustUseLease(simulation, 900, 0);
+      return mustUseLease(simulation, 2_700, 10_000);
     },
   },
   {
@@ -494,26 +481,6 @@ export const TIMING_STORIES: readonly Scenario[] = [
       formAdaptive(simulation);
       for (const machine of nonVoters(simulation)) simulation.crash(machine, 'killed');
       return mustReplace(simulation, nonVoters(simulation), 3_000);
-    },
-  },
-  {
-    name: 'an adaptive cluster of an older version moves to the default timing when its last node is upgraded',
-    options: { nonVoters: 1, isTimingAdaptive: true },
-    play: (simulation) => {
-      const [old] = nonVoters(simulation) as [Machine];
-      old.reads = featureNumber('default-timing') - 1;
-      form(simulation);
-      simulation.run(10_000);
-      mustUseLease(simulation, 900, 0);
-      const disturbances = [collect(simulation, 'leaseLost'), collect(simulation, 'leaderLost')];
-      simulation.crash(old, 'killed');
-      old.reads += 1;
-      simulation.start(old);
-      const took = mustUseLease(simulation, 2_700, 10_000);
-      simulation.run(130_000);
-      assert.deepEqual(disturbances.flat(), []);
-      assert.deepEqual([timingOf(simulation)?.cause, timingOf(simulation)?.electionMs], ['size', 1_000]);
-      return took;
     },
   },
 ];

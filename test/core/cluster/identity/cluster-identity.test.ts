@@ -10,6 +10,7 @@ import type { Peers, Peer } from '../../../../src/core/cluster/peers/peers.ts';
 import type { ClusterClaim } from '../../../../src/model/cluster/cluster-claim.ts';
 import type { AbandonedCluster } from '../../../../src/model/cluster/abandoned-cluster.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../../src/model/ids.ts';
+import { LAST_FEATURE } from '../../../../src/model/cluster/features.ts';
 import { nodeIdOf } from '../../../../src/model/ids.ts';
 import type { NodeKind } from '../../../../src/model/node/node-state.ts';
 import type { Yielded } from '../../../../src/model/cluster/yielded-cluster.ts';
@@ -36,7 +37,8 @@ function peer(name: string, clusterId: ClusterId | undefined, dataId = '0'): Pee
     isUnfit: false,
     priority: 0,
     votersMin: 0,
-    reads: 0,
+    reads: LAST_FEATURE,
+    merge: { mode: 'ranked', origin: name },
   };
 }
 
@@ -234,11 +236,10 @@ describe('when two clusters with the same name meet', () => {
     return bench;
   }
 
-  /** Sets up an encounter with a cluster of an older version, which responds with a description. */
-  function described(theirs: ClusterId, voters: number, isEmpty = true): Harness {
-    const bench = bound();
-    bench.peers = [peer('n', theirs)];
-    bench.onAsk = () => bench.clusterIdentity.onDescription({ clusterId: theirs, voters, isEmpty }, bench.now);
+  /** Sets up an encounter between two clusters without keys. */
+  function emptyPair(clusterId: ClusterId, voters: number): Harness {
+    const bench = claimed({ clusterId, voters, hasKeys: false });
+    bench.isUntouched = true;
     return bench;
   }
 
@@ -268,22 +269,22 @@ describe('when two clusters with the same name meet', () => {
   const kindsOf = (steps: readonly ClusterIdentityStep[]): string[] =>
     steps.map(({ kind }) => kind).filter((kind) => kind !== 'requestClaim');
 
-  it('a single voter without keys abandons its cluster for one of an older version only if its ID is larger', () => {
-    const bench = described(SMALLER, 1);
+  it('a single voter without keys abandons its cluster for a similar one only if its ID is larger', () => {
+    const bench = emptyPair(SMALLER, 1);
     assert.deepEqual(kindsOf(bench.look(900)), [], 'a second cluster is watched for a second first');
     assert.deepEqual(bench.look(200).at(-1), { kind: 'abandon', into: SMALLER });
-    assert.deepEqual(kindsOf(described(LARGER, 1).look(4_000)), []);
+    assert.deepEqual(kindsOf(emptyPair(LARGER, 1).look(4_000)), []);
   });
 
   it('a single voter with keys yields to a cluster with several voters, and keeps its keys', () => {
-    const bench = described(SMALLER, 3);
+    const bench = emptyPair(SMALLER, 3);
     bench.isUntouched = false;
     assert.equal(kindsOf(bench.look(2_000))[0], 'yield');
     assert.equal(bench.clusterIdentity.conflict?.survivor, 'theirs');
   });
 
   it('a single voter abandons its cluster only after applying its whole log and finding no keys', () => {
-    const bench = described(SMALLER, 1);
+    const bench = emptyPair(SMALLER, 1);
     bench.appliedIndex = 2;
     assert.ok(!kindsOf(bench.look(4_000)).includes('abandon'));
     bench.appliedIndex = 9;
@@ -291,7 +292,7 @@ describe('when two clusters with the same name meet', () => {
   });
 
   it('a single voter without keys joins a cluster with several voters, regardless of the IDs', () => {
-    assert.deepEqual(described(LARGER, 3).look(1_100).at(-1), { kind: 'abandon', into: LARGER });
+    assert.deepEqual(emptyPair(LARGER, 3).look(1_100).at(-1), { kind: 'abandon', into: LARGER });
   });
 
   it('one of two clusters with keys stops, and reports the conflict every minute', () => {

@@ -1,8 +1,7 @@
-/** Tests the requests that version 0.2.0 cannot read: large writes, large transactions and alarms. */
+/** Tests large writes, large transactions and alarms. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Alarm } from '../../../../src/model/kv/alarm.ts';
-import { LAST_FEATURE } from '../../../../src/model/cluster/features.ts';
 import type { StoreOperation } from '../../../../src/model/kv/kv.ts';
 import type { StoreRequest } from '../../../../src/model/kv/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
@@ -27,26 +26,18 @@ const alarm = (type: Alarm['type'], isRaised: boolean): StoreRequest => ({
   change: { alarm: { type, memberId: '1' }, isRaised },
 });
 
-it('higher limits apply on the node that has them, once no node runs an older version', () => {
+it('higher limits apply on the node that has them', () => {
   const simulation = new Simulation(quietOptions(21, { voters: 1, nonVoters: 2 }), new Trace());
-  const [voter, raised, old] = (['voter', 'non-voter', 'non-voter'] as const).map((kind) =>
+  const [voter, raised, other] = (['voter', 'non-voter', 'non-voter'] as const).map((kind) =>
     simulation.addMachine(kind),
   ) as [Machine, Machine, Machine];
   raised.settings = { requestBytesMax: 2 * MIB, txnPartsMax: 300 };
-  old.reads = 2;
   for (const machine of simulation.machines) simulation.start(machine);
   mustBecome(simulation, 'a whole cluster', () => missing(simulation) ?? missingVoters(simulation), 60_000);
   const outcome = (machine: Machine, request: StoreRequest): string =>
     describeOutcome(callStore(simulation, machine, request));
 
   const newer = [puts(129), putOfSize(1.6 * MIB), alarm('NOSPACE', false)];
-  for (const request of newer) assert.equal(outcome(raised, request), 'OLD_MEMBER');
-  assert.equal(outcome(raised, puts(128)), 'done');
-
-  simulation.crash(old, 'killed');
-  old.reads = LAST_FEATURE;
-  simulation.start(old);
-  mustBecome(simulation, 'the upgrade', () => missing(simulation), 60_000);
   for (const request of [...newer, puts(300)]) assert.equal(outcome(raised, request), 'done');
   assert.equal(resultOf(callStore(simulation, raised, txn(300, getOperation)), 'txn').results.length, 300);
   assert.equal(outcome(raised, puts(301)), STORE_ERRORS.tooManyOperations);
@@ -54,7 +45,7 @@ it('higher limits apply on the node that has them, once no node runs an older ve
   assert.equal(outcome(voter, puts(129)), STORE_ERRORS.tooManyOperations);
   assert.equal(outcome(voter, putOfSize(1.6 * MIB)), 'TOO_LARGE');
   simulation.run(1_000);
-  assert.equal(resultOf(callStore(simulation, old, store(getOperation('k299'), 'stale')), 'range').count, 1);
+  assert.equal(resultOf(callStore(simulation, other, store(getOperation('k299'), 'stale')), 'range').count, 1);
 });
 
 it('NOSPACE rejects writes that add data and CORRUPT rejects all writes, but leases still expire', () => {

@@ -4,11 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';
 import { CompactionSchedule, HISTORY_BYTES } from '../../../../src/core/cluster/kv/history.ts';
-import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
 import type { AutoCompaction } from '../../../../src/model/kv/kv.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/world/simulation.ts';
-import { mustBecome } from '../../../sim/runs/swarm.ts';
 import { callStore, cluster, describeOutcome, getOperation, leaderOf, one, putOperation, store } from './kv-calls.ts';
 
 const MIB = 1024 * 1024;
@@ -106,17 +104,11 @@ describe('the history of a cluster', () => {
   const clusterWith = (settings: Partial<ClusterConfig>[], voters = settings.length): Simulation =>
     cluster(41, { voters, settings });
 
-  it('survives 40 MB of writes, unless a node of version 0.2.0 would compact it', () => {
-    for (const [reads, expected] of [
-      [{}, 'done'],
-      [{ reads: 2 }, STORE_ERRORS.compacted],
-    ] as const) {
-      const simulation = clusterWith([{ ...reads, snapshots: { entries: 1e6, bytes: 1e9, trailing: 1 } }]);
-      put(simulation, 'a', 1);
-      simulation.run(1_500);
-      for (let i = 0; i < 40; i++) assert.equal(put(simulation, `key${i}`, 1_000_000), 'done');
-      assert.equal(read(simulation, leaderOf(simulation), 2), expected);
-    }
+  it('survives 40 MB of writes', () => {
+    const simulation = clusterWith([{ snapshots: { entries: 1e6, bytes: 1e9, trailing: 1 } }]);
+    put(simulation, 'a', 1);
+    for (let i = 0; i < 40; i++) assert.equal(put(simulation, `key${i}`, 1_000_000), 'done');
+    assert.equal(read(simulation, leaderOf(simulation), 2), 'done');
   });
 
   it('is compacted on every node after the configured period', () => {
@@ -158,26 +150,6 @@ describe('the history of a cluster', () => {
     simulation.run(10);
     assert.equal(leader.process?.cluster.stats().kv.chargedBytes, 0);
     assert.equal(put(simulation, 'a', 90_000), 'done');
-  });
-
-  it('has a limit in the replicated state for as long as the cluster can be downgraded to 0.2.0', () => {
-    const simulation = clusterWith([{ quotaBytes: 16 * MIB }]);
-    const leader = leaderOf(simulation);
-    const limit = (): number => {
-      simulation.run(1_500);
-      const state = new ReplicatedState();
-      leader.process?.request({ kind: 'copy' }, (outcome) => {
-        if (outcome.kind === 'copy') state.restore(outcome.copy.meta, outcome.copy.image);
-      });
-      mustBecome(simulation, 'a copy', () => (state.kv.keepsHistory ? undefined : 'no answer'), 1_000);
-      return state.kv.historyLimits.bytes;
-    };
-    put(simulation, 'a', 1);
-    assert.equal(limit(), 80 * MIB);
-    const change = { alarm: { type: 'NOSPACE', memberId: '1' }, isRaised: true } as const;
-    const needsFeature = { kind: 'changeAlarm', change } as const;
-    assert.equal(describeOutcome(callStore(simulation, leader, needsFeature)), 'done');
-    assert.equal(limit(), 0);
   });
 
   it('has the quota of the voter with the least memory, whichever node leads', () => {

@@ -8,7 +8,6 @@ import { OutcomeUnknownError } from '../../../../src/api/handle-errors.ts';
 import { type KvSend, KvClient } from '../../../../src/api/kv/kv-client.ts';
 import { doneOrError } from '../../../../src/api/kv/kv-errors.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import { featureNumber } from '../../../../src/model/cluster/features.ts';
 import type { KvResponse, KvRequest, WriteId } from '../../../../src/model/kv/kv.ts';
 import type { Timer, Timers } from '../../../../src/model/ports/timers.ts';
 import { budget, TEST_SEED } from '../../../budget.ts';
@@ -174,13 +173,6 @@ describe("a client's writes to one key", () => {
       link.after(400, () => (how === 'stops' ? simulation.leave(leader) : simulation.crash(leader, 'killed')));
       await link.putInOrder(600, 2);
     });
-
-  it('keep their order, with few wasted attempts, if the leader runs an older version', async () => {
-    const simulation = cluster(3, { voters: 1, nonVoters: 1, settings: [{ reads: featureNumber('resize') }] });
-    const link = new Link(simulation, followerOf(simulation), 10);
-    await link.putInOrder(200, 0);
-    assert.ok(link.writes > 200 && link.writes < 1_000, `${link.writes} attempts`);
-  });
 
   it('give the same results as sequential ones when requests overtake each other, are lost or are rejected', async () => {
     const simulation = cluster(4, { voters: 1 });

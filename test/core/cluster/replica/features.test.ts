@@ -27,10 +27,11 @@ import {
 import { EMPTY_CONFIGURATION, type Entry } from '../../../../src/model/cluster/log.ts';
 import { encodeCommand } from '../../../../src/wire/command/command.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
-import { FEATURES } from '../../../../src/model/cluster/features.ts';
+import { BASE_FEATURE, FEATURES, type FeatureName, featureNumber } from '../../../../src/model/cluster/features.ts';
 import { ByteWriter } from '../../../../src/base/bytes.ts';
 import { fakeContext, createReplica } from '../fake-context.ts';
 
+const NEW = featureNumber('token-floor');
 const SELF = 'a@0000000000000000' as MemberId;
 const B = 'b@0000000000000000' as MemberId;
 const C = 'c@0000000000000000' as MemberId;
@@ -47,7 +48,7 @@ function peer(member: MemberId, fields: Partial<Peer> = {}): Peer {
     liveness: undefined,
     isAlive: true,
     isUnfit: false,
-    reads: 1,
+    reads: NEW,
     priority: 0,
     votersMin: 0,
     ...fields,
@@ -89,8 +90,8 @@ class Harness {
     this.#left.add(member);
   }
 
-  enable(): string | undefined {
-    return this.features.enable('store', this.#now, this.#effects);
+  enable(name: FeatureName = 'token-floor'): string | undefined {
+    return this.features.enable(name, this.#now, this.#effects);
   }
 
   /** Completes pending disk writes and advances the clock. */
@@ -120,45 +121,58 @@ class Harness {
 
 describe('a leader that needs to write a new type of entry', () => {
   it('first appends a single entry that enables the feature', () => {
-    const bench = new Harness().gossip(peer(B), peer(C, { kind: 'non-member', reads: 0 }));
+    const bench = new Harness().gossip(peer(B), peer(C, { kind: 'non-member', reads: BASE_FEATURE }));
     const before = bench.replica.raft?.lastIndex ?? 0;
-    assert.deepEqual([bench.features.needed, bench.features.states()[0]?.isOn], [0, false]);
+    assert.deepEqual([bench.features.needed, bench.features.states()[0]?.isOn], [BASE_FEATURE, false]);
     assert.equal(bench.enable(), undefined);
     assert.equal(bench.enable(), undefined);
     assert.equal(bench.replica.raft?.lastIndex, before + 1);
-    assert.equal(bench.features.needed, 1, 'nobody is let in who could not read it, also before it is committed');
+    assert.equal(bench.features.needed, NEW, 'nobody is let in who could not read it, also before it is committed');
     bench.run();
-    assert.deepEqual([...bench.replica.state.features], [1]);
+    assert.deepEqual([...bench.replica.state.features], [NEW]);
     assert.equal(bench.enable(), undefined);
     assert.equal(bench.replica.raft?.lastIndex, before + 1);
-    assert.deepEqual(bench.features.states()[0], { name: 'store', since: '0.2.0', isOn: true, lagging: [] });
+    assert.deepEqual(bench.features.states()[0], { name: 'token-floor', since: '0.11.0', isOn: true, lagging: [] });
   });
 
   it('refuses while a node with an older version is alive or may return, and names the node and the remedy', () => {
-    const bench = new Harness().gossip(peer(B, { reads: 0 }), peer(C, { reads: 0, isAlive: false }));
+    const bench = new Harness().gossip(
+      peer(B, { reads: BASE_FEATURE }),
+      peer(C, { reads: BASE_FEATURE, isAlive: false }),
+    );
     const reason = bench.enable() ?? '';
     assert.match(
       reason,
-      /requires version 0\.2\.0 or newer on every node: b runs an older version: upgrade it; c .* is down/,
+      /requires version 0\.11\.0 or newer on every node: b runs an older version: upgrade it; c .* is down/,
     );
     assert.match(reason, /remove it with "funkctl node rm c"/);
     assert.deepEqual(bench.features.states()[0]?.lagging, ['b', 'c']);
-    assert.equal(bench.features.needed, 0);
-    bench.gossip(peer(B), peer(C, { reads: 0, isAlive: false }));
+    assert.equal(bench.features.needed, BASE_FEATURE);
+    bench.gossip(peer(B), peer(C, { reads: BASE_FEATURE, isAlive: false }));
     assert.doesNotMatch(bench.enable() ?? '', /b runs/);
     bench.exclude(C);
     assert.equal(bench.enable(), undefined);
   });
 
   it('does not wait for nodes that have left or belong to other clusters', () => {
-    const bench = new Harness().gossip(peer(B, { reads: 0, isAlive: false }), peer(C, { reads: 0, clusterId: OTHER }));
+    const bench = new Harness().gossip(
+      peer(B, { reads: BASE_FEATURE, isAlive: false }),
+      peer(C, { reads: BASE_FEATURE, clusterId: OTHER }),
+    );
     bench.leave(B);
     assert.equal(bench.enable(), undefined);
   });
 
+  it('never refuses a base feature', () => {
+    const bench = new Harness().gossip(peer(B, { reads: 0, isAlive: false }));
+    assert.equal(bench.enable('pause'), undefined);
+    bench.run();
+    assert.deepEqual([...bench.replica.state.features], [featureNumber('pause')]);
+  });
+
   it('waits for a node that is about to join', () => {
     assert.match(
-      new Harness().gossip(peer(B, { reads: 0, clusterId: undefined })).enable() ?? '',
+      new Harness().gossip(peer(B, { reads: BASE_FEATURE, clusterId: undefined })).enable() ?? '',
       /b runs an older version/,
     );
   });
@@ -170,15 +184,15 @@ describe('a node with an older version that joins after a feature was enabled', 
     bench.enable();
     bench.run();
     assert.deepEqual(bench.warnings(), []);
-    bench.gossip(peer(B, { reads: 0, clusterId: undefined }));
+    bench.gossip(peer(B, { reads: BASE_FEATURE, clusterId: undefined }));
     assert.match(
       bench.warnings().join('\n'),
-      /^node b runs a version .* install version 0\.2\.0 or newer on that node$/,
+      /^node b runs a version .* install version 0\.11\.0 or newer on that node$/,
     );
-    bench.gossip(peer(B, { reads: 0 }));
+    bench.gossip(peer(B, { reads: BASE_FEATURE }));
     const asks = (reads: number) => (effects: ClusterEffect[]) =>
-      assert.equal(bench.features.mayFollow(B, reads, effects), reads > 0);
-    assert.deepEqual([bench.warnings(), bench.warnings(asks(0)), bench.warnings(asks(1))], [[], [], []]);
+      assert.equal(bench.features.mayFollow(B, reads, effects), reads >= NEW);
+    assert.deepEqual([bench.warnings(), bench.warnings(asks(BASE_FEATURE)), bench.warnings(asks(NEW))], [[], [], []]);
     assert.equal(bench.features.isLockedOut(B), true);
     assert.deepEqual(bench.features.states()[0]?.lagging, ['b']);
     const append = {
@@ -194,24 +208,21 @@ describe('a node with an older version that joins after a feature was enabled', 
     assert.equal(bench.features.isWithheld({ kind: 'send', to: B, message: { ...append, entries: [] } }), false);
     bench.gossip(peer(B));
     assert.deepEqual([bench.warnings(), bench.features.isLockedOut(B)], [[], false]);
-    bench.gossip(peer(B, { reads: 0 }));
+    bench.gossip(peer(B, { reads: BASE_FEATURE }));
     assert.equal(bench.warnings().length, 1, 'it was taken back a step');
   });
 });
 
 describe('a node whose version supports some features but not the newest', () => {
   it('learns which version to install from the voter that it contacts', () => {
-    const known = [...FEATURES.slice(0, 2), { name: 'store', number: 3, since: '0.9.0' } as const];
+    const known = [...FEATURES.slice(0, NEW), { name: 'store', number: NEW + 1, since: '9.0.0' } as const];
     const sent: PeerMessage[] = [];
-    const replica = { state: { features: new Set([1, 3]), highestFeature: 3 } };
+    const replica = { state: { features: new Set([1, NEW + 1]), highestFeature: NEW + 1 } };
     const peers = { peer: () => peer(B) };
     const router = { send: (_to: MemberId, message: PeerMessage) => sent.push(message) };
     const features = new Features(fakeContext({ peers, router, ownMember: { self: SELF, replica } }), known);
-    assert.deepEqual(
-      [features.mayFollow(B, 3, []), features.mayFollow(B, 2, []), features.mayFollow(B, 0, [])],
-      [true, false, false],
-    );
-    assert.deepEqual(sent, [{ kind: 'response', id: 0, response: { kind: 'tooOld', since: '0.9.0' } }]);
+    assert.deepEqual([features.mayFollow(B, NEW + 1, []), features.mayFollow(B, NEW, [])], [true, false]);
+    assert.deepEqual(sent, [{ kind: 'response', id: 0, response: { kind: 'tooOld', since: '9.0.0' } }]);
     features.onTooOld('0.9.0', 100);
     assert.deepEqual([features.requiredUpgrade(101), features.requiredUpgrade(60_000)], ['0.9.0', undefined]);
   });

@@ -1,7 +1,6 @@
-/** Tests avoid rules whose selector is too long for version 0.5.0 to read. */
+/** Tests avoid rules whose selector is longer than a node ID. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { featureNumber, LAST_FEATURE } from '../../../../src/model/cluster/features.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { selectorId } from '../../../../src/model/shards/node-selector.ts';
 import { quietOptions } from '../../../sim/runs/options.ts';
@@ -9,11 +8,10 @@ import { whole } from '../../../sim/stories/scenarios.ts';
 import { Simulation } from '../../../sim/world/simulation.ts';
 import { Trace } from '../../../sim/world/trace.ts';
 
-it('a long selector is rejected until every node can read it', () => {
+it('a long selector reaches every node', () => {
   const simulation = new Simulation(quietOptions(1, { voters: 1, nonVoters: 1 }), new Trace());
   const leader = simulation.addMachine('voter');
-  const old = simulation.addMachine('non-voter');
-  old.reads = featureNumber('applications');
+  const follower = simulation.addMachine('non-voter');
   for (const machine of simulation.machines) simulation.start(machine);
   whole(simulation, 'creation', 20_000);
   const avoid = (bytes: number): string => {
@@ -26,13 +24,7 @@ it('a long selector is rejected until every node can read it', () => {
     simulation.run(2_000);
     return result;
   };
-  assert.match(avoid(45), /requires version 0\.6\.0 or newer on every node/);
   assert.equal(avoid(44), 'shardSettings');
-
-  simulation.crash(old, 'killed');
-  old.reads = LAST_FEATURE;
-  simulation.start(old);
-  whole(simulation, 'the upgrade', 60_000);
   assert.equal(avoid(400), 'shardSettings');
-  assert.equal(simulation.view(old)?.shardSettings?.avoided.length, 2);
+  assert.equal(simulation.view(follower)?.shardSettings?.avoided.length, 2);
 });

@@ -135,13 +135,8 @@ describe('adaptive timing', () => {
       assert.deepEqual(new AdaptiveCluster(TIMING_STEPS[1]).observe(600, delays), []);
   });
 
-  it('leaves a faster timing once no older leader would return to it, or if it proves too fast', () => {
-    const mixed = { hasOlderNodes: () => true };
-    const cluster = new AdaptiveCluster(TIMING_PROFILES.fast);
-    assert.deepEqual(cluster.observe(600, mixed), []);
-    assert.deepEqual(cluster.observe(600), ['1: 2700 size']);
-    const suffering = { ...mixed, incidents: 3, onlyAffectedNode: A };
-    assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.fast).observe(600, suffering), ['1: 2700 size']);
+  it('leaves a timing that is faster than the default', () => {
+    assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.fast).observe(600), ['1: 2700 size']);
   });
 
   it('continues from a timing that an operator chose', () => {

@@ -1,0 +1,49 @@
+/** Tests that the latest release reads a log that only this version has written, and keeps it in its own snapshot. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { freePort } from '../support/ports.ts';
+import { ROOT } from '../tools/source-tree.ts';
+import { openBuild } from './build.ts';
+import { NodeRun, scratchFolder } from './program-runs.ts';
+import { LATEST_RELEASE, releasedBuildOrSkip } from './released-build.ts';
+
+const SELECTOR = 't='.padEnd(100, 'x');
+
+it(`${LATEST_RELEASE} continues with the keys, settings, timing and pause of this version`, async (t) => {
+  const released = releasedBuildOrSkip(t, LATEST_RELEASE);
+  if (released === undefined) return;
+  const endpoint = `127.0.0.1:${await freePort()}`;
+  const options = ['--data-dir', scratchFolder(), '--client-endpoint', endpoint, '--max-txn-ops', '200'];
+  const node = await NodeRun.create(openBuild(ROOT), 'a', options);
+  t.after(() => node.stop('SIGKILL'));
+  node.start(['--bootstrap', '--raise-tokens=false', '--shard-hash', 'crc64']);
+  await node.ready();
+  const etcd = async (path: string, request: object): Promise<Record<string, unknown>> => {
+    const response = await fetch(`http://${endpoint}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) });
+    assert.equal(response.status, 200);
+    return (await response.json()) as Record<string, unknown>;
+  };
+  const success = Array.from({ length: 200 }, (_, at) => ({ request_put: { key: btoa(`k${at}`), value: btoa('v') } }));
+  await etcd('kv/txn', { success });
+  await etcd('kv/deleterange', { key: btoa('k0') });
+  await node.json(['shards', 'set', '--balance', 'load', '--avoid', `0-9=${SELECTOR}`]);
+  await node.json(['timing', '--lease', '5s']);
+  await node.json(['pause', '--for', '1h']);
+  const observe = async (): Promise<unknown[]> => [
+    (await etcd('kv/range', { key: btoa('k'), range_end: btoa('l'), revision: 2 }))['count'],
+    await node.json(['shards', 'settings']),
+    (await node.json<{ leaseMs: number }>(['timing'])).leaseMs,
+    (await node.json<{ pauses: unknown[] }>(['status'])).pauses.length,
+  ];
+  const before = await observe();
+  assert.deepEqual([before[0], before[2], before[3]], ['200', 5_000, 1]);
+
+  node.build = released;
+  for (const source of ['log', 'snapshot']) {
+    await node.stop('SIGKILL');
+    node.start();
+    await node.ready();
+    assert.deepEqual(await observe(), before, `from the ${source}`);
+    if (source === 'log') await node.json(['snapshot']);
+  }
+});
