@@ -1,19 +1,25 @@
 /** Tests that the latest release reads a log that only this version has written, and keeps it in its own snapshot. */
 import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { it } from 'node:test';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { openBuild } from './build.ts';
 import { NodeRun, scratchFolder } from './program-runs.ts';
 import { LATEST_RELEASE, releasedBuildOrSkip } from './released-build.ts';
 
+/** A log of this size causes a snapshot. */
+const SNAPSHOT_MIB = 34;
 const SELECTOR = 't='.padEnd(100, 'x');
 
 it(`${LATEST_RELEASE} continues with the keys, settings, timing and pause of this version`, async (t) => {
   const released = releasedBuildOrSkip(t, LATEST_RELEASE);
   if (released === undefined) return;
   const endpoint = `127.0.0.1:${await freePort()}`;
-  const options = ['--data-dir', scratchFolder(), '--client-endpoint', endpoint, '--max-txn-ops', '200'];
+  const dataDir = scratchFolder();
+  const options = ['--data-dir', dataDir, '--client-endpoint', endpoint, '--max-txn-ops', '200'];
   const node = await NodeRun.create(openBuild(ROOT), 'a', options);
   t.after(() => node.stop('SIGKILL'));
   node.start(['--bootstrap', '--raise-tokens=false', '--shard-hash', 'crc64']);
@@ -28,7 +34,7 @@ it(`${LATEST_RELEASE} continues with the keys, settings, timing and pause of thi
   await etcd('kv/deleterange', { key: btoa('k0') });
   await node.json(['shards', 'set', '--balance', 'load', '--avoid', `0-9=${SELECTOR}`]);
   await node.json(['timing', '--lease', '5s']);
-  await node.json(['pause', '--for', '1h']);
+  await node.json(['pause', '--reason', 'test', '--for', '1h']);
   const observe = async (): Promise<unknown[]> => [
     (await etcd('kv/range', { key: btoa('k'), range_end: btoa('l'), revision: 2 }))['count'],
     await node.json(['shards', 'settings']),
@@ -38,12 +44,18 @@ it(`${LATEST_RELEASE} continues with the keys, settings, timing and pause of thi
   const before = await observe();
   assert.deepEqual([before[0], before[2], before[3]], ['200', 5_000, 1]);
 
-  node.build = released;
-  for (const source of ['log', 'snapshot']) {
+  const restart = async (): Promise<void> => {
     await node.stop('SIGKILL');
     node.start();
     await node.ready();
-    assert.deepEqual(await observe(), before, `from the ${source}`);
-    if (source === 'log') await node.json(['snapshot']);
-  }
+  };
+  node.build = released;
+  await restart();
+  assert.deepEqual(await observe(), before, 'from the log');
+
+  const filler = { key: btoa('filler'), value: btoa('x'.repeat(2 ** 20)) };
+  for (let count = 0; count < SNAPSHOT_MIB; count++) await etcd('kv/put', filler);
+  await until('a snapshot is written', () => readdirSync(join(dataDir, 'snap')).some((name) => name.endsWith('.snap')));
+  await restart();
+  assert.deepEqual(await observe(), before, 'from the snapshot');
 });

@@ -2,6 +2,7 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { FunkNode, type NodeOptions } from '../../../src/index.ts';
 import { coordination, type Queue, type QueueJob } from '../../../src/recipes.ts';
 import { IS_SOAK } from '../../budget.ts';
 import { E2E_TIMEOUT_MS, freshClusterName } from '../../e2e/support/node-process.ts';
