@@ -4,11 +4,17 @@ import { IS_SOAK } from '../budget.ts';
 import { skipWithoutPostgres } from '../peers/postgres.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { openBuild } from './build.ts';
-import { openDataSets, openPostgresData } from './open-data-sets.ts';
+import { openDataSets, openPostgresData, readDataSets } from './open-data-sets.ts';
 import { LATEST_RELEASE, RELEASES } from './released-build.ts';
 
-/** The soak opens the data of all releases. */
-const VERSIONS = IS_SOAK ? undefined : ['0.1.0', RELEASES[LATEST_RELEASE]];
+/** The soak runs the thorough checks on the data of all releases. */
+const VERSIONS = IS_SOAK ? undefined : [RELEASES[LATEST_RELEASE]];
+
+it('reads the keys and settings of every release', async () => {
+  const { lines, checked } = await readDataSets(openBuild(ROOT));
+  assert.deepEqual(lines, []);
+  assert.ok(checked > 200, `${checked} checks`);
+});
 
 it('opens the data directories, snapshots, backups and keyrings of released versions, and reads everything back', async () => {
   const { lines, checked } = await openDataSets(openBuild(ROOT), VERSIONS);

@@ -44,8 +44,6 @@ export interface ShardFacts {
   /** The lowest and the highest fencing token of all shards. */
   readonly epochMin: number;
   readonly epochMax: number;
-  /** The log features that are enabled. */
-  readonly features: readonly string[];
 }
 
 export interface ExpectedSet extends StoreSummary {
@@ -177,7 +175,6 @@ export async function readShardFacts(node: NodeRun): Promise<ShardFacts> {
     shardOf,
     epochMin: Math.min(...map.epochs),
     epochMax: Math.max(...map.epochs),
-    features: status.features.filter(({ isOn }) => isOn).map(({ name }) => name),
   };
 }
 

@@ -45,6 +45,22 @@ export async function openDataSets(build: Build, versions?: readonly string[]): 
   return findings;
 }
 
+/** Reads the keys and settings of every release's `single` and `application` set, which is much faster. */
+export async function readDataSets(build: Build): Promise<Findings> {
+  const findings = new Findings('data');
+  const read = (set: SetName, name: string): Promise<void> =>
+    checkEachRelease({ build, findings, versions: undefined }, set, async ({ what, folder, expected }) => {
+      const node = await nodeOfSet(build, { set, name, folder });
+      node.start();
+      await node.ready();
+      compareStore(findings, what, await storeOf(build, [node]), expected);
+      compareFacts(findings, what, await readClusterFacts(node), expected.facts);
+      await node.stop('SIGKILL');
+    });
+  await Promise.all([read('single', 'ada'), read('application', NODE_ID)]);
+  return findings;
+}
+
 /** Requires PostgreSQL, unlike the other data sets. */
 export async function openPostgresData(build: Build, versions?: readonly string[]): Promise<Findings> {
   const findings = new Findings('PostgreSQL data');
@@ -193,12 +209,10 @@ async function compareShards(findings: Findings, what: string, node: NodeRun, ex
     `${what}: all shards are served`,
     async () => (await node.json<NodeStatusJson>(['status'])).shardsOwned === facts.shardCount,
   );
-  const { hash, shardOf, epochMin, features } = await readShardFacts(node);
+  const { hash, shardOf, epochMin } = await readShardFacts(node);
   findings.same(`${what}: shard hash`, hash, shards.hash);
   findings.same(`${what}: shards of keys`, shardOf, shards.shardOf);
   findings.holds(`${what}: every fencing token is above ${shards.epochMax}`, epochMin > shards.epochMax, epochMin);
-  const disabled = shards.features.filter((name) => !features.includes(name));
-  findings.same(`${what}: features that are no longer enabled`, disabled, []);
 }
 
 async function checkKilled({ build, findings, what, folder, expected }: OpenedDataSet): Promise<void> {

@@ -8,7 +8,7 @@
  *
  * - The response contains a claim, and one of the two processes stops.
  * - The connection is refused or times out, so the claim came from a process that has exited.
- * - The stream is closed without a response. A ping then shows whether the peer is an older version of funknode or a
+ * - The stream is closed without a response. A ping then shows whether a process with this name is there or a
  *   different node.
  */
 import { assert } from '../../base/assert.ts';
@@ -39,11 +39,8 @@ export interface NameClaimExchangeHost {
   request(to: Endpoint, request: SwimRequest): void;
   /** Raises this node's incarnation above the incarnation of a stale claim. */
   refuteAbove(incarnation: number): void;
-  /**
-   * Called if the claimant has this node's name but different data, and runs an older version of funknode that does not
-   * support name claims.
-   */
-  onOlder(theirs: Endpoint, now: MonotonicMs): void;
+  /** Called if the claimant has this node's name but different data, and responds only to pings. */
+  onMute(theirs: Endpoint, now: MonotonicMs): void;
   /**
    * Returns true if one of the two processes must stop. It returns false if name conflict resolution is disabled and
    * each has its own data.
@@ -144,7 +141,7 @@ export class NameClaimExchange {
     const claimant = this.#claimants.get(formatEndpoint(theirs));
     if (claimant === undefined) return false;
     claimant.respondsToOurName = respondsToOurName;
-    if (claimant.state === 'mute' && respondsToOurName) this.#onOlder(claimant, now);
+    if (claimant.state === 'mute' && respondsToOurName) this.#onMute(claimant, now);
     else if (claimant.state === 'mute') this.#onGone(claimant);
     return true;
   }
@@ -280,7 +277,7 @@ export class NameClaimExchange {
     if (reason !== CLOSED_WITHOUT_RESPONSE) return this.#onGone(claimant);
     claimant.state = 'mute';
     this.#deadlines.set(claimant.key, now + MUTE_MS);
-    if (claimant.respondsToOurName) this.#onOlder(claimant, now);
+    if (claimant.respondsToOurName) this.#onMute(claimant, now);
   }
 
   #judge(claimant: Claimant, theirs: NameClaim, now: MonotonicMs): void {
@@ -292,10 +289,10 @@ export class NameClaimExchange {
     this.#lose(claimant, why);
   }
 
-  #onOlder(claimant: Claimant, now: MonotonicMs): void {
+  #onMute(claimant: Claimant, now: MonotonicMs): void {
     claimant.state = 'beaten';
-    if (claimant.hasOurData) this.#lose(claimant, 'runs an older version, which never yields');
-    else this.#host.onOlder(claimant.theirs, now);
+    if (claimant.hasOurData) this.#lose(claimant, 'does not respond to a name claim');
+    else this.#host.onMute(claimant.theirs, now);
   }
 
   #onGone(claimant: Claimant): void {

@@ -60,7 +60,7 @@ export class NameConflicts {
       onNameClaim: host.onNameClaim,
       request: host.request,
       refuteAbove: host.refuteAbove,
-      onOlder: (at, now) => this.#beginVote(at, false, now),
+      onMute: (at, now) => this.#beginVote(at, false, now),
       mustResolve: (hasOurData) => hasOurData || host.config.resolvesNameConflicts,
       shared: (theirs, now) => this.#onShared(name, address(), theirs, now),
       lost: (loss) => host.notify({ kind: 'nameLost', ...loss }),

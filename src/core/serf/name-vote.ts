@@ -23,7 +23,7 @@ export interface NameVoteHost {
 
 /**
  * The other process that has this node's name. If no votes are cast and the opponent is a plain Serf agent, the agent
- * stops and this node keeps running. If the opponent is an older funknode, this node stops instead.
+ * stops and this node keeps running. If the opponent is a funknode, this node stops instead.
  */
 export interface VoteOpponent {
   readonly at: Endpoint;

@@ -8,8 +8,7 @@
  *
  * A missing row is claimed only when there is something to save, so reading an unknown key writes nothing.
  *
- * A row is due when its alarm is, when it can be removed, or when its expired receipts must be dropped. Older versions
- * know only the first two reasons, but they recompute the time when they claim the row, and so never act on the third.
+ * A row is due when its alarm is, when it can be removed, or when its expired receipts must be dropped.
  */
 import type { AlarmAttempts } from '../alarms/alarm-attempts.ts';
 import { AlarmIds, type BusyAlarm } from '../alarms/alarm-ids.ts';

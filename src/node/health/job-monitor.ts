@@ -214,7 +214,7 @@ export class JobMonitor {
       const wall = this.#wall();
       const { queues, schedules } = await summarizeJobs(this.#range, { jobs: [job] }, wall, false);
       for (const { dueAt, isFailing } of schedules) {
-        // An operator has retired the schedule, or only older versions have run it.
+        // An operator has retired the schedule, or its keys do not record a due time.
         if (dueAt === undefined) continue;
         if (wall - dueAt >= OVERDUE_MS) report('overdueSchedules');
         if (isFailing) report('failingSchedules');

@@ -273,8 +273,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Corrects the recorded next time if the schedule is new, or if a process with other times or an older version has
-   * left it behind. The time of a missed run stays, so that it is reported.
+   * Corrects the recorded next time if the schedule is new, or if a process with other times has left it behind.
+   * The time of a missed run stays, so that it is reported.
    */
   #announce(state: ScheduleState, nextAt: number): void {
     const { nextAt: recorded, record, recordRevision } = state;

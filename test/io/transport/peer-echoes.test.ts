@@ -53,7 +53,7 @@ async function withLink(
 }
 
 describe('routine frames on a peer link', () => {
-  it('request no echo once the receiver has shown that it can read them, except for a periodic check', async () => {
+  it('request no echo once the receiver has shown that it is there, except for a periodic check', async () => {
     await withLink(2, async (isUnconfirmed, clock) => {
       assert.equal(await isUnconfirmed('routine'), false);
       let left = EXCHANGES;
@@ -62,12 +62,6 @@ describe('routine frames on a peer link', () => {
       assert.equal(await isUnconfirmed('routine', 'now'), false);
       clock.now += 15_000;
       assert.equal(await isUnconfirmed('routine'), false);
-    });
-  });
-
-  it('keep the old format for a receiver that runs a version before 0.3.0', async () => {
-    await withLink(1, async (isUnconfirmed) => {
-      for (let i = 0; i < EXCHANGES; i++) assert.equal(await isUnconfirmed('routine'), false);
     });
   });
 });

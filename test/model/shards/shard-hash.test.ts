@@ -3,12 +3,10 @@ import { describe, it } from 'node:test';
 import { shardCountWarning } from '../../../src/model/shards/shard-count-warning.ts';
 import { shardOfKey } from '../../../src/index.ts';
 import { lookUpKey } from '../../../src/servers/console/view/key-lookup.ts';
-import { expectedShard, SAMPLE_KEYS } from '../../support/expected-shard.ts';
+import { expectedShard } from '../../support/expected-shard.ts';
 
 describe("a cluster's hash", () => {
-  it('is crc64 if an older node does not name it, and is rejected if it is unknown', () => {
-    for (const key of SAMPLE_KEYS)
-      assert.equal(shardOfKey({ shardCount: 251, shardHash: '' }, key), expectedShard('crc64', key, 251));
+  it('is rejected if it is unknown', () => {
     assert.throws(() => shardOfKey({ shardCount: 251, shardHash: 'xxh3' }, 'a'), /"xxh3" is not murmur3 or crc64/);
   });
 

@@ -440,7 +440,7 @@ test('a node that cannot read the users says why, and reads them again when it h
     assert.match((await decide(access, certified('ann'), [READ]))?.reason ?? '', cause);
   }
   assert.equal(await outcome(users.node(), certified('root')), 'allowed');
-  assert.equal(await outcome(users.node(), certified('ann')), 'unknown', 'a leader that is too old has no other users');
+  assert.equal(await outcome(users.node(), certified('ann')), 'unverified');
   let reads = 0;
   users.store.submit = (request, responded) => {
     reads += 1;

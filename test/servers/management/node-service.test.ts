@@ -264,16 +264,6 @@ describe('funk.v1.Node: placement by load', () => {
     await callRaw(node, 'ReportLoad', { loads: [valid] });
     assert.deepEqual(node.handle.loads, [valid]);
   });
-
-  it('does not forward the setting to a leader that would ignore it', async () => {
-    await using cluster = await clusterOfTwo();
-    cluster.follower.handle.change({
-      features: [{ name: 'load', since: '0.5.0', isOn: false, lagging: ['n1' as NodeId] }],
-    });
-    const configure = (balance: string) => callRaw(cluster.follower, 'ConfigureShards', { change: { balance } });
-    await assert.rejects(configure('load'), /version 0\.5\.0 or newer on every node: upgrade n1/);
-    await assert.rejects(configure('heat'), /balance must be "count" or "load"/);
-  });
 });
 
 describe('funk.v1.Node: changes', () => {

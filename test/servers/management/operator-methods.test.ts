@@ -99,21 +99,6 @@ describe('shard settings', () => {
     assert.equal(await warnings({ resize: 'begin', resizeTo: 1_024 }), '');
   });
 
-  it('are refused if the leader is too old for them', async (t) => {
-    const { handle, call } = await localLeader(t);
-    handle.answers.configureShards = () => SETTINGS;
-    for (const [name, change] of [
-      ['load', { balance: 'load' }],
-      ['long-selectors', { avoid: [{ nodeId: `a=${'b'.repeat(50)}` }] }],
-    ] as const) {
-      handle.change({ features: [{ name, lagging: [N2] }] as never });
-      await call('Node/ConfigureShards', { change });
-      handle.change({ features: [{ name, lagging: [N1, N2] }] as never });
-      await call('Node/ConfigureShards', { change: { replicas: 1 } });
-      await assert.rejects(call('Node/ConfigureShards', { change }), /or newer on every node: upgrade n1/);
-    }
-  });
-
   it('accompany the map, and determine what is said about the load', async (t) => {
     const { handle, call } = await localLeader(t);
     const idle = { leaderId: 'n1', nodes: [], hottest: [] };

@@ -51,7 +51,7 @@ export function conflictAdvice(conflict: Conflict, { ours, dataDir, locations }:
   if (leaderless === undefined)
     return (
       `${what}, and neither cluster has yielded: both may be serving the same shards. Stop the nodes of one ` +
-      'cluster. They cannot decide if the Raft port (TCP, 7947 by default) is blocked, or with some older versions'
+      'cluster. They cannot decide if the Raft port (TCP, 7947 by default) is blocked'
     );
   const awaited = locations.awaitedBy(leaderless).map((voter) => locations.describe(voter));
   return (

@@ -30,7 +30,7 @@ import { pausesAfter, readPauses, writePauses } from './pause-records.ts';
 import { floorsAt } from './token-floor.ts';
 
 /**
- * The image format without sections. It is used whenever the state does not need any sections, so that older versions
+ * The image format without sections. It is used whenever the state does not need any sections, so that all versions
  * compute the same digest.
  */
 const IMAGE_PLAIN = 1;

@@ -238,7 +238,7 @@ describe('when two clusters with the same name meet', () => {
 
   /** Sets up an encounter between two clusters without keys. */
   function emptyPair(clusterId: ClusterId, voters: number): Harness {
-    const bench = claimed({ clusterId, voters, hasKeys: false });
+    const bench = claimed({ clusterId, voters, hasKeys: false, mapIndex: 5 });
     bench.isUntouched = true;
     return bench;
   }

@@ -31,7 +31,6 @@ class AdaptiveCluster {
     for (let second = 1; second <= seconds; second++) {
       this.#now += 1_000;
       const quiet = {
-        hasOlderNodes: () => false,
         incidents: 0,
         renewalMs: 100,
         roundMs: this.#state.timing.heartbeatMs,
@@ -69,7 +68,7 @@ describe('adaptive timing', () => {
     const reasonFor = (observed: Partial<Observation>): string => {
       const adaptation = new Adaptation(0);
       const timing = { ...DEFAULT_TIMING, clockDrift: 0.02 };
-      const quiet = { timing, cause: undefined, hasOlderNodes: () => false, incidents: 0, renewalMs: 100, roundMs: 50 };
+      const quiet = { timing, cause: undefined, incidents: 0, renewalMs: 100, roundMs: 50 };
       const decisions = [1, 2, 3, 4, 5].map((second) => adaptation.decide({ ...quiet, ...observed }, second * 3_000));
       return decisions.at(-1)?.reason ?? '';
     };
