@@ -166,7 +166,6 @@ export async function readShardFacts(node: NodeRun): Promise<ShardFacts> {
   using client = await connectManagement(node.management, { timeoutMs: 60_000, connectTimeoutMs: 60_000 });
   const { map } = await client.shardMap();
   if (map === null) throw new Error(`${node.name} has no shard map`);
-  const { status } = await client.status();
   const shardOf: Record<string, number> = {};
   for (const key of SAMPLE_KEYS)
     shardOf[key] = (await node.json<{ shard: number }>(['owner', ...key.split(' ')])).shard;
