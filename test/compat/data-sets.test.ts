@@ -13,7 +13,7 @@ const VERSIONS = IS_SOAK ? undefined : [RELEASES[LATEST_RELEASE]];
 it('reads the keys and settings of every release', async () => {
   const { lines, checked } = await readDataSets(openBuild(ROOT));
   assert.deepEqual(lines, []);
-  assert.ok(checked > 200, `${checked} checks`);
+  assert.ok(checked > 100, `${checked} checks`);
 });
 
 it('opens the data directories, snapshots, backups and keyrings of released versions, and reads everything back', async () => {

@@ -70,7 +70,7 @@ it(`a cluster of ${OLD_RELEASE} continues without an upgraded node, and keeps it
   await upgrade(c, args);
   await until('the upgraded node gives the reason', () => REFUSAL.test(c.log) || c.log, WAIT_MS);
   await until('the others write', async () => (await a.ctl(['kv', 'put', 'color', 'green'])).code === 0, WAIT_MS);
-  assert.equal((await c.json<{ state: string }>(['status'])).state, 'Joining');
+  assert.equal((await c.json<{ leaderId: string }>(['status'])).leaderId, '');
 
   await Promise.all([a, b].map((node) => upgrade(node, args)));
   await c.ready();

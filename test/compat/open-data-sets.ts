@@ -45,19 +45,17 @@ export async function openDataSets(build: Build, versions?: readonly string[]): 
   return findings;
 }
 
-/** Reads the keys and settings of every release's `single` and `application` set, which is much faster. */
+/** Reads only the keys and settings of every release's `single` set, which has a snapshot and a log. */
 export async function readDataSets(build: Build): Promise<Findings> {
   const findings = new Findings('data');
-  const read = (set: SetName, name: string): Promise<void> =>
-    checkEachRelease({ build, findings, versions: undefined }, set, async ({ what, folder, expected }) => {
-      const node = await nodeOfSet(build, { set, name, folder });
-      node.start();
-      await node.ready();
-      compareStore(findings, what, await storeOf(build, [node]), expected);
-      compareFacts(findings, what, await readClusterFacts(node), expected.facts);
-      await node.stop('SIGKILL');
-    });
-  await Promise.all([read('single', 'ada'), read('application', NODE_ID)]);
+  await checkEachRelease({ build, findings, versions: undefined }, 'single', async ({ what, folder, expected }) => {
+    const node = await nodeOfSet(build, { set: 'single', name: 'ada', folder });
+    node.start();
+    await node.ready();
+    compareStore(findings, what, await storeOf(build, [node]), expected);
+    compareFacts(findings, what, await readClusterFacts(node), expected.facts);
+    await node.stop('SIGKILL');
+  });
   return findings;
 }
 

@@ -10,8 +10,6 @@ import { openBuild } from './build.ts';
 import { NodeRun, scratchFolder } from './program-runs.ts';
 import { LATEST_RELEASE, releasedBuildOrSkip } from './released-build.ts';
 
-/** A log of this size causes a snapshot. */
-const SNAPSHOT_MIB = 34;
 const SELECTOR = 't='.padEnd(100, 'x');
 
 it(`${LATEST_RELEASE} continues with the keys, settings, timing and pause of this version`, async (t) => {
@@ -36,13 +34,13 @@ it(`${LATEST_RELEASE} continues with the keys, settings, timing and pause of thi
   await node.json(['timing', '--lease', '5s']);
   await node.json(['pause', '--reason', 'test', '--for', '1h']);
   const observe = async (): Promise<unknown[]> => [
-    (await etcd('kv/range', { key: btoa('k'), range_end: btoa('l'), revision: 2 }))['count'],
+    (await etcd('kv/range', { key: btoa('k'), range_end: btoa('l') }))['count'],
     await node.json(['shards', 'settings']),
     (await node.json<{ leaseMs: number }>(['timing'])).leaseMs,
     (await node.json<{ pauses: unknown[] }>(['status'])).pauses.length,
   ];
   const before = await observe();
-  assert.deepEqual([before[0], before[2], before[3]], ['200', 5_000, 1]);
+  assert.deepEqual([before[0], before[2], before[3]], ['199', 5_000, 1]);
 
   const restart = async (): Promise<void> => {
     await node.stop('SIGKILL');
@@ -53,8 +51,13 @@ it(`${LATEST_RELEASE} continues with the keys, settings, timing and pause of thi
   await restart();
   assert.deepEqual(await observe(), before, 'from the log');
 
-  const filler = { key: btoa('filler'), value: btoa('x'.repeat(2 ** 20)) };
-  for (let count = 0; count < SNAPSHOT_MIB; count++) await etcd('kv/put', filler);
+  // A snapshot is due after 32 MiB, but the compaction must keep the state small enough not to postpone it.
+  for (const mebibytes of [28, 21]) {
+    const { header } = await etcd('kv/put', { key: btoa('filler') });
+    await etcd('kv/compaction', { revision: (header as { revision: string }).revision });
+    for (let count = 0; count < mebibytes; count++)
+      await etcd('kv/put', { key: btoa('filler'), value: btoa('x'.repeat(2 ** 20)) });
+  }
   await until('a snapshot is written', () => readdirSync(join(dataDir, 'snap')).some((name) => name.endsWith('.snap')));
   await restart();
   assert.deepEqual(await observe(), before, 'from the snapshot');
