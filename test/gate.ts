@@ -113,7 +113,6 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/security/server-name',
   'e2e/security/secret',
   'examples/demo',
-  'e2e/applications/example-servers',
   'e2e/entities/entity-commands',
   'e2e/entities/entity-errors',
   'e2e/membership/ordinary-machines',

@@ -9,6 +9,7 @@ import { until } from '../support/until.ts';
 import { scratchDirectory, writeFiles } from './example-application.ts';
 import { assertClusterWorks, InstalledPrograms } from './installed-cluster.ts';
 import { createPackedProject } from './packed-project.ts';
+import { itInSoak } from '../support/soak-only.ts';
 
 const DEPENDENCIES = [
   '@grpc/grpc-js',
@@ -30,7 +31,7 @@ describe('three funknode --zeroconf from the tarball', () => {
   it('form a cluster, respond to funkctl without an election, and survive a killed leader', () =>
     assertClusterWorks(project, { isSecured: false }));
 
-  it('do the same in a secured cluster', () => assertClusterWorks(project, { isSecured: true }));
+  itInSoak('do the same in a secured cluster', () => assertClusterWorks(project, { isSecured: true }));
 });
 
 describe('the installed funknode', () => {

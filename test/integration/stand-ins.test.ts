@@ -8,9 +8,11 @@ import { type NodeOptions, resolveNodeConfig } from '../../src/config/node-confi
 import { mayRunStandIns } from '../../src/config/stand-in-config.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import type { LocalNode } from '../../src/node/local-node.ts';
+import { IS_SOAK } from '../budget.ts';
 import { E2E_TIMEOUT_MS } from '../e2e/support/node-process.ts';
 import { until } from '../support/until.ts';
 import { directoryOf, hasVoters, kvOf, Machine, viewOf } from './support/machine.ts';
+import { itInSoak } from '../support/soak-only.ts';
 
 describe('stand-ins', () => {
   it('recover a write that the surviving voter never received', async () => {
@@ -32,7 +34,7 @@ describe('stand-ins', () => {
     'its data directory': (gone) => ({ dataDir: directoryOf(gone) }),
     'no option': () => ({}),
   };
-  for (const [how, optionsOf] of Object.entries(returns))
+  for (const [how, optionsOf] of Object.entries(returns).slice(IS_SOAK ? 0 : -1))
     it(`hand the directory back to a node that returns with ${how}`, async () => {
       await using machine = new Machine();
       const host = await machine.start();
@@ -47,7 +49,7 @@ describe('stand-ins', () => {
       for (const node of [host, back]) await hasVoters(node, 3);
     });
 
-  it('report a directory that cannot be opened, leave it untouched, and use the other one', async () => {
+  itInSoak('report a directory that cannot be opened, leave it untouched, and use the other one', async () => {
     await using machine = new Machine();
     const host = await machine.start();
     const [damaged, intact] = await machine.addTwo(host);
@@ -58,7 +60,7 @@ describe('stand-ins', () => {
     assert.deepEqual(readdirSync(join(directoryOf(damaged), 'quarantine')), []);
   });
 
-  it('restore the quorum of a secured cluster with the certificates in the directories', async () => {
+  itInSoak('restore the quorum of a secured cluster with the certificates in the directories', async () => {
     await using machine = new Machine();
     const first = await machine.start({ secure: true });
     await machine.logs(/^secured/);

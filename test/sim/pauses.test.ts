@@ -7,7 +7,7 @@ import { followerOf, leaderOf, playScenario, whole } from './stories/scenarios.t
 import type { Machine, Simulation } from './world/simulation.ts';
 import { formAdaptive } from './stories/timing-stories.ts';
 
-const SEEDS = budget({ full: 2, long: 50 });
+const SEEDS = budget({ quick: 1, full: 2, long: 50 });
 const PAUSES_MS = [100, 300, 700, 1_200, 2_000, 2_800, 4_000, 60_000];
 const ANY = Number.POSITIVE_INFINITY;
 

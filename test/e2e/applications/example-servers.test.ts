@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { IS_SOAK } from '../../budget.ts';
 import { runProgram } from '../../peers/peer.ts';
 import { ROOT } from '../../tools/source-tree.ts';
 import { Namespaces, skipWithoutNamespaces } from '../support/network-namespaces.ts';
@@ -18,7 +17,7 @@ const EXAMPLES = {
 };
 
 describe('the example servers', () => {
-  for (const [name, behavior] of Object.entries(IS_SOAK ? EXAMPLES : { chat: EXAMPLES.chat }))
+  for (const [name, behavior] of Object.entries(EXAMPLES))
     it(`${name} ${behavior}`, { skip: skipWithoutNamespaces() }, async () => {
       using namespaces = new Namespaces(3);
       const inside = ['netns', 'exec', namespaces.middle, process.execPath, '--enable-source-maps', PROGRAM];

@@ -10,6 +10,7 @@ import type { SpawnedProcess } from '../../support/spawned-process.ts';
 import { until } from '../../support/until.ts';
 import { BUILD, Lan, logs, pressCtrlC } from '../support/lan.ts';
 import { addressOf, namespaceOf, skipWithoutNamespaces } from '../support/network-namespaces.ts';
+import { itInSoak } from '../../support/soak-only.ts';
 
 const MACHINES = [1, 2, 3] as const;
 const THREE_VOTERS = /1 of 3 voters can fail/;
@@ -104,7 +105,7 @@ describe('funknode --zeroconf on three machines', { skip: skipWithoutNamespaces(
     }
   });
 
-  it('with --min-voters 3, creates no cluster while multicast is blocked, and says why', async () => {
+  itInSoak('with --min-voters 3, creates no cluster while multicast is blocked, and says why', async () => {
     await using lan = new Lan(3);
     const unblock = blockMdns(lan);
     const nodes = MACHINES.map((at) => lan.start(at, ['--min-voters', '3']));
@@ -115,7 +116,7 @@ describe('funknode --zeroconf on three machines', { skip: skipWithoutNamespaces(
     for (const { output } of nodes) assert.doesNotMatch(output, /same name/);
   });
 
-  it('names no leader on a learner or a non-voter once the only voter is gone', async () => {
+  itInSoak('names no leader on a learner or a non-voter once the only voter is gone', async () => {
     await using lan = new Lan(3);
     const voter = await lan.serve(1);
     await lan.serve(2);

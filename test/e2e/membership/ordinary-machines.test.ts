@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import { skipWithout } from '../../peers/peer.ts';
 import { BUILD, Lan, logs } from '../support/lan.ts';
 import { addressOf, namespaceOf, skipWithoutNamespaces } from '../support/network-namespaces.ts';
+import { itInSoak } from '../../support/soak-only.ts';
 
 const MACHINES = [1, 2, 3];
 const THREE_VOTERS = /Voters: +3: 1 can fail/;
@@ -40,7 +41,7 @@ describe("a machine's own name, which Debian maps to 127.0.1.1", { skip: skipWit
     await Promise.all([second, third].map((node) => logs(node, /state Operational/)));
   });
 
-  it('reaches a node on loopback', async () => {
+  itInSoak('reaches a node on loopback', async () => {
     await using lan = new Lan(1, { hasDebianHosts: true });
     await lan.serve(1, ['--interface', '127.0.0.1']);
     await lan.expect(1, '--endpoint pc1 status', /Operational/);
@@ -53,7 +54,7 @@ describe("a machine's own name, which Debian maps to 127.0.1.1", { skip: skipWit
     for (const url of urls) assert.match(await fetched(lan, 1, `${url}/health`), /"health":"true"/);
   });
 
-  it('works with a token, and passes TLS verification', async () => {
+  itInSoak('works with a token, and passes TLS verification', async () => {
     await using lan = new Lan(2, { hasDebianHosts: true });
     await logs(startWith(lan, 1, '--secure'), /root user's credential/);
     const [token] = await lan.expect(1, '--endpoint pc1 token create', /fnk1-\S+/);
@@ -103,7 +104,7 @@ describe('a default port that another program has', { skip: skipWithoutNamespace
     }
   });
 
-  it('is no cause for a warning if that program is another node', async () => {
+  itInSoak('is no cause for a warning if that program is another node', async () => {
     await using lan = new Lan(1);
     const nodes = await Promise.all(MACHINES.map(() => lan.serve(1, ['--interface', '127.0.0.1'])));
     const lines = nodes.flatMap(({ output }) => output.split('\n')).filter((line) => line.includes('in use'));

@@ -154,8 +154,8 @@ async function checkWithoutLeader(cluster: EveryKind, rows: Rows): Promise<void>
 }
 
 describe('every kind of node enforces the same permissions', { skip: skipWithout('openssl') }, () => {
-  const kinds: Security[] = ['an own CA and --client-cert-auth', 'the built-in CA'];
-  for (const security of IS_SOAK ? [...kinds, 'an own CA' as const] : kinds)
+  const kinds: Security[] = ['the built-in CA', 'an own CA and --client-cert-auth', 'an own CA'];
+  for (const security of IS_SOAK ? kinds : kinds.slice(0, 1))
     it(`with ${security}`, async (t) => {
       await using cluster = new EveryKind(security);
       await cluster.startAll();

@@ -262,7 +262,7 @@ describe('opening an unsecured node', { skip: skipWithoutNamespaces() }, () => {
     assert.match(await put(3), /Revision/);
   });
 
-  it('serves the neighbor once both have the secret that the refusal suggests', async () => {
+  itInSoak('serves the neighbor once both have the secret that the refusal suggests', async () => {
     await using lan = new Lan(3);
     const put = (at: number): Promise<string> =>
       lan.run(at, 'funkctl', '--endpoint', addressOf(1), 'kv', 'put', 'a', 'b');
@@ -299,7 +299,7 @@ describe('opening an unsecured node', { skip: skipWithoutNamespaces() }, () => {
     assert.match(get, refusalOf(addressOf(3)));
   });
 
-  it('serves a member that connects from another address, and its machine while it restarts', async () => {
+  itInSoak('serves a member that connects from another address, and its machine while it restarts', async () => {
     await using lan = new Lan(2);
     ip(lan, 2, 'address add 10.91.0.102/24 dev eth0');
     await lan.serve(1);
@@ -365,6 +365,7 @@ describe('peers with public addresses', { skip: skipWithoutNamespaces() }, () =>
     await logs(first, /refused a peer at 198\.51\.100\.2, .*FUNKNODE_SECRET.*--join.*--cidrs-allowed/);
     assert.doesNotMatch(await lan.run(1, 'funkctl', 'members'), /198\.51\.100\.2/);
     const dial = `import { connect } from 'node:http2';
+import { itInSoak } from '../../support/soak-only.ts';
       const session = connect('http://203.0.113.1:7947').on('error', () => undefined).on('close', () => console.log('closed'));
       session.on('remoteSettings', () => { console.log('accepted'); process.exit(); });`;
     assert.match(await outputOf(script(lan, 3, dial)), /^closed/);
@@ -375,7 +376,7 @@ describe('peers with public addresses', { skip: skipWithoutNamespaces() }, () =>
     await logs(second, /state Operational/);
   });
 
-  it('form a cluster if --join names them', async () => {
+  itInSoak('form a cluster if --join names them', async () => {
     await using lan = internet();
     for (const at of [1, 2, 3]) start(lan, at, '--bootstrap-expect', '3', '--join', PUBLIC_ADDRESSES.slice(1).join());
     await lan.expect(1, 'check', /1 of 3 voters can fail/);
