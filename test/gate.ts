@@ -91,7 +91,7 @@ export const GATE_SIMULATIONS: readonly string[] = [
   'tools/mutants/mutants',
 ];
 
-/** Tests with real processes. They take about ten minutes, two at a time. */
+/** Tests with real processes. They spend a third of their time waiting, so three run at a time. */
 export const GATE_PROCESSES: readonly string[] = [
   'servers/metrics/alerts',
   'examples/matrix',

@@ -106,7 +106,7 @@ function unfilteredStages(selection: Selection, includesSlowTests: boolean): Sta
           concurrency: 3,
           files: [...paths(GATE_SIMULATIONS), ...slow],
         },
-        { ...processes, concurrency: 2, files: paths(GATE_PROCESSES) },
+        { ...processes, files: paths(GATE_PROCESSES) },
       ];
     case 'proofs':
       return [simulations, { ...quick, files: where(({ isSampled }) => isSampled) }];
