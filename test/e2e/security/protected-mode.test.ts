@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { IS_SOAK } from '../../budget.ts';
+import { itInSoak } from '../../support/soak-only.ts';
 import { skipWithout } from '../../peers/peer.ts';
 import { skipUnlessInstalled } from '../../peers/third-party.ts';
 import type { SpawnedProcess } from '../../support/spawned-process.ts';
@@ -365,7 +366,6 @@ describe('peers with public addresses', { skip: skipWithoutNamespaces() }, () =>
     await logs(first, /refused a peer at 198\.51\.100\.2, .*FUNKNODE_SECRET.*--join.*--cidrs-allowed/);
     assert.doesNotMatch(await lan.run(1, 'funkctl', 'members'), /198\.51\.100\.2/);
     const dial = `import { connect } from 'node:http2';
-import { itInSoak } from '../../support/soak-only.ts';
       const session = connect('http://203.0.113.1:7947').on('error', () => undefined).on('close', () => console.log('closed'));
       session.on('remoteSettings', () => { console.log('accepted'); process.exit(); });`;
     assert.match(await outputOf(script(lan, 3, dial)), /^closed/);
