@@ -1,5 +1,5 @@
 /** Helpers shared by the command declarations. */
-import { type Command, type CommandOptions } from 'commander';
+import type { Command, CommandOptions } from 'commander';
 import { abbreviated } from '../../src/model/text/printed-text.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
 import { withHint } from './help.ts';
