@@ -94,3 +94,13 @@ describe("a cluster's hash", () => {
     assert.equal(new Set(hosts).size, 3);
   });
 });
+
+it('ownerOf takes a key, and a shard is a type error', async (t) => {
+  const [cluster] = await start(t, { size: 1 });
+  const node = cluster.leader;
+  assert.deepEqual([node.ownerOf('a'), node.ownerOf(7), node.ownerOf(7n)], [node.id, node.id, node.id]);
+  // @ts-expect-error the shard's number would be hashed as a key
+  node.ownerOf(node.shardOf('a'));
+  // @ts-expect-error the same holds for a test cluster
+  cluster.ownerOf(node.shardOf('a'));
+});

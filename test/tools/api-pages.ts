@@ -110,16 +110,7 @@ class PageWriter {
   }
 
   #comment(symbol: TypeSymbol): string {
-    const deprecated = this.#deprecation(symbol);
-    return toMarkdown(
-      deprecated === undefined ? symbol.getDocumentationComment(this.#checker) : `Deprecated. ${deprecated}`,
-    );
-  }
-
-  /** A method with overloads is not deprecated just because one of them is. */
-  #deprecation(symbol: TypeSymbol): string | undefined {
-    const isOverloaded = Boolean(symbol.flags & SymbolFlags.Method) && symbol.declarations.length > 1;
-    return isOverloaded ? undefined : this.#tag(symbol, 'deprecated');
+    return toMarkdown(symbol.getDocumentationComment(this.#checker));
   }
 
   #tag(symbol: TypeSymbol, wanted: string): string | undefined {

@@ -202,7 +202,7 @@ test('a node keeps one idle stream to the next funknode by name, and picks again
   );
 });
 
-test('a neighbor that closes the stream immediately is treated as an older version and is not dialed again', () => {
+test('a neighbor that closes the stream immediately is not dialed again', () => {
   const bench = new RefusalBench();
   bench.delegate.funknodes.add('n2');
   bench.hear(alive(2, 1));

@@ -41,18 +41,17 @@ it('a node is recognized by an announced or a listed name', { skip: skipWithout(
   const ann = issue(folder, 'ann', { by, extensions: ['subjectAltName=DNS:ann'] });
   const files = { caFile: by.certFile, ...issue(folder, 'own', { by }) };
   const tags = new Map<string, string>([[TAG_PLAIN, 'refused']]);
-  const old = { name: 'n1', status: 'alive', raft: '', memberId: undefined, tags } as const;
+  const unnamed = { name: 'n1', status: 'alive', raft: '', memberId: undefined, tags } as const;
   const material = { certificate: readFileSync(n1.certFile, 'utf8'), key: '', authorities: [], domain: undefined };
-  const current = { ...old, tags: new Map([...tags, ...certificateTags(material, 0)]) };
+  const current = { ...unnamed, tags: new Map([...tags, ...certificateTags(material, 0)]) };
   assert.equal(await kindOf(n1, files, [{ ...current, status: 'failed' }]), 'node');
   assert.equal(await kindOf(n1, files, [{ ...current, status: 'left' }]), 'user');
   assert.equal(await kindOf(n1, files, [{ ...current, status: 'left', raft: 'Voter' }]), 'node');
   assert.equal(await kindOf(n1, files, [current]), 'node');
   assert.equal(await kindOf(ann, files, [current]), 'user');
-  assert.equal(await kindOf(n1, files, [old]), 'node', 'an old version does not announce its name');
-  assert.equal(await kindOf(ann, files, [{ ...old, status: 'failed' }]), 'user');
+  assert.equal(await kindOf(ann, files, [unnamed]), 'user', 'a member without a name must not admit every certificate');
   for (const host of ['localhost', '127.0.0.1']) {
     assert.equal(await kindOf(n1, files, [], [host]), 'node');
-    assert.equal(await kindOf(ann, files, [old], [host]), 'user');
+    assert.equal(await kindOf(ann, files, [unnamed], [host]), 'user');
   }
 });

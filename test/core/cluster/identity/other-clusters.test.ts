@@ -39,7 +39,7 @@ describe('the rule that decides which of two clusters continues', () => {
     );
   });
 
-  it('prefers data to a new cluster, unless either cluster has a node of an older version', () => {
+  it('prefers data to a new cluster, unless either cluster does not state its contents', () => {
     const large = { voters: 3, hasKeys: false };
     assert.ok(prevails(claim(A, { contents: 'data' }), claim(B, { ...large, contents: 'new' })));
     assert.ok(prevails(claim(B, { ...large, contents: 'new' }), claim(A)));

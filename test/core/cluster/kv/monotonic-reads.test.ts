@@ -128,6 +128,8 @@ describe('a voter that restarts without a leader', () => {
     const voter = leaderOf(simulation);
     do callStore(simulation, voter, store(putOperation('a', '1')));
     while (voter.directory.durable.snapshot === undefined);
+    // A node whose snapshot covers its whole log would have nothing to apply.
+    callStore(simulation, voter, store(putOperation('a', '1')));
     const shown = simulation.view(voter)?.shardMap?.version ?? assert.fail();
     for (const machine of simulation.machines) simulation.crash(machine, 'killed');
     const versions: number[] = [];
