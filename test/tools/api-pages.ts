@@ -61,7 +61,6 @@ class PageWriter {
   #describe(symbol: TypeSymbol): string[] {
     const checker = this.#checker;
     const comment = this.#comment(symbol);
-    if (this.#deprecation(symbol) !== undefined) return [comment];
     if (!(symbol.flags & SymbolFlags.Type)) return [this.#format(checker.getTypeOfSymbol(symbol)), comment];
     const type = checker.getDeclaredTypeOfSymbol(symbol);
     const hasMembers = type?.isObjectType() === true || type?.isIntersectionType() === true;
