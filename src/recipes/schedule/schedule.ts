@@ -152,7 +152,7 @@ export class Schedule implements AsyncDisposable {
    * most recent ones, and they are returned oldest first.
    */
   failed(): Promise<FailedRun[]> {
-    return this.#context.outlastCleanup(this.#keys.failed());
+    return this.#context.guardCall(this.#keys.failed());
   }
 
   /**
@@ -479,7 +479,7 @@ class JobTerm {
   /** Keeps the signal from being aborted later, so that it can be garbage collected. */
   readonly detach: () => void;
   readonly #hold: Hold;
-  readonly #stop: StopSignal = new StopSignal({ detectsUse: true });
+  readonly #stop: StopSignal = new StopSignal();
   #hasCalledHeld = false;
 
   /** The job's signal is aborted when the hold is lost, or when `stopped` is aborted. */
