@@ -54,7 +54,6 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'core/cluster/identity/cluster-join',
   'core/swim/hostile',
   'core/cluster/kv/monotonic-reads',
-  'deprecated-names',
   'client/renewed-credentials',
   'core/cluster/kv/etcd-35-requests',
   'core/sharding/placement/spread',
@@ -96,7 +95,7 @@ export const GATE_SIMULATIONS: readonly string[] = [
   'tools/mutants/mutants',
 ];
 
-/** Tests with real processes. They take about ten minutes, two at a time. */
+/** Tests with real processes. They spend a third of their time waiting, so three run at a time. */
 export const GATE_PROCESSES: readonly string[] = [
   'servers/metrics/alerts',
   'examples/matrix',
@@ -106,6 +105,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/surface',
   'compat/data-sets',
   'compat/shared-queue',
+  'compat/rollback',
   'recipes/stop-rule',
   'integration/node-failure',
   'e2e/security/misspelled-credentials',
@@ -117,7 +117,6 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/security/server-name',
   'e2e/security/secret',
   'examples/demo',
-  'e2e/applications/example-servers',
   'e2e/entities/entity-commands',
   'e2e/entities/entity-errors',
   'e2e/membership/ordinary-machines',

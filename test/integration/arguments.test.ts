@@ -43,7 +43,7 @@ const listener: Argument = ['listener', () => undefined, 'function'];
 const shard: Argument = ['shard', 7, 'number'];
 const numbering: Argument = ['of', undefined, 'undefined object'];
 const directory: Argument = ['directory', '/nowhere', 'text'];
-const source = { picture: () => undefined, subscribe: () => () => undefined };
+const source = { clusterState: () => undefined, subscribe: () => () => undefined };
 const key: Argument = ['key', 'k', 'text bytes'];
 const ask = { shardOf: () => 1, method: 'GET', bytes: 0, until: 0, signal: new AbortController().signal };
 const away = { owner: 'a', endpoint: { host: '127.0.0.1', port: 1 } };
@@ -137,14 +137,12 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
     ['delta', { sinceVersion: 1 }, ''],
   ],
 
-  'ClusterReader.picture': [],
   'ClusterReader.clusterState': [],
   'ClusterReader.subscribe': [listener],
   'ClusterReader.ownerOf': [shard],
   'ClusterReader.shardOf': [['', 'cart-17', 'text half bytes number bigint'], numbering],
   'ClusterReader.endpoints': [['name', 'shop', 'text']],
   'ClusterReader.endpointList': [['name', 'shop', 'text']],
-  'ClusterReader.pictures': [options],
   'ClusterReader.clusterStates': [options],
   'ClusterReader.leaders': [options],
   'ClusterReader.memberLists': [options],
@@ -209,9 +207,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   ],
   newRootPassword: [directory],
   describeEntry: [['entry', { kind: 'noop', data: Uint8Array.of() }, '']],
-  meaningOf: [['entry', { kind: 'noop', data: Uint8Array.of() }, '']],
   requireNodeData: [directory],
-  refuseWithoutNode: [directory],
   restoreBackup: [directory, ['backup', { takenBy: 'a', meta: {} }, ''], options],
   setAside: [directory],
   storeBackup: [
@@ -245,7 +241,6 @@ const MANAGEMENT_ROWS: Readonly<Record<string, readonly Argument[]>> = {
   undrain: [options],
   takeRestartPermit: [['permit', {}, 'undefined object'], options],
   releaseRestartPermit: [['holder', 'x', 'text undefined'], options],
-  giveRestartPermit: [['holder', 'x', 'text undefined'], options],
   roundTrip: [word('from'), ['to', 'x', 'text undefined'], options],
   join: [['addresses', ['a'], 'array'], options],
   keys: [['operation', 'list', ''], ['query', {}, 'undefined object'], options],
@@ -260,7 +255,6 @@ const MANAGEMENT_ROWS: Readonly<Record<string, readonly Argument[]>> = {
   revokeAllTokens: [options],
   finishSecuring: [options],
   rotateCa: [['step', {}, 'undefined object'], options],
-  exchangeAuthority: [['step', {}, 'undefined object'], options],
   users: [options],
   changeUser: [word('user'), ['change', { change: 'delete' }, 'object'], options],
   changeRole: [word('role'), ['change', { change: 'add' }, 'object'], options],

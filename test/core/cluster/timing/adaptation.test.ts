@@ -31,7 +31,6 @@ class AdaptiveCluster {
     for (let second = 1; second <= seconds; second++) {
       this.#now += 1_000;
       const quiet = {
-        hasOlderNodes: () => false,
         incidents: 0,
         renewalMs: 100,
         roundMs: this.#state.timing.heartbeatMs,
@@ -69,7 +68,7 @@ describe('adaptive timing', () => {
     const reasonFor = (observed: Partial<Observation>): string => {
       const adaptation = new Adaptation(0);
       const timing = { ...DEFAULT_TIMING, clockDrift: 0.02 };
-      const quiet = { timing, cause: undefined, hasOlderNodes: () => false, incidents: 0, renewalMs: 100, roundMs: 50 };
+      const quiet = { timing, cause: undefined, incidents: 0, renewalMs: 100, roundMs: 50 };
       const decisions = [1, 2, 3, 4, 5].map((second) => adaptation.decide({ ...quiet, ...observed }, second * 3_000));
       return decisions.at(-1)?.reason ?? '';
     };
@@ -135,13 +134,8 @@ describe('adaptive timing', () => {
       assert.deepEqual(new AdaptiveCluster(TIMING_STEPS[1]).observe(600, delays), []);
   });
 
-  it('leaves a faster timing once no older leader would return to it, or if it proves too fast', () => {
-    const mixed = { hasOlderNodes: () => true };
-    const cluster = new AdaptiveCluster(TIMING_PROFILES.fast);
-    assert.deepEqual(cluster.observe(600, mixed), []);
-    assert.deepEqual(cluster.observe(600), ['1: 2700 size']);
-    const suffering = { ...mixed, incidents: 3, onlyAffectedNode: A };
-    assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.fast).observe(600, suffering), ['1: 2700 size']);
+  it('leaves a timing that is faster than the default', () => {
+    assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.fast).observe(600), ['1: 2700 size']);
   });
 
   it('continues from a timing that an operator chose', () => {
