@@ -207,12 +207,6 @@ export class ManagementClient implements Disposable {
     readonly settings: ShardSettingsAnswer;
     readonly warnings?: readonly string[];
   }> {
-    // Older versions would ignore the field, apply the rest of the change, and report success.
-    const current = change.balance === 'load' ? await this.shardMap({ ownersOnly: true }, options) : undefined;
-    if (current?.settings?.balance === '') {
-      const message = `placement by load requires version 0.5.0 or newer on every node: upgrade ${current.nodeId}`;
-      throw new CallRefusedError({ message, status: 'FAILED_PRECONDITION', reason: 'FUNK_REFUSED' });
-    }
     const request = { change: changeMessage(change) };
     const { leaderId, settings, warnings } = await this.#call(this.#node.ConfigureShards, request, options);
     if (settings === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
@@ -306,11 +300,6 @@ export class ManagementClient implements Disposable {
    */
   async releaseRestartPermit(holder = '', options?: ManagementCallOptions): Promise<string> {
     return (await this.#call(this.#node.GiveRestartPermit, { holder }, options)).leaderId;
-  }
-
-  /** @deprecated Use {@link releaseRestartPermit}. */
-  giveRestartPermit(holder?: string, options?: ManagementCallOptions): Promise<string> {
-    return this.releaseRestartPermit(holder, options);
   }
 
   /**
@@ -443,7 +432,7 @@ export class ManagementClient implements Disposable {
    */
   async createToken(token: CreateTokenOptions, options?: ManagementCallOptions): Promise<CreatedToken> {
     const { nodeRole = '', user = '', roles = [], isForOneUse = false } = token;
-    const request = { nodeRole, user, roles: [...roles], lastsMs: token.ttlMs ?? token.lastsMs ?? 0, isForOneUse };
+    const request = { nodeRole, user, roles: [...roles], lastsMs: token.ttlMs ?? 0, isForOneUse };
     const { token: text, created } = await this.#call(this.#security.CreateToken, request, options);
     if (created === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
     return { ...created, token: text };
@@ -513,22 +502,6 @@ export class ManagementClient implements Disposable {
     options?: ManagementCallOptions,
   ): Promise<ExchangeAuthorityResponse__Output> {
     return this.#call(this.#security.ExchangeAuthority, { exchange, dropsFormer }, options);
-  }
-
-  /** @deprecated Use {@link rotateCa}. */
-  exchangeAuthority(
-    step?: {
-      /** The ID of the rotation, as returned by the first call. Omit it in the first call. Default: none. */
-      readonly exchange?: string;
-      /**
-       * Whether to stop trusting the old CA as soon as every live node has a certificate from the new one. Default:
-       * false.
-       */
-      readonly dropsFormer?: boolean;
-    },
-    options?: ManagementCallOptions,
-  ): Promise<ExchangeAuthorityResponse__Output> {
-    return this.rotateCa(step, options);
   }
 
   /**

@@ -33,9 +33,6 @@ export interface EventFilter {
   readonly limit?: number;
 }
 
-/** @deprecated Use {@link EventFilter}. */
-export interface EventQuestion extends EventFilter {}
-
 /** A cluster's lease, heartbeat interval and election timeout, and the cause of their last change. */
 export type ClusterTiming = ClusterTiming__Output;
 
@@ -171,7 +168,7 @@ export class OperationsClient {
 
   /**
    * Changes the cluster's timing, and resolves with the new values. The timing then stays fixed unless `isAdaptive` is
-   * true. Every node must run version 0.3.0 or newer.
+   * true.
    */
   async setTiming(change: TimingChange, options?: ManagementCallOptions): Promise<ClusterTiming> {
     const { leaseMs = 0, heartbeatMs = 0, electionMs = 0, isAdaptive = false } = change;

@@ -44,8 +44,6 @@ export interface ShardFacts {
   /** The lowest and the highest fencing token of all shards. */
   readonly epochMin: number;
   readonly epochMax: number;
-  /** The log features that are enabled. */
-  readonly features: readonly string[];
 }
 
 export interface ExpectedSet extends StoreSummary {
@@ -168,7 +166,6 @@ export async function readShardFacts(node: NodeRun): Promise<ShardFacts> {
   using client = await connectManagement(node.management, { timeoutMs: 60_000, connectTimeoutMs: 60_000 });
   const { map } = await client.shardMap();
   if (map === null) throw new Error(`${node.name} has no shard map`);
-  const { status } = await client.status();
   const shardOf: Record<string, number> = {};
   for (const key of SAMPLE_KEYS)
     shardOf[key] = (await node.json<{ shard: number }>(['owner', ...key.split(' ')])).shard;
@@ -177,7 +174,6 @@ export async function readShardFacts(node: NodeRun): Promise<ShardFacts> {
     shardOf,
     epochMin: Math.min(...map.epochs),
     epochMax: Math.max(...map.epochs),
-    features: status.features.filter(({ isOn }) => isOn).map(({ name }) => name),
   };
 }
 
