@@ -6,7 +6,6 @@ import {
   type EntityRecord,
   type EntityRequest,
 } from '../model/workloads/entity-requests.ts';
-import { EntityError } from './errors.ts';
 import { classOf, keyOf } from './calls/messages.ts';
 import type { MethodRun } from './hosting/method-run.ts';
 import { checkClassName, checkKey } from './options.ts';
@@ -55,9 +54,7 @@ async function send(
   run?: MethodRun,
 ): Promise<unknown> {
   const result = await runtime.caller.call({ kind, entity, method: kind, payload: JSON.stringify(body) }, {}, run);
-  if (result !== '[]') return JSON.parse(result);
-  const owner = runtime.placement.placeOf(entity)?.owner;
-  throw new EntityError('FUNK_UNKNOWN_METHOD', `node ${owner} needs funknode 0.4.0 or later for this request`);
+  return JSON.parse(result);
 }
 
 async function list(
