@@ -47,8 +47,11 @@ export interface TaskStore<Config = unknown, State = unknown> {
    * @throws {InvalidArgumentError} if the key is empty or exceeds 1,024 bytes, or the config cannot be saved.
    */
   put(key: string, config: Config): Promise<boolean>;
-  /** Stops a task, and removes its config and its state. Resolves with false if there is no such task. */
-  delete(key: string): Promise<boolean>;
+  /**
+   * Stops a task, and removes its config and its state. In a set that is not stored, it only removes the state. Resolves
+   * with false if there was nothing to remove.
+   */
+  delete(key: string | number): Promise<boolean>;
   /** Resolves with undefined if the task has neither a config nor a state. */
   get(key: string | number): Promise<TaskRecord<Config, State> | undefined>;
   /** Lists the tasks that have a config or a state, in the order of their keys. It reads them a page at a time. */
@@ -83,12 +86,13 @@ export function openTaskStore<Config, State>(kv: TaskKv, set: string): TaskStore
       return await putConfig(kv, `${prefix}config/${key}`, encodeTaskValue(config, 'config'));
     },
     delete: async (key) => {
-      taskKey(key, 'key');
-      const config = `${prefix}config/${key}`;
-      const keys = [config, `${prefix}state/${key}`, `${prefix}paused/${key}`, claimKey(set, key)];
-      const exists: KvCompareInput = { key: config, target: 'version', relation: 'greater', operand: 0 };
-      const deletions = keys.map((one) => ({ kind: 'delete', key: one }) as const);
-      return (await kv.txn([exists], deletions)).succeeded;
+      if (typeof key !== 'number') taskKey(key, 'key');
+      const keys = [...['config', 'state', 'paused'].map((part) => `${prefix}${part}/${key}`), claimKey(set, key)];
+      const { results } = await kv.txn(
+        [],
+        keys.map((one) => ({ kind: 'delete', key: one })),
+      );
+      return results.some((result) => result.kind === 'delete' && result.deleted > 0);
     },
     get: async (key) => {
       if (typeof key !== 'number') taskKey(key, 'key');

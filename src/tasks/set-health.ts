@@ -41,7 +41,7 @@ export class SetHealth {
     } else if (avoided !== undefined) {
       const hasRecoveredHere = assigned > 0 && failures.length === 0;
       if (!hasRecoveredHere && now >= avoided.until && avoided.loneOf === keys && failsElsewhere())
-        // The task is at fault, and would only travel in circles.
+        // The task is at fault, and would only keep moving between the processes.
         this.#avoided = { ...avoided, until: now + AVOID_MS };
       else if (hasRecoveredHere || now >= avoided.until) [this.#avoided, this.#retriedAt] = [undefined, now];
     }

@@ -1,7 +1,4 @@
-/**
- * Follows a set's configs and pauses in this node's copy of the store, which has every change that precedes the node's
- * shard map. After the first read, a change costs the same in a set of any size.
- */
+/** Follows a set's configs and pauses in the store. After the first read, a change costs the same in a set of any size. */
 import { sleep } from '../api/abortable.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { TASK_PAGE_KEYS, type TaskKv, taskPrefix } from '../api/task-store.ts';
@@ -77,6 +74,7 @@ export class StoredRecords {
     const pages: { readonly last: Uint8Array | undefined; readonly revision: Revision }[] = [];
     // The watch starts first, because the store may keep no history. It can therefore report what a page already shows.
     const apply = ({ kind, kv: changed }: KvEvent): void => {
+      if (changed.modRevision > (pages.at(-1)?.revision ?? 0)) pages.length = 0;
       const page = pages.find(({ last }) => last === undefined || compareBytes(changed.key, last) <= 0);
       if (changed.modRevision > (page?.revision ?? 0)) this.#listener.onChange(this.#set(changed, kind === 'put'));
     };
@@ -96,7 +94,7 @@ export class StoredRecords {
     try {
       const found: KeyValue[][] = [];
       for (let from = key, limit = TASK_PAGE_KEYS, more = true; more; ) {
-        const page = await kv.range({ key: from, end: rangeEnd }, { limit, signal, consistency: 'stale' });
+        const page = await kv.range({ key: from, end: rangeEnd }, { limit, signal });
         const last = page.more ? page.kvs.at(-1)?.key : undefined;
         const largest = page.kvs.reduce((most, { value }) => Math.max(most, value.length), 1);
         found.push([...page.kvs]);

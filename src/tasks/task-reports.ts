@@ -1,4 +1,4 @@
-/** Describes a set's tasks in this process: for operators, for the metrics, and for the judgment of its health. */
+/** Describes a set's tasks in this process: for operators, for the metrics, and for its health flags. */
 import type { ShardMap } from '../model/shards/shard-map.ts';
 import type { TaskPage, TaskRequest, TaskRow, TaskStatus } from '../model/workloads/task-requests.ts';
 import type { TaskCounts } from '../model/workloads/task-sets.ts';

@@ -102,9 +102,8 @@ export class TaskRunner<Key extends number | string> {
 
   /** Reports and aborts the runs that have made no progress since `since`. */
   abortStalled(since: number, error: () => Error): void {
-    const stalled = [...this.runs.values()].filter(
-      ({ phase, progressAt }) => phase === 'running' && progressAt < since,
-    );
+    const stalled: TaskRun<Key>[] = [];
+    for (const run of this.runs.values()) if (run.phase === 'running' && run.progressAt < since) stalled.push(run);
     if (stalled.length === 0) return;
     const end = { kind: 'stalled', error: error() } as const;
     for (const run of stalled) this.#historyOf(run).record(end, run, this.#timers.now());

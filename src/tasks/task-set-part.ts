@@ -9,7 +9,7 @@ import type { Timer } from '../model/ports/timers.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { TaskPage, TaskRequest } from '../model/workloads/task-requests.ts';
 import { formatTaskSets, parseTaskSets, type TaskSetInfo, taskSetId } from '../model/workloads/task-sets.ts';
-import { carriersOf } from '../model/workloads/task-table.ts';
+import { carriersOf, sharesCarriers } from '../model/workloads/task-table.ts';
 import { SetHealth } from './set-health.ts';
 import { StoredRecords } from './stored-records.ts';
 import { type Task, type TaskOptions, TaskStalledError } from './task.ts';
@@ -18,7 +18,7 @@ import { TaskRunner } from './task-runner.ts';
 
 /** Changes to the metrics are collected for this long, because each report wakes the node's thread. */
 const REPORT_DELAY_MS = 50;
-/** The interval for judging a set's failures while it has any. */
+/** The interval for evaluating a set's failures while it has any. */
 const HEALTH_CHECK_MS = 1_000;
 /** A list's digest is published at most this often, because every member receives each change of a tag. */
 const DIGEST_DELAY_MS = 10_000;
@@ -255,7 +255,7 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
     if (first !== this || taskTable.reduce((sum, { carriers }) => sum + carriers, 0) <= shardCount) return;
     const sets = new Set(this.#listDeclarations().map(taskSetId));
     const needed = [...sets].reduce((sum, set) => sum + carriersOf(taskTable, set, shardCount).length, 0);
-    if (needed <= shardCount) return;
+    if (!sharesCarriers(taskTable, sets, shardCount)) return;
     this.#host.warn(
       'tasks',
       `the cluster has ${shardCount} shards, but its task sets need ${needed}, so tasks share shards. They spread ` +

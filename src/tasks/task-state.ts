@@ -11,6 +11,34 @@ import type { TaskState } from './task.ts';
 /** Tokens and run numbers are below 2^53. With a fixed width, the store can compare claims as text. */
 const DIGITS = 16;
 
+/**
+ * The number of a node's state transactions that may be under way. A failover starts thousands of tasks at once, which
+ * would otherwise exceed the client's limit, and make the application's own writes fail too.
+ */
+const IN_FLIGHT_MAX = 1_024;
+const SLOTS: WeakMap<TaskKv, Slots> = new WeakMap();
+
+/** Admits calls in the order of their arrival. */
+class Slots {
+  #free = IN_FLIGHT_MAX;
+  #arrived: (() => void)[] = [];
+  /** The calls that arrived earlier, with the oldest at the end. */
+  #due: (() => void)[] = [];
+
+  async run<Result>(call: () => Promise<Result>): Promise<Result> {
+    if (this.#free > 0) this.#free -= 1;
+    else await new Promise<void>((resolve) => this.#arrived.push(resolve));
+    try {
+      return await call();
+    } finally {
+      if (this.#due.length === 0) [this.#due, this.#arrived] = [this.#arrived.reverse(), this.#due];
+      const next = this.#due.pop();
+      if (next === undefined) this.#free += 1;
+      else next();
+    }
+  }
+}
+
 export interface StateOwner {
   readonly key: number | string;
   readonly token: number;
@@ -33,12 +61,13 @@ export function openTaskState<State>(kv: TaskKv, set: string, run: StateOwner): 
     run.config === undefined
       ? []
       : [{ key: configKey, target: 'createRevision', relation: 'equal', operand: run.config.createRevision }];
+  const slots = SLOTS.get(kv) ?? new Slots();
+  SLOTS.set(kv, slots);
   let claiming: Promise<string | undefined> | undefined;
   /** The stored text once the latest call has finished. It is undefined if that call's outcome is unknown. */
   let latest: Promise<string | undefined> | undefined;
 
   async function write(condition: KvCompareInput, operation: 'claim' | { text: string | undefined }) {
-    run.checkCurrent();
     const change =
       operation === 'claim'
         ? ([
@@ -49,7 +78,10 @@ export function openTaskState<State>(kv: TaskKv, set: string, run: StateOwner): 
           ? ([{ kind: 'delete', key: stateKey }] as const)
           : ([{ kind: 'put', key: stateKey, value: operation.text }] as const);
     const conditions = operation === 'claim' ? [condition, ...isSameTask] : [condition];
-    const { succeeded, results } = await kv.txn(conditions, change, [{ kind: 'range', key }]);
+    const { succeeded, results } = await slots.run(() => {
+      run.checkCurrent();
+      return kv.txn(conditions, change, [{ kind: 'range', key }]);
+    });
     const last = results.at(-1);
     return { succeeded, text: last?.kind === 'range' ? last.kvs[0]?.text : undefined };
   }

@@ -28,7 +28,7 @@ export interface TaskContext<Key extends number | string = number | string, Conf
 /**
  * One value that a task keeps across restarts, moves and edits. It can consist of JSON values, `Map`, `Set`, `Date`,
  * `bigint` and bytes, and can take up to 64 KiB as JSON. The methods also work after the signal, for a last checkpoint.
- * If the run has been replaced or its task deleted, they abort the signal, and reject with its reason.
+ * Once the run has lost its lease or its task has been deleted, a write aborts the signal, and rejects with its reason.
  */
 export interface TaskState<State> {
   /** Resolves with a copy of the latest value, or with undefined if there is none. */

@@ -94,25 +94,32 @@ describe('the placement of tasks', () => {
     const sets: TaskSet[] = [];
     const cluster = await start(t, { setup: (node) => void sets.push(runTasks(node, 'relay', 6, log.task(node.id))) });
     await cluster.leader.handle.ask('pause', { holder: 'test', reason: 'test', forMs: 60_000 });
+    await cluster.leader.handle.configureShards({ resize: { kind: 'begin', to: 500 } }).catch(() => undefined);
     await sets[0]?.stop();
     const late = new RunLog();
     runTasks(cluster.leader, 'late', 5, late.task(cluster.leader.id));
     await cluster.advance(2_000);
     assert.deepEqual([countRuns(cluster, log), late.places().size], [[0, 3, 3], 5]);
+    assert.equal(cluster.leader.view().shardMap?.nextShardCount, undefined);
     log.assertExclusive();
   });
 
-  it('gives its tasks back to a crashing process that nobody can replace', async (t) => {
+  it('gives a crashing process only the tasks that nobody else can run', async (t) => {
     const log = new RunLog();
     const web = (): void => undefined;
     const setup = inTurn(web, web, (node) => runTasks(node, 'relay', 4, log.task(node.id)));
-    const cluster = await start(t, { setup });
-    for (let crashes = 0; crashes < 4; crashes++) {
+    const cluster = await start(t, { setup, nodeOptions: { flapHold: '10s' } });
+    for (let crashes = 0; crashes < 2; crashes++) {
       await cluster.kill(cluster.nodes[2] ?? assert.fail());
       const killedAt = cluster.leader.now();
       await cluster.restart(cluster.nodes[2] ?? assert.fail());
       assert.deepEqual([log.places().size, cluster.leader.now() - killedAt < 4_000], [4, true]);
     }
+    const owned = (): number => cluster.nodes[2]?.handle.stats().sharding.shardsOwned ?? 0;
+    await cluster.advance(1_000);
+    assert.equal(owned(), 4);
+    await cluster.advance(40_000);
+    assert.ok(owned() > 3_000);
   });
 
   it('says so if the cluster has too few shards, and reuses those of sets that are gone', async (t) => {

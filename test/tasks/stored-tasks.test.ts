@@ -8,6 +8,7 @@ import type { FunkNode } from '../../src/index.ts';
 import type { TaskRequest, TaskRow } from '../../src/model/workloads/task-requests.ts';
 import { runTasks, type TaskContext, type TaskStore, taskStore } from '../../src/tasks.ts';
 import { startCluster, type TestCluster, type TestClusterOptions } from '../../src/testing.ts';
+import { itInSoak } from '../support/soak-only.ts';
 import { RunLog, untilAborted } from './run-log.ts';
 
 async function start(t: TestContext, options: TestClusterOptions): Promise<TestCluster> {
@@ -92,6 +93,20 @@ describe('the state of a task', () => {
     assert.equal((await taskStore(cluster.leader, 'relay').get(0))?.state, runs.length);
   });
 
+  itInSoak('serves more tasks at once than a client has room for writes', async () => {
+    await using cluster = await startCluster({ size: 1 });
+    const errors: unknown[] = [];
+    let saved = 0;
+    const task = async ({ state, signal }: TaskContext<number>): Promise<void> => {
+      await state.set(await state.get());
+      saved += 1;
+      await untilAborted(signal);
+    };
+    runTasks(cluster.leader, 'many', 15_000, task, { onError: (error) => errors.push(error) });
+    for (let step = 0; step < 100 && saved < 15_000; step++) await cluster.advance(500);
+    assert.deepEqual([saved, errors], [15_000, []]);
+  });
+
   it('keeps its types, has a limit, and costs nothing unless it is used', async (t) => {
     const cluster = await start(t, { size: 1 });
     const node = cluster.leader;
@@ -111,6 +126,8 @@ describe('the state of a task', () => {
     await assert.rejects(state.set({ f: Math.abs }), { message: /^state\["f"\] is a function/ });
     await state.set(undefined);
     assert.deepEqual([await state.get(), await taskStore(node, 'sites').get('a')], [undefined, undefined]);
+    await taskStore(node, 'sites').delete('a');
+    assert.equal((await node.kv.range({ prefix: '' })).count, 0);
   });
 });
 

@@ -12,7 +12,7 @@ export interface TaskSetInfo {
   readonly digest?: string | undefined;
   /** Whether the latest run of at least one task has failed in this process. */
   readonly hasFailures?: boolean;
-  /** Whether that is true of most of them, so that this process is no refuge for another's tasks. */
+  /** Whether that is true of most of them, so that tasks which fail elsewhere should not move here. */
   readonly isInDoubt?: boolean;
   /** Whether tasks have kept failing in this process, and should run elsewhere for now. */
   readonly isAvoided?: boolean;

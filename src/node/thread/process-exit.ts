@@ -2,6 +2,7 @@
  * Lets nodes hand over their shards when the process exits without stopping them, as after an uncaught exception
  * (ownership.md O-45). The application's own `exit` listeners may still work on those shards, so this one runs last.
  */
+import { EventEmitter } from 'node:events';
 
 /** Starts a node's handover, and returns a function that blocks until it is done or the deadline has passed. */
 export type Handover = () => (deadlineMs: number) => void;
@@ -36,6 +37,8 @@ function handOver(): void {
   const listeners = process.listeners('exit');
   // A listener that was added just before the exit has yet to run, so the shards must stay until the lease expires.
   if (!listeners.slice(listeners.indexOf(onExit)).every((listener) => MARK in listener)) return;
+  // So have the handlers of a package that wraps `emit`, such as signal-exit, through which execa ends its children.
+  if (process.emit !== EventEmitter.prototype.emit) return;
   const deadlineMs = performance.now() + WAIT_MS;
   for (const wait of [...handovers].map((handover) => handover())) wait(deadlineMs);
 }

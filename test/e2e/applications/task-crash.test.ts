@@ -34,11 +34,10 @@ it('hands over at a crash, but only after the exit listeners', async (t) => {
   deployment.assertExclusive();
 });
 
-if (IS_SOAK)
-  it('waits for the lease if an exit listener comes after its own', async (t) => {
+for (const reason of IS_SOAK ? ['isListenerLate', 'wrapsEmit'] : [])
+  it(`waits for the lease if an exit listener comes after its own (${reason})`, async (t) => {
     const deployment = new TaskDeployment(t);
-    for (const node of [0, 1, 2])
-      await deployment.start(node, { sets: { relay: 6 }, exitMs: 600, isListenerLate: true });
+    for (const node of [0, 1, 2]) await deployment.start(node, { sets: { relay: 6 }, exitMs: 600, [reason]: true });
     await deployment.whenSpread([2, 2, 2]);
     await crash(deployment, 2, 'SIGHUP', 6);
     deployment.assertExclusive();

@@ -18,6 +18,8 @@ export interface TaskPlan {
   /** An exit listener, which is added after the start or just before the exit, keeps working for this long. */
   readonly exitMs?: number;
   readonly isListenerLate?: boolean;
+  /** The listener runs after all others instead, as those of the package signal-exit do. */
+  readonly wrapsEmit?: boolean;
 }
 
 export interface TaskEvent {
@@ -72,6 +74,14 @@ process.once('SIGHUP', () => {
   process.exit(3);
 });
 await node.start();
-if (plan.isListenerLate !== true) process.on('exit', finishAtExit);
+if (plan.wrapsEmit === true) {
+  const emit = process.emit.bind(process) as (...values: unknown[]) => boolean;
+  const wrapper = (...values: unknown[]): boolean => {
+    const hadListeners = emit(...values);
+    if (values[0] === 'exit') finishAtExit();
+    return hadListeners;
+  };
+  Object.assign(process, { emit: wrapper });
+} else if (plan.isListenerLate !== true) process.on('exit', finishAtExit);
 const addresses = ['serf', 'clusterfunk.management'].map((name) => node.view().endpoints.get(`ep.${name}`));
 print(`started ${addresses.map((address) => address && formatEndpoint(address)).join(' ')}`);

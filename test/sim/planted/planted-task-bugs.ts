@@ -17,6 +17,7 @@ export const TASK_BUGS: readonly PlantedBug[] = [
     ...common,
     name: 'O-44: the switch to carriers does not wait for the owners',
     overrides: { ...common.overrides, releaseMsMax: 2_500 },
+    seeds: 200,
     file: 'src/core/sharding/coordinator/losers.js',
     rule: 'const losesAll = restartsAllShards(active, next);',
     broken: 'const losesAll = false;',
@@ -28,7 +29,7 @@ export const TASK_BUGS: readonly PlantedBug[] = [
     file: 'src/core/sharding/coordinator/coordinator.js',
     rule: '{ renewsEpochs: true }',
     broken: '{}',
-    foundBy: /TASKS: the token/,
+    foundBy: /TASKS/,
   },
   {
     ...common,

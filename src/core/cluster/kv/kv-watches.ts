@@ -90,7 +90,7 @@ export class KvWatches {
       this.#stepAt = now + STEP_INTERVAL_MS;
     }
     if (watchers.size > 0 && now >= this.#historyAt) this.#beginHistory(now, effects);
-    this.#flush(effects);
+    this.flush(effects);
   }
 
   /** Returns the revision up to which the watch has received all events, or undefined if the watch does not exist. */
@@ -101,7 +101,7 @@ export class KvWatches {
   /** Ends all watches when this node leaves the cluster. */
   end(reason: string, effects: ClusterEffect[]): void {
     this.#watchers().end(reason);
-    this.#flush(effects);
+    this.flush(effects);
   }
 
   /**
@@ -119,7 +119,7 @@ export class KvWatches {
     return this.#context.ownMember.replica.state.kv.watchers;
   }
 
-  #flush(effects: ClusterEffect[]): void {
+  flush(effects: ClusterEffect[]): void {
     if (this.#watchers().hasOutput) effects.push({ kind: 'kvWatched', outputs: this.#watchers().take() });
   }
 }

@@ -6,6 +6,7 @@
 import { unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { featureNumber } from '../../../model/cluster/features.ts';
 import { FAST_PACE } from '../../../model/cluster/follow-pace.ts';
 import type { Boot, LogIndex, MemberId, NodeId, ShardId, Term } from '../../../model/ids.ts';
 import { isAttachedBoot, NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
@@ -30,6 +31,7 @@ import { drop, notify, warn } from '../effects.ts';
 import type { LivenessWatch } from '../health/liveness-watch.ts';
 import type { StartCheck } from '../identity/start-check.ts';
 import type { KvService } from '../kv/kv-service.ts';
+import type { KvWatches } from '../kv/kv-watches.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
 import type { Gossip } from '../peers/gossip.ts';
 import type { Peers } from '../peers/peers.ts';
@@ -71,7 +73,7 @@ type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router
     readonly livenessWatch: Pick<LivenessWatch, 'onRenewal'>;
     readonly locations: { describe(node: NodeId): string };
     readonly ownMember: {
-      readonly features: Pick<Features, 'needed'>;
+      readonly features: Pick<Features, 'enable' | 'needed'>;
       readonly hash: Pick<ClusterHash, 'addTo'>;
       readonly kv: Pick<KvService, 'isLogSettled'>;
       readonly replica: Pick<
@@ -89,6 +91,7 @@ type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router
         | 'state'
       >;
       readonly self: MemberId;
+      readonly watches: Pick<KvWatches, 'flush'>;
     };
     readonly peers: Pick<Peers, 'peer' | 'shardCandidates' | 'tags' | 'traits' | 'withVoterRole'>;
     readonly shardHolds: Pick<ShardHolds, 'onHeld'>;
@@ -302,6 +305,8 @@ export class ShardingDriver {
     const map = this.#unreportedMap;
     if (map === undefined || this.#context.startCheck.isReplaying) return;
     this.#unreportedMap = undefined;
+    // A task that was deleted before this map must not start with it.
+    this.#context.ownMember.watches.flush(effects);
     notify({ kind: 'shardMapChanged', map }, effects);
   }
 

@@ -474,7 +474,7 @@ export class Coordinator {
   }
 }
 
-function isSameCandidates({ statuses, eligible }: Candidates, other: Candidates | undefined): boolean {
-  if (statuses.length !== other?.statuses.length) return false;
+function isSameCandidates({ statuses, eligible, tasksOnly = [] }: Candidates, other: Candidates | undefined): boolean {
+  if (statuses.length !== other?.statuses.length || tasksOnly.length !== (other.tasksOnly?.length ?? 0)) return false;
   return statuses.every((status, i) => status === other.statuses[i]) && isSameOwners(eligible, other.eligible);
 }

@@ -3,7 +3,7 @@
  * must pass on to the next. The coordinator decides when to plan.
  */
 import type { Boot, NodeId } from '../../../model/ids.ts';
-import { endsResize, type Owner } from '../../../model/shards/shard-map.ts';
+import { endsResize, layoutOf, type Owner } from '../../../model/shards/shard-map.ts';
 import type { ShardPlanReport, ShardWhatIf } from '../../../model/shards/shard-plan.ts';
 import type { ShardSettings } from '../../../model/shards/shard-settings.ts';
 import { rebindsTasks, type TaskTable } from '../../../model/workloads/task-table.ts';
@@ -17,7 +17,7 @@ import { explainPlan } from '../placement/plan-report.ts';
 import { type Goal, isSameColumn, type Plan, type PlanRequest, planInSlices } from '../placement/planner.ts';
 import type { Sliced } from '../placement/slices.ts';
 import type { NodeTraits } from '../placement/targets.ts';
-import { declaredSets, nextTaskTable } from '../placement/task-binding.ts';
+import { declaredSets, nextTaskTable, withoutShares } from '../placement/task-binding.ts';
 import { type Numbering, numberingAfter } from '../resizing.ts';
 import type { OwnerPair } from '../rules.ts';
 import { changedSettings, type SettingsProblem } from '../settings-change.ts';
@@ -38,6 +38,14 @@ export interface PlanOrder {
   readonly mustReplace: boolean;
   /** Whether the last proposal was partial, so that the moves that it left out are next. */
   readonly isRestDue: boolean;
+}
+
+interface RequestOptions {
+  readonly settings: ShardSettings;
+  readonly now: number;
+  readonly releasing?: ReadonlySet<number> | undefined;
+  /** Whether a pause keeps the map as it is, apart from what tasks need. */
+  readonly isKept?: boolean;
 }
 
 interface MapPlannerDependencies {
@@ -172,13 +180,15 @@ export class MapPlanner {
     if (candidates.eligible.length === 0) return active;
     const mayKeep = !candidates.statuses.some(isDeparting) && !mustReplace && active !== undefined;
     this.#foundUnder ??= describeConditions(active?.owners ?? [], { traits: this.traits, settings });
-    const request = this.#markInherited(this.#request(candidates, { settings, now, releasing }));
+    const kept = this.isPaused && mayKeep ? (maps.pending ?? active) : undefined;
+    const request = this.#markInherited(
+      this.#request(candidates, { settings, now, releasing, isKept: kept !== undefined }),
+    );
     if (request.isInherited !== true) this.#foundUnder = '';
     if (this.balancer !== undefined) yield* this.balancer.prepare(request);
     this.#lastRequest = request;
-    const kept = this.isPaused && mayKeep ? (maps.pending ?? active) : undefined;
     // Even during a pause, new tasks need carriers, and an owner that runs them.
-    if (kept !== undefined && !request.taskTable?.length) return kept;
+    if (kept !== undefined && (kept !== active || !request.taskTable?.length)) return kept;
     const held = new Map<number, ReadonlySet<number>>();
     for (const owner of releasing ?? []) {
       const shards = reports.of(active?.owners[owner] as Owner)?.held;
@@ -202,8 +212,8 @@ export class MapPlanner {
   }
 
   #request(
-    { statuses, eligible }: Candidates,
-    { settings, now, releasing }: { settings: ShardSettings; now: number; releasing?: ReadonlySet<number> | undefined },
+    { statuses, eligible, tasksOnly = [] }: Candidates,
+    { settings, now, releasing, isKept = false }: RequestOptions,
   ): PlanRequest {
     const { maps, reports, wallMs } = this.#deps;
     const { active, pending } = maps;
@@ -219,7 +229,7 @@ export class MapPlanner {
     };
     const atMs = wallMs?.(now);
     const mustWait = frozen.size > 0 || releasing !== undefined;
-    const numbering = this.#numbering(settings, mustWait);
+    const numbering = isKept && active !== undefined ? layoutOf(active) : this.#numbering(settings, mustWait);
     const taskTable = this.#taskTable(eligible, numbering, mustWait);
     return {
       ...numbering,
@@ -227,7 +237,7 @@ export class MapPlanner {
       previous: active,
       restricted: { frozen, leaving, stopping: new Set([...leaving].filter(isStopping)), releasing },
       candidates: eligible,
-      traits: this.traits,
+      traits: withoutShares(this.traits, tasksOnly),
       settings,
       workerIds: {
         last: maps.lastWorkerId,

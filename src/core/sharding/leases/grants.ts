@@ -44,8 +44,10 @@ export interface Candidates {
   readonly statuses: readonly OwnerStatus[];
   /** The processes that may get shards, sorted by node ID. */
   readonly eligible: readonly OwnerPair[];
-  /** The processes that are not eligible only because they have failed repeatedly. */
+  /** The processes that should get no shards only because they have failed repeatedly. Owners remain eligible. */
   readonly onHold?: readonly OwnerPair[];
+  /** Those of them that are eligible only for the tasks that no other process declares. */
+  readonly tasksOnly?: readonly NodeId[];
   /** The next time at which this input may change simply because time has passed, or Infinity if it cannot. */
   readonly nextChangeAt: number;
 }
@@ -382,6 +384,7 @@ export class Grants {
     }
     const candidates: OwnerPair[] = [];
     const held: OwnerPair[] = [];
+    const heldOwners: OwnerPair[] = [];
     const addCandidate = ({ node, boot }: OwnerPair, mayBeHeld: boolean): void => {
       const heldUntil = mayBeHeld ? this.#flapping.heldUntil(node) : now;
       if (heldUntil > now) nextChangeAt = Math.min(nextChangeAt, heldUntil);
@@ -397,14 +400,20 @@ export class Grants {
         continue;
       }
       watch(holder);
-      if (this.#mayReceiveShards(holder, isOwner, now)) addCandidate(holder, !isOwner);
+      if (!this.#mayReceiveShards(holder, isOwner, now)) continue;
+      addCandidate(holder, !isOwner);
+      const heldUntil = this.#flapping.heldUntil(holder.node);
+      if (!isOwner || heldUntil <= now) continue;
+      nextChangeAt = Math.min(nextChangeAt, heldUntil);
+      heldOwners.push({ node: holder.node, boot: holder.boot });
     }
     // A node is not assigned shards while an earlier process of that node may still be serving, because a map lists
     // each node only once.
     const isFree = ({ node }: OwnerPair): boolean => !waitedFor.has(node);
     const free = candidates.filter(isFree);
     // If there are no other candidates, fall back to the nodes that are on hold for failing repeatedly.
-    const [ready, onHold] = free.length > 0 ? [free, held.filter(isFree)] : [held.filter(isFree), []];
+    const [ready, onHold] =
+      free.length > 0 ? [free, [...held, ...heldOwners].filter(isFree)] : [held.filter(isFree), []];
     return { statuses, eligible: ready.sort((a, b) => (a.node < b.node ? -1 : 1)), onHold, nextChangeAt };
   }
 

@@ -17,6 +17,7 @@ import type { NodeTraits } from './targets.ts';
 const NAMED_CARRIERS_MIN = 16;
 const NAMED_CARRIERS_MAX = 512;
 const NAMED_SHARE = 8;
+const NO_SHARE = 1e-5;
 
 export interface BindingRequest {
   readonly active: TaskTable | undefined;
@@ -58,11 +59,23 @@ export function declaredSets(nodes: readonly OwnerPair[], traits: ReadonlyMap<No
 export function withSoleDeclarers(candidates: Candidates, traits: ReadonlyMap<NodeId, NodeTraits>): Candidates {
   const { eligible, onHold = [] } = candidates;
   if (onHold.length === 0) return candidates;
-  const covered = declaredSets(eligible, traits);
+  const others = eligible.filter(({ node }) => !onHold.some((pair) => pair.node === node));
+  const covered = declaredSets(others, traits);
   const isCovered = (set: TaskSetInfo): boolean =>
     covered.some((other) => taskSetId(other) === taskSetId(set) && (other.count ?? 0) >= (set.count ?? 0));
   const needed = onHold.filter((pair) => !declaredSets([pair], traits).every(isCovered));
-  return { ...candidates, eligible: [...eligible, ...needed].sort((a, b) => (a.node < b.node ? -1 : 1)) };
+  const added = needed.filter(({ node }) => !eligible.some((pair) => pair.node === node));
+  const all = [...eligible, ...added].sort((a, b) => (a.node < b.node ? -1 : 1));
+  return { ...candidates, eligible: all, tasksOnly: needed.map(({ node }) => node) };
+}
+
+/** Gives these nodes so small a weight that they get only the carriers that no other node can take. */
+export function withoutShares(
+  traits: ReadonlyMap<NodeId, NodeTraits>,
+  nodes: readonly NodeId[],
+): ReadonlyMap<NodeId, NodeTraits> {
+  if (nodes.length === 0) return traits;
+  return new Map([...traits].map(([node, its]) => [node, nodes.includes(node) ? { ...its, weight: NO_SHARE } : its]));
 }
 
 /** Adds the ranges that the sets lack. Numbered sets come first, because named ones can do with fewer carriers. */

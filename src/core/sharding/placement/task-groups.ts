@@ -35,7 +35,7 @@ export interface CarrierRules {
 }
 
 /** The tasks of one set on one carrier. */
-interface Cargo {
+interface CarriedTasks {
   readonly set: string;
   /** Each target's declaration of the set. */
   readonly declarations: readonly (TaskSetInfo | undefined)[];
@@ -46,24 +46,25 @@ interface Cargo {
 }
 
 export function* groupCarriers(rules: CarrierRules): Sliced<CarrierGroup[]> {
-  const carriers = [...(yield* listCargo(rules))];
+  const carriers = [...(yield* listCarried(rules))];
   const groups = new Map<string, CarrierGroup>();
   const ruleIds = new Map<Uint8Array, number>();
   yield* forEachIndex(carriers.length, (index) => {
-    const [shard, cargo] = carriers[index] as [number, Cargo[]];
-    const groupKey = cargo.map(({ set, tasks }) => `${set} ${tasks}`).join();
+    const [shard, carried] = carriers[index] as [number, CarriedTasks[]];
+    const groupKey = carried.map(({ set, tasks }) => `${set} ${tasks}`).join();
     const group = groups.get(groupKey) ?? {
-      isNumbered: cargo.some(({ tasks }) => tasks > 0),
-      isFailing: cargo.some(({ declarations }) => declarations.some((one) => one?.isAvoided)),
+      isNumbered: carried.some(({ tasks }) => tasks > 0),
+      isFailing: carried.some(({ declarations }) => declarations.some((one) => one?.isAvoided)),
       classes: new Map<string, CarrierClass>(),
     };
     groups.set(groupKey, group);
     const allowed = rules.allowedFor(shard);
     if (!ruleIds.has(allowed)) ruleIds.set(allowed, ruleIds.size);
     const pin = rules.pinned[shard] as number;
-    const key = `${pin} ${ruleIds.get(allowed)} ${cargo.map(({ count }) => count)}`;
+    const key = `${pin} ${ruleIds.get(allowed)} ${carried.map(({ count }) => count)}`;
     const known = group.classes.get(key);
-    if (known === undefined) group.classes.set(key, { ...chooseTargets(cargo, allowed, pin, rules), shards: [shard] });
+    if (known === undefined)
+      group.classes.set(key, { ...chooseTargets(carried, allowed, pin, rules), shards: [shard] });
     else known.shards.push(shard);
     return known === undefined ? 20 * rules.targets.length : 50;
   });
@@ -71,7 +72,7 @@ export function* groupCarriers(rules: CarrierRules): Sliced<CarrierGroup[]> {
 }
 
 /** Lists the declared tasks on each carrier. A carrier has several sets only if the cluster has too few shards. */
-function* listCargo({ table, targets, pinned }: CarrierRules): Sliced<Map<number, Cargo[]>> {
+function* listCarried({ table, targets, pinned }: CarrierRules): Sliced<Map<number, CarriedTasks[]>> {
   const sets = new Map(table.map(({ set }) => [set, [] as (TaskSetInfo | undefined)[]]));
   for (const [target, { tasks = [], kind }] of targets.entries()) {
     for (const info of kind === 'candidate' ? tasks : []) {
@@ -79,7 +80,7 @@ function* listCargo({ table, targets, pinned }: CarrierRules): Sliced<Map<number
       if (declarations !== undefined) declarations[target] = info;
     }
   }
-  const carriers = new Map<number, Cargo[]>();
+  const carriers = new Map<number, CarriedTasks[]>();
   for (const [set, declarations] of sets) {
     if (declarations.length === 0) continue;
     const counts = [...new Set(declarations.flatMap((one) => one?.count ?? []))].sort((a, b) => a - b);
@@ -88,11 +89,11 @@ function* listCargo({ table, targets, pinned }: CarrierRules): Sliced<Map<number
     for (const [index, shard] of shards.entries()) {
       const tasks = highest === undefined ? 0 : Math.ceil((highest - index) / CARRIERS_MAX);
       const count = counts.find((one) => one > index + (tasks - 1) * CARRIERS_MAX) ?? 0;
-      const cargo = carriers.get(shard) ?? [];
-      carriers.set(shard, cargo);
-      const last = cargo.at(-1);
+      const carried = carriers.get(shard) ?? [];
+      carriers.set(shard, carried);
+      const last = carried.at(-1);
       if (last?.set === set) Object.assign(last, { tasks: last.tasks + tasks, count: Math.max(last.count, count) });
-      else cargo.push({ set, declarations, tasks, count });
+      else carried.push({ set, declarations, tasks, count });
     }
     yield table.length + 30 * (shards.length + targets.length);
   }
@@ -100,7 +101,7 @@ function* listCargo({ table, targets, pinned }: CarrierRules): Sliced<Map<number
 }
 
 function chooseTargets(
-  cargo: readonly Cargo[],
+  carried: readonly CarriedTasks[],
   allowed: Uint8Array,
   pin: number,
   { targets }: CarrierRules,
@@ -109,17 +110,17 @@ function chooseTargets(
   let declarers = all.filter((target) => (pin === NO_STANDBY ? allowed[target] === 1 : target === pin));
   let isDeclared = false;
   // If no process declares all sets of a shared carrier, the earlier ones are served.
-  for (const { declarations, count } of cargo) {
+  for (const { declarations, count } of carried) {
     const able = declarers.filter((target) => declarations[target] && (declarations[target].count ?? 0) >= count);
     if (able.length > 0) [declarers, isDeclared] = [able, true];
   }
   if (!isDeclared) return { takers: [], keepers: new Set(), declarers: new Set() };
   const has = (target: number, flag: 'isAvoided' | 'isInDoubt'): boolean =>
-    cargo.some(({ declarations }) => declarations[target]?.[flag] === true);
+    carried.some(({ declarations }) => declarations[target]?.[flag] === true);
   const healthy = declarers.filter((target) => !has(target, 'isAvoided'));
   // During an outage of a shared database, moving all tasks to the process that is the last to report it helps nobody.
-  const hasRefuge = healthy.some((target) => !has(target, 'isInDoubt'));
-  const stuck = hasRefuge ? [] : declarers.filter((target) => has(target, 'isAvoided'));
+  const hasAlternative = healthy.some((target) => !has(target, 'isInDoubt'));
+  const stuck = hasAlternative ? [] : declarers.filter((target) => has(target, 'isAvoided'));
   // Gossip may not have delivered the tags of an owner to a new leader yet.
   const unknown = all.filter((target) => allowed[target] === 1 && targets[target]?.tasks === undefined);
   return {
