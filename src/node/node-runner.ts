@@ -10,7 +10,7 @@ import type { TlsIdentity, TlsMaterial } from '../io/tls/tls-identity.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { ShardState } from '../model/shards/shard-map.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import type { ManageTasks } from '../model/workloads/task-requests.ts';
+import type { ManageTasks } from '../api/node-host.ts';
 import type { ManageEntities } from '../api/entity-pages.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { AcquireCall, ReleaseCall } from '../model/ports/shard-hooks.ts';

@@ -58,6 +58,3 @@ export interface TaskPage {
   /** The result of `count`. */
   readonly totals?: TaskTotals;
 }
-
-/** Executes an operator's request for a set. It resolves with undefined unless the set has started in this process. */
-export type ManageTasks = (set: string, request: TaskRequest, signal: AbortSignal) => Promise<TaskPage | undefined>;

@@ -15,7 +15,7 @@ import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import { callerOf as callerFrom } from '../../api/access/forwarded-caller.ts';
 import type { ManageEntities } from '../../api/entity-pages.ts';
-import type { ManageTasks } from '../../model/workloads/task-requests.ts';
+import type { ManageTasks } from '../../api/node-host.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Securing } from '../../api/securing.ts';
 import type { StoreAccess } from '../../api/store-access.ts';

@@ -5,7 +5,7 @@ import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 import type { ManageEntities } from '../../api/entity-pages.ts';
-import type { ManageTasks } from '../../model/workloads/task-requests.ts';
+import type { ManageTasks } from '../../api/node-host.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import type { CallManagement, LocalResponse, LocalCall } from '../../api/local-calls.ts';

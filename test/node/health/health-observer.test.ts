@@ -256,7 +256,7 @@ describe('a missing task set', () => {
   it('is reported after the time that a start may take', async () => {
     const leader = running('relay:32,tenants', { tags: { 'fn.tasks': 'relay:16' } });
     assert.equal(await leader.after(5), '');
-    assert.equal(await leader.after(1), 'noTasks=n3/tenants');
+    assert.equal(await leader.after(1), 'noTasks=n3/relay,n3/tenants');
   });
 
   it('is not reported for a node that runs it, owns no shards or is leaving', async () => {

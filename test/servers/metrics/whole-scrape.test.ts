@@ -237,6 +237,8 @@ funknode_entities_alarm_lateness_seconds_sum{service="shop",class="Cart"} 9.5
 funknode_entities_alarm_lateness_seconds_count{service="shop",class="Cart"} 8
 funknode_tasks_keys{set="relay"} 32
 funknode_tasks_running{set="relay"} 11
+funknode_tasks_failing{set="relay"} 1
+funknode_tasks_stalled{set="relay"} 0
 funknode_tasks_failures_total{set="relay"} 2
 funknode_recipes_queue_items{recipe_namespace="shop",queue="mail",state="waiting"} 4
 funknode_recipes_queue_items{recipe_namespace="shop",queue="mail",state="active"} 3

@@ -2,7 +2,7 @@
  * The task runner of every simulated process, and a deployment that keeps changing what the processes declare. Unless
  * the cluster raises its tokens, its machines start on the last release, and are upgraded during the faults.
  */
-import { featureNumber, LAST_FEATURE } from '../../../src/model/cluster/features.ts';
+import { BASE_FEATURE, LAST_FEATURE } from '../../../src/model/cluster/features.ts';
 import type { ShardId } from '../../../src/model/ids.ts';
 import type { ShardMap } from '../../../src/model/shards/shard-map.ts';
 import { formatTaskSets, type TaskSetInfo } from '../../../src/model/workloads/task-sets.ts';
@@ -42,8 +42,7 @@ export class TaskClients {
       ...['one', 'two', 'three'].flatMap((name) => (chance.isHit(0.5) ? [{ name, count: 1 }] : [])),
       ...(chance.isHit(0.7) ? [{ name: 'sites', count: undefined, colocate: chance.isHit(0.3) }] : []),
     ]);
-    if (!simulation.options.raisesTokens)
-      for (const machine of simulation.machines) machine.reads = featureNumber('token-floor') - 1;
+    if (!simulation.options.raisesTokens) for (const machine of simulation.machines) machine.reads = BASE_FEATURE;
     simulation.tasksOf = (machine) => this.#declare(machine);
     simulation.onReleased = (process) => this.#finishStopping(process);
     simulation.checkers.push({ afterTurn: (_simulation, process) => this.#update(process) });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fromUtf8 } from '../../../../src/base/bytes.ts';
-import { LAST_FEATURE } from '../../../../src/model/cluster/features.ts';
+import { BASE_FEATURE, LAST_FEATURE } from '../../../../src/model/cluster/features.ts';
 import { budget, TEST_SEED } from '../../../budget.ts';
 import { missing } from '../../../sim/checkers/health.ts';
 import { quietOptions } from '../../../sim/runs/options.ts';
@@ -164,7 +164,7 @@ describe('an older cluster to which a newer one yields', () => {
   it('names the node that it must wait for, and raises its tokens once that node is upgraded', () => {
     const simulation = formed(1, 3, false);
     const outdated = simulation.addMachine('non-voter');
-    outdated.reads = LAST_FEATURE - 1;
+    outdated.reads = BASE_FEATURE;
     simulation.start(outdated);
     const warnings: string[] = [];
     simulation.watchers.push((_, event) => void (event.kind === 'warning' && warnings.push(event.text)));

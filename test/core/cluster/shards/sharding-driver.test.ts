@@ -50,6 +50,7 @@ function rig(): {
     self: SELF,
     features: { isWithheld: () => false },
     timing: FIXED_TIMING,
+    watches: { flush: () => undefined },
     kv: { wantedResults: () => 'none', isLogSettled: false },
     onRaftEvent: (...event: Parameters<OwnMember['onRaftEvent']>) => shardingDriver.onRaftEvent(...event),
     onRaftReply: () => undefined,
@@ -60,7 +61,7 @@ function rig(): {
     onSnapshot: (...[index, image, now, effects]: Parameters<OwnMember['onSnapshot']>) =>
       shardingDriver.step({ kind: 'imageInstalled', index, image }, now, effects),
   };
-  const context = fakeContext({ config, random, ownMember, peers: { peer: () => undefined } });
+  const context = fakeContext({ config, random, ownMember, peers: { peer: () => undefined, traits: () => new Map() } });
   const replica = new Replica(context);
   replica.clusterId = CLUSTER;
   const shardingDriver = new ShardingDriver(context, sharding);
