@@ -13,8 +13,6 @@ import { decodeValue, EncodingError, encodeValue } from './value-codec.ts';
 
 /** The limit for a task's config, and for its state. Every process that runs a stored set keeps all of its configs. */
 export const TASK_VALUE_BYTES_MAX: number = 64 * 1024;
-/** The limit for a config as an operator writes it, which may be indented. */
-export const TASK_JSON_BYTES_MAX: number = 4 * TASK_VALUE_BYTES_MAX;
 export const TASK_KEY_BYTES_MAX = 1_024;
 /** A page of the largest values then stays below 4 MiB. */
 export const TASK_PAGE_KEYS = 60;

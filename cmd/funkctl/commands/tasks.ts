@@ -1,11 +1,10 @@
 /** `funkctl tasks`: lists, shows, restarts, pauses, creates and deletes tasks. */
-import { TASK_JSON_BYTES_MAX } from '../../../src/api/task-store.ts';
 import type { ManagementClient, TaskAddress, TaskChange, TaskInfo, TaskList } from '../../../src/client.ts';
 import { readUserStream } from '../../../src/io/user-file.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import type { NodeNames } from '../../../src/model/text/node-names.ts';
 import { shellWord } from '../../../src/model/text/printed-text.ts';
-import { TASK_LIST_MAX } from '../../../src/model/workloads/task-requests.ts';
+import { TASK_JSON_BYTES_MAX, TASK_LIST_MAX } from '../../../src/model/workloads/task-requests.ts';
 import { withVoter } from '../any-node.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import { hostPairs, readNames } from '../host-names.ts';

@@ -2,6 +2,8 @@
 
 /** The default and maximum length of one page of a list. */
 export const TASK_LIST_MAX = 1_000;
+/** The limit for a config as an operator writes it. It is above that for a stored one, because it may be indented. */
+export const TASK_JSON_BYTES_MAX: number = 256 * 1024;
 
 export interface TaskSelection {
   readonly onlyFailing?: boolean;

@@ -19,6 +19,7 @@ import type { TasksRequest__Output } from '../../../gen/funk/v1/TasksRequest.ts'
 import type { TasksResponse } from '../../../gen/funk/v1/TasksResponse.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { Refusal } from '../../../model/security/access.ts';
+import { TASK_JSON_BYTES_MAX } from '../../../model/workloads/task-requests.ts';
 import { TASK_SETS_MAX } from '../../../model/workloads/task-sets.ts';
 import type { HandlerContext, UnaryCall, UnaryHandler } from '../rpc.ts';
 import {
@@ -197,7 +198,7 @@ function parseConfig(json: string): unknown {
   const tooLarge = new InvalidArgumentError(
     `the config is larger than the limit of ${store.TASK_VALUE_BYTES_MAX} bytes`,
   );
-  if (Buffer.byteLength(json) > store.TASK_JSON_BYTES_MAX) throw tooLarge;
+  if (Buffer.byteLength(json) > TASK_JSON_BYTES_MAX) throw tooLarge;
   let config: unknown;
   try {
     config = decodeValue(JSON.stringify(JSON.parse(json)));
