@@ -26,7 +26,7 @@ export async function withAffectedTasks(
       .listTasks(filter, { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) })
       .catch(() => undefined);
     const keys = list?.tasks.map(({ key }, at) => (at < KEYS_MAX ? shellWord(abbreviated(key)) : 'and more')) ?? [];
-    return keys.length === 0 ? '' : `. Affected in ${set}: ${keys.join(', ')}`;
+    return keys.length === 0 ? '' : ` (affected in ${set}: ${keys.join(', ')})`;
   };
   const extend = async (line: CheckResult): Promise<readonly [CheckResult, CheckResult]> => {
     const sets = [...new Set(affected.get(line.name)?.map(({ set }) => set))].slice(0, SETS_MAX);

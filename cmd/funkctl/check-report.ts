@@ -78,12 +78,12 @@ function lineOf(condition: Pick<Condition, 'problem' | 'reason'> | undefined): s
   return condition?.reason === 'removed' ? 'nodes' : undefined;
 }
 
-/** Joins the findings and drops the final period, because the summary line separates its parts with semicolons. */
+/** Joins the findings, with a semicolon after a command. It drops the final period, because the summary line separates its parts with semicolons. */
 function joinSentences(findings: readonly Finding[]): string {
   return findings
-    .map(({ text, advice }) => `${text} ${advice}`.trim())
+    .map(({ text, advice, command }) => `${text} ${advice}`.trim() + (command === undefined ? '' : ';'))
     .join(' ')
-    .replace(/\.$/, '');
+    .replace(/[.;]$/, '');
 }
 
 /** `unknown` ranks below `warning` and `critical`, so that it cannot hide them. */

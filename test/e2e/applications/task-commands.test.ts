@@ -45,7 +45,7 @@ it('finds one throwing and one hung task among 10,000, through any node', async 
   );
   await cluster.expect(
     'check',
-    /^exit code 1: .*Tasks of checks keep failing on n\d.*have stalled on n\d.*Affected in checks: site-000007, site-009001 /,
+    /^exit code 1: .*Tasks of checks keep failing on n\d.*have stalled on n\d.*affected in checks: site-000007, site-009001\) /,
   );
 
   assert.equal(await cluster.ctl('tasks pause checks site-000007', { at: 'follower' }), 'checks/site-000007 paused');
@@ -99,10 +99,10 @@ it('reports tasks that have left a process, lists that disagree, and a stored se
   await cluster.start('n4', { others: { feeds } });
   assert.equal(await cluster.ctl('tasks put later a 1'), 'later/a saved');
   await cluster.expect('check', /The tasks of relay kept failing on n2, so they have moved/);
-  await cluster.expect('check', /The stored tasks of later run nowhere.*Affected in later: a/);
+  await cluster.expect('check', /The stored tasks of later run nowhere.*affected in later: a/);
   await cluster.expect(
     'check',
-    /different keys for feeds, and the list on n3 has not.*Affected in feeds: feed-\d+, .*and more/,
+    /different keys for feeds, and the list on n3 has not.*affected in feeds: feed-\d+, .*and more/,
   );
   const metrics = await (await fetch(`${url}/metrics`)).text();
   assert.match(metrics, /problem="TaskListsDiffer".*subject="feeds"/);
