@@ -51,7 +51,7 @@ describe('funk.v1.Node: read-only methods', () => {
     const { status } = await connected(node, (client) => client.status());
     assert.equal(status.state, 'Voting');
     assert.equal(status.stateForMs, 10_000);
-    assert.deepEqual(status.waiting, { reason: 'quorum', nodes: ['n1'], forMs: 2_000, advice: 'start n1' });
+    assert.deepEqual(status.waiting, { reason: 'quorum', nodes: ['n1'], forMs: 2_000, advice: 'start n1', remedy: '' });
     assert.deepEqual([status.clusterId, status.createdMs, status.mapVersion, status.leaderId], ['', 0, 0, '']);
     await node.server.close();
   });

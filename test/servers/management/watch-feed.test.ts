@@ -13,7 +13,7 @@ import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-n
 
 const VIEW: NodeView = fakeView({ id: 'n1', leader: 'n1' });
 const PACKED = { deltas: false, packed: true };
-const WAITING = { reason: 'quorum', nodes: ['n2' as NodeId], since: 58_000, advice: 'start n2' } as const;
+const WAITING = { reason: 'quorum', nodes: ['n2' as NodeId], since: 58_000, advice: 'start n2', remedy: '' } as const;
 
 function stateOf(change: Partial<NodeView> = {}): WatchState {
   return new WatchState({ ...VIEW, ...change }, 60_000, undefined);
