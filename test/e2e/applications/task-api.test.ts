@@ -20,17 +20,21 @@ it('lists, shows and changes tasks in any process', async () => {
       const found = await operations.getTask(task).catch(() => undefined);
       return (found !== undefined && matches(found)) || JSON.stringify(found ?? null);
     });
+  const partial = new Set([...names(0, 300), ...names(1_500, 1_800)]);
   await until('both processes run all sets', async () => {
     const lists = await Promise.all(['checks', 'feeds', 'relay'].map((set) => operations.listTasks({ set })));
     const isSpread = lists.every(({ tasks }) => tasks.some(({ nodeId }) => nodeId === 'n2'));
-    return isSpread && lists[2]?.tasks.filter(({ nodeId }) => nodeId === 'n2').length === 6;
+    const isMoving = lists.some(({ tasks }) =>
+      tasks.some(({ key, status }) => status !== 'running' && !partial.has(key)),
+    );
+    return isSpread && !isMoving && lists[2]?.tasks.filter(({ nodeId }) => nodeId === 'n2').length === 6;
   });
 
   // Pages of differing lists merge without gaps, and the keys that their owner lacks run nowhere.
   const feeds = await operations.listTasks({ set: 'feeds' });
   assert.deepEqual(keysOf(feeds), names(0, 1_800).sort());
   const nowhere = feeds.tasks.filter(({ status }) => status === 'nowhere');
-  assert.ok(nowhere.length > 0 && nowhere.every(({ key }) => !names(300, 1_500).includes(key)));
+  assert.ok(nowhere.length > 0 && nowhere.every(({ key }) => partial.has(key)));
   assert.deepEqual((await operations.listTasks({ set: 'feeds', onlyFailing: true })).tasks, nowhere);
   assert.deepEqual(
     (await operations.listTaskSets()).sets.map((set) => [set.name, set.kind, set.tasks, set.running, set.nowhere]),
