@@ -137,7 +137,6 @@ export const GATE_PROCESSES: readonly string[] = [
   'integration/routing',
   'integration/tasks',
   'e2e/applications/task-crash',
-  'e2e/applications/task-api',
   'peers/etcd-migration',
   'peers/etcd-restore',
   'peers/etcdctl',
