@@ -87,12 +87,12 @@ function surveyFacts(reading: ClusterReading, thresholds: Thresholds): SurveyFac
   const leader = leaderOf(reading);
   const owned = reading.owners.map(({ nodeId, shardCount }) => [nodeId, shardCount] as const);
   const members = markDispensable(memberFacts(reading), owned, leader);
-  // The leader speaks for the cluster or, if there is none, the node that reports the most voters as down.
-  const [witness] = statuses
+  // The cluster's state comes from the leader or, if there is none, from the node that reports the most voters as down.
+  const [source] = statuses
     .filter(({ voterCount }) => voterCount > 0)
     .sort((a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown);
   // With a standalone etcd, no node has a list of voters.
-  const observer = witness ?? statuses.find(({ waiting }) => waiting);
+  const observer = source ?? statuses.find(({ waiting }) => waiting);
   const isSilent = ({ name, serfState, managementAddress }: ClusterMember): boolean =>
     serfState === 'alive' && managementAddress !== '' && !reading.nodes.has(name);
   const nodes = [...reading.nodes.values()].map(({ status, aheadMs, roundTripMs }) => ({
@@ -107,8 +107,8 @@ function surveyFacts(reading: ClusterReading, thresholds: Thresholds): SurveyFac
   return {
     node: observer?.nodeId ?? '',
     // The state of one node says nothing about the cluster.
-    state: witness === undefined ? 'Starting' : 'Operational',
-    stateForMs: witness?.stateForMs ?? 0,
+    state: source === undefined ? 'Starting' : 'Operational',
+    stateForMs: source?.stateForMs ?? 0,
     leader,
     members,
     shardCount: owned.reduce((sum, [, count]) => sum + count, 0),
@@ -116,7 +116,7 @@ function surveyFacts(reading: ClusterReading, thresholds: Thresholds): SurveyFac
     isMoving: false,
     waiting: observer?.waiting ?? undefined,
     certificate: undefined,
-    restarting: witness?.restartPermit?.nodeId,
+    restarting: source?.restartPermit?.nodeId,
     survey: { nodes, silent: reading.members.filter(isSilent).map(({ name }) => name) },
     thresholds,
   };

@@ -256,7 +256,7 @@ async function explainFrozen(endpoints: readonly Endpoint[]): Promise<ExitError 
     open &&
     new ExitError(
       EXIT_UNREACHABLE,
-      `the node on this machine is accepting connections at ${formatEndpoint(open)} but not responding, as if frozen: ${advice}`,
+      `the node on this machine is accepting connections at ${formatEndpoint(open)} but not responding: ${advice}`,
     )
   );
 }

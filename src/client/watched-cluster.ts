@@ -1,10 +1,9 @@
 /** A cluster's state, built from the messages in a watch stream. */
-import { NO_STANDBY, type ShardMap as ShardMapModel } from '../model/shards/shard-map.ts';
+import { NO_STANDBY, type ShardHash, type ShardMap as ShardMapModel } from '../model/shards/shard-map.ts';
 import { type ClusterState, reuseUnchanged, type SeenMember } from '../model/node/cluster-source.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
 import { type Boot, isClusterId, isNodeId, type LogIndex, type NodeId } from '../model/ids.ts';
 import type { MemberStatus } from '../model/gossip/member.ts';
-import { reportedHash } from '../model/shards/shard-hash.ts';
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from './client-messages.ts';
 
 const STATUSES: readonly MemberStatus[] = ['none', 'alive', 'leaving', 'left', 'failed'];
@@ -144,7 +143,7 @@ export function toShardMapModel(message: ClusterShardMap): ShardMapModel | undef
     committedAt: committedAt as LogIndex,
     shardCount,
     ...(nextShardCount > 0 && { nextShardCount }),
-    shardHash: reportedHash(message.shardHash),
+    shardHash: message.shardHash as ShardHash,
     owners: owners.map(({ nodeId, boot, workerId }) => ({ node: nodeId as NodeId, boot: boot as Boot, workerId })),
     ownerOf: Uint16Array.from(ownerOf),
     epochs: Float64Array.from(epochs),

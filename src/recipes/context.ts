@@ -287,10 +287,11 @@ export class Context {
   /**
    * Works like `guardCall`, for a call that waits for its turn. A standby cannot end a wait that has no signal or timeout,
    * and rarely handles its rejection. If the node's stop interrupts such a wait, it stays pending until `close`.
+   * A call that is made after `late` has been aborted is not waiting yet, so it rejects.
    */
-  guardWait<Result>(wait: Promise<Result>, options: WaitOptions | undefined): Promise<Result> {
+  guardWait<Result>(wait: Promise<Result>, options?: WaitOptions, late: AbortSignal = this.released): Promise<Result> {
     const isLimited = options?.signal !== undefined || options?.timeoutMs !== undefined;
-    if (isLimited || this.released.aborted) return this.guardCall(wait, options);
+    if (isLimited || late.aborted) return this.guardCall(wait, options);
     return wait.catch(async () => {
       if (this.released.aborted) await whenAborted(this.#closeCalled.signal);
       return await this.guardCall(wait);

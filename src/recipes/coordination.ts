@@ -162,7 +162,8 @@ export class Coordination implements AsyncDisposable {
 
   /** Campaigns in an election. Resolves when this process is the leader. */
   lead(name: string, options?: LeadOptions): Promise<Hold> {
-    return this.#context.guardWait(lead(this.#context, name, options), options);
+    // The stop ends a leadership, and the usual loop then campaigns again while the node is still stopping.
+    return this.#context.guardWait(lead(this.#context, name, options), options, this.#context.closing);
   }
 
   /** Yields the current leader, and then each new one. Yields undefined while there is no leader. */

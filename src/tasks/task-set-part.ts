@@ -135,7 +135,7 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
     return this.#stopping;
   }
 
-  /** Until now, the tasks continue, because their shards may stay for long, as while a load balancer is being notified. */
+  /** Tasks keep running until this step, because their shards can stay for a long time, as while a load balancer is notified. */
   finishWork(): Promise<void> {
     this.#isFinishing = this.runner.runs.size > 0;
     if (this.#isFinishing) this.#setTag(TAG_FINISHING, 'yes');

@@ -40,6 +40,10 @@ describe('after a stop', { concurrency: 2 }, () => {
     assert.deepEqual(await run('unhandled-standbys'), { code: 0, out: 'cleaned up\n', err: '' });
   });
 
+  it('a leader that campaigns again when the stop ends its leadership needs no catch', async () => {
+    assert.deepEqual(await run('leader-loop'), { code: 0, out: 'cleaned up\n', err: '' });
+  });
+
   it('a rejection that nothing handles ends the process, like any other', async () => {
     const { code, out, err } = await run('unhandled-call');
     assert.deepEqual([code, out], [1, '']);

@@ -17,7 +17,8 @@ import { NodeNames } from '../../../src/model/text/node-names.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
-import { parseIntegerKey, reportedHash, shardIn } from '../../../src/model/shards/shard-hash.ts';
+import { parseIntegerKey, shardIn } from '../../../src/model/shards/shard-hash.ts';
+import type { ShardHash } from '../../../src/model/shards/shard-map.ts';
 
 // `funkctl shards` shows each node's shards and load, and `funkctl shards show` shows the owner of one shard.
 
@@ -122,7 +123,7 @@ export async function showOwner(key: string, keyType: 'text' | 'integer', option
   if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` to see why');
   const { shardCount, version: mapVersion } = map;
   const shard = shardIn(map, hashed);
-  const shardHash = reportedHash(map.shardHash);
+  const shardHash = map.shardHash as ShardHash;
   const owner = map.owners[map.ownerOf[shard] ?? -1];
   const epoch = map.epochs[shard] ?? 0;
   if (options.json) return printJson({ nodeId, key, keyType, shardHash, shard, shardCount, owner, epoch, mapVersion });
@@ -256,7 +257,7 @@ export async function showSettings(options: GlobalOptions): Promise<void> {
       EXIT_REFUSED,
       "this node does not have the cluster's settings; run `funkctl status` to see why",
     );
-  const shardHash = map === null ? undefined : reportedHash(map.shardHash);
+  const shardHash = map === null ? undefined : (map.shardHash as ShardHash);
   if (options.json) return printJson({ ...settings, shardHash });
   printSettings(settings, shardHash);
 }

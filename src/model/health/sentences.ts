@@ -1,4 +1,4 @@
-/** Puts a condition in words. This is the last step of a diagnosis, so nothing reads what it writes. */
+/** Writes the message for a condition. This is the last step of a diagnosis, so nothing parses what it writes. */
 import { formatDuration } from '../text/durations.ts';
 import { formatList } from '../text/lists.ts';
 import type { NodeNames } from '../text/node-names.ts';
@@ -10,14 +10,14 @@ import { SERVICES } from './health-report.ts';
 import { blockedPorts, machineOf, type MemberFacts } from './member-facts.ts';
 import { FIREWALL_ADVICE, type ProblemName, PROBLEMS, withSubject } from './problems.ts';
 
-export interface Setting {
+export interface RenderContext {
   readonly facts: ClusterFacts;
   readonly names: NodeNames;
-  /** All conditions, if this one also speaks for those that it hides. */
+  /** All conditions, if this one's message also covers those that it hides. */
   readonly all: readonly Condition[];
 }
 
-interface Context extends Condition, Setting {
+interface Context extends Condition, RenderContext {
   readonly details: readonly string[];
   /** The subjects as a list, in which nodes have the names that people know. */
   readonly who: string;
@@ -28,13 +28,13 @@ interface Context extends Condition, Setting {
 }
 
 /** Without `advice`, the catalog's advice and command apply. */
-interface Words {
+interface Message {
   readonly text: string;
   readonly advice?: string;
   readonly command?: string;
 }
 
-type Writer = (context: Context) => Words | string;
+type Writer = (context: Context) => Message | string;
 
 /** The maximum number of names that are listed in one sentence. */
 const NAMES_MAX = 4;
@@ -80,7 +80,7 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
     advice: 'To end a drain',
     command: `funkctl undrain ${operand}`,
   }),
-  removed: removedWords,
+  removed: removedMessage,
   paused: ({ details: [holder, reason] }) => ({
     text: `${holder} has paused voluntary shard moves and voter changes: ${reason}.`,
     advice: 'The pause expires automatically. To end it now',
@@ -121,8 +121,8 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
     return voters > 1 ? text : { text, advice };
   },
   removedVoter: (context) => {
-    const words = removedWords(context);
-    return { ...words, text: `${words.text} ${noToleranceText(votersOf(context.facts).length)}` };
+    const message = removedMessage(context);
+    return { ...message, text: `${message.text} ${noToleranceText(votersOf(context.facts).length)}` };
   },
   fewSpareVoters: ({ facts }) => ({
     text: `Only ${spareVoters(facts)} of ${votersOf(facts).length} voters can fail.`,
@@ -138,7 +138,7 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
     ),
   }),
   frozen: (context) => ({
-    text: `${located(context)} accepting connections but not responding, as if frozen.`,
+    text: `${located(context)} accepting connections but not responding.`,
     advice: `Resume ${context.number('its process', 'each process')}, or kill it before you start the node again.`,
   }),
   stopped: (context) => ({
@@ -187,7 +187,7 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
   OwnerWithoutEndpoint: ({ who, number, details: [service = ''] }) =>
     `Requests for ${printable(service)} fail: ${who} ${number('owns shards but does', 'own shards but do')} not publish its endpoint.`,
   OwnerWithoutTasks: ({ who, number, details }) =>
-    `Tasks are left out: ${who} ${number('owns shards but does', 'own shards but do')} not run the task set${details.length === 1 ? '' : 's'} ${list(details)}.`,
+    `Some tasks are not running: ${who} ${number('owns shards but does', 'own shards but do')} not run the task set${details.length === 1 ? '' : 's'} ${list(details)}.`,
   TasksFailing: ({ who, nodes, names }) => `Tasks of ${who} keep failing on ${listNodes(nodes, names)}.`,
   tasksMoved: ({ who, nodes, names }) => ({
     text: `The tasks of ${who} kept failing on ${listNodes(nodes, names)}, so they have moved to other processes.`,
@@ -200,8 +200,8 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
     `Entity calls fail: ${who} ${number('owns shards but runs', 'own shards but run')} no entities.`,
   DatabaseDown: ({ who }) => `Entity calls fail: the entities on ${who} cannot use their database.`,
 
-  EntitiesUnreachable: (context) => portWords('Entity calls fail: ', context),
-  PortUnreachable: (context) => portWords('', context),
+  EntitiesUnreachable: (context) => portMessage('Entity calls fail: ', context),
+  PortUnreachable: (context) => portMessage('', context),
   DiscoveredUnreachable: ({ facts, nodes, names }) =>
     byReporter(
       facts.members.flatMap(({ name, report }) =>
@@ -239,8 +239,8 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
   ClockSkew: ({ who, aheadMs = 0 }) =>
     `The clock on ${who} is ${formatDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} the other nodes' clocks.`,
   MixedVersions: ({ facts }) => `The ${versionsText(facts)}.`,
-  CertificateOverdue: certificateWords,
-  CertificateExpired: certificateWords,
+  CertificateOverdue: certificateMessage,
+  CertificateExpired: certificateMessage,
   expiring: ({ who, source }) =>
     `The certificate for ${who}, or its CA, expires in ${formatDuration(source?.certificate?.leftMs ?? 0)}.`,
 
@@ -262,15 +262,15 @@ const WRITERS: Readonly<Record<Reason, Writer> & Partial<Record<ProblemName, Wri
   ),
 };
 
-export function writeFinding(condition: Condition, setting: Setting): Finding {
+export function writeFinding(condition: Condition, base: RenderContext): Finding {
   const { severity, problem, reason, forMs } = condition;
-  const { text, advice, command } = wordsFor(condition, setting);
-  const machines = machineSentences(condition, setting);
+  const { text, advice, command } = messageFor(condition, base);
+  const machines = machineSentences(condition, base);
   const subjects = subjectsOf(condition);
   return {
     severity,
     reason,
-    text: [text, ...toleranceSentences(condition, setting)].join(' '),
+    text: [text, ...toleranceSentences(condition, base)].join(' '),
     // A command stays at the end, where it can be copied.
     advice: (command === undefined ? [advice, ...machines] : [...machines, `${advice}: ${command}`]).join(' ').trim(),
     ...(command !== undefined && { command }),
@@ -280,20 +280,20 @@ export function writeFinding(condition: Condition, setting: Setting): Finding {
   };
 }
 
-function wordsFor(condition: Condition, setting: Setting): Words & { readonly advice: string } {
+function messageFor(condition: Condition, base: RenderContext): Message & { readonly advice: string } {
   const { problem, reason, nodes, subjects, details = [] } = condition;
   const who = subjects ? list(subjects) : listNodes(nodes, setting.names);
   const operand = subjects?.[0] ?? shellOperand(setting.names.nameOf(nodes[0] ?? ''));
   const number = (one: string, several: string): string => (nodes.length === 1 ? one : several);
   const { summary = '', advice = '', command } = problem === undefined ? {} : PROBLEMS[problem];
   const written =
-    WRITERS[reason]?.({ ...condition, ...setting, details, who, operand, number }) ?? `${withSubject(summary, who)}.`;
-  const words = typeof written === 'string' ? { text: written } : written;
-  if (words.advice !== undefined) return { ...words, advice: words.advice };
-  return { ...words, advice, ...(command && { command: withSubject(command, operand) }) };
+    WRITERS[reason]?.({ ...condition, ...base, details, who, operand, number }) ?? `${withSubject(summary, who)}.`;
+  const message = typeof written === 'string' ? { text: written } : written;
+  if (message.advice !== undefined) return { ...message, advice: message.advice };
+  return { ...message, advice, ...(command && { command: withSubject(command, operand) }) };
 }
 
-function toleranceSentences({ problem, severity, nodes }: Condition, { facts, all }: Setting): string[] {
+function toleranceSentences({ problem, severity, nodes }: Condition, { facts, all }: RenderContext): string[] {
   const roots = all.filter((one) => COSTS_VOTER.includes(one.problem)).map((one) => rootCause(one, all));
   const hidesLoss =
     severity === 'warning' && roots.some((root) => root.problem === problem && root.nodes.includes(nodes[0] ?? ''));
@@ -304,7 +304,7 @@ function toleranceSentences({ problem, severity, nodes }: Condition, { facts, al
 }
 
 /** Says where the live nodes of a problem run, unless their names say so or the whole cluster is on one machine. */
-function machineSentences({ problem, nodes }: Condition, { facts: { members }, names, all }: Setting): string[] {
+function machineSentences({ problem, nodes }: Condition, { facts: { members }, names, all }: RenderContext): string[] {
   if (problem === undefined || all.length === 0) return [];
   const affected = new Set(nodes.filter((node) => names.nameOf(node) === node));
   const known = members.filter(({ name, status, host }) => affected.has(name) && status === 'alive' && host);
@@ -337,11 +337,11 @@ function located({ facts, names, nodes: own }: Context, nodes: readonly string[]
 }
 
 /** A removal needs a leader, and without one, a voter that is down may have the only current data. */
-function withRemoval({ facts, operand }: Context, advice: string, when: string): Omit<Words, 'text'> {
+function withRemoval({ facts, operand }: Context, advice: string, when: string): Omit<Message, 'text'> {
   return facts.leader === '' ? { advice } : { advice: `${advice} ${when}`, command: `funkctl node rm ${operand}` };
 }
 
-function removedWords(context: Context): Words {
+function removedMessage(context: Context): Message {
   const nodes = context.facts.members.filter(({ isRemoved }) => isRemoved).map(({ name }) => name);
   const [was, it] = nodes.length === 1 ? ['was', 'it'] : ['were', 'them'];
   return {
@@ -352,13 +352,13 @@ function removedWords(context: Context): Words {
 }
 
 /** Adds what is wrong with the applications, because the conditions that say so are hidden. */
-function withApplications(text: string, { problem, facts, names, all }: Context): Words | string {
+function withApplications(text: string, { problem, facts, names, all }: Context): Message | string {
   const hidden = problem === 'ApplicationsDown' ? all.filter((one) => one.problem === 'ApplicationUnhealthy') : [];
-  const words = hidden.map((one) => wordsFor(one, { facts, names, all }));
-  return words[0] ? { ...words[0], text: [text, ...words.map((one) => one.text)].join(' ') } : text;
+  const messages = hidden.map((one) => messageFor(one, { facts, names, all }));
+  return messages[0] ? { ...messages[0], text: [text, ...messages.map((one) => one.text)].join(' ') } : text;
 }
 
-function certificateWords({ who, problem, source }: Context): Words | string {
+function certificateMessage({ who, problem, source }: Context): Message | string {
   const { leftMs = 0, expiringCa } = source?.certificate ?? {};
   const hasExpired = problem === 'CertificateExpired';
   if (expiringCa)
@@ -378,7 +378,7 @@ function unmetRule(noun: string, why: string, advice: string): Writer {
 }
 
 /** Writes sentences such as `n1, n2 cannot reach n3 on TCP port 7947 (Raft).` */
-function portWords(opening: string, { problem, facts, names }: Context): Words {
+function portMessage(opening: string, { problem, facts, names }: Context): Message {
   const ports = blockedPorts(facts.members, problem === 'EntitiesUnreachable');
   const links = new Map<string, readonly [string, string]>();
   for (const { from, node, service, port } of ports) {

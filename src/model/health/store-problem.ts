@@ -13,13 +13,12 @@ export function storeProblem(stats: KvStats): StoreProblem | undefined {
 }
 
 /**
- * Returns whether the store has no space for the write that it last rejected. Before a rejection, it must have no space
+ * Returns whether the store has no space for the write that it last rejected. Without a recent one, it must have no space
  * for a maximum-size request, and be at least 90% full. Deletions are always accepted.
  */
 export function isShortOfSpace(stats: KvStats): boolean {
   const { bytes, chargedBytes = bytes, bytesMax = Number.POSITIVE_INFINITY, rejectedBytes = bytesMax / 10 } = stats;
-  // A write that needs more than half of the quota is too large, which does not make the store full.
-  return bytesMax - chargedBytes < Math.min(rejectedBytes, FREE_BYTES_MIN, bytesMax / 2);
+  return bytesMax - chargedBytes < Math.min(rejectedBytes, FREE_BYTES_MIN);
 }
 
 /**

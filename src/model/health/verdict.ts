@@ -1,4 +1,4 @@
-/** Diagnoses a cluster in three steps: the rules find conditions, causes hide their consequences, and the rest is put in words. */
+/** Diagnoses a cluster in three steps: the rules find conditions, causes hide their consequences, and messages are written for the rest. */
 import { NodeNames } from '../text/node-names.ts';
 import { unexplained } from './causes.ts';
 import { type ClusterFacts, factsOfMembers } from './cluster-facts.ts';

@@ -279,7 +279,7 @@ export interface KvStats {
   readonly historyBytes?: number;
   /** The size that counts toward `bytesMax`. It includes the history if `--auto-compaction-retention` is set. */
   readonly chargedBytes?: number;
-  /** The most space that the last write needed which this node, as the leader, rejected because of the quota. */
+  /** If this node, as the leader, has recently rejected a write because of the quota, the space that it needed. */
   readonly rejectedBytes?: number | undefined;
   readonly sessions: number;
   /** The alarms that etcd clients have raised. It is absent if there are none. */

@@ -33,11 +33,6 @@ export interface KeyLayout {
   readonly shardHash?: string | undefined;
 }
 
-/** Returns the hash that a node has reported. An unknown one is kept, so that `shardIn` rejects it. */
-export function reportedHash(field: string): ShardHash {
-  return field as ShardHash;
-}
-
 /** Returns the hash of a map that has left the core, which adds it to every map (cluster-hash.ts). */
 export function hashOf({ shardHash }: Pick<ShardMap, 'shardHash'>): ShardHash {
   assert(shardHash !== undefined, 'a published shard map must have its hash');

@@ -39,7 +39,7 @@ interface Incident {
 }
 
 const NO_SPARE = 'The cluster cannot tolerate another voter failure\\.';
-const FROZEN = 'is accepting connections but not responding, as if frozen\\.';
+const FROZEN = 'is accepting connections but not responding\\.';
 const RESUME = 'Resume its process, or kill it before you start the node again';
 const VOTER_DOWN = ['NextLossStopsCluster', 'NodeDown'];
 
@@ -184,7 +184,7 @@ const INCIDENTS: readonly Incident[] = [
       for (const command of ['status', 'check'])
         assert.match(
           (await lan.funkctl(3, command)).output,
-          /node on this machine .* as if frozen: resume its process/,
+          /node on this machine .* not responding: resume its process/,
         );
     },
     follow: (lan) => lan.signal(3, 'SIGCONT'),

@@ -72,6 +72,12 @@ const CASES: Readonly<Record<string, () => Promise<void>>> = {
     await node.stop();
     await sleep(200);
   },
+  'leader-loop': async () => {
+    const { signal } = await shared.lead('shop');
+    signal.addEventListener('abort', () => void shared.lead('shop'));
+    await node.stop();
+    await sleep(200);
+  },
   'unhandled-call': async () => {
     await node.stop();
     void counter.add();

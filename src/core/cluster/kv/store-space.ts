@@ -22,6 +22,8 @@ import { RESERVE_BYTES_MAX, reserveBytes } from './reserve.ts';
 const REVIEW_MS = 1_000;
 /** A compaction that has not been applied after this long is considered lost. */
 const RETRY_MS = 1_000;
+/** A rejected write counts as a sign of a full store for this long. */
+const REJECTION_MS = 300_000;
 const WARNING_INTERVAL_MS = 600_000;
 const QUOTA_BYTES_MAX: number = KV_LARGE_BYTES_MAX - RESERVE_BYTES_MAX;
 
@@ -38,8 +40,7 @@ export class StoreSpace {
   readonly #pending: PendingRequests;
   readonly #propose: (request: OpenRequest) => void;
   readonly #schedule: CompactionSchedule;
-  /** The most space that the last rejected write needed. */
-  rejectedBytes: number | undefined;
+  #rejected: { readonly bytes: number; until?: MonotonicMs } | undefined;
   #quotaBytes: number;
   #reviewAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #proposed = { revision: 0, retryAt: Number.NEGATIVE_INFINITY };
@@ -58,6 +59,11 @@ export class StoreSpace {
     return this.#quotaBytes;
   }
 
+  /** The space that the last write needed, if one was rejected recently. */
+  get rejectedBytes(): number | undefined {
+    return this.#rejected?.bytes;
+  }
+
   /**
    * The size of the uncompacted history if it counts toward the quota. As in etcd, it does if the operator has chosen
    * the retention, because the history is then never compacted early.
@@ -70,7 +76,9 @@ export class StoreSpace {
 
   /** Rejects a write that exceeds the quota, or returns a placeholder that must be proposed in order to reject it. */
   reject(open: OpenRequest): OpenRequest | undefined {
-    this.rejectedBytes = maxGrowthBy([open]);
+    const bytes = maxGrowthBy([open]);
+    // A write that needs more than half of the quota is too large, which does not make the store full.
+    if (bytes <= this.#quotaBytes / 2) this.#rejected = { bytes };
     const response = this.#refusal();
     const { request } = open;
     if (request.kind === 'item' && request.after !== undefined) {
@@ -107,6 +115,8 @@ export class StoreSpace {
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const { kv } = replica.state;
+    if (this.#rejected !== undefined && now >= (this.#rejected.until ??= now + REJECTION_MS))
+      this.#rejected = undefined;
     const mayPropose = replica.isLeader && replica.raft?.isReady === true && replica.yieldsTo === undefined;
     if (now >= this.#reviewAt && !replica.state.isStoreUnused) this.#review(mayPropose, now, effects);
     if (!kv.keepsHistory) return;
@@ -138,9 +148,9 @@ export class StoreSpace {
     const capacities = voters.map((member) => peers.peer(member)?.capacityBytes ?? own);
     this.#quotaBytes = Math.min(own, QUOTA_BYTES_MAX, ...capacities);
     if (!mayPropose || !kv.keepsHistory) return;
-    const limits = UNLIMITED_HISTORY;
     const { revisions, bytes } = kv.historyLimits;
-    if (revisions !== limits.revisions || bytes !== limits.bytes) this.propose({ kind: 'keepHistory', limits }, now);
+    if (revisions !== UNLIMITED_HISTORY.revisions || bytes !== UNLIMITED_HISTORY.bytes)
+      this.propose({ kind: 'keepHistory', limits: UNLIMITED_HISTORY }, now);
     // The replicas' own size limit is raised shortly before the store needs it.
     const neededFrom = KV_BYTES_MAX * (this.#quotaBytes > KV_BYTES_MAX ? 1 / 2 : 7 / 8);
     if (this.#quotaBytes + reserveBytes(this.#quotaBytes) > KV_BYTES_MAX && kv.position.bytes > neededFrom)

@@ -94,12 +94,6 @@ export class Features {
     return undefined;
   }
 
-  /** Returns true if every node that receives the log supports the feature, whether or not it is enabled. */
-  isSupported(name: FeatureName): boolean {
-    const number = featureNumber(name);
-    return this.needed >= number || this.#laggards(number).length === 0;
-  }
-
   /** The highest feature that this node supports. */
   get reads(): number {
     return this.#context.config.reads ?? LAST_FEATURE;

@@ -20,8 +20,7 @@ import {
 import { EMPTY_CONFIGURATION } from '../../../model/cluster/log.ts';
 import { selectorId } from '../../../model/shards/node-selector.ts';
 import type { MemberView, NodeView, Waiting } from '../../../model/node/node-view.ts';
-import { reportedHash } from '../../../model/shards/shard-hash.ts';
-import type { ShardMap } from '../../../model/shards/shard-map.ts';
+import type { ShardHash, ShardMap } from '../../../model/shards/shard-map.ts';
 import type { ShardRule, ShardSettings } from '../../../model/shards/shard-settings.ts';
 import type { TimingCause } from '../../../model/cluster/timing.ts';
 import { decodeMap } from '../../../wire/sharding/map-image.ts';
@@ -158,7 +157,7 @@ function toViewFields(status: Status__Output, now: number): Partial<NodeView> & 
 function toShardMap({ packed, shardHash }: ShardMap__Output): ShardMap {
   const map = decodeMap(packed);
   if (map instanceof DecodeError) throw map;
-  return { ...map, shardHash: reportedHash(shardHash) };
+  return { ...map, shardHash: shardHash as ShardHash };
 }
 
 function toSettings({ balance, ...settings }: ShardSettings__Output): ShardSettings {

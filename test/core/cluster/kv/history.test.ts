@@ -22,7 +22,7 @@ function compactions(setting: AutoCompaction | undefined, bytes: number, minutes
   for (let second = 1; second <= minutes * 60; second++) {
     const historyBytes = (second - compacted) * bytes;
     const sizes = { bytes: liveBytes, historyBytes, supersededBytes: second * bytes };
-    const position = { revision: second, firstRevision: 1, compacted, eventsFrom: compacted, ...sizes };
+    const position = { revision: second, firstRevision: 0, compacted, eventsFrom: compacted, ...sizes };
     schedule.observe(position, second * 1_000);
     const next = schedule.next(position, 512 * MIB, second * 1_000);
     if (next === undefined) continue;
@@ -152,6 +152,18 @@ describe('the history of a cluster', () => {
       assert.equal(put(simulation, 'a', 1_000), 'done');
       assert.equal(problem(), quotaBytes === 2 * MIB ? undefined : 'low');
     }
+  });
+
+  it('is not reported as full because of a write that was too large, or was rejected long ago', () => {
+    const simulation = clusterWith([{ quotaBytes: 2 * MIB }]);
+    const problem = () => storeProblem(leaderOf(simulation).process?.cluster.stats().kv ?? assert.fail());
+    assert.equal(put(simulation, 'a', 1_300_000), 'done');
+    assert.notEqual(put(simulation, 'b', 1_300_000), 'done');
+    assert.equal(problem(), undefined);
+    assert.notEqual(put(simulation, 'b', 1_000_000), 'done');
+    assert.equal(problem(), 'full');
+    simulation.run(6 * MINUTE);
+    assert.equal(problem(), undefined);
   });
 
   it('leaves the whole quota free after all keys are deleted and the deletion is compacted', () => {
