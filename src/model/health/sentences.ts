@@ -282,8 +282,8 @@ export function writeFinding(condition: Condition, base: RenderContext): Finding
 
 function messageFor(condition: Condition, base: RenderContext): Message & { readonly advice: string } {
   const { problem, reason, nodes, subjects, details = [] } = condition;
-  const who = subjects ? list(subjects) : listNodes(nodes, setting.names);
-  const operand = subjects?.[0] ?? shellOperand(setting.names.nameOf(nodes[0] ?? ''));
+  const who = subjects ? list(subjects) : listNodes(nodes, base.names);
+  const operand = subjects?.[0] ?? shellOperand(base.names.nameOf(nodes[0] ?? ''));
   const number = (one: string, several: string): string => (nodes.length === 1 ? one : several);
   const { summary = '', advice = '', command } = problem === undefined ? {} : PROBLEMS[problem];
   const written =

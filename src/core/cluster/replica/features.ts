@@ -13,7 +13,6 @@ import {
   type Feature,
   type FeatureName,
   type FeatureState,
-  featureNumber,
   LAST_FEATURE,
   OLDEST_PEER_VERSION,
 } from '../../../model/cluster/features.ts';
