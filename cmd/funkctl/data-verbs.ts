@@ -115,7 +115,7 @@ function addTaskVerbs(funkctl: Command): void {
       await (await load()).showTask({ set, key }, globals(command));
     });
   for (const [name, operands, description] of [
-    ['restart', '<set> <key>', "abort a task's run, and start the next one without a delay"],
+    ['restart', '<set> <key>', "abort a task's run, and start the next one when it has returned"],
     ['pause', '<set> [key]', 'stop a task, or without a key the whole set, until it is resumed'],
     ['resume', '<set> [key]', 'end the pause of a task, or without a key that of the whole set'],
   ] as const)

@@ -238,7 +238,7 @@ export class OperationsClient {
     return { ...(tasks[0] as TaskInfo), missing };
   }
 
-  /** Aborts a task's run, and starts the next one without a delay. Rejects if the task is paused or runs nowhere. */
+  /** Aborts a task's run, and starts the next one when it has returned. Rejects if the task is paused or runs nowhere. */
   restartTask(task: TaskAddress, options?: ManagementCallOptions): Promise<TaskChange> {
     return this.#call(this.#methods.RestartTask, task, options);
   }

@@ -117,7 +117,9 @@ export class TaskSetPart implements NodePart, HostedTaskSet {
   }
 
   manage(request: TaskRequest): TaskPage | undefined {
-    return this.#records.isCurrent ? respond(request, this.#snapshot()) : undefined;
+    // A stopping set no longer follows its records, but must be able to name a task that delays the stop.
+    const isKnown = this.#records.isCurrent || (this.#stopped.signal.aborted && this.runner.runs.size > 0);
+    return isKnown ? respond(request, this.#snapshot()) : undefined;
   }
 
   stop(): Promise<void> {

@@ -122,7 +122,7 @@ export async function controlTask(
   const isIdempotent = action !== 'restart';
   const change = await withVoter({ ...options, isIdempotent }, ({ operations }) => operations[`${action}Task`](task));
   const [done, unchanged] = {
-    restart: ['restarted'],
+    restart: [change.note === '' ? 'restarted' : 'aborted'],
     pause: ['paused', 'is already paused'],
     resume: ['resumed', 'has no pause of its own'],
   }[action];
@@ -138,7 +138,7 @@ export async function putTask(task: TaskAddress, config: string, options: Global
 
 export async function deleteTask(task: TaskAddress, options: GlobalOptions): Promise<void> {
   if (!(await withVoter(options, ({ operations }) => operations.deleteTask(task))))
-    throw new ExitError(EXIT_REFUSED, `no task with this key was found in ${task.set}`);
+    throw new ExitError(EXIT_REFUSED, printable(`there is no task ${task.key} in ${task.set}`));
   printChange(task, { changed: true, note: '' }, 'deleted', options);
 }
 

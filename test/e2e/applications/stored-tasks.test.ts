@@ -54,7 +54,7 @@ for (const isSecured of [false, true])
       return deployment.start(node, { sets: {} }, { ...own, bootstrap: false, join: gossip, bootstrapExpect: 3 });
     };
     await Promise.all(NODES.map(start));
-    await using kv = await connectKv(endpoints, isSecured ? { credentials: secretCredentials(SECRET) } : {});
+    await using kv = connectKv(endpoints, isSecured ? { credentials: secretCredentials(SECRET) } : {});
     const store = taskStore<Check, CheckState>(kv, 'checks');
     const persist = (call: () => Promise<unknown>): Promise<void> =>
       until('an edit', () => call().then(() => true, String), 60_000);

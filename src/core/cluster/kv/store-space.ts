@@ -115,8 +115,8 @@ export class StoreSpace {
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const { kv } = replica.state;
-    if (this.#rejected !== undefined && now >= (this.#rejected.until ??= now + REJECTION_MS))
-      this.#rejected = undefined;
+    if (this.#rejected !== undefined) this.#rejected.until ??= now + REJECTION_MS;
+    if (now >= (this.#rejected?.until ?? now)) this.#rejected = undefined;
     const mayPropose = replica.isLeader && replica.raft?.isReady === true && replica.yieldsTo === undefined;
     if (now >= this.#reviewAt && !replica.state.isStoreUnused) this.#review(mayPropose, now, effects);
     if (!kv.keepsHistory) return;

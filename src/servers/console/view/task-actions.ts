@@ -3,7 +3,7 @@ import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 import type { Action } from './actions.ts';
 
 const ACTIONS = {
-  Restart: ['restart', 'RestartTask', 'Aborts the run of {task}, and starts the next one without a delay.'],
+  Restart: ['restart', 'RestartTask', 'Aborts the run of {task}, and starts the next one when it has returned.'],
   Pause: ['pause', 'PauseTask', 'Stops {task} until you resume it, even across moves and restarts.'],
   Resume: ['resume', 'ResumeTask', 'Ends the pause of {task}.'],
   Save: ['put', 'PutTask', 'Restarts {task} with this config and its old state, unless the config is unchanged.'],

@@ -2,6 +2,7 @@
  * Implements the funk.v1 methods for tasks. No error quotes a key or a config, because the event history records the
  * errors of commands, and is shown to users who may not read those.
  */
+import { sleep } from '../../../api/abortable.ts';
 import { decide, needsChecks } from '../../../api/access/access-control.ts';
 import { toAccessError } from '../../../api/access/access-errors.ts';
 import { RefusedError } from '../../../api/handle-errors.ts';
@@ -79,6 +80,10 @@ export const getTask: Handler<TasksResponse> = async (context, call) => {
   return { tasks: [{ ...task, configJson, stateJson }], missing: reader.missing };
 };
 
+/** A restart waits for about a second for the aborted run to return. */
+const RETURN_CHECKS = 10;
+const RETURN_CHECK_MS = 100;
+
 export const restartTask: Handler<TaskChangeResponse> = async (context, call) => {
   const { handle, forwarder, protos } = context;
   const reader = await openSet(context, call, 'RestartTask', 'writeKeys');
@@ -92,7 +97,15 @@ export const restartTask: Handler<TaskChangeResponse> = async (context, call) =>
   const [row] = (await callApplication(context, set, { kind: 'restart', key }))?.rows ?? [];
   if (row === undefined || row.status === 'elsewhere' || row.status === 'paused')
     throw new RefusedError('the task has just stopped or moved, so it was not restarted');
-  return { changed: true };
+  for (let tries = 0; tries < RETURN_CHECKS; tries++) {
+    const [current] = (await callApplication(context, set, { kind: 'show', key }))?.rows ?? [];
+    if (current === undefined || current.token === 0 || current.status === 'running') return { changed: true };
+    await sleep(RETURN_CHECK_MS);
+  }
+  return {
+    changed: true,
+    note: 'its run has not returned yet. The next one starts when it does, or after releaseTimeout',
+  };
 };
 
 export const pauseTask: Handler<TaskChangeResponse> = (context, call) => changePause(context, call, true);
