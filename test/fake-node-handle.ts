@@ -144,9 +144,7 @@ export class FakeNodeHandle extends NodeHandle {
     return this.ownerships.isReleaseHookRunning(shard);
   }
 
-  watchKeys(): () => void {
-    return () => undefined;
-  }
+  readonly store: NodeHandle['store'] = { submit: () => undefined, watch: () => ({ close: () => undefined }) };
 
   readonly loads: ShardLoad[] = [];
 

@@ -41,7 +41,7 @@ function throwUncaught(error: unknown): void {
  * Calls a subscriber of a node's handle. If it throws, the error is rethrown as an uncaught exception, without
  * interrupting the current turn or the other subscribers.
  */
-export function callListener(listener: (event: NodeEvent) => void, event: NodeEvent): void {
+export function callListener<Event>(listener: (event: Event) => void, event: Event): void {
   try {
     listener(event);
   } catch (error) {

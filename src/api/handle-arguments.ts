@@ -46,7 +46,6 @@ export const HANDLE_ARGUMENTS: MethodChecks<ReadingMethods> = {
     routed: { report: routingReport },
     reportWorkload: { report: fields({ kind: text, stats: fields({}) }) },
     isReleaseHookRunning: { shard: count },
-    watchKeys: { request: fields({ key: bytes, rangeEnd: bytes, startRevision: count }), listener: callback },
     reportLoad: { loads: listOf(fields({ shard: count, load: shardLoad })) },
     confirmShardMap: { node: text, version: count },
     discovered: { found: fields({ gossip: listOf(endpoint), searched: booleanValue }) },

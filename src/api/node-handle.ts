@@ -10,7 +10,6 @@ import type { JoinName } from '../model/gossip/join-name.ts';
 import type { GossipOutcome, GossipRequest } from '../model/gossip/gossip-request.ts';
 import type { NodeId, ShardId } from '../model/ids.ts';
 import type { KvRequest } from '../model/kv/kv.ts';
-import type { WatchOutcome, WatchRequest } from '../model/kv/store-request.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { NodeView } from '../model/node/node-view.ts';
 import type { Timers } from '../model/ports/timers.ts';
@@ -23,6 +22,7 @@ import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model
 import type { ShardSettings } from '../model/shards/shard-settings.ts';
 import type { NodeStats } from '../model/node/node-stats.ts';
 import { catchUp } from './catch-up.ts';
+import type { DirectStore } from './direct-store.ts';
 import type { KvDone } from './kv/kv-errors.ts';
 import type { PermitRequest, RequestResult, RequestInput, RequestName } from './node-requests.ts';
 
@@ -107,10 +107,10 @@ export abstract class NodeHandle {
    */
   abstract isReleaseHookRunning(shard: ShardId): boolean;
   /**
-   * Watches keys in this node's copy of the store, until the returned function is called or an outcome ends the watch.
+   * The store, as the recipes and tasks use it.
    * @internal
    */
-  abstract watchKeys(request: WatchRequest, listener: (outcome: WatchOutcome) => void): () => void;
+  abstract readonly store: DirectStore;
   /**
    * Adds to the load of shards (ownership.md PL-10). Shards that do not exist are ignored. Each call wakes up the node,
    * so collect single requests with a `LoadCounter`.

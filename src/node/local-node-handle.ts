@@ -10,7 +10,7 @@ import type { ClusterOutcome, ClusterRequest } from '../core/cluster/messages.ts
 import type { LogIndex, NodeId, ShardId } from '../model/ids.ts';
 import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
 import type { KvResponse } from '../model/kv/kv.ts';
-import type { WatchOutcome, WatchRequest } from '../model/kv/store-request.ts';
+import type { DirectStore } from '../api/direct-store.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { NodeStats, PeerStats, StorageStats } from '../model/node/node-stats.ts';
 import type { NodeView } from '../model/node/node-view.ts';
@@ -223,9 +223,11 @@ export class LocalNodeHandle extends NodeHandle {
     return this.#ownerships.isReleaseHookRunning(shard);
   }
 
-  watchKeys(request: WatchRequest, listener: (outcome: WatchOutcome) => void): () => void {
-    return this.#loop.watches.watch(request, listener).close;
-  }
+  readonly store: DirectStore = {
+    submit: (request, onResponse) =>
+      this.#loop.callStore(request, (response) => onResponse(response, this.#loop.cluster.clusterId)),
+    watch: (request, listener) => this.#loop.watches.watch(request, listener),
+  };
 
   reportLoad(loads: readonly ShardLoad[]): void {
     this.#loop.post({ kind: 'load', loads });

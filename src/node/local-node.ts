@@ -94,7 +94,7 @@ export interface LocalNodeHooks extends NodeRunnerHooks, StandInHooks {
   /** Called in every turn before its effects are performed, and when the node stops. */
   readonly publish?: (loop: NodeLoop) => void;
   /** Called when the core has been created, before it has received any input. */
-  readonly onRunning?: (handle: LocalNodeHandle) => void;
+  readonly onRunning?: (handle: LocalNodeHandle, store: LocalStoreAccess) => void;
   readonly onClosed?: () => void;
   /** Lets tests set the lifetime for certificates that this node renews or issues. */
   readonly certificateLifetimeMs?: number;
@@ -442,7 +442,7 @@ export class LocalNode implements NodeRunner {
       closers: this.#closers,
     });
     this.#connectApplication(loop, handle);
-    this.#hooks.onRunning?.(this.#handle);
+    this.#hooks.onRunning?.(this.#handle, this.#store);
     loop.subscribe((event) => this.#onEvent(event));
     if (this.dataDir !== undefined) this.#recordBoots(loop, this.dataDir);
     const delay = new LoopDelay(clock, (p99Ms) => {

@@ -47,7 +47,7 @@ function run(main: MessagePort, data: NodeThreadData): void {
     manageTasks: (set, request, signal) => host.manageTasks(set, request, signal),
     onEvent: (event) => host.send(event),
     publish: (loop) => ownership.publish(loop),
-    onRunning: (handle) => host.run(handle, node),
+    onRunning: (handle, store) => host.run(handle, store, node),
     // After a failed start, this is called before `starting` has settled.
     onClosed: () => void starting.finally(() => host.end()),
   });

@@ -28,7 +28,6 @@ import { Counter } from './counter.ts';
 import type { CronTimes } from './schedule/cron.ts';
 import { type Leader, lead, leaders, type LeadOptions } from './locks/election.ts';
 import { EphemeralKey, type EphemeralOptions } from './ephemeral-key.ts';
-import { EtcdStore } from './store/etcd-store.ts';
 import { type KeyEntry, FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
 import { type Health, health, type HealthOptions } from './health.ts';
 import { Hold } from './hold.ts';
@@ -44,7 +43,7 @@ import { ScheduleKeys } from './schedule/schedule-keys.ts';
 import { announce, track } from './services.ts';
 import { type Service, Singleton, type SingletonOptions } from './locks/singleton.ts';
 import { stopWithNode } from './stop-with-node.ts';
-import { localProcessesFor, resolveSource, SOURCE, type StoreSource } from './store/source.ts';
+import { localProcessesFor, openStore, SOURCE, type StoreSource } from './store/source.ts';
 import { type Transaction, transaction, type TransactionOptions } from './transaction.ts';
 import { WAIT_CHECKS, WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
 
@@ -292,12 +291,12 @@ export function coordination(source: StoreSource, options: CoordinationOptions):
   checkCall({ source: SOURCE, options: fields }, source, options);
   const { namespace, ttlMs = TTL_MS } = options;
   if (namespace === '') throw new InvalidArgumentError('options.namespace must not be empty');
-  const find = resolveSource(source, options.credentials);
+  const store = openStore(source, options.credentials);
   const settings = { namespace, ttlSeconds: Math.ceil(ttlMs / 1_000) };
   const context =
     findHost(source)?.simulation?.openRecipeContext(settings) ??
     new Context({
-      store: new EtcdStore(find),
+      store,
       clocks: new SystemClock(),
       processes: localProcessesFor(source),
       ...settings,

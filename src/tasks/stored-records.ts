@@ -86,7 +86,7 @@ export class StoredRecords {
         resolve();
       };
     });
-    const close = handle.watchKeys({ key, rangeEnd, startRevision: 0, prevKv: false }, (outcome) => {
+    const watch = handle.store.watch({ key, rangeEnd, startRevision: 0, prevKv: false }, (outcome) => {
       if (outcome.kind !== 'events') end();
       else for (const event of outcome.events) early === undefined ? apply(event) : early.push(event);
     });
@@ -111,7 +111,7 @@ export class StoredRecords {
       await ended;
     } finally {
       signal.removeEventListener('abort', end);
-      close();
+      watch.close();
     }
   }
 

@@ -5,14 +5,13 @@ import type { NodeConfig } from '../config/node-config.ts';
 import type { Environment } from '../entities/environment.ts';
 import { FunkNode, type FunkNodeHooks } from '../node/library/funk-node.ts';
 import { HOOKS } from '../node/library/node-arguments.ts';
-import type { NodeLoop } from '../node/node-loop.ts';
 import type { CreateRunner } from '../node/node-runner.ts';
 import type { ContextDependencies } from '../recipes/context.ts';
+import { NodeStore, type StoreNode } from '../recipes/store/node-store.ts';
 import type { Clocks } from '../recipes/lease-clock.ts';
 import { type NodeSetup, refusePromise } from './cluster-options.ts';
 import { SimulatedEntityNetwork } from './entity-network.ts';
 import { NodeProcess, type ProcessEnvironment } from './node-process.ts';
-import { NodeStore } from './node-store.ts';
 import type { Schedules } from './schedules.ts';
 import { TestContext } from './test-context.ts';
 
@@ -21,25 +20,22 @@ export class TestNode {
   readonly environment: ProcessEnvironment;
   readonly contexts: Set<TestContext> = new Set();
   readonly #hooks: FunkNodeHooks = {};
-  readonly #loop: Promise<NodeLoop>;
+  readonly #handle: Promise<StoreNode>;
   #process: NodeProcess | undefined;
   #isEnded = false;
 
   constructor(config: NodeConfig, environment: ProcessEnvironment, schedules: Schedules) {
     this.environment = environment;
-    let onStarted: (loop: NodeLoop) => void;
-    this.#loop = new Promise((resolve) => {
-      onStarted = resolve;
-    });
     const createRunner: CreateRunner = (settings, hooks) => {
       const process = new NodeProcess(settings, hooks, environment);
       this.#process = process;
-      process.loop.subscribe(() => onStarted(process.loop));
       if (this.#isEnded) process.end('the test cluster was stopped', 0);
       return process;
     };
     const node = new FunkNode(config, this.#hooks);
-    hostOf(node).simulation = {
+    const host = hostOf(node);
+    this.#handle = new Promise((resolve) => host.whenStarted(() => resolve(host.handle() as StoreNode)));
+    host.simulation = {
       createRunner,
       createEntityEnvironment: () => this.#createEntityEnvironment(),
       openRecipeContext: (options) => this.#openContext(options, schedules),
@@ -91,7 +87,7 @@ export class TestNode {
   }
 
   createStore(): NodeStore {
-    return new NodeStore(this.#loop, this.environment.clock);
+    return new NodeStore(() => this.#handle, this.environment.clock);
   }
 
   /** Terminates the node and its recipes as if their process had died, without releasing anything in the store. */

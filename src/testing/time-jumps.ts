@@ -6,7 +6,7 @@ import { hostOf } from '../api/node-host.ts';
 import type { EntityRuntime } from '../entities/runtime.ts';
 import type { LeaseId } from '../model/kv/kv.ts';
 import { decodeText, reading } from '../recipes/store/store.ts';
-import type { NodeStore } from './node-store.ts';
+import type { NodeStore } from '../recipes/store/node-store.ts';
 import type { Schedules } from './schedules.ts';
 import { findMajority, type SettlingCluster } from './settling.ts';
 

@@ -1,7 +1,8 @@
 /** Gives benchmarks access to the store client that the recipes use. */
 import { EtcdCalls } from '../../src/recipes/store/etcd-calls.ts';
 import { EtcdStore } from '../../src/recipes/store/etcd-store.ts';
-import { resolveSource, type StoreSource } from '../../src/recipes/store/source.ts';
+import { openStore, type StoreSource } from '../../src/recipes/store/source.ts';
+import type { Store } from '../../src/recipes/store/store.ts';
 
 /** Returns a function that reports how many requests and watches the recipes in this process have started. */
 export function countStoreRequests(): () => number {
@@ -19,6 +20,6 @@ export function countStoreRequests(): () => number {
   return () => count;
 }
 
-export function connectStore(source: StoreSource): EtcdStore {
-  return new EtcdStore(resolveSource(source));
+export function connectStore(source: StoreSource): Store {
+  return openStore(source);
 }

@@ -17,6 +17,8 @@ const WAITING_MAX = 10_000;
 const WAITING_AFTER_DROP = 9_000;
 /** An event's weight increases by one for each group of this many shards that it lists. */
 const SHARDS_PER_UNIT = 64;
+/** The same for the size of store traffic. */
+const BYTES_PER_UNIT = 8_192;
 
 export class ThreadEventQueue {
   readonly #words: Int32Array;
@@ -39,9 +41,9 @@ export class ThreadEventQueue {
     return this.#events;
   }
 
-  /** Whether the application is so far behind that messages may be dropped. */
-  get isBackedUp(): boolean {
-    return this.#waitingWeight >= WAITING_AFTER_DROP;
+  /** Whether messages are waiting for the application to catch up. */
+  get hasWaiting(): boolean {
+    return this.#waiting.length > 0;
   }
 
   sendEvent(event: NodeEvent): void {
@@ -146,7 +148,7 @@ function isDroppable(notice: FromThread): boolean {
 }
 
 function weightOf(notice: FromThread): number {
-  if (notice.kind === 'watched' && notice.outcome.kind === 'events') return notice.outcome.events.length;
+  if (notice.kind === 'store') return 1 + Math.floor(notice.bytes.length / BYTES_PER_UNIT);
   return 1 + Math.floor(shardsIn(notice) / SHARDS_PER_UNIT);
 }
 

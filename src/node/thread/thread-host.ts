@@ -8,7 +8,6 @@ import { present } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/node/reload-report.ts';
 import type { EntityOutcome, EntityRequest } from '../../model/workloads/entity-requests.ts';
 import type { TaskPage, TaskRequest } from '../../model/workloads/task-requests.ts';
-import { withCompactBytes } from './compact-bytes.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { ShardState } from '../../model/shards/shard-map.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
@@ -34,9 +33,8 @@ import {
 import { ThreadEventQueue } from './thread-event-queue.ts';
 import { serveSyncCalls } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
-import { BusyError, type KvDone } from '../../api/kv/kv-errors.ts';
-import { ChunkPump } from '../../io/chunk-pump.ts';
-import { responseChunks } from '../../wire/kv/response-chunks.ts';
+import { BusyError } from '../../api/kv/kv-errors.ts';
+import { type HostedStore, StoreHost, sendInChunks } from './store-host.ts';
 
 export interface ThreadPorts {
   /** The port for asynchronous messages in both directions. */
@@ -60,8 +58,7 @@ export class ThreadHost {
   readonly #views: ViewSender = new ViewSender();
   readonly #calls: Map<number, AbortController> = new Map();
   readonly #hookCalls: Map<number, HookCall> = new Map();
-  /** The functions that end the application's watches. */
-  readonly #watches: Map<number, () => void> = new Map();
+  #store: StoreHost | undefined;
   #lastHookCall = 0;
   #handle: NodeHandle | undefined;
   #node: Pick<NodeRunner, 'identity' | 'reload' | 'heartbeat'> | undefined;
@@ -76,9 +73,14 @@ export class ThreadHost {
   }
 
   /** Starts serving requests, once the node has been created. */
-  run(handle: NodeHandle, node: Pick<NodeRunner, 'dataDir' | 'identity' | 'reload' | 'heartbeat'>): void {
+  run(
+    handle: NodeHandle,
+    store: HostedStore,
+    node: Pick<NodeRunner, 'dataDir' | 'identity' | 'reload' | 'heartbeat'>,
+  ): void {
     this.#handle = handle;
     this.#node = node;
+    this.#store = new StoreHost(store, this.#queue);
     serveSyncCalls(this.#ports.requests, this.#ports.memory.words, (syncRequest) => this.#respond(handle, syncRequest));
     const { dataDir, identity } = node;
     const words = new Int32Array(this.#ports.memory.words);
@@ -193,6 +195,7 @@ export class ThreadHost {
   /** Sends the final message, after everything has been closed. */
   end(): void {
     const handle = this.#handle;
+    this.#store?.flush();
     this.#queue.send({ kind: 'ended', last: handle === undefined ? undefined : this.#readings(handle) });
   }
 
@@ -241,32 +244,16 @@ export class ThreadHost {
       case 'heartbeat':
         this.#node?.heartbeat();
         return;
-      case 'watch':
-        this.#watch(message);
+      case 'store':
+        this.#store?.receive(message);
         return;
       case 'exit':
         this.#exit();
         return;
       case 'more':
         this.#queue.flush();
+        this.#store?.flush();
     }
-  }
-
-  #watch({ id, request }: Extract<ToThread, { kind: 'watch' }>): void {
-    const close = (): void => {
-      this.#watches.get(id)?.();
-      this.#watches.delete(id);
-    };
-    if (request === undefined || this.#handle === undefined) return close();
-    const end = this.#handle.watchKeys(request, (given) => {
-      // Changes cannot be dropped, so an application that is far behind has to read the keys again.
-      const outcome = this.#queue.isBackedUp
-        ? ({ kind: 'ended', reason: 'too many changes are waiting' } as const)
-        : given;
-      if (outcome.kind !== 'events') close();
-      this.#queue.send({ kind: 'watched', id, outcome: withCompactBytes(outcome) as typeof outcome });
-    });
-    this.#watches.set(id, end);
   }
 
   #exit(): void {
@@ -305,7 +292,10 @@ export class ThreadHost {
   async #callKv(handle: NodeHandle, id: number, input: RequestInput<'kv'>, signal: AbortSignal): Promise<unknown> {
     const done = await handle.ask('kv', { ...input, delivery: 'transferred' }, { signal });
     if (!isLargeResult(done.result, done.lists)) return done;
-    return await sendInChunks(done, signal, (chunk) => this.#queue.send({ kind: 'responseChunk', id, chunk }));
+    const send = (chunk: Uint8Array): void => this.#queue.send({ kind: 'responseChunk', id, chunk });
+    return await sendInChunks({ kind: 'reply', reply: done }, done.lists, signal, send).catch((error: unknown) => {
+      throw error instanceof ListExpiredError ? new BusyError(error.message) : error;
+    });
   }
 
   #reload({ id, config, problems }: Extract<ToThread, { kind: 'reload' }>): void {
@@ -357,25 +347,4 @@ function clonable(value: unknown): unknown {
 
 function toLoggable(value: unknown): unknown {
   return typeof value === 'function' || typeof value === 'symbol' ? String(value) : value;
-}
-
-/**
- * Sends a large key-value result to the application's thread in chunks. Cloning it as one message would stall the node.
- * Resolves after the last chunk has been passed to `send`, or as soon as the request has been aborted.
- */
-function sendInChunks(done: KvDone, signal: AbortSignal, send: (chunk: Uint8Array) => void): Promise<void> {
-  function* chunks(): Generator<Uint8Array, void, undefined> {
-    yield yield* responseChunks({ kind: 'reply', reply: done });
-  }
-  return new Promise((resolve, reject) => {
-    const isReady = (): boolean => {
-      if (!signal.aborted) return true;
-      pump.stop();
-      resolve();
-      return false;
-    };
-    const fail = (error: unknown): void =>
-      reject(error instanceof ListExpiredError ? new BusyError(error.message) : (error as Error));
-    const pump = new ChunkPump(chunks(), { isReady, write: send, end: resolve, fail }, () => done.lists?.release());
-  });
 }

@@ -6,7 +6,7 @@ import type { PresentedCertificate } from '../../io/tls/node-certificates.ts';
 import type { CertificateOwner, TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { EntityOutcome, EntityRequest } from '../../model/workloads/entity-requests.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
-import type { WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
+import type { Batch, StoreOutput, ToStore } from './store-batches.ts';
 import type { TaskPage, TaskRequest } from '../../model/workloads/task-requests.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { NodeStats } from '../../model/node/node-stats.ts';
@@ -73,8 +73,7 @@ export type ToThread =
     }
   /** See `ReleaseCall.releaseExcept`. */
   | { readonly kind: 'releaseExcept'; readonly id: number; readonly held: readonly ShardId[] }
-  /** Starts a watch, whose outcomes follow as `watched`, or ends it if there is no request. */
-  | { readonly kind: 'watch'; readonly id: number; readonly request: WatchRequest | undefined }
+  | ({ readonly kind: 'store' } & Batch<ToStore>)
   | { readonly kind: 'heartbeat' }
   /** The application has caught up, so the queued messages can be sent. */
   | { readonly kind: 'more' }
@@ -111,7 +110,7 @@ export type FromThread =
   /** An operator has sent a request about entities. The response is `hookEnded`. */
   | { readonly kind: 'entityRequest'; readonly id: number; readonly name: string; readonly request: EntityRequest }
   | { readonly kind: 'taskRequest'; readonly id: number; readonly set: string; readonly request: TaskRequest }
-  | { readonly kind: 'watched'; readonly id: number; readonly outcome: WatchOutcome }
+  | ({ readonly kind: 'store' } & StoreOutput)
   | { readonly kind: 'hookOver'; readonly id: number; readonly reason: HookEnd }
   | {
       readonly kind: 'log';

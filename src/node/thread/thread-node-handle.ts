@@ -24,11 +24,11 @@ import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { Ownerships, RESUME_CHECK_MS } from '../ownership/ownerships.ts';
 import { ResponseAssembler } from '../../wire/kv/response-chunks.ts';
-import type { WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
 import { withCompactBytes } from './compact-bytes.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
 import type { SyncResponse, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
+import { ThreadStore } from './thread-store.ts';
 import { ViewReceiver } from './thread-view.ts';
 
 export interface ThreadLink {
@@ -60,13 +60,13 @@ export class ThreadNodeHandle extends NodeHandle {
     checkArguments<ReadingMethods>(ThreadNodeHandle, HANDLE_ARGUMENTS);
   }
 
+  readonly store: ThreadStore = new ThreadStore((batch) => this.#post({ kind: 'store', ...batch }));
   readonly #link: ThreadLink;
   readonly #clock: ReadableClock;
   readonly #ownership: OwnershipReader;
   readonly #views: ViewReceiver = new ViewReceiver();
   readonly #subscriptions: Set<Subscription> = new Set();
   readonly #waiting: Map<number, PendingRequest> = new Map();
-  readonly #watches: Map<number, (outcome: WatchOutcome) => void> = new Map();
   #stats: NodeStats;
   #lastId = 0;
   /**
@@ -176,15 +176,6 @@ export class ThreadNodeHandle extends NodeHandle {
     return this.#ownerships.isReleaseHookRunning(shard);
   }
 
-  watchKeys(request: WatchRequest, listener: (outcome: WatchOutcome) => void): () => void {
-    const id = ++this.#lastId;
-    this.#watches.set(id, listener);
-    this.#post({ kind: 'watch', id, request: withCompactBytes(request) as WatchRequest });
-    return () => {
-      if (this.#watches.delete(id)) this.#post({ kind: 'watch', id, request: undefined });
-    };
-  }
-
   reportLoad(loads: readonly ShardLoad[]): void {
     this.#post({ kind: 'load', loads });
   }
@@ -243,10 +234,6 @@ export class ThreadNodeHandle extends NodeHandle {
     for (const { listener, after } of this.#subscriptions) if (seq > after || isLast) callListener(listener, event);
   }
 
-  onWatched(id: number, outcome: WatchOutcome): void {
-    this.#watches.get(id)?.(outcome);
-  }
-
   addChunk(id: number, chunk: Uint8Array): void {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined) return;
@@ -280,6 +267,7 @@ export class ThreadNodeHandle extends NodeHandle {
     for (const { reject, isWrite } of this.#waiting.values())
       reject(isWrite === true ? new OutcomeUnknownError('the node has stopped') : stopped());
     this.#waiting.clear();
+    this.store.end();
     this.#subscriptions.clear();
     this.#lastEvent ??= { kind: 'stopped', reason: 'the node has stopped', exitCode: 0 };
   }

@@ -182,6 +182,7 @@ export class ThreadNode implements NodeRunner {
   }
 
   #post(message: ToThread): void {
+    this.#handle?.store.flush();
     if (!this.#hasEnded) this.#worker?.postMessage(message);
   }
 
@@ -215,8 +216,8 @@ export class ThreadNode implements NodeRunner {
       case 'taskRequest':
         void this.#onTaskRequest(notice);
         return;
-      case 'watched':
-        this.#handle?.onWatched(notice.id, notice.outcome);
+      case 'store':
+        this.#handle?.store.receive(notice);
         return;
       case 'acquire':
         this.#callHook(notice.id, async (signal) => {

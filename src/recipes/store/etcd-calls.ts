@@ -87,11 +87,11 @@ interface PendingCall<Path extends EtcdPath> extends TimedCall {
 }
 
 interface OpenConnection {
-  members: EtcdMembers;
+  readonly members: EtcdMembers;
   readonly tls: StoreTls;
   /** The credentials that `members` use to connect. */
   credentials: grpc.ChannelCredentials;
-  address: ResolvedSource;
+  readonly address: ResolvedSource;
 }
 
 export class EtcdCalls {
@@ -206,7 +206,6 @@ export class EtcdCalls {
         this.#portAdvice ??= advisePort(address);
         throw new StoreRefusedError((await this.#portAdvice) + response.reason);
       } else if (response.isRefused) throw new StoreRefusedError(response.reason);
-      await this.#followNode();
       if (response.reason.includes(TIMED_OUT.reason)) call.stallMsMax *= 2;
       else cause = response.reason;
       const isInBudget = call.traffic === 'urgent' || this.#retries.spend();
@@ -263,19 +262,6 @@ export class EtcdCalls {
       opened.members.reconnect(credentials);
     }
     return opened;
-  }
-
-  /** Connects again if an embedded node has moved to another address. */
-  async #followNode(): Promise<void> {
-    const opened = await this.#open();
-    const address = this.#isClosed ? opened.address : this.#find();
-    if (address.endpoints[0] === opened.address.endpoints[0]) return;
-    const { id } = opened.members.home;
-    opened.members[Symbol.dispose]();
-    opened.members = this.#membersOf(address, opened.credentials);
-    opened.members.home.id = id;
-    opened.address = address;
-    this.#onMoved();
   }
 
   async #connect(): Promise<OpenConnection> {

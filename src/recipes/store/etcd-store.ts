@@ -1,66 +1,39 @@
-/**
- * Implements the store on top of the etcd v3 API. The server can be etcd or a funknode cluster. Requests and new
- * watches are subject to flow control, except for those that keep the session's lease.
- */
-import { UnreachableError } from '../../client/client-errors.ts';
-import { LEASE_EXISTS, NO_LEASE } from '../../io/etcd-client/etcd-failures.ts';
+/** Implements the store on top of the etcd v3 API. The server can be etcd or a funknode cluster. */
+import { rangeRequest, toKeyValue, toKvResult, txnRequest } from '../../io/etcd-client/etcd-messages.ts';
 import { RPC } from '../../io/etcd-client/etcd-rpc.ts';
+import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { LeaseId, StoreOperation, StoreQuery, StoreTransaction } from '../../model/kv/kv.ts';
 import type { WatchRequest } from '../../model/kv/store-request.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';
-import { StoreRefusedError } from '../errors.ts';
-import { EtcdCalls, type EtcdCallOptions } from './etcd-calls.ts';
-import { toKeyValue, rangeRequest, toKvResult, txnRequest } from '../../io/etcd-client/etcd-messages.ts';
+import { EtcdCalls } from './etcd-calls.ts';
 import { EtcdWatch } from './etcd-watch.ts';
-import { type Call, FlowControl, type Permit } from './flow-control.ts';
-import { Pacer } from './pacer.ts';
+import { QueuedStore } from './queued-store.ts';
 import type { ResolvedSource } from './source.ts';
 import {
-  type Caller,
   decodeText,
-  entryBytes,
   firstKey,
   type ReadResult,
   requestBytes,
-  responseBytes,
   type Silence,
-  type Store,
   type StoreWatchOutcome,
   type TxnResult,
   UNREACHABLE_AFTER_MS,
 } from './store.ts';
 import { TokenRefusals } from './token-refusals.ts';
 
-const DEFAULT_OPTIONS: EtcdCallOptions = { limitMs: UNREACHABLE_AFTER_MS };
-/** Revoking uses a shorter timeout, so that it does not delay shutdown. */
-const REVOKE_OPTIONS: EtcdCallOptions = { limitMs: 2_000, traffic: 'urgent' };
 /** A transaction with a larger value is sent on a connection of its own. */
 const UPLOAD_BYTES_MIN = 32 * 1_024;
 
-interface Request<T> extends Call {
-  readonly limitMs: number;
-  readonly caller?: Caller | undefined;
-  readonly send: (limitMs: number) => Promise<T>;
-  readonly responseBytes?: (response: T) => number;
-}
-
-interface Queued extends Call {
-  start: ((permit: Permit<Queued>) => void) | undefined;
-}
-
-export class EtcdStore implements Store {
-  onReplaced?: () => void;
+export class EtcdStore extends QueuedStore {
   readonly #calls: EtcdCalls;
   readonly #watches: Set<EtcdWatch> = new Set();
   readonly #tokenRefusals: TokenRefusals = new TokenRefusals();
-  readonly #pacer: Pacer = new Pacer();
-  readonly #flow: FlowControl<Queued> = new FlowControl(() => performance.now());
-  #isClosed = false;
 
   /**
    * `find` resolves the store's address. It is called on the first request, and again on the next request if it throws.
    */
   constructor(find: () => ResolvedSource) {
+    super(SYSTEM_TIMERS);
     const moveWatches = (): void => {
       for (const watch of this.#watches) watch.move();
     };
@@ -70,75 +43,44 @@ export class EtcdStore implements Store {
     });
   }
 
-  read(query: StoreQuery, limitMs: number = UNREACHABLE_AFTER_MS, caller?: Caller): Promise<ReadResult> {
-    return this.#inTurn<ReadResult>({
-      key: decodeText(query.key),
-      bytes: query.key.length,
-      limitMs,
-      caller,
-      send: async (leftMs) => {
-        const { response } = await this.#calls.call(RPC.range, rangeRequest(query), { limitMs: leftMs });
-        return { revision: response.header?.revision ?? 0, kvs: response.kvs.map(toKeyValue), count: response.count };
-      },
-      responseBytes: ({ kvs }) => entryBytes(kvs),
-    });
+  protected async sendRead(query: StoreQuery, limitMs: number): Promise<ReadResult> {
+    const { response } = await this.#calls.call(RPC.range, rangeRequest(query), { limitMs });
+    return { revision: response.header?.revision ?? 0, kvs: response.kvs.map(toKeyValue), count: response.count };
   }
 
-  txn(
-    transaction: StoreTransaction,
-    limitMs: number = UNREACHABLE_AFTER_MS,
-    isAdmitted = false,
-    isPipelined = false,
-  ): Promise<TxnResult> {
+  protected async sendTxn(transaction: StoreTransaction, limitMs: number, isPipelined: boolean): Promise<TxnResult> {
     const bytes = requestBytes([transaction]);
-    const key = firstKey(transaction.success);
-    const send = async (leftMs: number): Promise<TxnResult> => {
-      const traffic = bytes > UPLOAD_BYTES_MIN && hasLargeValue(transaction) ? 'upload' : undefined;
-      const isWatching = this.#watches.size > 0;
-      const callOptions = {
-        limitMs: leftMs,
-        key,
-        bytes,
-        traffic,
-        isWrite: !isReadOnly(transaction),
-        isWatching,
-        isPipelined,
-      } as const;
-      const { response, isRepeated } = await this.#calls.call(RPC.txn, txnRequest(transaction), callOptions);
-      const { succeeded, responses, header } = response;
-      return { revision: header?.revision ?? 0, succeeded, results: responses.map(toKvResult), isRepeated };
-    };
-    if (isAdmitted) return send(limitMs);
-    return this.#inTurn({ key, bytes, limitMs, send, responseBytes: ({ results }) => responseBytes(results) });
+    const { response, isRepeated } = await this.#calls.call(RPC.txn, txnRequest(transaction), {
+      limitMs,
+      key: firstKey(transaction.success),
+      bytes,
+      traffic: bytes > UPLOAD_BYTES_MIN && hasLargeValue(transaction) ? 'upload' : undefined,
+      isWrite: !isReadOnly(transaction),
+      isWatching: this.#watches.size > 0,
+      isPipelined,
+    });
+    const { succeeded, responses, header } = response;
+    return { revision: header?.revision ?? 0, succeeded, results: responses.map(toKvResult), isRepeated };
   }
 
-  async grant(lease: LeaseId, ttlSeconds: number): Promise<number> {
-    const send = (limitMs: number) => this.#calls.call(RPC.leaseGrant, { ID: lease, TTL: ttlSeconds }, { limitMs });
-    try {
-      // Each TTL is a flow, so that a new session waits only for the pacer, not for a whole burst of timers.
-      const { response } = await this.#inTurn({ key: `/.lease/${ttlSeconds}/`, bytes: 0, ...DEFAULT_OPTIONS, send });
-      return response.TTL;
-    } catch (error) {
-      // An earlier attempt succeeded, but its response was lost.
-      if (!(error instanceof StoreRefusedError && LEASE_EXISTS.test(error.message))) throw error;
-      return await this.renew(lease, DEFAULT_OPTIONS.limitMs);
-    }
+  protected async sendGrant(lease: LeaseId, ttlSeconds: number, limitMs: number): Promise<number> {
+    return (await this.#calls.call(RPC.leaseGrant, { ID: lease, TTL: ttlSeconds }, { limitMs })).response.TTL;
+  }
+
+  protected sendRevoke(lease: LeaseId, limitMs: number): Promise<unknown> {
+    return this.#calls.call(RPC.leaseRevoke, { ID: lease }, { limitMs, traffic: 'urgent' });
   }
 
   async renew(lease: LeaseId, limitMs: number): Promise<number> {
     return (await this.#calls.call(RPC.leaseKeepAlive, { ID: lease }, { limitMs, traffic: 'urgent' })).response.TTL;
   }
 
-  async revoke(lease: LeaseId): Promise<void> {
-    try {
-      await this.#calls.call(RPC.leaseRevoke, { ID: lease }, REVOKE_OPTIONS);
-    } catch (error) {
-      if (!(error instanceof StoreRefusedError && NO_LEASE.test(error.message))) throw error;
-    }
-  }
-
   async keysOf(lease: LeaseId): Promise<readonly Uint8Array[]> {
-    const { response } = await this.#calls.call(RPC.leaseTimeToLive, { ID: lease, keys: true }, DEFAULT_OPTIONS);
+    const { response } = await this.#calls.call(
+      RPC.leaseTimeToLive,
+      { ID: lease, keys: true },
+      { limitMs: UNREACHABLE_AFTER_MS },
+    );
     return response.keys;
   }
 
@@ -148,11 +90,11 @@ export class EtcdStore implements Store {
     onOutage?: (error: unknown) => void,
   ): () => void {
     // The watch would otherwise wait forever for the store to respond.
-    if (this.#isClosed) return () => undefined;
+    if (this.isClosed) return () => undefined;
     const watch = new EtcdWatch(request, {
       member: async (caller) => {
         const probe = { key: request.key, limit: 1, keysOnly: true };
-        const { response, wasDelayed } = await this.#inTurn({
+        const { response, wasDelayed } = await this.inTurn({
           // New watches form a group, so that a recipe that has just read its keys does not wait for another round.
           key: `/.watch/${decodeText(request.key)}`,
           bytes: request.key.length,
@@ -183,43 +125,10 @@ export class EtcdStore implements Store {
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.isClosed = true;
     for (const watch of this.#watches) watch.close();
     this.#watches.clear();
     this.#calls.close();
-  }
-
-  /** Sends a request when it is its turn. */
-  async #inTurn<T>(request: Request<T>): Promise<T> {
-    const queued: Queued = { key: request.key, bytes: request.bytes, start: undefined };
-    let { limitMs } = request;
-    const admitted = this.#flow.admit(queued);
-    // An admitted request must not overtake those that are about to start.
-    let permit = this.#pacer.hasWaiting ? undefined : admitted;
-    if (permit === undefined) {
-      const queuedAt = performance.now();
-      // The wait counts only while the store was silent, so that an outage fails all calls at about the same time.
-      const leftMs = (): number => request.limitMs - Math.min(performance.now() - queuedAt, this.silence().ms);
-      permit = await new Promise<Permit<Queued>>((resolve) => {
-        queued.start = (granted) => {
-          const isAbandoned = this.#isClosed || request.caller?.isOver() === true || leftMs() <= 0;
-          if (isAbandoned) resolve(granted);
-          else this.#pacer.add(() => resolve(granted));
-        };
-        if (admitted !== undefined) queued.start(admitted);
-      });
-      limitMs = leftMs();
-    }
-    try {
-      if (request.caller?.isOver() === true) throw request.caller.giveUp();
-      if (limitMs <= 0) throw new UnreachableError(`no response: ${this.silence().reason ?? 'the request timed out'}`);
-      const response = await request.send(limitMs);
-      if (request.responseBytes !== undefined) permit.received(queued, request.responseBytes(response));
-      return response;
-    } finally {
-      permit.release();
-      for (let next = this.#flow.next(); next !== undefined; next = this.#flow.next()) next.calls[0]?.start?.(next);
-    }
   }
 }
 

@@ -3,12 +3,17 @@
  * each start a request in one turn, and their responses would arrive together again. A lease renewal needs several
  * turns, so such long turns can cost a process with little CPU its lease.
  */
-import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
+import type { Timers } from '../../model/ports/timers.ts';
 
 const STARTS_PER_TURN = 16;
 
 export class Pacer {
   readonly #waiting: (() => void)[] = [];
+  readonly #timers: Timers;
+
+  constructor(timers: Timers) {
+    this.#timers = timers;
+  }
 
   get hasWaiting(): boolean {
     return this.#waiting.length > 0;
@@ -21,7 +26,7 @@ export class Pacer {
   }
 
   #startSoon(): void {
-    SYSTEM_TIMERS.soon(() => {
+    this.#timers.soon(() => {
       for (const start of this.#waiting.splice(0, STARTS_PER_TURN)) start();
       if (this.hasWaiting) this.#startSoon();
     });

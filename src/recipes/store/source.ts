@@ -1,4 +1,5 @@
 /** Specifies where the store is and how to connect to it. */
+import { findHost } from '../../api/node-host.ts';
 import {
   callback,
   type Check,
@@ -16,11 +17,13 @@ import type { ClusterCredentials } from '../../client/client-options.ts';
 import { defaultCredentials } from '../../client/secret-credentials.ts';
 import { optionFields } from '../../io/option-fields.ts';
 import { type LocalProcesses, localProcesses } from '../../io/platform/local-processes.ts';
-import type { ClusterTls } from '../../io/tls/secure-options.ts';
+import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { EtcdCertificateFiles } from '../../io/etcd-client/etcd-certificates.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../../model/endpoint.ts';
-import { type ListenSettings, localEndpoint } from '../../model/node/local-endpoint.ts';
-import { TAG_EP_CLIENT, TAG_EP_SERF } from '../../model/gossip/tags.ts';
+import { TAG_EP_SERF } from '../../model/gossip/tags.ts';
+import { EtcdStore } from './etcd-store.ts';
+import { NodeStore, type StoreNode } from './node-store.ts';
+import type { Store } from './store.ts';
 
 export interface StoreAddress extends EtcdCertificateFiles {
   /**
@@ -41,22 +44,16 @@ export interface StoreAddress extends EtcdCertificateFiles {
 }
 
 /** A source whose endpoints have been converted to URLs. */
-export interface ResolvedSource extends StoreAddress {
-  /** Returns the embedded node's current TLS settings, if the node is secured. */
-  readonly nodeTls?: () => ClusterTls | undefined;
-}
+export type ResolvedSource = StoreAddress;
 
-/** A node that is embedded in this process. */
+/** A node that is embedded in this process: a `FunkNode`, or its `handle`. */
 export interface NodeWithClients {
   view(): { readonly endpoints: ReadonlyMap<string, Endpoint> };
-  readonly config?: ListenSettings<'client'>;
-  /** The node's TLS settings, if it is secured. */
-  readonly tls?: ClusterTls | undefined;
 }
 
 export type StoreSource = NodeWithClients | string | readonly string[] | StoreAddress;
 
-/** The node is not serving etcd clients, because it has not started, has stopped, or has no `clientEndpoint`. */
+/** The recipes cannot use the given node, because it comes from another version of funknode. */
 export class NoClientEndpointError extends FunkError {
   readonly code = 'FUNK_NO_CLIENT_ENDPOINT';
 }
@@ -92,16 +89,11 @@ function rejectCredential(): never {
   );
 }
 
-/**
- * Throws immediately if the source is invalid. For an embedded node, the returned function looks up the node's current
- * address.
- */
-export function resolveSource(source: StoreSource, credentials?: ClusterCredentials): () => ResolvedSource {
+/** Throws if the source is invalid. The store does nothing until its first request. */
+export function openStore(source: StoreSource, credentials?: ClusterCredentials): Store {
   if (isNode(source)) {
-    if (credentials === undefined) return () => resolveNode(source);
-    throw new InvalidArgumentError(
-      'options.credentials is for remote stores: an embedded node uses its own certificate',
-    );
+    if (credentials === undefined) return new NodeStore(finderOf(source), SYSTEM_TIMERS);
+    throw new InvalidArgumentError('options.credentials is for remote stores: an embedded node needs none');
   }
   const given: StoreAddress =
     typeof source === 'string' ? { endpoints: [source] } : 'endpoints' in source ? source : { endpoints: source };
@@ -113,7 +105,7 @@ export function resolveSource(source: StoreSource, credentials?: ClusterCredenti
     given.endpoints.some((endpoint) => endpoint.startsWith('http://'));
   const chosen = credentials ?? (isExplicit ? undefined : defaultCredentials());
   const resolved = resolveAddress({ ...given, ...(chosen && { credentials: chosen }) });
-  return () => resolved;
+  return new EtcdStore(() => resolved);
 }
 
 /**
@@ -145,13 +137,17 @@ function resolveAddress(given: StoreAddress): ResolvedSource {
   return { ...credentials?.login, ...given, endpoints };
 }
 
-function resolveNode(node: NodeWithClients): ResolvedSource {
-  const published = node.view().endpoints.get(TAG_EP_CLIENT);
-  if (published === undefined)
-    throw new NoClientEndpointError('the node is not serving clients: it must be started and have a client endpoint');
-  const endpoint = node.config === undefined ? published : localEndpoint(node.config, 'client', published);
-  if (node.tls === undefined) return { endpoints: [`http://${formatEndpoint(endpoint)}`] };
-  return { endpoints: [`https://${formatEndpoint(endpoint)}`], nodeTls: () => node.tls };
+function finderOf(node: NodeWithClients): () => StoreNode {
+  const host = findHost(node);
+  return () => {
+    // A node that is not running throws an error that says so.
+    if (host?.handle() === undefined) node.view();
+    const handle: Partial<StoreNode> = host?.handle() ?? (node as Partial<StoreNode>);
+    if (handle.store !== undefined) return handle as StoreNode;
+    throw new NoClientEndpointError(
+      "the source is not a node of this version of funknode: pass its client port's address",
+    );
+  };
 }
 
 function toEndpointUrl(endpoint: string, isSecure: boolean): string {

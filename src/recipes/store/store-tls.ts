@@ -1,6 +1,4 @@
-/**
- * Sets up TLS for connections to the store, using certificate files, a credential, or an embedded node's certificate.
- */
+/** Sets up TLS for connections to the store, using certificate files or a credential. */
 import { createSecureContext } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { InvalidArgumentError } from '../../base/arguments.ts';
@@ -15,7 +13,7 @@ import type { ResolvedSource } from './source.ts';
 import { callGuarded } from '../failure-reports.ts';
 
 /**
- * How often to check whether the credential or the node's certificate has been renewed. The check runs only while
+ * How often to check whether the credential has been renewed. The check runs only while
  * requests are being sent.
  */
 const CHECK_EVERY_MS = 100;
@@ -30,13 +28,12 @@ export interface StoreTls {
 
 /** Rejects with an `InvalidArgumentError` if the certificates cannot be used. */
 export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
-  const { endpoints, credentials, nodeTls } = source;
+  const { endpoints, credentials } = source;
   if (!endpoints.some((endpoint) => endpoint.startsWith('https:'))) {
     const insecure = grpc.credentials.createInsecure();
     return { credentials: () => insecure, close: () => undefined };
   }
   try {
-    if (nodeTls !== undefined) return createPolledTls(nodeTls);
     if (credentials !== undefined && credentials.authorities.length > 0)
       return createRenewingTls(credentials, endpoints);
     return await fromFiles(source);
@@ -69,10 +66,7 @@ function createRenewingTls(given: ClusterCredentials, urls: readonly string[]): 
   return { credentials, close: () => renewing.close() };
 }
 
-/**
- * Polls `read` for new TLS settings. If it returns undefined, for example because the node has stopped, the previous
- * settings remain in use.
- */
+/** Polls `read` for new TLS settings. If it returns undefined, the previous settings remain in use. */
 function createPolledTls(read: () => ClusterTls | undefined): StoreTls {
   let channel = grpc.credentials.createInsecure();
   let loaded = '';

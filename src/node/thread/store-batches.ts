@@ -1,0 +1,110 @@
+/**
+ * The messages that carry store traffic between the application's thread and the node's. Each holds everything that
+ * one side has produced in a turn. Operations, results and events are encoded into one buffer, because cloning their
+ * many small arrays takes several times as long. The rare other values are cloned.
+ */
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import type { ClusterId } from '../../model/ids.ts';
+import type { KeyValue, KvEvent, KvReply, KvResult, Revision } from '../../model/kv/kv.ts';
+import type { StoreRequest, StoreResponse, WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
+import { leasesFlag, readKvs, readReply, writeKvs, writeReply } from '../../wire/kv/reply.ts';
+import { readStoreOperation, writeStoreOperation } from '../../wire/kv/store-operation.ts';
+import { withCompactBytes } from './compact-bytes.ts';
+
+export type ToStore = StoreRequest | ({ readonly kind: 'watch' } & WatchRequest) | { readonly kind: 'unwatch' };
+
+export type FromStore =
+  | StoreResponse
+  /** With `isPartial`, the events continue in the watch's next value. */
+  | (WatchOutcome & { readonly isPartial?: boolean })
+  /** Part of a large response (`response-chunks.ts`), which `assembled` completes. */
+  | { readonly kind: 'chunk'; readonly chunk: Uint8Array }
+  | { readonly kind: 'assembled' };
+
+export interface Batch<Value> {
+  /** For each value, the ID of its request or watch, its format, and its encoding unless it is cloned. */
+  readonly bytes: Uint8Array;
+  readonly cloned: readonly Value[];
+}
+
+export type StoreOutput = Batch<FromStore> & { readonly cluster: ClusterId | undefined };
+
+const CLONED = 0;
+const OPERATION = 1;
+const RESULT = 2;
+const EVENTS = 3;
+const KV_RESULTS: ReadonlySet<string> = new Set(['put', 'delete', 'range', 'txn']);
+
+/** Collects values until the current callback and its promise jobs have run, and then sends them. */
+export class BatchWriter<Value extends ToStore | FromStore> {
+  readonly #send: (batch: Batch<Value>) => void;
+  #open: { readonly out: ByteWriter; readonly cloned: Value[] } | undefined;
+
+  constructor(send: (batch: Batch<Value>) => void) {
+    this.#send = send;
+  }
+
+  add(id: number, value: Value): void {
+    if (this.#open === undefined) process.nextTick(() => this.flush());
+    this.#open ??= { out: new ByteWriter(1_024), cloned: [] };
+    const { out, cloned } = this.#open;
+    if (write(out.varint(id), value)) return;
+    out.u8(CLONED);
+    cloned.push(withCompactBytes(value) as Value);
+  }
+
+  flush(): void {
+    const open = this.#open;
+    this.#open = undefined;
+    if (open !== undefined) this.#send({ bytes: open.out.finish(), cloned: open.cloned });
+  }
+}
+
+/** Returns false if the value has no encoding. */
+function write(out: ByteWriter, value: ToStore | FromStore): boolean {
+  if (value.kind === 'store' && value.consistency === 'linearizable')
+    writeStoreOperation(out.u8(OPERATION), value.operation);
+  else if (value.kind === 'done' && KV_RESULTS.has(value.result.kind)) writeReply(out.u8(RESULT), value as KvReply);
+  else if (value.kind === 'events') {
+    out
+      .u8(EVENTS)
+      .varint(value.revision)
+      .bool(value.isPartial === true)
+      .varint(value.events.length);
+    for (const { kind, kv, prev } of value.events) {
+      const kvs = prev === undefined ? [kv] : [kv, prev];
+      writeKvs(out.bool(kind === 'put').bool(leasesFlag(kvs) > 0), kvs);
+    }
+  } else return false;
+  return true;
+}
+
+/** The bytes of the values are views into the batch. */
+export function readBatch<Value>({ bytes, cloned }: Batch<Value>, onValue: (id: number, value: Value) => void): void {
+  let next = 0;
+  for (const reader = new ByteReader(bytes); reader.left > 0; ) {
+    const id = reader.varint();
+    const format = reader.u8();
+    onValue(id, (format === CLONED ? cloned[next++] : read(reader, format)) as Value);
+  }
+}
+
+function read(reader: ByteReader, format: number): ToStore | FromStore {
+  if (format === RESULT) return readReply(reader) as { kind: 'done'; revision: Revision; result: KvResult };
+  // The node applies its limit on operations, as it does for any other client.
+  if (format === OPERATION)
+    return {
+      kind: 'store',
+      operation: readStoreOperation(reader, 0, Number.POSITIVE_INFINITY),
+      consistency: 'linearizable',
+    };
+  const revision = reader.varint();
+  const isPartial = reader.bool();
+  const events: KvEvent[] = [];
+  for (let left = reader.varint(); left > 0; left--) {
+    const kind = reader.bool() ? 'put' : 'delete';
+    const [kv, prev] = readKvs(reader, reader.bool()) as [KeyValue, KeyValue?];
+    events.push(prev === undefined ? { kind, kv } : { kind, kv, prev });
+  }
+  return { kind: 'events', revision, events, isPartial };
+}

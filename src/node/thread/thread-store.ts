@@ -1,0 +1,96 @@
+/** The application's end of the store traffic with a node's thread. */
+import type { DirectStore, OnStoreResponse } from '../../api/direct-store.ts';
+import { callListener } from '../../api/guarded-calls.ts';
+import type { KvEvent } from '../../model/kv/kv.ts';
+import type { StoreRequest, StoreResponse, WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
+import { ResponseAssembler } from '../../wire/kv/response-chunks.ts';
+import { type Batch, BatchWriter, readBatch, type StoreOutput, type ToStore } from './store-batches.ts';
+
+const STOPPED = 'the node has stopped';
+
+interface OpenWatch {
+  readonly listener: (outcome: WatchOutcome) => void;
+  /** The events so far of an outcome that arrives in parts. */
+  readonly parts: (readonly KvEvent[])[];
+}
+
+export class ThreadStore implements DirectStore {
+  readonly #writer: BatchWriter<ToStore>;
+  readonly #waiting: Map<number, OnStoreResponse> = new Map();
+  readonly #assemblers: Map<number, ResponseAssembler> = new Map();
+  readonly #watches: Map<number, OpenWatch> = new Map();
+  #lastId = 0;
+  #isOver = false;
+
+  constructor(send: (batch: Batch<ToStore>) => void) {
+    this.#writer = new BatchWriter(send);
+  }
+
+  submit(request: StoreRequest, onResponse: OnStoreResponse): void {
+    if (this.#isOver)
+      return queueMicrotask(() => onResponse({ kind: 'refused', code: 'STOPPED', reason: STOPPED }, undefined));
+    this.#writer.add(++this.#lastId, request);
+    this.#waiting.set(this.#lastId, onResponse);
+  }
+
+  watch(request: WatchRequest, listener: (outcome: WatchOutcome) => void): { close(): void } {
+    const id = ++this.#lastId;
+    this.#watches.set(id, { listener, parts: [] });
+    if (this.#isOver) queueMicrotask(() => this.#onOutcome(id, { kind: 'ended', reason: STOPPED }));
+    else this.#writer.add(id, { ...request, kind: 'watch' });
+    return {
+      close: () => {
+        if (this.#watches.delete(id)) this.#writer.add(id, { kind: 'unwatch' });
+      },
+    };
+  }
+
+  /** Sends the waiting requests now, so that a message that is posted next does not overtake them. */
+  flush(): void {
+    this.#writer.flush();
+  }
+
+  receive(output: StoreOutput): void {
+    readBatch(output, (id, value) => {
+      if (value.kind === 'events' || value.kind === 'compacted' || value.kind === 'ended') this.#onOutcome(id, value);
+      else if (value.kind === 'chunk') {
+        const assembler = this.#assemblers.get(id) ?? new ResponseAssembler();
+        this.#assemblers.set(id, assembler);
+        assembler.add(value.chunk);
+      } else {
+        const onResponse = this.#waiting.get(id);
+        const response = value.kind === 'assembled' ? finish(this.#assemblers.get(id) as ResponseAssembler) : value;
+        this.#waiting.delete(id);
+        this.#assemblers.delete(id);
+        onResponse?.(response, output.cluster);
+      }
+    });
+  }
+
+  /** Handles the thread's exit. */
+  end(): void {
+    this.#isOver = true;
+    for (const onResponse of this.#waiting.values()) onResponse({ kind: 'unknown', reason: STOPPED }, undefined);
+    this.#waiting.clear();
+    this.#assemblers.clear();
+    for (const id of [...this.#watches.keys()]) this.#onOutcome(id, { kind: 'ended', reason: STOPPED });
+  }
+
+  #onOutcome(id: number, outcome: WatchOutcome & { readonly isPartial?: boolean }): void {
+    const watch = this.#watches.get(id);
+    if (watch === undefined) return;
+    if (outcome.kind !== 'events') this.#watches.delete(id);
+    else if (outcome.isPartial === true || watch.parts.length > 0) {
+      watch.parts.push(outcome.events);
+      if (outcome.isPartial !== true)
+        callListener(watch.listener, { ...outcome, events: watch.parts.splice(0).flat() });
+      return;
+    }
+    callListener(watch.listener, outcome);
+  }
+}
+
+function finish(assembler: ResponseAssembler): StoreResponse {
+  const response = assembler.finish();
+  return (response.kind === 'reply' ? response.reply : { ...response, kind: 'done' }) as StoreResponse;
+}

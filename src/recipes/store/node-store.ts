@@ -1,0 +1,176 @@
+/** Implements the store on top of a node in this process, which forwards requests to the leader and repeats what it can. */
+import { sleep } from '../../api/abortable.ts';
+import { OutcomeUnknownError } from '../../api/handle-errors.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { backoffMs } from '../../base/backoff.ts';
+import { UnreachableError } from '../../client/client-errors.ts';
+import { withoutContext } from '../../io/no-context.ts';
+import type { ClusterId } from '../../model/ids.ts';
+import type { LeaseId, Revision, StoreQuery, StoreTransaction } from '../../model/kv/kv.ts';
+import type {
+  StoreRefusal,
+  StoreRequest,
+  StoreResponse,
+  StoreResult,
+  WatchRequest,
+} from '../../model/kv/store-request.ts';
+import type { Timers } from '../../model/ports/timers.ts';
+import { isReadOnly } from '../../wire/kv/store-checks.ts';
+import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
+import { StoreRefusedError } from '../errors.ts';
+import { CallDeadlines, type Deadline } from './call-deadlines.ts';
+import { NodeWatches } from './node-watches.ts';
+import { QueuedStore } from './queued-store.ts';
+import {
+  type ReadResult,
+  type Silence,
+  type StoreWatchOutcome,
+  type TxnResult,
+  UNREACHABLE_AFTER_MS,
+} from './store.ts';
+
+const BACKOFF_MS = 50;
+const BACKOFF_MS_MAX = 1_000;
+const TRANSIENT: readonly StoreRefusal[] = ['NO_LEADER', 'BUSY', 'NOT_A_MEMBER', 'STOPPED', 'OLD_MEMBER'];
+/** The recipes recognize these refusals by etcd's messages. */
+const ETCD_MESSAGES: Readonly<Partial<Record<StoreRefusal, string>>> = {
+  NO_SPACE: STORE_ERRORS.noSpace,
+  STORAGE_FULL: STORE_ERRORS.noSpace,
+  TOO_LARGE: 'etcdserver: request is too large',
+};
+
+export type StoreNode = Pick<NodeHandle, 'store' | 'subscribe'>;
+
+interface Done<Kind extends StoreResult['kind']> {
+  readonly revision: Revision;
+  readonly result: Extract<StoreResult, { kind: Kind }>;
+  /** Whether an earlier attempt may have taken effect. */
+  readonly isRepeated: boolean;
+}
+
+export class NodeStore extends QueuedStore {
+  readonly #find: () => StoreNode | Promise<StoreNode>;
+  readonly #deadlines: CallDeadlines;
+  readonly #watches: NodeWatches;
+  #node: StoreNode | undefined;
+  #cluster: ClusterId | undefined;
+
+  /** `find` is called on the first request, and again on the next request if it throws. */
+  constructor(find: () => StoreNode | Promise<StoreNode>, timers: Timers) {
+    super(timers);
+    this.#find = find;
+    this.#deadlines = new CallDeadlines(timers);
+    this.#watches = new NodeWatches({
+      open: () => this.#node ?? this.#open(),
+      read: (query) => this.read(query),
+      timers,
+    });
+  }
+
+  async renew(id: LeaseId, limitMs: number): Promise<number> {
+    const { result } = await this.#call<'lease'>({ kind: 'renewLease', id }, limitMs);
+    return result.remainingSeconds < 0 ? 0 : result.ttlSeconds;
+  }
+
+  async keysOf(id: LeaseId): Promise<readonly Uint8Array[]> {
+    return (await this.#call<'lease'>({ kind: 'readLease', id, withKeys: true }, UNREACHABLE_AFTER_MS)).result.keys;
+  }
+
+  async leases(): Promise<readonly LeaseId[]> {
+    return (await this.#call<'leases'>({ kind: 'listLeases' }, UNREACHABLE_AFTER_MS)).result.ids;
+  }
+
+  watch(
+    request: WatchRequest,
+    listener: (outcome: StoreWatchOutcome) => void,
+    onOutage?: (error: unknown) => void,
+  ): () => void {
+    return this.isClosed ? () => undefined : this.#watches.add(request, listener, onOutage);
+  }
+
+  silence(): Silence {
+    return this.#deadlines.silence;
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.#watches.close();
+    this.#deadlines.expireAll('the client is closed');
+  }
+
+  protected async sendRead(query: StoreQuery, limitMs: number): Promise<ReadResult> {
+    const request = { kind: 'store', operation: { kind: 'range', ...query }, consistency: 'linearizable' } as const;
+    const { revision, result } = await this.#call<'range'>(request, limitMs);
+    return { revision, kvs: result.kvs, count: result.count };
+  }
+
+  protected async sendTxn(operation: StoreTransaction, limitMs: number): Promise<TxnResult> {
+    const request = { kind: 'store', operation, consistency: 'linearizable' } as const;
+    const { revision, result, isRepeated } = await this.#call<'txn'>(request, limitMs);
+    return { revision, succeeded: result.succeeded, results: result.results, isRepeated };
+  }
+
+  protected async sendGrant(id: LeaseId, ttlSeconds: number, limitMs: number): Promise<number> {
+    return (await this.#call<'lease'>({ kind: 'grantLease', id, ttlSeconds }, limitMs)).result.ttlSeconds;
+  }
+
+  protected sendRevoke(id: LeaseId, limitMs: number): Promise<unknown> {
+    return this.#call({ kind: 'revokeLease', id }, limitMs);
+  }
+
+  async #open(): Promise<StoreNode> {
+    this.#node = await this.#find();
+    return this.#node;
+  }
+
+  async #call<Kind extends StoreResult['kind']>(request: StoreRequest, limitMs: number): Promise<Done<Kind>> {
+    if (this.isClosed) throw new UnreachableError('no response: the client is closed');
+    const node = this.#node ?? (await this.#open());
+    const deadline = this.#deadlines.start(limitMs);
+    try {
+      for (let retries = 0, isRepeated = false; ; retries++) {
+        const response = await this.#attempt(node, request, deadline);
+        if (response.kind === 'done')
+          return { revision: response.revision, result: response.result as Done<Kind>['result'], isRepeated };
+        const { reason } = response;
+        isRepeated ||= response.kind === 'unknown';
+        const isInDoubt = isRepeated && request.kind === 'store' && !isReadOnly(request.operation);
+        if (response.kind === 'refused' && !TRANSIENT.includes(response.code)) {
+          const known = ETCD_MESSAGES[response.code];
+          const message = known === undefined || known === reason ? reason : `${known}: ${reason}`;
+          throw isInDoubt
+            ? new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${message}`)
+            : new StoreRefusedError(message);
+        }
+        const pauseMs = backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX);
+        const isStopped = response.kind === 'refused' && response.code === 'STOPPED';
+        if (!isStopped && pauseMs < deadline.leftMs) await withoutContext(() => sleep(pauseMs, undefined, this.timers));
+        if (isStopped || this.isClosed || deadline.leftMs <= pauseMs)
+          throw new (isInDoubt ? OutcomeUnknownError : UnreachableError)(`no response: ${reason}`);
+      }
+    } finally {
+      this.#deadlines.end(deadline);
+    }
+  }
+
+  #attempt(node: StoreNode, request: StoreRequest, deadline: Deadline): Promise<StoreResponse> {
+    return new Promise((resolve) => {
+      deadline.onExpired = (reason) => resolve({ kind: 'unknown', reason });
+      node.store.submit(request, (response, cluster) => {
+        const isResponse =
+          response.kind === 'done' || (response.kind === 'refused' && !TRANSIENT.includes(response.code));
+        this.#deadlines.onOutcome(isResponse ? undefined : response.reason);
+        if (response.kind === 'done' && cluster !== this.#cluster) this.#onCluster(cluster);
+        resolve(response);
+      });
+    });
+  }
+
+  #onCluster(cluster: ClusterId | undefined): void {
+    const isReplaced = this.#cluster !== undefined && cluster !== undefined;
+    this.#cluster = cluster ?? this.#cluster;
+    if (!isReplaced) return;
+    this.#watches.interruptAll();
+    this.onReplaced?.();
+  }
+}
