@@ -1,6 +1,7 @@
 /**
  * Kills, pauses and partitions the members of a real store and its clients, and then checks the clients' histories. One
- * of the clients runs an earlier release, and its workers share a queue with the others.
+ * of the clients runs an earlier release, and its workers share a queue with the others. A member can also be a client
+ * that embeds its node.
  */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
@@ -9,6 +10,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { secretCredentials } from '../../src/client.ts';
 import { coordination } from '../../src/recipes.ts';
 import { LATEST_RELEASE, releasedBuildOrSkip } from '../compat/released-build.ts';
 import { freshClusterName, Scratch } from '../e2e/support/node-process.ts';
@@ -57,8 +59,20 @@ class Victim {
 
 const local = (port: number): string => `127.0.0.1:${port}`;
 
+type Kind = 'funknode' | 'etcd' | 'embedded' | 'secured';
+
+const SECRET = 'the secret of the recipes under faults 0123456789';
+
+/** Returns the command of a client, which the program in `root` runs. */
+function clientWords(kind: Kind, root: string, folder: string, args: readonly string[]): [string, ...string[]] {
+  const program = join(ROOT, 'dist/test/recipes/programs/checked-client.js');
+  const recipes = pathToFileURL(join(root, 'dist/src/recipes.js')).href;
+  const variables = kind === 'secured' ? [`FUNKNODE_SECRET=${SECRET}`] : [];
+  return ['env', ...variables, process.execPath, program, recipes, join(folder, 'history'), ...args];
+}
+
 /** A member's proxy carries the connections that its peers open to it. */
-async function startStore(kind: 'funknode' | 'etcd', folder: string): Promise<{ ports: number[]; members: Victim[] }> {
+async function startStore(kind: Kind, folder: string): Promise<{ ports: number[]; members: Victim[] }> {
   const places = [];
   for (const name of ['m1', 'm2', 'm3']) {
     const client = await freePort();
@@ -70,6 +84,14 @@ async function startStore(kind: 'funknode' | 'etcd', folder: string): Promise<{ 
   const peerUrls = places.map(({ name, proxy }) => `${name}=http://${local(proxy.port)}`).join();
   const seeds = places.map(({ gossip }) => local(gossip)).join();
   const members = places.map(({ name, client, peer, gossip, proxy }) => {
+    if (kind === 'embedded' || kind === 'secured') {
+      const options = {
+        ...{ nodeId: name, clusterName: cluster, interface: '127.0.0.1', bootstrapExpect: 3, join: seeds.split(',') },
+        ...{ serfEndpoint: local(gossip), clientEndpoint: local(client), dataDir: join(folder, name) },
+        ...{ raftEndpoint: local(peer), raftEndpointAdvertise: local(proxy.port) },
+      };
+      return new Victim(clientWords(kind, ROOT, folder, [JSON.stringify(options)]), [proxy]);
+    }
     const etcd: [string, ...string[]] = [
       'etcd',
       ...['--name', name, '--initial-cluster', peerUrls, '--listen-peer-urls', `http://${local(peer)}`],
@@ -119,7 +141,7 @@ function checkLocks(history: History): void {
   }
 }
 
-async function run(t: TestContext, kind: 'funknode' | 'etcd'): Promise<void> {
+async function run(t: TestContext, kind: Kind): Promise<void> {
   const released = releasedBuildOrSkip(t, LATEST_RELEASE);
   if (released === undefined) return;
   await using scratch = new Scratch();
@@ -131,7 +153,10 @@ async function run(t: TestContext, kind: 'funknode' | 'etcd'): Promise<void> {
     );
   const totals = (): number[] => ['done', 'held', 'count'].map((one) => history(one).length);
   const { ports, members } = await startStore(kind, scratch.directory);
-  const clients: Victim[] = [];
+  const remote: Victim[] = [];
+  const clients: Victim[] = kind === 'embedded' || kind === 'secured' ? [...members] : [];
+  // The released version knows no secret.
+  const roots = { embedded: [released.root], secured: [ROOT] }[kind as string] ?? [ROOT, ROOT, released.root];
   const progress = async (): Promise<void> => {
     const before = totals();
     const hasStarted = ({ process }: Victim): boolean => history('started').flat().includes(`${process.pid}`);
@@ -143,32 +168,31 @@ async function run(t: TestContext, kind: 'funknode' | 'etcd'): Promise<void> {
     );
   };
   try {
-    for (const root of [ROOT, ROOT, released.root]) {
+    for (const root of roots) {
       const proxies = await Promise.all(ports.map((port) => SeverableProxy.to(port)));
-      const program = join(ROOT, 'dist/test/recipes/programs/checked-client.js');
-      const recipes = pathToFileURL(join(root, 'dist/src/recipes.js')).href;
-      clients.push(
-        new Victim([process.execPath, program, recipes, file, ...proxies.map(({ port }) => local(port))], proxies),
-      );
+      const endpoints = proxies.map(({ port }) => local(port));
+      remote.push(new Victim(clientWords(kind, root, scratch.directory, endpoints), proxies));
     }
+    clients.push(...remote);
     await progress();
     for (const fault of ['kill', 'pause', 'partition'] as const)
       for (const [at, member] of members.entries()) {
-        await Promise.all([member.suffer(fault), clients[at]?.suffer(fault)]);
+        await Promise.all([member.suffer(fault), remote[at]?.suffer(fault)]);
         await progress();
       }
     for (const client of clients) client.process.signal('SIGUSR2');
     await until('the producers stop', () => history('stopped').length === clients.length || 'not yet', WAIT_MS);
-    await using shared = coordination(ports.map(local), { namespace: 'checked' });
+    const credentials = kind === 'secured' ? { credentials: secretCredentials(SECRET) } : {};
+    await using shared = coordination(ports.map(local), { namespace: 'checked', ...credentials });
     const counts = async (): Promise<string> => Object.values(await shared.queue('jobs').counts()).join();
     await until('the queue is empty', () => counts().then((text) => text === '0,0,0,0' || text, String), WAIT_MS);
   } finally {
-    await Promise.all([...clients, ...members].map((victim) => victim.stop()));
+    await Promise.all([...remote, ...members].map((victim) => victim.stop()));
   }
   assert.deepEqual(history('error'), []);
   checkQueue(history);
   const versions = new Set(history('finished').map(([, version]) => version));
-  assert.deepEqual([...versions].sort(), ['current', 'released'], 'only one version has finished items');
+  assert.equal(versions.size, kind === 'secured' ? 1 : 2, 'not all versions have finished items');
   checkLocks(history);
   assert.equal(new Set(history('count').flat()).size, history('count').length, 'a counter value was repeated');
   t.diagnostic(`items, locks and counter values: ${totals().join(', ')}`);
@@ -176,4 +200,6 @@ async function run(t: TestContext, kind: 'funknode' | 'etcd'): Promise<void> {
 
 const TITLE = `recipes shared with ${LATEST_RELEASE} keep their guarantees under faults`;
 it(`${TITLE} on funknode`, (t) => run(t, 'funknode'));
+it(`${TITLE} on embedded voters`, (t) => run(t, 'embedded'));
+it('recipes keep their guarantees under faults on secured embedded voters', (t) => run(t, 'secured'));
 it(`${TITLE} on etcd`, { skip: skipWithout('etcd') }, (t) => run(t, 'etcd'));

@@ -109,7 +109,7 @@ describe('recipes in a secured cluster', () => {
       [() => coordination(ann, options), /a credential cannot be used as the source/],
       [() => coordination({ endpoints, credentials: ann, caFile: 'ca.crt' }, options), /not both/],
       [() => coordination({ endpoints: [`http://${endpoints[0]}`], credentials: ann }, options), /does not use TLS/],
-      [() => coordination(voter, { ...options, credentials: ann }), /its own certificate/],
+      [() => coordination(voter, { ...options, credentials: ann }), /an embedded node needs none/],
     ] as const)
       assert.throws(call, { code: 'FUNK_INVALID_ARGUMENT', message });
   });

@@ -2,18 +2,22 @@
  * Uses a queue, locks and a counter until it is killed, and records its history for `real-faults.test.ts`. SIGUSR2
  * stops everything except its consumers. It also runs with the latest release.
  *
- * Usage: `checked-client.js RECIPES_MODULE_URL HISTORY_FILE ENDPOINT...`
+ * Usage: `checked-client.js RECIPES_MODULE_URL HISTORY_FILE ENDPOINT...`. Instead of the endpoints, it accepts the options
+ * of a node to embed, as JSON.
  */
 import { randomInt } from 'node:crypto';
 import { openSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { FunkNode } from '../../../src/index.ts';
 import type * as Recipes from '../../../src/recipes.ts';
 
 const [moduleUrl = '', historyFile = '', ...endpoints] = process.argv.slice(2);
 const { coordination } = (await import(moduleUrl)) as typeof Recipes;
 const OUTAGES = ['FUNK_UNREACHABLE', 'FUNK_OUTCOME_UNKNOWN', 'FUNK_LOST'];
 const history = openSync(historyFile, 'a');
-const shared = coordination(endpoints, { namespace: 'checked', ttlMs: 3_000 });
+const node = endpoints[0]?.startsWith('{') === true ? new FunkNode(JSON.parse(endpoints[0])) : undefined;
+await node?.start();
+const shared = coordination(node ?? endpoints, { namespace: 'checked', ttlMs: 3_000 });
 const queue = shared.queue('jobs', { maxAttempts: 1_000, retryDelayMs: 0, onError: () => undefined });
 const isCurrent = typeof queue.add === 'function';
 const state = { isStopped: false, items: 0 };
