@@ -4,8 +4,8 @@ import { it } from 'node:test';
 import { IS_SOAK } from '../../budget.ts';
 import { TaskDeployment } from './support/task-deployment.ts';
 
-/** Without a handover, the tasks of a follower move after at least 2.4 s, and those of the leader after at least 1 s. */
-const BEFORE_THE_LEASE_MS = 1_000;
+/** Without a handover, the tasks would move only after this time. */
+const LEASE_MS = 20_000;
 
 /** Ends a node, and returns the time from the end of its tasks until the last of them has started again. */
 async function crash(deployment: TaskDeployment, node: number, signal: NodeJS.Signals, total: number): Promise<number> {
@@ -17,7 +17,7 @@ async function crash(deployment: TaskDeployment, node: number, signal: NodeJS.Si
 }
 
 it('hands over at a crash, but only after the exit listeners', async (t) => {
-  const deployment = new TaskDeployment(t, { minVoters: 3, flapHold: '0ms' });
+  const deployment = new TaskDeployment(t, { minVoters: 3, flapHold: '0ms', lease: LEASE_MS });
   const plan = { sets: { relay: 6 }, exitMs: 300 };
   for (const node of [0, 1, 2]) await deployment.start(node, plan);
   for (const [isLeader, signal] of [
@@ -28,7 +28,7 @@ it('hands over at a crash, but only after the exit listeners', async (t) => {
     const node = [0, 1, 2].find((at) => (deployment.leader === `n${at}`) === isLeader) ?? assert.fail();
     const gapMs = await crash(deployment, node, signal, 6);
     t.diagnostic(`${isLeader ? 'the leader' : 'a follower'}: ${gapMs.toFixed(0)} ms`);
-    if (IS_SOAK) assert.ok(gapMs < BEFORE_THE_LEASE_MS, `${gapMs} ms`);
+    assert.ok(gapMs < LEASE_MS / 2, `${gapMs} ms`);
     await deployment.start(node, plan);
   }
   deployment.assertExclusive();
