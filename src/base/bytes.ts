@@ -236,6 +236,11 @@ export class ByteWriter {
     };
   }
 
+  /** Keeps only the first `size` bytes. No section may be open. */
+  truncate(size: number): void {
+    this.#size = Math.min(this.#size, size);
+  }
+
   /** Removes the first `count` bytes. No section may be open. */
   discard(count: number): void {
     if (count > 0) this.#bytes.copyWithin(0, count, this.#size);

@@ -11,6 +11,9 @@ import type { LogIndex, NodeId, ShardId } from '../model/ids.ts';
 import type { Backup, BackupInParts } from '../model/cluster/backup.ts';
 import type { KvResponse } from '../model/kv/kv.ts';
 import type { DirectStore } from '../api/direct-store.ts';
+import { withoutContext } from '../io/no-context.ts';
+import type { StoreResponse } from '../model/kv/store-request.ts';
+import { STREAMING_READER, withOwnLists } from './chunked-responses.ts';
 import type { NodeEvent } from '../model/node/node-event.ts';
 import type { NodeStats, PeerStats, StorageStats } from '../model/node/node-stats.ts';
 import type { NodeView } from '../model/node/node-view.ts';
@@ -223,10 +226,17 @@ export class LocalNodeHandle extends NodeHandle {
     return this.#ownerships.isReleaseHookRunning(shard);
   }
 
+  /** The turn that a call causes serves all callers, so it must not inherit this one's async context. */
   readonly store: DirectStore = {
-    submit: (request, onResponse) =>
-      this.#loop.callStore(request, (response) => onResponse(response, this.#loop.cluster.clusterId)),
-    watch: (request, listener) => this.#loop.watches.watch(request, listener),
+    submit: (request, onResponse) => {
+      const respond = (response: StoreResponse): void =>
+        onResponse(withOwnLists(response), this.#loop.cluster.clusterId);
+      withoutContext(() => this.#loop.callStore(request, respond, STREAMING_READER));
+    },
+    watch: (request, listener) => {
+      const { close } = withoutContext(() => this.#loop.watches.watch(request, listener));
+      return { close: () => withoutContext(close) };
+    },
   };
 
   reportLoad(loads: readonly ShardLoad[]): void {

@@ -16,7 +16,6 @@ import type { Clocks } from './lease-clock.ts';
 import { type AbortWork, RunningWork } from './running-work.ts';
 import type { ScheduleDefinition } from './schedule/schedule.ts';
 import { manyListeners, Session } from './session.ts';
-import { NoClientEndpointError } from './store/source.ts';
 import type { WaitOptions } from './waiting.ts';
 import { stallReporter } from './stall-reports.ts';
 import { type Caller, reading, type Store } from './store/store.ts';
@@ -322,8 +321,7 @@ export class Context {
   #attribute(error: unknown, signal?: AbortSignal): unknown {
     if (!this.released.aborted || error === signal?.reason || this.#applicationErrors.has(error as object))
       return error;
-    const isUnreachable = error instanceof UnreachableError || error instanceof NoClientEndpointError;
-    return isUnreachable ? closedError(error) : error;
+    return error instanceof UnreachableError ? closedError(error) : error;
   }
 
   async #close(waitMs: number): Promise<void> {

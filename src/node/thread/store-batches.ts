@@ -11,7 +11,12 @@ import { leasesFlag, readKvs, readReply, writeKvs, writeReply } from '../../wire
 import { readStoreOperation, writeStoreOperation } from '../../wire/kv/store-operation.ts';
 import { withCompactBytes } from './compact-bytes.ts';
 
-export type ToStore = StoreRequest | ({ readonly kind: 'watch' } & WatchRequest) | { readonly kind: 'unwatch' };
+export type ToStore =
+  | StoreRequest
+  | ({ readonly kind: 'watch' } & WatchRequest)
+  | { readonly kind: 'unwatch' }
+  /** The application has handled events of this weight, and has run its timers since. */
+  | { readonly kind: 'handled'; readonly weight: number };
 
 export type FromStore =
   | StoreResponse
@@ -29,6 +34,14 @@ export interface Batch<Value> {
 
 export type StoreOutput = Batch<FromStore> & { readonly cluster: ClusterId | undefined };
 
+/** The weight of the watch events that may be in flight. More would delay the renewals of the application's leases. */
+export const WINDOW_WEIGHT = 2_048;
+const BYTES_PER_WEIGHT = 1_024;
+
+export function weightOf({ kv, prev }: KvEvent): number {
+  return 1 + Math.floor((kv.key.length + kv.value.length + (prev?.value.length ?? 0)) / BYTES_PER_WEIGHT);
+}
+
 const CLONED = 0;
 const OPERATION = 1;
 const RESULT = 2;
@@ -44,11 +57,18 @@ export class BatchWriter<Value extends ToStore | FromStore> {
     this.#send = send;
   }
 
+  /** Throws if the value cannot be encoded, which leaves the batch unchanged. */
   add(id: number, value: Value): void {
     if (this.#open === undefined) process.nextTick(() => this.flush());
     this.#open ??= { out: new ByteWriter(1_024), cloned: [] };
     const { out, cloned } = this.#open;
-    if (write(out.varint(id), value)) return;
+    const { size } = out;
+    try {
+      if (write(out.varint(id), value)) return;
+    } catch (error) {
+      out.truncate(size);
+      throw error;
+    }
     out.u8(CLONED);
     cloned.push(withCompactBytes(value) as Value);
   }

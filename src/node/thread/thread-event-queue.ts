@@ -17,8 +17,6 @@ const WAITING_MAX = 10_000;
 const WAITING_AFTER_DROP = 9_000;
 /** An event's weight increases by one for each group of this many shards that it lists. */
 const SHARDS_PER_UNIT = 64;
-/** The same for the size of store traffic. */
-const BYTES_PER_UNIT = 8_192;
 
 export class ThreadEventQueue {
   readonly #words: Int32Array;
@@ -39,11 +37,6 @@ export class ThreadEventQueue {
   /** The sequence number of the latest event. */
   get seq(): number {
     return this.#events;
-  }
-
-  /** Whether messages are waiting for the application to catch up. */
-  get hasWaiting(): boolean {
-    return this.#waiting.length > 0;
   }
 
   sendEvent(event: NodeEvent): void {
@@ -148,7 +141,6 @@ function isDroppable(notice: FromThread): boolean {
 }
 
 function weightOf(notice: FromThread): number {
-  if (notice.kind === 'store') return 1 + Math.floor(notice.bytes.length / BYTES_PER_UNIT);
   return 1 + Math.floor(shardsIn(notice) / SHARDS_PER_UNIT);
 }
 

@@ -34,7 +34,8 @@ import { ThreadEventQueue } from './thread-event-queue.ts';
 import { serveSyncCalls } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
 import { BusyError } from '../../api/kv/kv-errors.ts';
-import { type HostedStore, StoreHost, sendInChunks } from './store-host.ts';
+import { sendInChunks } from '../chunked-responses.ts';
+import { type HostedStore, StoreHost } from './store-host.ts';
 
 export interface ThreadPorts {
   /** The port for asynchronous messages in both directions. */
@@ -80,7 +81,7 @@ export class ThreadHost {
   ): void {
     this.#handle = handle;
     this.#node = node;
-    this.#store = new StoreHost(store, this.#queue);
+    this.#store = new StoreHost(store, (output) => this.#queue.send({ kind: 'store', ...output }));
     serveSyncCalls(this.#ports.requests, this.#ports.memory.words, (syncRequest) => this.#respond(handle, syncRequest));
     const { dataDir, identity } = node;
     const words = new Int32Array(this.#ports.memory.words);
@@ -252,7 +253,6 @@ export class ThreadHost {
         return;
       case 'more':
         this.#queue.flush();
-        this.#store?.flush();
     }
   }
 
@@ -293,7 +293,7 @@ export class ThreadHost {
     const done = await handle.ask('kv', { ...input, delivery: 'transferred' }, { signal });
     if (!isLargeResult(done.result, done.lists)) return done;
     const send = (chunk: Uint8Array): void => this.#queue.send({ kind: 'responseChunk', id, chunk });
-    return await sendInChunks({ kind: 'reply', reply: done }, done.lists, signal, send).catch((error: unknown) => {
+    return await sendInChunks(done, send, signal).catch((error: unknown) => {
       throw error instanceof ListExpiredError ? new BusyError(error.message) : error;
     });
   }

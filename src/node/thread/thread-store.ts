@@ -2,9 +2,18 @@
 import type { DirectStore, OnStoreResponse } from '../../api/direct-store.ts';
 import { callListener } from '../../api/guarded-calls.ts';
 import type { KvEvent } from '../../model/kv/kv.ts';
-import type { StoreRequest, StoreResponse, WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
+import type { StoreRequest, WatchOutcome, WatchRequest } from '../../model/kv/store-request.ts';
 import { ResponseAssembler } from '../../wire/kv/response-chunks.ts';
-import { type Batch, BatchWriter, readBatch, type StoreOutput, type ToStore } from './store-batches.ts';
+import { assembledResponse } from '../chunked-responses.ts';
+import {
+  type Batch,
+  BatchWriter,
+  readBatch,
+  type StoreOutput,
+  type ToStore,
+  WINDOW_WEIGHT,
+  weightOf,
+} from './store-batches.ts';
 
 const STOPPED = 'the node has stopped';
 
@@ -19,6 +28,8 @@ export class ThreadStore implements DirectStore {
   readonly #waiting: Map<number, OnStoreResponse> = new Map();
   readonly #assemblers: Map<number, ResponseAssembler> = new Map();
   readonly #watches: Map<number, OpenWatch> = new Map();
+  /** The weight of the events that have not been acknowledged. */
+  #weight = 0;
   #lastId = 0;
   #isOver = false;
 
@@ -52,6 +63,7 @@ export class ThreadStore implements DirectStore {
 
   receive(output: StoreOutput): void {
     readBatch(output, (id, value) => {
+      if (value.kind === 'events') this.#acknowledge(value.events);
       if (value.kind === 'events' || value.kind === 'compacted' || value.kind === 'ended') this.#onOutcome(id, value);
       else if (value.kind === 'chunk') {
         const assembler = this.#assemblers.get(id) ?? new ResponseAssembler();
@@ -59,7 +71,8 @@ export class ThreadStore implements DirectStore {
         assembler.add(value.chunk);
       } else {
         const onResponse = this.#waiting.get(id);
-        const response = value.kind === 'assembled' ? finish(this.#assemblers.get(id) as ResponseAssembler) : value;
+        const response =
+          value.kind === 'assembled' ? assembledResponse(this.#assemblers.get(id) as ResponseAssembler) : value;
         this.#waiting.delete(id);
         this.#assemblers.delete(id);
         onResponse?.(response, output.cluster);
@@ -76,6 +89,15 @@ export class ThreadStore implements DirectStore {
     for (const id of [...this.#watches.keys()]) this.#onOutcome(id, { kind: 'ended', reason: STOPPED });
   }
 
+  #acknowledge(events: readonly KvEvent[]): void {
+    for (const event of events) this.#weight += weightOf(event);
+    if (this.#weight < WINDOW_WEIGHT / 2) return;
+    const handled = { kind: 'handled', weight: this.#weight } as const;
+    this.#weight = 0;
+    // A port delivers messages for as long as they arrive, so an immediate reply would starve the timers.
+    setImmediate(() => this.#writer.add(0, handled));
+  }
+
   #onOutcome(id: number, outcome: WatchOutcome & { readonly isPartial?: boolean }): void {
     const watch = this.#watches.get(id);
     if (watch === undefined) return;
@@ -88,9 +110,4 @@ export class ThreadStore implements DirectStore {
     }
     callListener(watch.listener, outcome);
   }
-}
-
-function finish(assembler: ResponseAssembler): StoreResponse {
-  const response = assembler.finish();
-  return (response.kind === 'reply' ? response.reply : { ...response, kind: 'done' }) as StoreResponse;
 }

@@ -15,6 +15,7 @@ const FORGET_AFTER_MS = 5_000;
 
 export interface Deadline {
   readonly limitMs: number;
+  readonly startedAt: number;
   /** The time that is left for retries. */
   leftMs: number;
   onExpired: ((reason: string) => void) | undefined;
@@ -43,7 +44,7 @@ export class CallDeadlines {
       this.#hasResponded = this.silence.ms === 0;
       withoutContext(() => this.#tickLater());
     }
-    const deadline = { limitMs, leftMs: limitMs, onExpired: undefined };
+    const deadline = { limitMs, startedAt: this.#timers.now(), leftMs: limitMs, onExpired: undefined };
     this.#open.add(deadline);
     return deadline;
   }
@@ -74,11 +75,12 @@ export class CallDeadlines {
   }
 
   #tick(): void {
-    const passedMs = Math.min(this.#timers.now() - this.#tickedAt, TICK_MS_MAX);
+    const now = this.#timers.now();
+    const passedMs = Math.min(now - this.#tickedAt, TICK_MS_MAX);
     if (this.#open.size > 0 && !this.#hasResponded) this.#silentMs += passedMs;
     this.#hasResponded = false;
     for (const deadline of this.#open) {
-      deadline.leftMs -= passedMs;
+      deadline.leftMs -= Math.min(passedMs, now - deadline.startedAt);
       if (deadline.leftMs <= 0 && this.#silentMs + TICK_MS_MAX >= deadline.limitMs)
         deadline.onExpired?.(this.#reason ?? 'the request timed out');
     }

@@ -1,7 +1,6 @@
-/** Implements the store on top of a node in this process, which forwards requests to the leader and repeats what it can. */
+/** Implements the store on top of a node in this process, which forwards requests to the leader itself. */
 import { sleep } from '../../api/abortable.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
-import type { NodeHandle } from '../../api/node-handle.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { UnreachableError } from '../../client/client-errors.ts';
 import { withoutContext } from '../../io/no-context.ts';
@@ -16,10 +15,11 @@ import type {
 } from '../../model/kv/store-request.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';
-import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
+import { isResultLimitText, STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { StoreRefusedError } from '../errors.ts';
+import { manyListeners } from '../session.ts';
 import { CallDeadlines, type Deadline } from './call-deadlines.ts';
-import { NodeWatches } from './node-watches.ts';
+import { NodeWatches, type StoreNode } from './node-watches.ts';
 import { QueuedStore } from './queued-store.ts';
 import {
   type ReadResult,
@@ -39,8 +39,6 @@ const ETCD_MESSAGES: Readonly<Partial<Record<StoreRefusal, string>>> = {
   TOO_LARGE: 'etcdserver: request is too large',
 };
 
-export type StoreNode = Pick<NodeHandle, 'store' | 'subscribe'>;
-
 interface Done<Kind extends StoreResult['kind']> {
   readonly revision: Revision;
   readonly result: Extract<StoreResult, { kind: Kind }>;
@@ -52,6 +50,7 @@ export class NodeStore extends QueuedStore {
   readonly #find: () => StoreNode | Promise<StoreNode>;
   readonly #deadlines: CallDeadlines;
   readonly #watches: NodeWatches;
+  readonly #closed: AbortController = manyListeners(new AbortController());
   #node: StoreNode | undefined;
   #cluster: ClusterId | undefined;
 
@@ -60,11 +59,7 @@ export class NodeStore extends QueuedStore {
     super(timers);
     this.#find = find;
     this.#deadlines = new CallDeadlines(timers);
-    this.#watches = new NodeWatches({
-      open: () => this.#node ?? this.#open(),
-      read: (query) => this.read(query),
-      timers,
-    });
+    this.#watches = new NodeWatches((query) => this.read(query), this.#closed.signal, timers);
   }
 
   async renew(id: LeaseId, limitMs: number): Promise<number> {
@@ -94,6 +89,7 @@ export class NodeStore extends QueuedStore {
 
   close(): void {
     this.isClosed = true;
+    this.#closed.abort();
     this.#watches.close();
     this.#deadlines.expireAll('the client is closed');
   }
@@ -119,8 +115,10 @@ export class NodeStore extends QueuedStore {
   }
 
   async #open(): Promise<StoreNode> {
-    this.#node = await this.#find();
-    return this.#node;
+    const node = await this.#find();
+    if (this.#node === undefined && !this.isClosed) this.#watches.follow(node);
+    this.#node = node;
+    return node;
   }
 
   async #call<Kind extends StoreResult['kind']>(request: StoreRequest, limitMs: number): Promise<Done<Kind>> {
@@ -137,15 +135,17 @@ export class NodeStore extends QueuedStore {
         const isInDoubt = isRepeated && request.kind === 'store' && !isReadOnly(request.operation);
         if (response.kind === 'refused' && !TRANSIENT.includes(response.code)) {
           const known = ETCD_MESSAGES[response.code];
-          const message = known === undefined || known === reason ? reason : `${known}: ${reason}`;
+          const message =
+            known === undefined || known === reason || isResultLimitText(reason) ? reason : `${known}: ${reason}`;
           throw isInDoubt
             ? new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${message}`)
             : new StoreRefusedError(message);
         }
-        const pauseMs = backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX);
-        const isStopped = response.kind === 'refused' && response.code === 'STOPPED';
-        if (!isStopped && pauseMs < deadline.leftMs) await withoutContext(() => sleep(pauseMs, undefined, this.timers));
-        if (isStopped || this.isClosed || deadline.leftMs <= pauseMs)
+        const delayMs = backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX);
+        const mayRetry = delayMs < deadline.leftMs && !(response.kind === 'refused' && response.code === 'STOPPED');
+        if (mayRetry)
+          await withoutContext(() => sleep(delayMs, this.#closed.signal, this.timers)).catch(() => undefined);
+        if (!mayRetry || this.isClosed)
           throw new (isInDoubt ? OutcomeUnknownError : UnreachableError)(`no response: ${reason}`);
       }
     } finally {
@@ -161,6 +161,7 @@ export class NodeStore extends QueuedStore {
           response.kind === 'done' || (response.kind === 'refused' && !TRANSIENT.includes(response.code));
         this.#deadlines.onOutcome(isResponse ? undefined : response.reason);
         if (response.kind === 'done' && cluster !== this.#cluster) this.#onCluster(cluster);
+        if (response.kind === 'done') this.#watches.onRevision(response.revision);
         resolve(response);
       });
     });
@@ -170,7 +171,7 @@ export class NodeStore extends QueuedStore {
     const isReplaced = this.#cluster !== undefined && cluster !== undefined;
     this.#cluster = cluster ?? this.#cluster;
     if (!isReplaced) return;
-    this.#watches.interruptAll();
+    this.#watches.onReplaced();
     this.onReplaced?.();
   }
 }

@@ -22,7 +22,8 @@ import type { EtcdCertificateFiles } from '../../io/etcd-client/etcd-certificate
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../../model/endpoint.ts';
 import { TAG_EP_SERF } from '../../model/gossip/tags.ts';
 import { EtcdStore } from './etcd-store.ts';
-import { NodeStore, type StoreNode } from './node-store.ts';
+import { NodeStore } from './node-store.ts';
+import type { StoreNode } from './node-watches.ts';
 import type { Store } from './store.ts';
 
 export interface StoreAddress extends EtcdCertificateFiles {

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { it, type TestContext } from 'node:test';
 import type { ClusterId } from '../../../src/model/ids.ts';
-import type { StoreResponse, WatchOutcome } from '../../../src/model/kv/store-request.ts';
+import type { StoreResponse } from '../../../src/model/kv/store-request.ts';
 import type { NodeEvent } from '../../../src/model/node/node-event.ts';
 import type { Timers } from '../../../src/model/ports/timers.ts';
-import { NodeStore, type StoreNode } from '../../../src/recipes/store/node-store.ts';
+import { NodeStore } from '../../../src/recipes/store/node-store.ts';
+import type { StoreNode } from '../../../src/recipes/store/node-watches.ts';
 import { putting, reading } from '../../../src/recipes/store/store.ts';
 
 const DONE = {
@@ -29,7 +30,6 @@ function setUp(t: TestContext, script: (StoreResponse | undefined)[]) {
     script,
     cluster: 'first' as ClusterId,
     onEvent: (_event: NodeEvent): void => undefined,
-    onOutcome: (_outcome: WatchOutcome): void => undefined,
     pass: async (ms: number): Promise<void> => {
       for (let left = ms; left > 0; left -= 50) {
         await new Promise(setImmediate);
@@ -47,10 +47,7 @@ function setUp(t: TestContext, script: (StoreResponse | undefined)[]) {
         const response = world.script.length > 1 ? world.script.shift() : world.script[0];
         if (response !== undefined) queueMicrotask(() => onResponse(response, world.cluster));
       },
-      watch: (_request, listener) => {
-        world.onOutcome = listener;
-        return { close: () => undefined };
-      },
+      watch: () => ({ close: () => undefined }),
     },
   };
   return { world, store: new NodeStore(() => node, { now: () => Date.now(), after, soon: (run) => after(0, run) }) };
@@ -110,4 +107,39 @@ it('a response from another cluster ends the session and the watches first', asy
   await store.txn(WRITE).then(() => seen.push('response'));
   await world.pass(1_000);
   assert.deepEqual(seen, ['replaced', 'response', 'reconnected']);
+});
+
+it('a watch that is added during an outage reports it, and one that the store has not reached starts over', async (t) => {
+  const { world, store } = setUp(t, [DONE]);
+  const seen: string[] = [];
+  const watch = (startRevision: number): unknown =>
+    store.watch(
+      { ...reading('a'), startRevision, prevKv: false },
+      ({ kind }) => seen.push(kind),
+      () => seen.push('outage'),
+    );
+  watch(7);
+  await world.pass(1_000);
+  assert.deepEqual(seen.splice(0), ['reconnected']);
+  world.script = [NO_LEADER];
+  world.onEvent({ kind: 'leaderLost' } as NodeEvent);
+  await world.pass(1_000);
+  watch(6);
+  await world.pass(11_000);
+  assert.deepEqual(seen, ['outage']);
+});
+
+it('a call has its whole limit, and uses its last retry', async (t) => {
+  const { world, store } = setUp(t, [undefined]);
+  store.txn(WRITE).catch(() => undefined);
+  await world.pass(50);
+  const outcomes: string[] = [];
+  store.read(reading('a'), 100).catch(() => outcomes.push('expired'));
+  await world.pass(50);
+  await new Promise(setImmediate);
+  assert.equal(outcomes.length, 0);
+  world.script = [...Array.from({ length: 5 }, () => NO_LEADER), DONE];
+  void store.revoke('1').then(() => outcomes.push('revoked'));
+  await world.pass(2_000);
+  assert.deepEqual(outcomes, ['expired', 'revoked']);
 });

@@ -120,20 +120,21 @@ for (const thread of ['own', 'caller'] as const) {
   });
 }
 
-it('delivers large reads, and a large revision as one outcome', async (t) => {
-  const { direct } = await start(t);
-  const count = budget({ full: 20_000, long: 200_000 });
-  await putMany(direct, count, Buffer.alloc(100));
-  const { kvs, revision } = await direct.read(reading({ prefix: 'k/' }));
-  assert.equal(new Set(kvs.map(({ key }) => String(key))).size, count);
-  const batches = watchAll(direct, revision + 1);
-  await direct.txn(performing([deletingAll('k/')]));
-  await until('the deletions have arrived', () => batches.length > 0, WAIT_MS);
-  assert.deepEqual(
-    batches.map(({ length }) => length),
-    [count],
-  );
-});
+for (const thread of ['own', 'caller'] as const)
+  it(`delivers large reads, and a large revision as one outcome (${thread})`, async (t) => {
+    const { direct } = await start(t, { thread });
+    const count = budget({ full: 20_000, long: 200_000 });
+    await putMany(direct, count, Buffer.alloc(100));
+    const { kvs, revision } = await direct.read(reading({ prefix: 'k/' }));
+    assert.equal(new Set(kvs.map(({ key }) => String(key))).size, count);
+    const batches = watchAll(direct, revision + 1);
+    await direct.txn(performing([deletingAll('k/')]));
+    await until('the deletions have arrived', () => batches.length > 0, WAIT_MS);
+    assert.deepEqual(
+      batches.map(({ length }) => length),
+      [count],
+    );
+  });
 
 it('loses no event and fails no call while the application is blocked', async (t) => {
   const { direct } = await start(t);
@@ -151,6 +152,34 @@ it('loses no event and fails no call while the application is blocked', async (t
   assert.deepEqual(
     batches.flat().map(({ kv }) => kv.modRevision),
     revisions,
+  );
+});
+
+it('lets timers run while a watch catches up', async (t) => {
+  const { direct } = await start(t);
+  const { revision } = await direct.txn(performing([putting('first', Buffer.of())]));
+  await putMany(direct, 20_000, Buffer.of());
+  const seen = { total: 0, sinceTimer: 0, most: 0 };
+  const timer = setInterval(() => (seen.sinceTimer = 0), 1);
+  t.after(() => clearInterval(timer));
+  direct.watch({ ...reading({ prefix: 'k/' }), startRevision: revision + 1, prevKv: false }, (outcome) => {
+    const count = outcome.kind === 'events' ? outcome.events.length : assert.fail(outcome.kind);
+    seen.total += count;
+    seen.sinceTimer += count;
+    seen.most = Math.max(seen.most, seen.sinceTimer);
+    block(5);
+  });
+  await until('the watch has caught up', () => seen.total === 20_000, WAIT_MS);
+  assert.ok(seen.most < 8_000, `${seen.most} events arrived without a timer in between`);
+});
+
+it('rejects only the request that cannot be encoded', async (t) => {
+  const { direct } = await start(t);
+  await direct.read(reading('a'));
+  const outcomes = await Promise.allSettled([1, -1, 1].map((limit) => direct.read(reading('a', { limit }))));
+  assert.deepEqual(
+    outcomes.map(({ status }) => status),
+    ['fulfilled', 'rejected', 'fulfilled'],
   );
 });
 
