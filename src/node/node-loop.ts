@@ -194,12 +194,12 @@ export class NodeLoop {
   /** Submits an etcd client's request. `respond` is called exactly once, and never synchronously. */
   callStore(request: StoreRequest, respond: (response: StoreResponse) => void, reader?: Reader): void {
     if (this.#isStopped) {
-      queueMicrotask(() => respond({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));
+      void Promise.resolve().then(() => respond({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));
       return;
     }
     const { keysRefusal: reason } = this;
     if (reason !== undefined && request.kind !== 'readAuth') {
-      queueMicrotask(() => respond({ kind: 'refused', code: 'NOT_A_MEMBER', reason }));
+      void Promise.resolve().then(() => respond({ kind: 'refused', code: 'NOT_A_MEMBER', reason }));
       return;
     }
     this.#lastRequestId += 1;
