@@ -85,6 +85,13 @@ export abstract class NodeHandle {
     return this.view().shardMap;
   }
   /**
+   * The leader and the map in the view, which a real node also provides cheaply.
+   * @internal
+   */
+  get placement(): Placement {
+    return this.view();
+  }
+  /**
    * Reports that the application has stopped serving the shards listed in the `shardsReleasing` event with this
    * version. If the node has no release hook, it releases the shards immediately and this call is not needed. `states`
    * are sent to the next owners on a best-effort basis.
@@ -275,6 +282,9 @@ export abstract class NodeHandle {
     return this.backup(options);
   }
 }
+
+/** @internal */
+export type Placement = Pick<NodeView, 'leader' | 'shardMap'>;
 
 export interface Discovered {
   /** The gossip endpoints of other nodes that have the same cluster name. */

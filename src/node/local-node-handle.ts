@@ -35,7 +35,13 @@ import {
   UnknownNodeError,
 } from '../api/handle-errors.ts';
 import { doneOrError, type KvDone } from '../api/kv/kv-errors.ts';
-import { type BackupOptions, type CallOptions, type Discovered, NodeHandle } from '../api/node-handle.ts';
+import {
+  type BackupOptions,
+  type CallOptions,
+  type Discovered,
+  NodeHandle,
+  type Placement,
+} from '../api/node-handle.ts';
 import { checkedInput, type RequestResult, type RequestInput, type RequestName } from '../api/node-requests.ts';
 import type { NodeLoop } from './node-loop.ts';
 import { Ownerships } from './ownership/ownerships.ts';
@@ -132,6 +138,11 @@ export class LocalNodeHandle extends NodeHandle {
       this.#lastView = { view: cluster.view(now), turn: stats.turns, validUntil };
     }
     return this.#lastView.view;
+  }
+
+  override get placement(): Placement {
+    const { cluster } = this.#loop;
+    return { leader: cluster.shownLeader(this.#clock.monotonic()), shardMap: cluster.shownMap };
   }
 
   stats(): NodeStats {

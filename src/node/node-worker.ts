@@ -46,7 +46,11 @@ function run(main: MessagePort, data: NodeThreadData): void {
     manageEntities: (name, request, signal) => host.manageEntities(name, request, signal),
     manageTasks: (set, request, signal) => host.manageTasks(set, request, signal),
     onEvent: (event) => host.send(event),
-    publish: (loop) => ownership.publish(loop),
+    publish: (loop) => {
+      // An application that sees a new ownership must also find the map that it belongs to.
+      host.publish();
+      ownership.publish(loop);
+    },
     onRunning: (handle, store) => host.run(handle, store, node),
     // After a failed start, this is called before `starting` has settled.
     onClosed: () => void starting.finally(() => host.end()),

@@ -34,9 +34,19 @@ export type KvOperationResult =
       readonly count: number;
     };
 
+/** An object spread, or `Object.defineProperties`, would make this several times slower. */
 export function toKvEntry(kv: KeyValue): KeyValue & KvText {
-  return Object.defineProperties({ ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) }, TEXTS) as KeyValue &
-    KvText;
+  const { createRevision, modRevision, version, lease } = kv;
+  const entry: { -readonly [Field in keyof KeyValue]: KeyValue[Field] } = {
+    key: copyBytes(kv.key),
+    value: copyBytes(kv.value),
+    createRevision,
+    modRevision,
+    version,
+  };
+  if (lease !== undefined) entry.lease = lease;
+  Object.defineProperty(entry, 'text', TEXTS.text);
+  return Object.defineProperty(entry, 'keyText', TEXTS.keyText) as KeyValue & KvText;
 }
 
 /** Converts the pairs of a range, and lets the event loop run between batches. */
@@ -51,7 +61,7 @@ export async function toKvEntries(result: KvResult): Promise<(KeyValue & KvText)
 }
 
 /** These are getters, so that the text is decoded on demand and is not enumerated, compared or printed. */
-const TEXTS: PropertyDescriptorMap = {
+const TEXTS: Readonly<Record<keyof KvText, PropertyDescriptor>> = {
   text: {
     get(this: KeyValue): string {
       return decoder.decode(this.value);

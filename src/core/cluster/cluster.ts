@@ -45,7 +45,7 @@ import { contactWith } from './health/peer-contact.ts';
 import { isUnwritten } from './identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterInput, StorageInput } from './messages.ts';
 import { TimerCoalescing } from './timing/timer-coalescing.ts';
-import { buildStats, buildView, shardMapStatus, shownMap } from './view.ts';
+import { buildStats, buildView, shardMapStatus, shownLeader, shownMap } from './view.ts';
 
 export { mintClusterId } from './identity/cluster-creation.ts';
 export { copyOfLog, forcedState, logOfCopy, recoveredState } from './replica/recovered-state.ts';
@@ -273,6 +273,11 @@ export class Cluster {
   /** The map that the view shows, without the cost of building a view. */
   get shownMap(): ShardMap | undefined {
     return shownMap(this.#context);
+  }
+
+  /** The leader that the view shows. */
+  shownLeader(now: MonotonicMs): NodeView['leader'] {
+    return shownLeader(this.#context, now);
   }
 
   /** The map that `serving` is based on. The view may show an older one. */

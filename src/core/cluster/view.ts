@@ -33,7 +33,7 @@ export function buildView(context: ClusterContext, input: NodeStateInput, now: M
     stateSince: nodeState.stateSince,
     role: nodeState.role,
     term: known.term,
-    leader: supersededBy === undefined ? known.leader : undefined,
+    leader: shownLeader(context, now),
     members: gossip.views.list(now),
     configuration,
     minVoters: ownMember.size.replicatedVotersMin,
@@ -119,4 +119,8 @@ export function shardMapStatus(
 export function shownMap({ ownMember, startCheck }: ClusterContext): ShardMap | undefined {
   if (ownMember.supersededBy !== undefined || startCheck.isReplaying) return undefined;
   return ownMember.hash.addTo(ownMember.shardingDriver.sharding.activeMap());
+}
+
+export function shownLeader({ ownMember }: ClusterContext, now: MonotonicMs): NodeView['leader'] {
+  return ownMember.supersededBy === undefined ? ownMember.replica.knownLeader(ownMember.self, now).leader : undefined;
 }

@@ -330,7 +330,7 @@ export class FunkNode implements AsyncDisposable {
 
   /** The leader, or undefined while no leader is known. On a non-member, use {@link openReader} instead. */
   get leader(): NodeId | undefined {
-    return this.#runner?.handle?.view().leader;
+    return this.#runner?.handle?.placement.leader;
   }
 
   /** All gossip members, including this node and those that have recently left or failed, sorted by name. */
@@ -418,7 +418,7 @@ export class FunkNode implements AsyncDisposable {
    * @throws {ShardKeyError} if the key is not a string, bytes or a non-negative integer.
    */
   ownerOf<Key extends ShardKey>(key: KeyOnly<Key>): NodeId | undefined {
-    return ownerOfKey(this.#runner?.handle?.view().shardMap, key);
+    return ownerOfKey(this.#runner?.handle?.placement.shardMap, key);
   }
 
   readonly shards: ShardReadings = shardReadings(

@@ -32,7 +32,7 @@ export function shardReadings(
   getHandle: () => NodeHandle | undefined,
   getOwnerships: () => Ownerships | undefined,
 ): ShardReadings {
-  const getMap = (): ShardMap | undefined => getHandle()?.view().shardMap;
+  const getMap = (): ShardMap | undefined => getHandle()?.placement.shardMap;
   return {
     ownerOf: (shard, of) => {
       checkShard(shard, of);
@@ -87,14 +87,14 @@ export function checkOwnership(
   if (of?.shardCount === undefined) return ownerships?.isInNextSet(shard) ? undefined : handle.owns(shard as ShardId);
   if (of.shardCount === handle.keyLayout?.shardCount)
     return shard < of.shardCount ? handle.owns(shard as ShardId) : undefined;
-  const before = handle.view().shardMap;
+  const before = handle.placement.shardMap;
   const slot = before === undefined ? undefined : slotOf(before, shard, of.shardCount);
   if (slot === undefined) return undefined;
   const ownership = handle.owns(slot as ShardId);
   if (ownership === undefined) return undefined;
   // A node in another thread may have changed the numbering in the meantime, in which case the result is for a
   // different shard.
-  const after = handle.view().shardMap;
+  const after = handle.placement.shardMap;
   const isSame = after?.shardCount === before?.shardCount && after?.nextShardCount === before?.nextShardCount;
   if (!isSame) return undefined;
   return slot === shard ? ownership : ownerships?.ofNext(shard as ShardId, ownership.epoch);

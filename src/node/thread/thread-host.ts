@@ -12,7 +12,7 @@ import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { ShardState } from '../../model/shards/shard-map.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
 import type { AcquireCall, ReleaseCall } from '../../model/ports/shard-hooks.ts';
-import type { NodeHandle } from '../../api/node-handle.ts';
+import type { NodeHandle, Placement } from '../../api/node-handle.ts';
 import type { RequestInput } from '../../api/node-requests.ts';
 import type { NodeRunner } from '../node-runner.ts';
 import { hookEndOf } from '../library/shard-hooks.ts';
@@ -29,6 +29,7 @@ import {
   type ViewAndStats,
   WORD_EXITED,
   WORD_IDENTITY,
+  WORD_PLACEMENT,
 } from './thread-messages.ts';
 import { ThreadEventQueue } from './thread-event-queue.ts';
 import { serveSyncCalls } from './sync-calls.ts';
@@ -59,6 +60,7 @@ export class ThreadHost {
   readonly #views: ViewSender = new ViewSender();
   readonly #calls: Map<number, AbortController> = new Map();
   readonly #hookCalls: Map<number, HookCall> = new Map();
+  #placement: Placement | undefined;
   #store: StoreHost | undefined;
   #lastHookCall = 0;
   #handle: NodeHandle | undefined;
@@ -93,6 +95,14 @@ export class ThreadHost {
     });
     const readings = { ...this.#readings(handle), identity: this.#identityState() };
     this.#queue.send({ kind: 'running', ...readings, dataDir, nowMs: handle.now() });
+  }
+
+  /** Tells the application's thread if the leader or the map has changed. Call it before a turn's effects. */
+  publish(): void {
+    const placement = this.#handle?.placement;
+    if (placement?.leader === this.#placement?.leader && placement?.shardMap === this.#placement?.shardMap) return;
+    this.#placement = placement;
+    Atomics.add(new Int32Array(this.#ports.memory.words), WORD_PLACEMENT, 1);
   }
 
   #identityState(): IdentityState | undefined {

@@ -37,7 +37,9 @@ export const WORD_WAITS = 2;
 export const WORD_IDENTITY = 3;
 /** Set to 1 when the node has handled `exit`. */
 export const WORD_EXITED = 4;
-const WORDS = 5;
+/** Counts the changes of the leader and of the shard map. */
+export const WORD_PLACEMENT = 5;
+const WORDS = 6;
 
 export type IdentityState = Pick<TlsIdentity, 'material' | 'plain' | 'version'>;
 

@@ -17,7 +17,7 @@ import type { ShardLoad } from '../../model/shards/shard-load.ts';
 import type { Ownership, ShardState } from '../../model/shards/shard-map.ts';
 import { HANDLE_ARGUMENTS, type ReadingMethods } from '../../api/handle-arguments.ts';
 import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
-import { type CallOptions, type Discovered, NodeHandle } from '../../api/node-handle.ts';
+import { type CallOptions, type Discovered, NodeHandle, type Placement } from '../../api/node-handle.ts';
 import { checkedInput, type RequestResult, type RequestInput, type RequestName } from '../../api/node-requests.ts';
 import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
@@ -27,7 +27,14 @@ import { ResponseAssembler } from '../../wire/kv/response-chunks.ts';
 import { withCompactBytes } from './compact-bytes.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
-import type { SyncResponse, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
+import {
+  type SyncRequest,
+  type SyncResponse,
+  type ThreadMemory,
+  type ToThread,
+  type ViewAndStats,
+  WORD_PLACEMENT,
+} from './thread-messages.ts';
 import { ThreadStore } from './thread-store.ts';
 import { ViewReceiver } from './thread-view.ts';
 
@@ -67,6 +74,9 @@ export class ThreadNodeHandle extends NodeHandle {
   readonly #views: ViewReceiver = new ViewReceiver();
   readonly #subscriptions: Set<Subscription> = new Set();
   readonly #waiting: Map<number, PendingRequest> = new Map();
+  readonly #words: Int32Array;
+  /** The count of `WORD_PLACEMENT` that the latest view is known to reflect. */
+  #placementAt: number | undefined;
   #stats: NodeStats;
   #lastId = 0;
   /**
@@ -86,6 +96,7 @@ export class ThreadNodeHandle extends NodeHandle {
   constructor(link: ThreadLink, { view, stats }: ViewAndStats, ownerships: Ownerships = new Ownerships()) {
     super();
     this.#link = link;
+    this.#words = new Int32Array(link.memory.words);
     this.#clock = link.clock;
     this.#ownership = new OwnershipReader(link.memory.ownership, this.#clock, () => ownerships.onLapse());
     this.#views.take(view);
@@ -115,6 +126,16 @@ export class ThreadNodeHandle extends NodeHandle {
     if (response?.kind !== 'view') return this.#views.view;
     this.#seen = Math.max(this.#seen, response.seq);
     return this.#views.take(response.view);
+  }
+
+  override get placement(): Placement {
+    const changes = Atomics.load(this.#words, WORD_PLACEMENT);
+    if (changes === this.#placementAt) return this.#views.view;
+    const { edition } = this.#views;
+    const view = this.view();
+    // A thread that does not respond leaves the view as it was.
+    if (this.#views.edition !== edition) this.#placementAt = changes;
+    return view;
   }
 
   stats(): NodeStats {
