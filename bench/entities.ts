@@ -1,6 +1,6 @@
 /**
- * Measures entities on three application processes: calls beside routed HTTP requests, saves beside the store's plain
- * writes, the memory of idle entities, and the time until an entity answers after its process is killed.
+ * Measures entities on three application processes: saves beside the plain writes of their store, which can be
+ * PostgreSQL, and the time until an entity responds after its process is killed.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,14 +12,13 @@ import type { NodeOptions } from '../src/index.ts';
 import type { Commands, Workload } from './lib/entity-node.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { computeSpread, print, printHead, printSpread } from './lib/report.ts';
+import { printHead, printSpread } from './lib/report.ts';
 
 const options = parseOptions({
   seconds: { fallback: 1, least: 1, most: 30 },
   rounds: { fallback: 3, least: 1, most: 20 },
   /** The number of unmeasured rounds, during which V8 compiles the code. */
   warm: { fallback: 5, least: 0, most: 60 },
-  idle: { fallback: 100_000, least: 0, most: 250_000 },
   kills: { fallback: 6, least: 0, most: 100 },
   postgres: { text: 'the connection string of an empty database on a Unix socket' },
 });
@@ -38,7 +37,7 @@ async function start(name: string, folder: string): Promise<void> {
     flapHold: '0ms',
   };
   const program = new URL('lib/entity-node.js', import.meta.url);
-  const child = fork(program, [JSON.stringify([node, options.postgres])], { execArgv: ['--expose-gc'] });
+  const child = fork(program, [JSON.stringify([node, options.postgres])]);
   children.set(name, child);
   await reply(child);
 }
@@ -57,39 +56,19 @@ function ask<Name extends keyof Commands>(
   return reply(child) as never;
 }
 
-async function compare(what: string, ours: Workload, theirs: Workload, clients: number): Promise<void> {
+async function compareSaves(clients: number): Promise<void> {
   const callers = clients === 1 ? NAMES.slice(0, 1) : NAMES;
   const rate = async (workload: Workload): Promise<number> => {
     const each = callers.map((name) => ask(name, 'load', workload, clients / callers.length, options.seconds * 1_000));
     return (await Promise.all(each)).reduce((sum, one) => sum + one);
   };
-  await alternate(
-    `${what}, ${clients} clients`,
-    () => rate(ours),
-    () => rate(theirs),
-  );
-}
-
-async function alternate(what: string, ours: () => Promise<number>, theirs: () => Promise<number>): Promise<void> {
-  const rounds: (readonly [number, number])[] = [];
-  for (let round = 0; round < options.warm + options.rounds; round++) rounds.push([await ours(), await theirs()]);
-  const median = (pick: (round: readonly [number, number]) => number): number =>
-    computeSpread(rounds.slice(options.warm).map(pick)).median;
-  const a = median(([one]) => one).toFixed(0);
-  const b = median(([, other]) => other).toFixed(0);
-  print(`${what}: ${a}/s against ${b}/s, x ${median(([one, other]) => one / other).toFixed(2)}`);
-}
-
-async function measureMemory(): Promise<void> {
-  const total = async (): Promise<number[]> => {
-    const each = await Promise.all(NAMES.map((name) => ask(name, 'memory')));
-    return [0, 1, 2].map((at) => each.reduce((sum, one) => sum + (one[at] ?? 0), 0));
-  };
-  const before = await total();
-  await Promise.all(NAMES.map((name) => ask(name, 'create', Math.ceil(options.idle / NAMES.length))));
-  const [heap = 0, rss = 0, live = 0] = (await total()).map((after, at) => after - (before[at] ?? 0));
-  print(`${live} idle entities: ${(heap / live).toFixed(0)} bytes of heap each, including their state`);
-  print(`  the RSS of all three processes, with the store's replicas, grew by ${(rss / live).toFixed(0)} bytes each`);
+  const rounds: Record<Workload, number>[] = [];
+  for (let round = 0; round < options.warm + options.rounds; round++)
+    rounds.push({ save: await rate('save'), write: await rate('write') });
+  for (const workload of ['save', 'write'] as const) {
+    const rates = rounds.slice(options.warm).map((round) => round[workload]);
+    printSpread(`${workload}s, ${clients} clients`, rates, '/s');
+  }
 }
 
 async function measureKills(folder: string): Promise<void> {
@@ -117,13 +96,7 @@ await inOwnNetwork(async () => {
     await Promise.all(NAMES.map((name) => start(name, folder)));
     for (const name of NAMES) await ask(name, 'keys');
     await ask('n1', 'createTable');
-    for (const clients of [192, 1]) {
-      await compare('remote calls against routed HTTP requests', 'call', 'http', clients);
-      await compare('remote calls that save against plain writes', 'save', 'write', clients);
-    }
-    const busy = (callers: number) => () => ask('n1', 'load', 'busy', callers, options.seconds * 1_000);
-    await alternate('calls that save one entity, 64 callers against 1', busy(64), busy(1));
-    if (options.idle > 0) await measureMemory();
+    for (const clients of [192, 1]) await compareSaves(clients);
     await measureKills(folder);
   } finally {
     for (const child of children.values()) child.kill('SIGKILL');

@@ -2,20 +2,19 @@
  * Measures what clients cost a three-node cluster with default timing. It exits with 1 if they cause an election, a
  * lost lease or a longer lease in this build.
  *
- *   node dist/bench/management.js [--parts calls,bursts,fleet] [--cases TEXT] [--security tls] [--host embedded]
+ *   node dist/bench/management.js [--parts bursts,fleet] [--cases TEXT] [--security tls] [--host embedded]
  */
 import { forEachBuild } from './lib/builds.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { printHead } from './lib/report.ts';
 import { measureBursts } from './management/bursts.ts';
-import { measureCalls } from './management/calls.ts';
 import { Cluster } from './management/cluster.ts';
 import { measureFleet } from './management/fleet.ts';
 
 const flags = parseOptions({
-  parts: { text: 'a comma-separated list of calls, bursts and fleet (all)' },
-  cases: { text: 'a regular expression for the names of the calls, bursts and restarts (all)' },
+  parts: { text: 'a comma-separated list of bursts and fleet (all)' },
+  cases: { text: 'a regular expression for the names of the bursts and restarts (all)' },
   program: { text: 'the start.js of an installed package, to measure in place of this build' },
   security: { choices: ['none', 'tls'] },
   host: { choices: ['program', 'embedded'] },
@@ -49,7 +48,6 @@ await inOwnNetwork(async () => {
     const hasProbe = flags.stalls === 'on' && !isEmbedded;
     const cluster = new Cluster({ main, isSecured, isEmbedded, hasProbe, shards: flags.shards });
     await cluster.settle();
-    if (includes('calls')) await measureCalls(cluster, options);
     if (includes('bursts')) await measureBursts(cluster, options);
     if (includes('fleet')) await measureFleet(cluster, options);
     if (beside === undefined && cluster.wasDisrupted) process.exitCode = 1;

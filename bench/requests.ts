@@ -5,7 +5,6 @@
  * - `--scene leader` kills the leader. Requests for its shards wait for the new shard map, but other requests should
  *   not be delayed. The output compares this with a system that serves nothing until the new map is committed.
  * - `--scene rolling` gracefully stops and restarts each node in turn.
- * - `--scene steady` changes nothing, and compares the CPU time per request with that of grpc-js without the router.
  *
  * Usage: `node dist/bench/requests.js --scene leader --nodes 5 --rate 1000 --seconds 5`
  */
@@ -14,14 +13,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Client, credentials, makeClientConstructor, type ServiceError } from '@grpc/grpc-js';
 import { type ClusterReader, openClusterReader, type ShardMap, shardCalls } from '../src/client.ts';
-import { ECHO, ECHO_ENDPOINT, PLAIN_ENDPOINT, SAY } from './lib/echo.ts';
+import { ECHO, ECHO_ENDPOINT, SAY } from './lib/echo.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll, Program, scratch } from './lib/program.ts';
-import { computeSpread, load, print, printHead, printSpread } from './lib/report.ts';
+import { load, print, printHead, printSpread } from './lib/report.ts';
 import { parseOptions } from './lib/options.ts';
 
 const flags = parseOptions({
-  scene: { choices: ['leader', 'rolling', 'steady'] },
+  scene: { choices: ['leader', 'rolling'] },
   nodes: { fallback: 5, least: 3, most: 9 },
   rate: { fallback: 1_000, least: 1, most: 10_000 },
   /** The duration of the load before and after the change. */
@@ -115,8 +114,6 @@ type EchoClient = Client & {
   Say(shard: string, options: { deadline: number }, done: (error: ServiceError | null) => void): void;
 };
 
-type Say = (shard: number, done: (error: string | undefined) => void) => void;
-
 class Sender {
   readonly #calls: ReturnType<typeof shardCalls>;
   readonly #client: EchoClient;
@@ -180,67 +177,11 @@ async function main(): Promise<void> {
   const map = await settled(reader, names);
   // A node that has just joined is still being promoted to a voter.
   await sleep(3_000);
-  if (flags.scene === 'steady') await compareCosts(reader, services);
-  else if (flags.scene === 'leader') await killLeader(reader, services, map);
+  if (flags.scene === 'leader') await killLeader(reader, services, map);
   else await restartAll(reader, services);
   print(`# load average at the end ${load()}`);
   await reader.close();
   await killAll();
-}
-
-/** Alternates between three ways of sending the same requests at the same rate. */
-async function compareCosts(reader: ClusterReader, services: Map<string, Service>): Promise<void> {
-  const Echo = makeClientConstructor(ECHO, 'Echo');
-  const clientsOf = (name: string): EchoClient[] =>
-    [...reader.endpoints(name).values()].map(
-      ({ host, port }) => new Echo(`${host}:${port}`, credentials.createInsecure()) as unknown as EchoClient,
-    );
-  const plain = clientsOf(PLAIN_ENDPOINT);
-  const routers = clientsOf(ECHO_ENDPOINT);
-  const sender = new Sender(reader);
-  const toAny =
-    (clients: readonly EchoClient[]): Say =>
-    (shard, done) =>
-      clients[shard % clients.length]?.Say(String(shard), { deadline: Date.now() + DEADLINE_MS }, (error) =>
-        done(error?.details),
-      );
-  const ways: Readonly<Record<string, Say>> = {
-    'grpc-js without the router': toAny(plain),
-    'shardCalls, to the owner': (shard, done) => sender.say(shard, done),
-    'to any node, which forwards': toAny(routers),
-  };
-  const cpuMs = (): [client: number, nodes: number] => {
-    const { user, system } = process.cpuUsage();
-    return [(user + system) / 1_000, [...services.values()].reduce((sum, service) => sum + service.use().cpuMs, 0)];
-  };
-  const measure = async (say: Say, seconds: number): Promise<[client: number, nodes: number, median: number]> => {
-    const before = cpuMs();
-    const samples = [] as Sample[];
-    const count = seconds * flags.rate;
-    const begunAt = performance.now();
-    for (let sent = 0; samples.length < count; await sleep(TICK_MS))
-      for (const due = Math.min(count, ((performance.now() - begunAt) * flags.rate) / 1_000); sent < due; sent++) {
-        const shard = (sent * 7_919) % 10_000;
-        const at = performance.now();
-        say(shard, (error) => samples.push({ shard, at, tookMs: performance.now() - at, error }));
-      }
-    if (samples.some(({ error }) => error !== undefined)) printFailures(samples);
-    const [client = 0, nodes = 0] = cpuMs().map((ms, at) => ((ms - (before[at] ?? 0)) * 1_000) / count);
-    return [client, nodes, computeSpread(samples.map(({ tookMs }) => tookMs)).median];
-  };
-  const report = (name: string, rounds: readonly (readonly number[])[]): void => {
-    const [client, nodes, median] = [0, 1, 2].map((at) => computeSpread(rounds.map((one) => one[at] ?? 0)).median);
-    print(
-      `${name.padEnd(40)} client ${client?.toFixed(0)} us, nodes ${nodes?.toFixed(0)} us, median ${median?.toFixed(1)} ms`,
-    );
-  };
-  const results = Object.entries(ways).map(([name, say]) => ({ name, say, rounds: [] as number[][] }));
-  report('grpc-js without the router, cold', [await measure(toAny(plain), flags.seconds)]);
-  for (const { say } of flags.warm > 0 ? results : []) await measure(say, flags.warm);
-  for (let round = 0; round < 3; round++)
-    for (const { say, rounds } of results) rounds.push(await measure(say, flags.seconds));
-  for (const { name, rounds } of results) report(name, rounds);
-  for (const client of [...plain, ...routers, sender]) client.close();
 }
 
 async function killLeader(reader: ClusterReader, services: Map<string, Service>, before: ShardMap): Promise<void> {

@@ -100,7 +100,7 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   '@grpc/proto-loader': ['src/servers/management', 'src/gen', 'examples'],
   '@grpc/reflection': ['src/servers/management'],
   '@opentelemetry/api': ['src/routing/shared'],
-  croner: ['src/recipes'],
+  croner: ['src/recipes', 'bench'],
   protobufjs: ['src/api/management', 'src/servers/management'],
   'multicast-dns': ['src/servers/discovery'],
   preact: ['src/servers/console/page'],

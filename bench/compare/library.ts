@@ -9,6 +9,7 @@ interface Entries {
   './entities': typeof import('../../src/entities.ts');
   './recipes': typeof import('../../src/recipes.ts');
   './routing': typeof import('../../src/routing.ts');
+  './tasks': typeof import('../../src/tasks.ts');
 }
 
 export function loadEntry<Name extends keyof Entries>(build: Build, name: Name): Promise<Entries[Name]> {

@@ -3,7 +3,7 @@
  * and the epoch.
  */
 import { once } from 'node:events';
-import { parseArgs } from 'node:util';
+import { parseArgs, promisify } from 'node:util';
 import {
   Server,
   ServerCredentials,
@@ -14,7 +14,7 @@ import {
 } from '@grpc/grpc-js';
 import { FunkNode } from '../../src/index.ts';
 import { GrpcRouting, servedOwnership, ShardRouter } from '../../src/routing.ts';
-import { ECHO, ECHO_ENDPOINT, PLAIN_ENDPOINT } from './echo.ts';
+import { ECHO, ECHO_ENDPOINT } from './echo.ts';
 
 const { values } = parseArgs({
   options: {
@@ -52,17 +52,9 @@ const echo = (call: ServerUnaryCall<string, string>, answer: sendUnaryData<strin
 };
 const service: ServiceDefinition = routing.service(ECHO, { Say: { shardOf: (request: unknown) => Number(request) } });
 server.addService(service, { Say: echo });
-const plain = new Server();
-plain.addService(ECHO, { Say: (_call: unknown, answer: sendUnaryData<string>) => answer(null, `${values.name} 0`) });
-const bind = (one: Server): Promise<number> =>
-  new Promise((resolve, reject) => {
-    one.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) =>
-      error === null ? resolve(bound) : reject(error),
-    );
-  });
+const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure());
 routers.push(router);
-await node.setEndpoint(PLAIN_ENDPOINT, { host: '127.0.0.1', port: await bind(plain) });
-await node.setEndpoint(ECHO_ENDPOINT, { host: '127.0.0.1', port: await bind(server) });
+await node.setEndpoint(ECHO_ENDPOINT, { host: '127.0.0.1', port });
 const management = node.view().endpoints.get('ep.clusterfunk.management');
 process.stdout.write(`${JSON.stringify({ event: 'ready', management: `127.0.0.1:${management?.port}` })}\n`);
 
@@ -72,4 +64,3 @@ await node.stop();
 routing.close();
 router.close();
 server.forceShutdown();
-plain.forceShutdown();

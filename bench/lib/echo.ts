@@ -5,8 +5,6 @@
 import type { ServiceDefinition } from '@grpc/grpc-js';
 
 export const ECHO_ENDPOINT = 'echo';
-/** The same service without the router. */
-export const PLAIN_ENDPOINT = 'plain';
 export const SAY = '/bench.Echo/Say';
 
 export const ECHO: ServiceDefinition = {

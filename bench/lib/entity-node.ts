@@ -1,14 +1,10 @@
-/** An application process for `bench/entities.ts`. It hosts entities and a routed HTTP service, and generates load. */
-import { once } from 'node:events';
-import { Agent, createServer, get } from 'node:http';
+/** An application process for `bench/entities.ts`. It hosts entities, and generates load. */
 import { createRequire } from 'node:module';
-import type { AddressInfo } from 'node:net';
-import { once as lazily } from '../../src/base/once.ts';
+import { once } from '../../src/base/once.ts';
 import { Entity, entities, type PostgresPool } from '../../src/entities.ts';
 import { FunkNode, type NodeOptions } from '../../src/index.ts';
-import { HttpRouting, ShardRouter } from '../../src/routing.ts';
 
-export type Workload = 'call' | 'http' | 'save' | 'write' | 'busy';
+export type Workload = 'save' | 'write';
 
 const [options, postgres] = JSON.parse(process.argv[2] ?? '') as [NodeOptions, string];
 const NOTE = 'x'.repeat(100);
@@ -16,9 +12,6 @@ const KEYS = 1_000;
 
 class Counter extends Entity {
   state = { count: 0, note: NOTE };
-  read(): number {
-    return this.state.count;
-  }
   add(): number {
     return ++this.state.count;
   }
@@ -27,50 +20,23 @@ class Counter extends Entity {
 const node = new FunkNode(options);
 const app = entities(node, { Counter }, postgres === '' ? {} : { postgres });
 await node.start();
-const routing = new HttpRouting(new ShardRouter(node, { service: 'web' }));
-const shardOf = ({ url = '' }: { readonly url?: string | undefined }): number => node.shardOf(url.slice(1));
-const server = createServer(routing.handler(shardOf, (_request, response) => response.end('0')));
-// A connection that the server closes for being idle would fail the request that is sent at the same moment.
-server.keepAliveTimeout = 0;
-await once(server.listen(0, '127.0.0.1'), 'listening');
-await node.setEndpoint('web', { host: '127.0.0.1', port: (server.address() as AddressInfo).port });
 await node.ready();
 
-const agent = new Agent({ keepAlive: true });
 const pg = postgres === '' ? undefined : createRequire(import.meta.url)('pg');
 const pool: PostgresPool | undefined = pg && new pg.Pool({ connectionString: postgres });
 const UPSERT = 'INSERT INTO plain VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2';
 
-/** Returns pairs of a key and its owner. Shards do not move while the load runs. */
-const remoteKeys = lazily(() =>
-  Array.from({ length: KEYS }, (_, at) => `${node.id}-${at}`)
-    .map((key) => [key, node.ownerOf(key) ?? ''] as const)
-    .filter(([, owner]) => owner !== node.id),
+/** Returns keys that other nodes own. Shards do not move while the load runs. */
+const remoteKeys = once(() =>
+  Array.from({ length: KEYS }, (_, at) => `${node.id}-${at}`).filter((key) => node.ownerOf(key) !== node.id),
 );
 
-/** Each request uses a key that another node owns. HTTP requests go straight to the owner, without a second hop. */
 function prepare(workload: Workload): (() => Promise<unknown>)[] {
-  const endpoints = node.endpoints('web');
-  const busyKey = remoteKeys()[0]?.[0] ?? '';
-  return remoteKeys().map(([key, owner]) => {
-    const target = { ...endpoints.get(owner), agent, path: `/${key}` };
-    return {
-      call: () => app.get(Counter, key).read(),
-      save: () => app.get(Counter, key).add(),
-      busy: () => app.get(Counter, busyKey).add(),
-      write: () => pool?.query(UPSERT, [key, NOTE]) ?? node.kv.put(key, NOTE),
-      http: () =>
-        new Promise((resolve, reject) => {
-          get(target, (response) => response.resume().on('end', resolve)).on('error', reject);
-        }),
-    }[workload];
-  });
-}
-
-function heapBytes(): number {
-  globalThis.gc?.();
-  const { heapUsed, external } = process.memoryUsage();
-  return heapUsed + external;
+  return remoteKeys().map((key) =>
+    workload === 'save'
+      ? () => app.get(Counter, key).add()
+      : () => pool?.query(UPSERT, [key, NOTE]) ?? node.kv.put(key, NOTE),
+  );
 }
 
 const commands = {
@@ -88,14 +54,6 @@ const commands = {
   async createTable(): Promise<void> {
     await pool?.query('CREATE TABLE IF NOT EXISTS plain (key text PRIMARY KEY, value text)');
   },
-  async create(count: number): Promise<void> {
-    let next = 0;
-    const client = async (): Promise<void> => {
-      while (next < count) await app.get(Counter, `idle-${node.id}-${next++}`).add();
-    };
-    await Promise.all(Array.from({ length: 128 }, client));
-  },
-  memory: (): [heap: number, rss: number, live: number] => [heapBytes(), process.memoryUsage.rss(), app.stats().live],
   /** Resolves with a saved entity's key for each node, once all three own shards and vote. */
   async keys(): Promise<Record<string, string>> {
     const keys: Record<string, string> = {};

@@ -1,0 +1,104 @@
+/** Starts the servers of `bench/features.ts`, and the processes that generate its load. */
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Build } from '../../test/compat/build.ts';
+import { until } from '../../test/support/until.ts';
+import { type KvServer, startEtcd, startFunknodes } from '../lib/kv-servers.ts';
+import { Program, scratch } from '../lib/program.ts';
+import { type Target, times } from './trial.ts';
+import type { Commands, Settings } from './worker.ts';
+
+const REDIS = { redisPort: 16_379, redlockPorts: [16_380, 16_381, 16_382] } as const;
+const REPLY_TIMEOUT_MS = 120_000;
+/** etcd keeps all history by default, so long cells with large values would exceed its quota of 2 GiB. */
+const ETCD_QUOTA_BYTES = 8 * 2 ** 30;
+
+export class Worker {
+  readonly #child: ChildProcess;
+
+  static async start(settings: Settings): Promise<Worker> {
+    const worker = new Worker(settings);
+    await worker.#reply();
+    return worker;
+  }
+
+  private constructor(settings: Settings) {
+    const execArgv = [...process.execArgv, '--expose-gc'];
+    this.#child = fork(new URL('worker.js', import.meta.url), [JSON.stringify(settings)], { execArgv });
+    this.#child.once('exit', () => process.exit(1));
+    // An embedded node must be gone before its data directory is deleted.
+    process.prependListener('exit', () => this.#child.kill('SIGKILL'));
+  }
+
+  ask<Name extends keyof Commands>(...command: [Name, ...Parameters<Commands[Name]>]): ReturnType<Commands[Name]> {
+    this.#child.send(command);
+    return this.#reply() as ReturnType<Commands[Name]>;
+  }
+
+  async #reply(): Promise<unknown> {
+    const [[value]] = await once(this.#child, 'message', { signal: AbortSignal.timeout(REPLY_TIMEOUT_MS) });
+    return value;
+  }
+}
+
+interface BuildWorkers {
+  /** The application that leads a cluster of three embedded voters. */
+  readonly embedded: Worker;
+  /** A client of three `funknode` programs, and of the applications' services. */
+  readonly remote: Worker;
+  readonly target: Target;
+}
+
+export interface Systems {
+  readonly current: BuildWorkers;
+  readonly beside: BuildWorkers | undefined;
+  /** A client of etcd, Redis and the applications' bare servers. */
+  readonly peer: Worker;
+}
+
+export async function startSystems(build: Build, other: Build | undefined): Promise<Systems> {
+  process.setMaxListeners(0);
+  const [etcd] = await Promise.all([
+    startEtcd({ args: [`--quota-backend-bytes=${ETCD_QUOTA_BYTES}`] }),
+    ...[REDIS.redisPort, ...REDIS.redlockPorts].map(startRedis),
+  ]);
+  const current = await startBuild(build, await startFunknodes(), '127.0.3');
+  const beside = other && (await startBuild(other, await startFunknodes({ main: other.funknode }), '127.0.4'));
+  return {
+    current,
+    beside,
+    peer: await Worker.start({ ...current.target, etcd: leaderFirst(etcd).map(etcd.address) }),
+  };
+}
+
+function leaderFirst({ leader }: KvServer): number[] {
+  return times(3, (offset) => (leader + offset) % 3);
+}
+
+async function startBuild(build: Build, nodes: KvServer, network: string): Promise<BuildWorkers> {
+  const order = leaderFirst(nodes);
+  const hosts = times(3, (at) => `${network}.${at + 1}`);
+  const etcd = order.map(nodes.address);
+  const target: Target = { ...REDIS, build, hosts, etcd, management: order.map(nodes.managementAddress) };
+  const applications = hosts.map((host, at) => {
+    const clientEndpoint = `${host}:2479`;
+    const node = { clusterName: 'features', interface: host, clientEndpoint, dataDir: join(scratch, host) };
+    // The first application creates the cluster, so it is the leader in every build and run.
+    const start = at === 0 ? { bootstrap: true } : { join: `${hosts[0]}:7946` };
+    return Worker.start({ ...target, etcd: [clientEndpoint], node: { ...node, ...start } });
+  });
+  const [remote, embedded] = await Promise.all([Worker.start(target), ...applications]);
+  return { embedded: embedded as Worker, remote, target };
+}
+
+async function startRedis(port: number): Promise<void> {
+  const words = ['redis-server', '--bind', '127.0.0.1', '--port', `${port}`, '--save', ''];
+  words.push('--dir', mkdtempSync(join(scratch, 'redis-')), '--appendonly', 'yes', '--appendfsync', 'always');
+  // A rewrite in the background would slow down the system that is measured next.
+  words.push('--auto-aof-rewrite-percentage', '0');
+  const lines: string[] = [];
+  new Program(words, (line) => lines.push(line));
+  await until('redis-server is ready', () => lines.join().includes('Ready to accept') || lines.join('\n'), 10_000);
+}
