@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 import { Cron } from 'croner';
 import { RedlockMutex, RedlockSemaphore } from 'redis-semaphore';
-import type { Queue as FunkQueue } from '../../src/recipes.ts';
+import type { Queue as FunkQueue, Run } from '../../src/recipes.ts';
 import { openRecipes, openRedis } from './clients.ts';
 import {
   Arrivals,
@@ -21,7 +21,7 @@ import {
 
 const IDLE_SCHEDULES = 500;
 const YEARLY = '0 3 1 7 *';
-/** The time that new schedules get to read their records, before they count as idle. */
+/** The time that new schedules get to read their records, before they are due or count as idle. */
 const SCHEDULE_START_MS = 500;
 
 /** Acquires and releases one of `names` locks, or semaphores if there are several permits. */
@@ -183,15 +183,20 @@ export function drain(open: OpenQueue, { waiting, taken, jobMs }: Backlog): Work
 /** Makes one schedule per caller due at the same time, and measures from then until all of their jobs have started. */
 export const dueSchedules: Workload = async (context) => {
   const client = pick(await openRecipes(context), 0);
-  return async (ms) => {
-    const due = new Date(Date.now() + ms);
+  return async () => {
+    const from = Date.now();
+    const nextRun = (after: Date): Date =>
+      new Date(from + (Math.floor((+after - from) / SCHEDULE_START_MS) + 1) * SCHEDULE_START_MS);
     const runs = new Arrivals();
-    const dueTimes = { nextRun: (after: Date) => (after < due ? due : null) };
-    const schedules = times(context.callers, (at) => client.schedule(`${+due}-${at}`, dueTimes, () => runs.add()));
+    let lateMs = 1;
+    const job = ({ at }: Run): void => {
+      lateMs = Math.max(lateMs, Date.now() - +at);
+      runs.add();
+    };
+    const schedules = times(context.callers, (at) => client.schedule(`${from}-${at}`, { nextRun }, job));
     await runs.expect(context.callers);
-    const value = (context.callers * 1_000) / (Date.now() - +due);
     await Promise.all(schedules.map((schedule) => schedule.close()));
-    return { value };
+    return { value: (context.callers * 1_000) / lateMs };
   };
 };
 

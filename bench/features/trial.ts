@@ -76,10 +76,7 @@ export function startMeter(): (operations: number) => Sample {
   });
 }
 
-/**
- * Makes each caller repeat a call. A sample runs from the first response to the first one after `ms`, so that it
- * includes neither the wait for the first batch nor the time in which the callers finish one by one.
- */
+/** Makes each caller repeat a call. */
 export function repeat(open: (context: Context) => Call | undefined | Promise<Call | undefined>): Workload {
   return async (context) => {
     const call = await open(context);
@@ -87,21 +84,22 @@ export function repeat(open: (context: Context) => Call | undefined | Promise<Ca
   };
 }
 
+/**
+ * A sample starts and ends with a response, because responses arrive in batches. It leaves out the first calls, which
+ * all start at once, and the time in which the callers finish one by one.
+ */
 async function sampleCalls(call: Call, callers: number, ms: number): Promise<Sample> {
   let stop: ((operations: number) => Sample) | undefined;
   let sample: Sample | undefined;
-  let endAt = 0;
-  let calls = 0;
+  let endAt = Infinity;
+  let calls = callers === 1 ? -1 : -callers - 1;
   const loop = async (caller: number): Promise<void> => {
     while (sample === undefined) {
       await call(caller);
-      if (stop === undefined) {
+      if (++calls === 0) {
         stop = startMeter();
         endAt = performance.now() + ms;
-      } else {
-        calls += 1;
-        if (performance.now() >= endAt) sample ??= stop(calls);
-      }
+      } else if (performance.now() >= endAt) sample ??= stop?.(calls);
     }
   };
   await Promise.all(times(callers, loop));
