@@ -73,7 +73,7 @@ function formatMedian(values: readonly number[], unit: string): string {
 }
 
 function formatRatio(value: number): string {
-  return Number.isNaN(value) ? '-' : value.toFixed(value < 10 ? 2 : 0);
+  return Number.isNaN(value) ? '-' : value.toLocaleString('en-US', { maximumSignificantDigits: value < 1 ? 2 : 3 });
 }
 
 function printCells(cells: readonly unknown[]): void {

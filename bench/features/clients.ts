@@ -8,6 +8,9 @@ import { LeanClient } from '../lib/lean-client.ts';
 import { unchanged } from './application.ts';
 import { CLIENTS, type Context, times } from './trial.ts';
 
+/** With the default of 64 KiB, the client would limit the rate of large responses. */
+const LARGE_WINDOW: ClientOptions = { 'grpc-node.flow_control_window': 16 * 1_024 * 1_024 };
+
 /** Opens one connection for the calls of a gRPC method. Responses are not decoded. */
 export type Transport = (
   context: Context,
@@ -30,7 +33,7 @@ export const lean: Transport = ({ defer }, address, path) => {
 /** The client that an application would use. */
 export const grpcJs: Transport = ({ build, defer }, address, path, options) => {
   const { Client, credentials } = loadGrpc(build);
-  const client = new Client(address, credentials.createInsecure(), options);
+  const client = new Client(address, credentials.createInsecure(), { ...LARGE_WINDOW, ...options });
   defer(() => client.close());
   return (request) =>
     new Promise((resolve, reject) =>

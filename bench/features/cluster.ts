@@ -208,12 +208,13 @@ export function management(call: (client: ManagementClient) => Promise<unknown>)
   });
 }
 
-/** Asks the local copy of the cluster's state for the leader, and for the owner of a key. */
-export const localQuery: Workload = repeat(async (context) => {
+export const localLeader: Workload = repeat((context) => () => embedded(context).node.leader);
+
+export const localOwner: Workload = repeat(async (context) => {
   const node = context.application?.node;
-  if (node) return () => node.leader && node.ownerOf(KEY);
+  if (node) return () => node.ownerOf(KEY);
   const reader = await openReader(context);
-  return () => reader.leader && reader.ownerOf(reader.shardOf(KEY));
+  return () => reader.ownerOf(reader.shardOf(KEY));
 });
 
 export const hashKey: Workload = repeat(() => () => createHash('md5').update(KEY).digest());

@@ -91,6 +91,7 @@ const BOTH = [64, 1];
 const MANY = [64];
 const ONE = [1];
 const BARE_HTTP = peer('Bare HTTP server', cluster.http('bareWeb', 1));
+const HASH = peer('MD5 of a key', cluster.hashKey);
 const httpProxy = (bytes?: number): Peer => peer('Bare HTTP proxy', cluster.http('webProxy', 0, bytes));
 
 // A row with 64 callers comes before the same row with one, because it warms up the code sooner.
@@ -137,7 +138,8 @@ export const ROWS: readonly Row[] = [
   ...query('GetStatus', MANY),
   ...query('GetShardMap', MANY),
   ...rows('Query: `status()`', { remote: MANY }, cluster.management((client) => client.status()), emptyServer('GetStatus', grpcJs)),
-  ...rows('Query: leader and owner', { embedded: ONE, remote: ONE }, cluster.localQuery, peer('MD5 of the key', cluster.hashKey)),
+  ...rows('Query: `ownerOf()`', { embedded: ONE, remote: ONE }, cluster.localOwner, HASH),
+  ...rows('Query: leader', { embedded: ONE }, cluster.localLeader, HASH),
   ...command('Query: leader', 'leader'),
   ...command('Put', 'kv put PREFIX/0 value'),
   ...command('List 1,000 keys', 'kv list PREFIX/', 'list'),
