@@ -21,7 +21,7 @@ const flags = parseOptions({
   rows: { text: 'a comma-separated list of filters; a row runs if it has all the words of one filter (all)' },
   rounds: { fallback: 3, least: 1, most: 20 },
   'cell-ms': { fallback: 300, least: 50, most: 5_000 },
-  'warm-ms': { fallback: 600, least: 50, most: 20_000 },
+  'warm-ms': { fallback: 500, least: 50, most: 20_000 },
 });
 
 /** One side of a row, and the process that generates its load. */
@@ -108,7 +108,7 @@ const beside = besideRoot ? openBuild(besideRoot) : undefined;
 useDebianEtcd();
 await inOwnNetwork(async () => {
   printHead(`features: median of ${flags.rounds} rounds of ${flags['cell-ms']} ms, after ${flags['warm-ms']} ms`);
-  const systems = await startSystems(openBuild(ROOT), beside);
+  const systems = await startSystems(rows, openBuild(ROOT), beside);
   const head = ['Operation', 'Through', 'Callers', 'funknode', 'Compared with', 'Its result', 'Ratio', 'CPU, µs'];
   if (beside) head.push(beside.manifest.version, 'Ratio');
   print('');

@@ -7,6 +7,7 @@ import type { Build } from '../../test/compat/build.ts';
 import { until } from '../../test/support/until.ts';
 import { type KvServer, startEtcd, startFunknodes } from '../lib/kv-servers.ts';
 import { Program, scratch } from '../lib/program.ts';
+import type { Row } from './rows.ts';
 import { type Target, times } from './trial.ts';
 import type { Commands, Settings } from './worker.ts';
 
@@ -43,12 +44,12 @@ export class Worker {
   }
 }
 
+/** The processes of one build. Those that the selected rows do not need are not started. */
 interface BuildWorkers {
   /** The application that leads a cluster of three embedded voters. */
   readonly embedded: Worker;
   /** A client of three `funknode` programs, and of the applications' services. */
   readonly remote: Worker;
-  readonly target: Target;
 }
 
 export interface Systems {
@@ -58,30 +59,28 @@ export interface Systems {
   readonly peer: Worker;
 }
 
-export async function startSystems(build: Build, other: Build | undefined): Promise<Systems> {
+export async function startSystems(rows: readonly Row[], build: Build, other: Build | undefined): Promise<Systems> {
   process.setMaxListeners(0);
   const [etcd] = await Promise.all([
     startEtcd({ args: [`--quota-backend-bytes=${ETCD_QUOTA_BYTES}`] }),
     ...[REDIS.redisPort, ...REDIS.redlockPorts].map(startRedis),
   ]);
-  const current = await startBuild(build, await startFunknodes(), '127.0.3');
-  const beside = other && (await startBuild(other, await startFunknodes({ main: other.funknode }), '127.0.4'));
-  return {
-    current,
-    beside,
-    peer: await Worker.start({ ...current.target, etcd: leaderFirst(etcd).map(etcd.address) }),
-  };
+  const [current, target] = await startBuild(rows, build, false);
+  const [beside] = other ? await startBuild(rows, other, true) : [];
+  return { current, beside, peer: await Worker.start({ ...target, etcd: leaderFirst(etcd, 'address') }) };
 }
 
-function leaderFirst({ leader }: KvServer): number[] {
-  return times(3, (offset) => (leader + offset) % 3);
+function leaderFirst(server: KvServer | undefined, kind: 'address' | 'managementAddress'): string[] {
+  return server ? times(3, (offset) => server[kind]((server.leader + offset) % 3)) : [];
 }
 
-async function startBuild(build: Build, nodes: KvServer, network: string): Promise<BuildWorkers> {
-  const order = leaderFirst(nodes);
-  const hosts = times(3, (at) => `${network}.${at + 1}`);
-  const etcd = order.map(nodes.address);
-  const target: Target = { ...REDIS, build, hosts, etcd, management: order.map(nodes.managementAddress) };
+async function startBuild(rows: readonly Row[], build: Build, isBeside: boolean): Promise<[BuildWorkers, Target]> {
+  const needsNodes = rows.some(({ through }) => through !== 'embedded');
+  const needsApplications = rows.some(({ through, name }) => through === 'embedded' || /^(Routing|Query)/.test(name));
+  const nodes = needsNodes ? await startFunknodes(isBeside ? { main: build.funknode } : {}) : undefined;
+  const hosts = needsApplications ? times(3, (at) => `127.0.${isBeside ? 4 : 3}.${at + 1}`) : [];
+  const addresses = { etcd: leaderFirst(nodes, 'address'), management: leaderFirst(nodes, 'managementAddress') };
+  const target: Target = { ...REDIS, ...addresses, build, hosts };
   const applications = hosts.map((host, at) => {
     const clientEndpoint = `${host}:2479`;
     const node = { clusterName: 'features', interface: host, clientEndpoint, dataDir: join(scratch, host) };
@@ -89,8 +88,8 @@ async function startBuild(build: Build, nodes: KvServer, network: string): Promi
     const start = at === 0 ? { bootstrap: true } : { join: `${hosts[0]}:7946` };
     return Worker.start({ ...target, etcd: [clientEndpoint], node: { ...node, ...start } });
   });
-  const [remote, embedded] = await Promise.all([Worker.start(target), ...applications]);
-  return { embedded: embedded as Worker, remote, target };
+  const [remote, embedded] = await Promise.all([needsNodes && Worker.start(target), ...applications]);
+  return [{ embedded, remote } as BuildWorkers, target];
 }
 
 async function startRedis(port: number): Promise<void> {

@@ -62,19 +62,3 @@ export function setPacketLoss(percent: number, ports: { readonly first: number; 
   const chain = rules.map((rule) => `meta l4proto { tcp, udp } ${rule};`).join(' ');
   execFileSync('nft', [`table inet loss { chain input { type filter hook input priority 0; ${chain} }; }`]);
 }
-
-/**
- * Limits the traffic to and from a loopback port to `megabits` per second in each direction, with a queue of 500 ms
- * that all connections share. This works only in the benchmark's own network namespace.
- */
-export function limitBandwidth(port: number, megabits: number): void {
-  if (!isOwnNetwork) throw new Error('a bandwidth limit requires a private network namespace');
-  const run = (command: string): unknown => execFileSync('sh', ['-c', command]);
-  run('ip link set lo mtu 1500');
-  run('tc qdisc add dev lo root handle 1: htb');
-  for (const [at, direction] of ['dport', 'sport'].entries()) {
-    run(`tc class add dev lo parent 1: classid 1:${at + 1} htb rate ${megabits}mbit quantum 1500`);
-    run(`tc qdisc add dev lo parent 1:${at + 1} bfifo limit ${(megabits * 1e6) / 8 / 2}`);
-    run(`tc filter add dev lo parent 1: protocol ip u32 match ip ${direction} ${port} 0xffff flowid 1:${at + 1}`);
-  }
-}
