@@ -65,11 +65,6 @@ export function reportsOf(node: Funknode, from: number, field: 'longestMs' | 'lo
     .map((line) => Number(line.fields[field]));
 }
 
-function isQuiet(node: Funknode): boolean {
-  const reports = reportsOf(node, performance.now() - QUIET_MS, 'cpuMs');
-  return node.hasEnded || (reports.length > 1 && reports.every((cpuMs) => cpuMs < QUIET_CPU_MS));
-}
-
 /** Splits a stream into gRPC messages, and keeps only the start of each. */
 export class MessageCounter implements Received {
   head: Buffer = Buffer.alloc(0);
