@@ -41,7 +41,7 @@ function label({ name, through, callers }: Row): string {
 }
 
 function isSelected(row: Row): boolean {
-  const text = label(row).toLowerCase();
+  const text = `${row.name} ${row.through} ${row.callers}`.toLowerCase();
   const filters = flags.rows.toLowerCase().split(',');
   return filters.some((filter) => filter.split(' ').every((word) => text.includes(word)));
 }
