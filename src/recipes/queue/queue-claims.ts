@@ -1,7 +1,7 @@
 /** Claims several queue items with one write, and undoes the claims whose items never reach the application. */
 import { compareBytes } from '../../base/bytes.ts';
 import { OutcomeUnknownError } from '../../api/handle-errors.ts';
-import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
+import type { KeyValue, KvResult, Revision, StoreCompare, StoreOperation } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { retryDuringOutage } from '../store/outage-retry.ts';
 import type { Claim } from './queue-delivery.ts';
@@ -30,6 +30,13 @@ export interface ClaimRequest {
   readonly onUndo: (id: string, undoing: Promise<unknown>) => void;
 }
 
+export interface ClaimResult {
+  readonly revision: Revision;
+  readonly claims: readonly (Claim | undefined)[];
+  /** The result of the last operation, unless the response was lost. */
+  readonly last: KvResult | undefined;
+}
+
 type PlannedClaim = Omit<Claim, 'value' | 'token'>;
 
 /** Reads the items' attempt logs, and stores them in the items. */
@@ -52,7 +59,7 @@ export async function readLogs(context: Context, keys: QueueKeys, items: readonl
 export async function claimItems(
   context: Context,
   { session, keys, chosen, also, onUndo }: ClaimRequest,
-): Promise<{ readonly revision: Revision; readonly claims: readonly (Claim | undefined)[] } | undefined> {
+): Promise<ClaimResult | undefined> {
   const me = encodeText(context.me);
   const compares: StoreCompare[] = [];
   const reads: StoreOperation[] = [];
@@ -82,7 +89,7 @@ export async function claimItems(
       if (value !== undefined) return { ...claim, value, token: revision };
       return void session.remove(keys.taken + claim.id, revision);
     });
-    return { revision, claims };
+    return { revision, claims, last: results[write.operations.length - 1] };
   } catch (error) {
     for (const claim of planned) {
       if (token !== undefined) onUndo(claim.id, undoClaim(context, keys, { ...claim, token }));

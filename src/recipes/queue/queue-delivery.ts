@@ -113,6 +113,11 @@ export class Delivery {
     return (this.#hasCalledHeld || this.#stop.isUsed) && this.#stop.reason !== undefined;
   }
 
+  /** The write that marks the item as done, once it has started. */
+  get removal(): Promise<void> | undefined {
+    return this.#removing;
+  }
+
   held(): boolean {
     this.#hasCalledHeld = true;
     return this.#isClaimed && this.#returning === undefined && this.#stop.reason === undefined;

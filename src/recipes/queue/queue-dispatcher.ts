@@ -4,6 +4,9 @@
  * Processes that all claimed the oldest items would mostly fail. When several consume a queue, each therefore first
  * writes how many items it wants, and then skips the items that earlier requests will get. This only avoids conflicts:
  * the claim itself is what gives an item to one consumer.
+ *
+ * A watch on a follower lags by several writes. While there is a backlog, a process therefore does not wait for the
+ * watch to report its claim. It reads the requests as part of the claim, and skips the unreported ones' items too.
  */
 import { abortable, onAbort } from '../../api/abortable.ts';
 import { utf8 } from '../../base/bytes.ts';
@@ -24,7 +27,7 @@ import { BATCH_VALUE_BYTES_MAX, SizeEstimate } from './queue-sizes.ts';
 import { promoteDueItems, sweepAttemptLogs } from './queue-upkeep.ts';
 import { forgetLog, type ListedItem, QueueView } from './queue-view.ts';
 import type { Session } from '../session.ts';
-import { deleting, isMissingRevision, putting } from '../store/store.ts';
+import { deleting, isMissingRevision, putting, reading } from '../store/store.ts';
 import { Waiting, type WaitOptions } from '../waiting.ts';
 
 /** A claim takes three of a transaction's operations. */
@@ -42,6 +45,8 @@ const SMALL_CLAIMS_MS = 60_000;
 /** Each process leaves delayed items to the one ahead of it for this long. */
 const PROMOTION_STAGGER_MS = 50;
 const SHORT_JOB_MS_MAX = 20;
+/** The longest time for which a claim waits for the consumers that are marking their items as done. */
+const REMOVAL_WAIT_MS = RESERVED_MS / 2;
 const CLOCK_CHECK_MS = 1_000;
 const SWEEP_EVERY_MS = 60_000;
 /** Consumers are told why they get no items after this long. */
@@ -51,6 +56,14 @@ export interface Consumer {
   readonly settings: QueueSettings;
   readonly resolve: (delivery: Delivery) => void;
   readonly reject: (error: unknown) => void;
+}
+
+interface Position {
+  /** The number of items that are reserved for the processes ahead of this one, and the number of those processes. */
+  reserved: number;
+  position: number;
+  /** The time after which one of them is skipped. */
+  changesInMs: number;
 }
 
 export class QueueDispatcher {
@@ -187,15 +200,18 @@ export class QueueDispatcher {
     if (this.#consumers.size === 0 || this.#context.work.stopping.aborted) return;
     if (view?.end?.error !== undefined) throw view.end.error;
     if (view === undefined || view.end !== undefined || view.lease !== session.lease) return await this.#load(session);
-    if (view.revision < this.#awaited) return await this.#catchUp(view);
-    let wanted = this.#claimsMax;
+    if (view.revision < this.#awaited) return await this.#catchUp(view, this.#awaited);
+    const unreported = view.countUnreportedWants();
+    if (unreported === undefined) return await this.#catchUp(view, view.claimedAt);
+    let wanted = this.#claimsMax + unreported;
     for (const { count } of view.wants.values()) wanted += count;
     this.#isHeldBack = false;
     const free = view.free(wanted, this.#mayClaim);
     if (free.length < wanted && !view.hasAllItems) return await view.listMore();
     this.#hasBacklog = free.length >= wanted;
+    if (!this.#hasBacklog && isBehind(view, view.claimedAt)) return await this.#catchUp(view, view.claimedAt);
     const own = view.wants.get(session.lease);
-    const { reserved, position, changesInMs } = this.#findPosition(view, free.length);
+    const { reserved, position, changesInMs } = this.#findPosition(view, free.length, unreported);
     const staggerMs = this.#expired.size > 0 ? 0 : position * PROMOTION_STAGGER_MS;
     const dueInMs = view.nextDue + staggerMs - this.#context.clocks.wall();
     if (free.length <= reserved) {
@@ -257,19 +273,19 @@ export class QueueDispatcher {
     this.#loadMs = this.#context.clocks.monotonic() - startedAt;
   }
 
-  async #catchUp(view: QueueView): Promise<void> {
+  async #catchUp(view: QueueView, awaited: Revision): Promise<void> {
     const { clocks, closing } = this.#context;
     const until = clocks.monotonic() + Math.min(Math.max(WATCH_LAG_MS, 2 * this.#loadMs), WATCH_LAG_MS_MAX);
-    const awaited = this.#awaited;
     while (isBehind(view, awaited) && !closing.aborted && this.#consumers.size > 0)
       if (!(await this.#sleep(Math.max(0, until - clocks.monotonic())))) view.close();
   }
 
-  /** Returns the number of processes ahead of this one, and the number of items that are reserved for them. */
-  #findPosition(view: QueueView, free: number): { reserved: number; position: number; changesInMs: number } {
+  #findPosition(view: QueueView, free: number, unreported: number): Position {
     const now = this.#context.clocks.monotonic();
-    const place = { reserved: 0, position: 0, changesInMs: Number.POSITIVE_INFINITY };
+    const place = { reserved: unreported, position: 0, changesInMs: Number.POSITIVE_INFINITY };
     for (const [lease, want] of view.wants) {
+      // A claim that has not been reported has moved this process's request behind all others.
+      if (lease === view.lease && isBehind(view, view.claimedAt)) continue;
       if (lease === view.lease) break;
       const leftMs = (want.servableSince ?? now) + RESERVED_MS - now;
       if (leftMs <= 0) continue;
@@ -295,8 +311,10 @@ export class QueueDispatcher {
     this.#await(revision);
   }
 
-  #putWant({ lease }: Session, count: number): StoreOperation {
-    return putting(this.#keys.wants + lease, utf8(`${Math.min(count, this.#claimsMax)}`), lease);
+  /** Requests no more than one claim can take, because a smaller claim shifts the items of the processes behind it. */
+  #putWant({ lease }: Session, consumers: number): StoreOperation {
+    const count = Math.min(consumers, this.#claimsMax, this.#sizes.batchItems);
+    return putting(this.#keys.wants + lease, utf8(`${count}`), lease);
   }
 
   async #withdraw(session: Session): Promise<void> {
@@ -327,28 +345,42 @@ export class QueueDispatcher {
     const rest = view.isShared ? this.#consumers.size - (looksAhead ? 0 : chosen.length) : 0;
     const withdrawal = view.wants.has(session.lease) ? [deleting(keys.wants + session.lease)] : [];
     const also = rest > 0 ? [this.#putWant(session, rest)] : withdrawal;
+    // If the items are too large or must wait, other processes do not claim as many as they have requested either.
+    const readsWants = this.#hasBacklog && chosen.length === items.length && (rest > 0 || !view.isShared);
+    if (readsWants) also.push({ kind: 'range', ...reading({ prefix: keys.wants }) });
     const allowClose = this.#context.keepOpen(() => undefined);
     try {
       const claimed = await claimItems(this.#context, { session, keys, chosen, also, onUndo: this.#onUndo });
       if (claimed === undefined) {
         // Either an item has an attempt log, or the queue has changed.
         for (const item of items) forgetLog(item);
-        if (readsLogs) this.#await(chosenAt + 1);
+        this.#await(Math.max(view.claimedAt, readsLogs ? chosenAt + 1 : 0));
         return true;
       }
       this.#sizes.observe(claimed.claims.map((claim) => claim?.value.length ?? 0));
       this.#wanting = rest > 0 ? session : undefined;
-      this.#await(claimed.revision);
-      // With a current view, the next claim can share a transaction with these items' acknowledgements.
-      if (looksAhead) await this.#catchUp(view);
+      const wants = claimed.last?.kind === 'range' ? claimed.last.kvs : undefined;
+      view.onClaimed(
+        chosen.map(({ item }) => item),
+        claimed.revision,
+        wants,
+      );
+      // If the next items are known, their claim can share a transaction with these items' acknowledgements.
+      if (looksAhead && view.countUnreportedWants() === undefined) await this.#catchUp(view, claimed.revision);
       const writeMs = this.#context.clocks.monotonic() - sentAt;
-      const unserved = this.#consumers.size - chosen.length;
-      const starts = claimed.claims.map((claim, at) => claim && this.#deliver(claim, consumers[at] as Consumer));
+      const unserved = Math.max(0, this.#consumers.size - chosen.length);
+      const deliveries: Delivery[] = [];
+      const starts = claimed.claims.map((claim, at) => {
+        if (claim === undefined) return undefined;
+        const consumer = consumers[at] as Consumer;
+        const delivery = this.#newDelivery(claim, consumer);
+        deliveries.push(delivery);
+        return this.#deliver(delivery, consumer);
+      });
       // The additional turn lets the last job ask for its next item, if it is short.
       await Promise.all([...starts, this.#pacer.turn()]);
-      // The running jobs get the time of one write to ask for more, before the request for items is withdrawn.
-      if (view.isShared && this.#consumers.size === 0) await this.#sleep(Math.min(writeMs, SHORT_JOB_MS_MAX));
-      this.#areJobsShort = (unserved <= 0 || this.#hasBacklog) && this.#consumers.size > Math.max(0, unserved);
+      if (view.isShared) await this.#awaitConsumers(deliveries, unserved, writeMs);
+      this.#areJobsShort = (unserved === 0 || this.#hasBacklog) && this.#consumers.size > unserved;
     } catch (error) {
       if (!(error instanceof StoreRefusedError)) this.#sizes.assumeLarge();
       // The store may have lower limits than etcd's defaults, or little free space.
@@ -358,6 +390,16 @@ export class QueueDispatcher {
       allowClose();
     }
     return true;
+  }
+
+  /** Lets the consumers that have just got items ask for more, before the request for items is changed or withdrawn. */
+  async #awaitConsumers(deliveries: readonly Delivery[], unserved: number, writeMs: number): Promise<void> {
+    if (this.#consumers.size === 0) await this.#sleep(Math.min(writeMs, SHORT_JOB_MS_MAX));
+    const removals = deliveries.flatMap(({ removal }) => removal ?? []);
+    if (this.#consumers.size >= unserved + removals.length) return;
+    // A worker asks as soon as its job has ended, but a loop around `take` only after `done` has resolved.
+    await this.#context.awaitAll(removals, REMOVAL_WAIT_MS);
+    await this.#pacer.turn();
   }
 
   /** Returns the items that fit in one claim and may start now. Each has a seat, which the claim takes over. */
@@ -378,17 +420,21 @@ export class QueueDispatcher {
     return chosen;
   }
 
-  /** Resolves when the consumer has received the item, or when the item has been given up or returned instead. */
-  async #deliver(claim: Claim, consumer: Consumer): Promise<void> {
-    const { id, finalError, session } = claim;
+  #newDelivery(claim: Claim, { settings }: Consumer): Delivery {
+    const { id } = claim;
     this.#deliveries += 1;
     this.#active.set(id, claim);
-    const delivery = new Delivery(this.#context, consumer.settings, claim, (returnedAt) => {
+    return new Delivery(this.#context, settings, claim, (returnedAt) => {
       this.#deliveries -= 1;
       if (this.#active.get(id) === claim) this.#active.delete(id);
       this.#await(returnedAt);
       if (this.#deliveries === 0 && this.#consumers.size === 0) this.#wake?.();
     });
+  }
+
+  /** Resolves when the consumer has received the item, or when the item has been given up or returned instead. */
+  async #deliver(delivery: Delivery, consumer: Consumer): Promise<void> {
+    const { id, finalError, session } = delivery.claim;
     if (finalError !== undefined) return await delivery.fail(finalError, { retry: false });
     await this.#pacer.turn();
     // After a pause, another process may already have completed the item.

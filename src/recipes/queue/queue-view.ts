@@ -16,6 +16,8 @@ const FIRST_PAGE_ITEMS = 512;
 const PAGE_ITEMS = 8_192;
 /** For this long after another process's last claim, it is expected to claim more. */
 const SHARED_MS = 1_000;
+/** A process waits for its watch once this many of its claims have not been reported. */
+const UNREPORTED_CLAIMS_MAX = 16;
 /** A process warns when it has downloaded this much in large values for items that others have claimed. */
 const UNUSED_BYTES_MAX: number = 64 * 1024 * 1024;
 
@@ -28,11 +30,15 @@ export interface ListedItem {
   hasLog: boolean;
   /** Its attempt log, if that has been read since its last delivery. */
   log: StoredLog | undefined;
+  /** The revision of this process's last claim of it, or 0. */
+  claimedAt: Revision;
 }
 
 /** A process's request for the next items. */
 export interface Want {
   readonly count: number;
+  /** Its key, whose version increases each time that the process claims its items and requests the next ones. */
+  readonly kv: KeyValue;
   /** The monotonic time since which items have been available for it. */
   servableSince: number | undefined;
 }
@@ -54,6 +60,10 @@ export class QueueView {
   /** All items that were created up to `#listedUpTo`, in delivery order. */
   readonly #items: Map<string, ListedItem> = new Map();
   #listedUpTo: Revision = 0;
+  /** The revisions of this process's latest claims, oldest first. */
+  readonly #claims: Revision[] = [];
+  /** The keys in `wants/` as of the latest claim, if they are known. */
+  #wantsAtClaim: readonly KeyValue[] | undefined;
   #unusedBytes = 0;
   #sharedUntil = Number.NEGATIVE_INFINITY;
   /** The events that have arrived while a page is being read. */
@@ -73,6 +83,36 @@ export class QueueView {
 
   get hasAllItems(): boolean {
     return this.#listedUpTo === Number.POSITIVE_INFINITY;
+  }
+
+  /** The revision of this process's latest claim, or 0. */
+  get claimedAt(): Revision {
+    return this.#claims.at(-1) ?? 0;
+  }
+
+  /** Records a claim of this process, which the watch may report only later. */
+  onClaimed(items: readonly ListedItem[], revision: Revision, wants: readonly KeyValue[] | undefined): void {
+    for (const item of items) item.claimedAt = revision;
+    if (this.#claims.push(revision) > UNREPORTED_CLAIMS_MAX) this.#claims.shift();
+    this.#wantsAtClaim = wants;
+  }
+
+  /**
+   * Returns the number of items that other processes have requested between the view's revision and this process's
+   * latest claim. That can be told only while the same processes keep requesting the same number of items.
+   */
+  countUnreportedWants(): number | undefined {
+    if (this.revision >= this.claimedAt) return 0;
+    const isTooFarBehind = (this.#claims.at(-UNREPORTED_CLAIMS_MAX) ?? 0) > this.revision;
+    if (isTooFarBehind || this.#wantsAtClaim?.length !== this.wants.size) return undefined;
+    let count = 0;
+    for (const kv of this.#wantsAtClaim) {
+      const lease = itemIdFromKey(kv, this.#keys.wants);
+      const want = this.wants.get(lease);
+      if (want?.kv.createRevision !== kv.createRevision || want.count !== countIn(kv)) return undefined;
+      if (lease !== this.lease) count += want.count * (kv.version - want.kv.version);
+    }
+    return count;
   }
 
   async open(onChange: () => void, onOutage: (error: unknown) => void): Promise<void> {
@@ -104,7 +144,7 @@ export class QueueView {
   free(count: number, accepts: (item: ListedItem) => boolean): ListedItem[] {
     const free: ListedItem[] = [];
     for (const item of this.#items.values()) {
-      if (this.taken.has(item.id) || !accepts(item)) continue;
+      if (item.claimedAt > this.revision || this.taken.has(item.id) || !accepts(item)) continue;
       free.push(item);
       if (free.length >= count) break;
     }
@@ -130,7 +170,8 @@ export class QueueView {
     const ranked = await this.#readRankedLogs(listed);
     const items = listed.map((kv): ListedItem => {
       const id = itemIdFromKey(kv, prefix);
-      return { id, createRevision: kv.createRevision, bytes: undefined, hasLog: ranked.has(id), log: ranked.get(id) };
+      const log = ranked.get(id);
+      return { id, createRevision: kv.createRevision, bytes: undefined, hasLog: log !== undefined, log, claimedAt: 0 };
     });
     const rankOf = ({ log }: ListedItem): number => log?.log.rank ?? 0;
     items.sort((a, b) => a.createRevision - b.createRevision || rankOf(a) - rankOf(b) || (a.id < b.id ? -1 : 1));
@@ -159,7 +200,7 @@ export class QueueView {
       hasRank = hasRank || id < lastId;
       lastId = id;
       const hasLog = hasRank || bytes > LARGE_ITEM_BYTES;
-      this.#items.set(id, { id, createRevision: kv.createRevision, bytes, hasLog, log: undefined });
+      this.#items.set(id, { id, createRevision: kv.createRevision, bytes, hasLog, log: undefined, claimedAt: 0 });
     }
   }
 
@@ -194,7 +235,7 @@ export class QueueView {
     } else if (key.startsWith(wants)) {
       const lease = key.slice(wants.length);
       this.wants.delete(lease);
-      this.wants.set(lease, { count: Math.max(1, Number(decodeText(kv.value)) || 1), servableSince: undefined });
+      this.wants.set(lease, { count: countIn(kv), kv, servableSince: undefined });
     } else if (key.startsWith(timers)) this.nextDue = Math.min(this.nextDue, parseTimerKey(this.#keys, key).due);
   }
 
@@ -220,6 +261,10 @@ export class QueueView {
       if (item !== undefined) forgetLog(item);
     } else if (key.startsWith(wants)) this.wants.delete(key.slice(wants.length));
   }
+}
+
+function countIn(want: KeyValue): number {
+  return Math.max(1, Number(decodeText(want.value)) || 1);
 }
 
 /** Makes the next claim read the item's attempt log first. */
