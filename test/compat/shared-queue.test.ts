@@ -1,4 +1,4 @@
-/** Tests that the latest release and this version can share a queue whose items reuse the IDs of dead letters. */
+/** Tests that the latest release and this version can share a queue, even if its items reuse dead letters' IDs. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
@@ -31,4 +31,24 @@ it('no dead letter is lost while older workers fail the items of a newer produce
   const letters = (await queue.failed()).map(({ id, text, error }) => `${id} ${text} ${error}`);
   assert.deepEqual(letters.sort(), ROUNDS.flatMap((round) => IDS.map((id) => `${id} ${round} no ${round}`)).sort());
   assert.equal((await older.queue('q').failed({ limit: 1_000 })).length, letters.length);
+});
+
+it('each item runs once while older and newer workers drain a backlog together', async (test) => {
+  const build = releasedBuildOrSkip(test, LATEST_RELEASE);
+  if (build === undefined) return;
+  const released = await importEntry<typeof recipesApi>(build, './recipes');
+  const clusterName = freshClusterName();
+  await using node = new FunkNode({ clusterName, interface: '127.0.0.1', bootstrap: true, inMemory: true });
+  await node.start();
+  await node.ready();
+  await using older = released.coordination(node, { namespace: 'shop', ttlMs: E2E_TIMEOUT_MS });
+  await using newer = recipesApi.coordination(node, { namespace: 'shop', ttlMs: E2E_TIMEOUT_MS });
+  const texts = ROUNDS.flatMap((round) => IDS.map((id) => `${id} ${round}`));
+  await Promise.all(texts.map((text) => newer.queue('q').put(text)));
+  const runs: string[][] = [[], []];
+  for (const [at, shared] of [older, newer].entries())
+    shared.queue('q').work(({ text, attempt }) => runs[at]?.push(`${text}: ${attempt}`), { concurrency: 8 });
+  await until('all items have run', () => runs.flat().length >= texts.length);
+  assert.deepEqual(runs.flat().sort(), texts.map((text) => `${text}: 1`).sort());
+  assert.ok(runs.every(({ length }) => length > 0));
 });

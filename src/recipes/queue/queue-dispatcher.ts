@@ -91,7 +91,7 @@ export class QueueDispatcher {
   #isHeldBack = false;
   /** The time since which consumers have waited for such items, without getting any. */
   #heldBackSince: number | undefined;
-  /** Whether the last step found more items than all processes want. */
+  /** Whether the last step found more items than all processes want, or any item if there are no others. */
   #hasBacklog = false;
   #hasReportedDuplicate = false;
   /** Whether the last jobs ended sooner than a write takes. A claim then also requests the items that follow it. */
@@ -208,7 +208,7 @@ export class QueueDispatcher {
     this.#isHeldBack = false;
     const free = view.free(wanted, this.#mayClaim);
     if (free.length < wanted && !view.hasAllItems) return await view.listMore();
-    this.#hasBacklog = free.length >= wanted;
+    this.#hasBacklog = free.length >= (view.isShared ? wanted : 1);
     if (!this.#hasBacklog && isBehind(view, view.claimedAt)) return await this.#catchUp(view, view.claimedAt);
     const own = view.wants.get(session.lease);
     const { reserved, position, changesInMs } = this.#findPosition(view, free.length, unreported);
