@@ -15,7 +15,7 @@ const OUTAGES = ['FUNK_UNREACHABLE', 'FUNK_OUTCOME_UNKNOWN', 'FUNK_LOST'];
 const history = openSync(historyFile, 'a');
 const shared = coordination(endpoints, { namespace: 'checked', ttlMs: 3_000 });
 const queue = shared.queue('jobs', { maxAttempts: 1_000, retryDelayMs: 0, onError: () => undefined });
-const isCurrent = typeof queue.add === 'function';
+const isCurrent = moduleUrl === new URL('../../../src/recipes.js', import.meta.url).href;
 const state = { isStopped: false, items: 0 };
 const loops: Promise<void>[] = [];
 process.on('SIGUSR2', () => {
@@ -57,7 +57,7 @@ repeat(3, async () => {
   await queue.put(text.padEnd(randomInt(50) === 0 ? 50_000 : 0), [{}, { id: text }, { delayMs: 200 }][randomInt(3)]);
   record('put', text);
 });
-repeat(Number(isCurrent), async () => {
+repeat(1, async () => {
   const id = `${process.pid}-${state.items++}`;
   if (!(await queue.add(id, { id, delayMs: randomInt(2) * 10 })).added) record('error', `${id} was not added`);
   await sleep(randomInt(20));
