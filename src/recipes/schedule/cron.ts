@@ -41,8 +41,16 @@ const NICKNAMES: ReadonlyMap<string, string> = new Map([
   ['@hourly', '0 * * * *'],
 ]);
 
+/**
+ * A `Cron` takes 80 kB for its table of 10,000 years, so only the one that was used last is kept. A schedule looks up
+ * several times in a row, and then none until its next run.
+ */
+const latest: { expression?: CronExpression; cron?: Cron } = {};
+
 export class CronExpression implements CronTimes {
-  readonly #cron: Cron;
+  readonly #pattern: string;
+  readonly #timezone: string | undefined;
+  readonly #needsBothDays: boolean;
 
   /**
    * Parses an expression, which can have five fields (starting with the minute) or six fields (starting with the
@@ -54,15 +62,12 @@ export class CronExpression implements CronTimes {
       new InvalidArgumentError(`invalid cron expression ${JSON.stringify(text)}: ${why}`);
     const fields = splitFields(text, invalid);
     if (timezone !== undefined) checkTimezone(timezone);
+    this.#pattern = fields.map((field, at) => closeRanges(field, FIELDS[at] as Field)).join(' ');
+    this.#timezone = timezone;
+    // As in Vixie cron, a date needs to match only one of the two day fields, unless one of them starts with a wildcard.
+    this.#needsBothDays = [fields[3], fields[5]].some((field = '') => /^[*?]/.test(field));
     try {
-      this.#cron = new Cron(fields.map((field, at) => closeRanges(field, FIELDS[at] as Field)).join(' '), {
-        ...(timezone === undefined ? { utcOffset: 0 } : { timezone }),
-        // As in Vixie cron, a date needs to match only one of the two day fields, unless one of them starts with a
-        // wildcard.
-        domAndDow: [fields[3], fields[5]].some((field = '') => /^[*?]/.test(field)),
-        // As in Vixie cron, `30 2,14 * * *` is neither skipped nor repeated when daylight saving time starts or ends.
-        fixedTimeRule: 'no-wildcard',
-      });
+      this.#parse();
     } catch (error) {
       const { field: id, message } = error as Error & { readonly field?: string };
       const at = FIELDS.findIndex((field) => field.id === id);
@@ -73,7 +78,19 @@ export class CronExpression implements CronTimes {
   }
 
   nextRun(after: Date): Date | null {
-    return this.#cron.nextRun(after);
+    return this.#parse().nextRun(after);
+  }
+
+  #parse(): Cron {
+    if (latest.expression === this && latest.cron !== undefined) return latest.cron;
+    latest.cron = new Cron(this.#pattern, {
+      ...(this.#timezone === undefined ? { utcOffset: 0 } : { timezone: this.#timezone }),
+      domAndDow: this.#needsBothDays,
+      // As in Vixie cron, `30 2,14 * * *` is neither skipped nor repeated when daylight saving time starts or ends.
+      fixedTimeRule: 'no-wildcard',
+    });
+    latest.expression = this;
+    return latest.cron;
   }
 }
 

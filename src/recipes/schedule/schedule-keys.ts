@@ -71,6 +71,9 @@ export type Outcome =
   /** `isFailure` is true if the attempt counts toward the attempt limit. */
   | { readonly state: 'failed' | 'aborted'; readonly error: string; readonly isFailure: boolean };
 
+/** The keys `next`, `succeeded` and `failing` are only for monitoring, and never decide whether a run starts. */
+type KeyName = 'last' | 'since' | 'times' | 'running' | 'retry/' | 'next' | 'succeeded' | 'failing';
+
 type Unclaimed = Omit<RunRecord, 'state' | 'by' | 'lease' | 'process'>;
 
 export class ScheduleKeys {
@@ -78,75 +81,74 @@ export class ScheduleKeys {
   readonly prefix: string;
   readonly #context: Context;
   readonly #name: string;
-  readonly #last: string;
-  readonly #since: string;
-  readonly #times: string;
-  readonly #running: string;
-  readonly #requests: string;
-  /** These three keys are only for monitoring, and never decide whether a run starts. */
-  readonly #next: string;
-  readonly #succeeded: string;
-  readonly #failing: string;
-  /** The prefix for failed runs. It is outside `prefix`, because all keys under `prefix` are read before every run. */
-  readonly #failed: string;
 
   constructor(context: Context, name: string) {
     this.#context = context;
     this.#name = name;
     this.prefix = context.keyPrefix('schedule', name);
-    this.#last = `${this.prefix}last`;
-    this.#since = `${this.prefix}since`;
-    this.#times = `${this.prefix}times`;
-    this.#running = `${this.prefix}running`;
-    this.#next = `${this.prefix}next`;
-    this.#succeeded = `${this.prefix}succeeded`;
-    this.#failing = `${this.prefix}failing`;
-    this.#requests = `${this.prefix}retry/`;
-    this.#failed = context.keyPrefix('schedule-failed', name);
+  }
+
+  /** The prefix for failed runs. It is outside `prefix`, because all keys under `prefix` are read before every run. */
+  get #failed(): string {
+    return this.#context.keyPrefix('schedule-failed', this.#name);
   }
 
   async read(): Promise<ScheduleState> {
     const { kvs, revision } = await this.#context.store.read(reading({ prefix: this.prefix }));
     const entries = kvs.map(toKvEntry);
-    const last = entries.find(({ keyText }) => keyText === this.#last);
-    const times = entries.find(({ keyText }) => keyText === this.#times);
-    const since = Date.parse(entries.find(({ keyText }) => keyText === this.#since)?.text ?? '');
+    const last = entries.find(({ keyText }) => keyText === this.#key('last'));
+    const times = entries.find(({ keyText }) => keyText === this.#key('times'));
+    const since = Date.parse(entries.find(({ keyText }) => keyText === this.#key('since'))?.text ?? '');
     return {
       revision,
       since: Number.isNaN(since) ? undefined : since,
       record: last && parseRecord(last.text),
-      nextAt: Date.parse(entries.find(({ keyText }) => keyText === this.#next)?.text ?? '') || Number.POSITIVE_INFINITY,
+      nextAt:
+        Date.parse(entries.find(({ keyText }) => keyText === this.#key('next'))?.text ?? '') ||
+        Number.POSITIVE_INFINITY,
       deployment: times && parseDeployment(times.text),
       deploymentRevision: times?.modRevision ?? 0,
-      isEmpty: entries.every(({ keyText }) => keyText === this.#running),
+      isEmpty: entries.every(({ keyText }) => keyText === this.#key('running')),
       recordRevision: last?.modRevision ?? 0,
-      runningToken: entries.find(({ keyText }) => keyText === this.#running)?.createRevision ?? 0,
-      requested: entries.map(({ keyText }) => parseTimeFromKey(keyText, this.#requests)).find((at) => at !== undefined),
+      runningToken: entries.find(({ keyText }) => keyText === this.#key('running'))?.createRevision ?? 0,
+      requested: entries
+        .map(({ keyText }) => parseTimeFromKey(keyText, this.#key('retry/')))
+        .find((at) => at !== undefined),
     };
   }
 
   /** Records when the schedule started, so that a first run that is missed can be caught up on. */
   async register({ revision }: ScheduleState, at: number): Promise<void> {
-    const compares = [{ ...unchanged(this.#since, revision + 1), relation: 'less' } as const];
-    const success = [putting(this.#since, utf8(formatTime(at)))];
+    const compares = [{ ...unchanged(this.#key('since'), revision + 1), relation: 'less' } as const];
+    const success = [putting(this.#key('since'), utf8(formatTime(at)))];
     await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] });
   }
 
   /** Records the current timetable, which each claim also does. */
   async deploy(state: ScheduleState, deployment: StoredDeployment): Promise<void> {
-    const compares = [unchanged(this.#last, state.recordRevision), unchanged(this.#times, state.deploymentRevision)];
+    const compares = [
+      unchanged(this.#key('last'), state.recordRevision),
+      unchanged(this.#key('times'), state.deploymentRevision),
+    ];
     await this.#context.store.txn({ kind: 'txn', compares, success: [this.#putDeployment(deployment)], failure: [] });
   }
 
   /** Deletes all keys, except that of a run in progress, which must still exclude other runs. */
   async delete(): Promise<void> {
-    const keys = [this.#last, this.#since, this.#times, this.#next, this.#succeeded, this.#failing];
-    await this.#context.write([], [...keys.map(deleting), deletingAll(this.#requests), deletingAll(this.#failed)]);
+    const keys = [
+      this.#key('last'),
+      this.#key('since'),
+      this.#key('times'),
+      this.#key('next'),
+      this.#key('succeeded'),
+      this.#key('failing'),
+    ];
+    await this.#context.write([], [...keys.map(deleting), deletingAll(this.#key('retry/')), deletingAll(this.#failed)]);
   }
 
   /** Records the next scheduled time, which each claim also does. */
   async announce(state: ScheduleState, nextAt: number): Promise<void> {
-    await this.#writeUnlessChanged(state, [putting(this.#next, utf8(formatNext(nextAt)))]);
+    await this.#writeUnlessChanged(state, [putting(this.#key('next'), utf8(formatNext(nextAt)))]);
   }
 
   /**
@@ -172,7 +174,7 @@ export class ScheduleKeys {
       history: addToHistory(history, at, joinsFrom),
       missedAfter: isRepeated ? at - 1 : missedAfter,
     };
-    const operations = [putting(this.#next, utf8(formatNext(deployment?.next ?? Number.POSITIVE_INFINITY)))];
+    const operations = [putting(this.#key('next'), utf8(formatNext(deployment?.next ?? Number.POSITIVE_INFINITY)))];
     if (deployment !== undefined) operations.push(this.#putDeployment(deployment));
     return this.#claim(state, unclaimed, { operations });
   }
@@ -199,14 +201,14 @@ export class ScheduleKeys {
       const state = await this.read();
       const latest = state.record?.at === record.at ? state.record : undefined;
       const isOwn = latest?.lease === record.lease && latest.attempt === record.attempt;
-      const operations = state.runningToken === hold.token ? [deleting(this.#running)] : [];
+      const operations = state.runningToken === hold.token ? [deleting(this.#key('running'))] : [];
       // The schedule has been deleted during the run.
       if (state.isEmpty) return void (await this.#writeUnlessChanged(state, operations));
       if (outcome.state === 'done') {
         operations.push(deleting(this.#failedKey(record.at)), deleting(this.#requestKey(record.at)));
         operations.push(
-          deleting(this.#failing),
-          putting(this.#succeeded, utf8(formatTime(this.#context.clocks.wall()))),
+          deleting(this.#key('failing')),
+          putting(this.#key('succeeded'), utf8(formatTime(this.#context.clocks.wall()))),
         );
         if (latest !== undefined) operations.push(this.#putRecord({ ...latest, state: 'done' }));
       } else if (isRequested) operations.push(this.#putFailed(record, outcome));
@@ -222,7 +224,7 @@ export class ScheduleKeys {
    */
   async markAborted(state: ScheduleState, record: RunRecord, error: string): Promise<boolean> {
     const operations = this.#recordUnfinished(record, { state: 'aborted', error, isFailure: true });
-    if (state.runningToken !== 0) operations.push(deleting(this.#running));
+    if (state.runningToken !== 0) operations.push(deleting(this.#key('running')));
     if (!(await this.#writeUnlessChanged(state, operations))) return false;
     await this.#trimFailed();
     return true;
@@ -257,13 +259,17 @@ export class ScheduleKeys {
       [...this.#unchangedSince(state), ...pending],
       [
         isRequested ? deleting(requestKey) : this.#putRecord(record),
-        putting(this.#running, utf8(me), session.lease),
+        putting(this.#key('running'), utf8(me), session.lease),
         ...operations,
-        ...(state.since === undefined ? [] : [deleting(this.#since)]),
+        ...(state.since === undefined ? [] : [deleting(this.#key('since'))]),
       ],
     );
     if (!succeeded) return undefined;
-    return { hold: new Hold({ name: this.#name, session, key: this.#running, token: revision }), record, isRequested };
+    return {
+      hold: new Hold({ name: this.#name, session, key: this.#key('running'), token: revision }),
+      record,
+      isRequested,
+    };
   }
 
   /**
@@ -275,7 +281,7 @@ export class ScheduleKeys {
   }
 
   #unchangedSince({ recordRevision, runningToken }: ScheduleState): StoreCompare[] {
-    return [unchanged(this.#last, recordRevision), created(this.#running, runningToken)];
+    return [unchanged(this.#key('last'), recordRevision), created(this.#key('running'), runningToken)];
   }
 
   #recordUnfinished(record: RunRecord, outcome: Exclude<Outcome, { state: 'done' }>): StoreOperation[] {
@@ -283,16 +289,16 @@ export class ScheduleKeys {
     return [
       this.#putRecord({ ...record, state: outcome.state, failures }),
       this.#putFailed(record, outcome),
-      ...(outcome.isFailure ? [putting(this.#failing, EMPTY_BYTES)] : []),
+      ...(outcome.isFailure ? [putting(this.#key('failing'), EMPTY_BYTES)] : []),
     ];
   }
 
   #putRecord(record: RunRecord): StoreOperation {
-    return putting(this.#last, utf8(formatRecord(record)));
+    return putting(this.#key('last'), utf8(formatRecord(record)));
   }
 
   #putDeployment(deployment: StoredDeployment): StoreOperation {
-    return putting(this.#times, utf8(JSON.stringify(deployment)));
+    return putting(this.#key('times'), utf8(JSON.stringify(deployment)));
   }
 
   #putFailed({ at, attempt }: RunRecord, { state, error }: Exclude<Outcome, { state: 'done' }>): StoreOperation {
@@ -330,12 +336,16 @@ export class ScheduleKeys {
     if (success.length > 0) await store.txn({ kind: 'txn', compares: [], success, failure: [] });
   }
 
+  #key(name: KeyName): string {
+    return `${this.prefix}${name}`;
+  }
+
   #failedKey(at: number): string {
     return `${this.#failed}${formatTime(at)}`;
   }
 
   #requestKey(at: number): string {
-    return `${this.#requests}${formatTime(at)}`;
+    return `${this.#key('retry/')}${formatTime(at)}`;
   }
 }
 

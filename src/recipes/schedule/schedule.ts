@@ -5,17 +5,17 @@ import type { Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import type { CronTimes } from './cron.ts';
 import { Deployment, MISSED_MAX } from './deployment.ts';
-import { StoreRefusedError, WorkFailedError } from '../errors.ts';
+import { WorkFailedError } from '../errors.ts';
 import { describeError, type ErrorListener, errorReporter } from '../failure-reports.ts';
 import type { Hold, Term } from '../hold.ts';
 import { isNodeStarting, isOutage, pause } from '../store/outage-retry.ts';
 import { delayAfterFailuresMs, type RetryOptions } from '../retry-policy.ts';
 import { formatTime, RunArbiter } from './run-arbiter.ts';
 import { type RunRecord, spanBefore } from './run-record.ts';
+import { ScheduleChanges } from './schedule-changes.ts';
 import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type ScheduleState } from './schedule-keys.ts';
 import { stallReporter } from '../stall-reports.ts';
 import { StopSignal } from '../stop-signal.ts';
-import { reading, type StoreWatchOutcome } from '../store/store.ts';
 import type { Timetable } from './timetable.ts';
 import { formatDuration } from '../../model/text/durations.ts';
 
@@ -75,10 +75,17 @@ export interface ScheduleDefinition {
   readonly job: ScheduledJob;
 }
 
+/** Nothing is due before `until`, unless the keys change after `revision`. Infinity means that no run is left. */
+interface Idle {
+  readonly revision: Revision;
+  readonly until: number;
+}
+
 export class Schedule implements AsyncDisposable {
   readonly name: string;
   readonly #context: Context;
   readonly #keys: ScheduleKeys;
+  readonly #changes: ScheduleChanges;
   readonly #deployment: Deployment;
   readonly #times: Timetable;
   readonly #job: ScheduledJob;
@@ -88,9 +95,10 @@ export class Schedule implements AsyncDisposable {
   readonly #reportStall: ErrorListener;
   readonly #arbiter: RunArbiter;
   /** Aborted when no further run may start. */
-  readonly #closed: AbortController = new AbortController();
+  readonly #closed: StopSignal = new StopSignal();
   /** Aborted when the run in progress must stop too. */
-  readonly #stopped: AbortController = new AbortController();
+  readonly #stopped: StopSignal = new StopSignal();
+  #abandonRead: (() => void) | undefined;
   readonly #done: Promise<void>;
   /**
    * This process does not wait for scheduled times up to this one, because they passed before the schedule started or
@@ -129,19 +137,21 @@ export class Schedule implements AsyncDisposable {
     this.#maxAttempts = options.maxAttempts ?? (options.catchUp === true ? CATCH_UP_ATTEMPTS : 1);
     this.#report = errorReporter(`schedule ${name}`, options.onError);
     this.#reportStall = stallReporter(context, `schedule ${name}`, options.onError);
+    this.#changes = new ScheduleChanges(context, this.#keys.prefix, this.#reportStall);
     this.#arbiter = new RunArbiter(context, this.#report);
     this.#handledUpTo = now;
     this.#looksBack = options.catchUp !== false;
     this.#steadySince = this.#handledUpTo;
     const { work } = context;
-    if (work.stopping.aborted) this.#closed.abort();
-    const stopListening = onAbort(work.stopping, () => this.#closed.abort());
+    if (work.stopping.aborted) this.#closed.abort(abortError());
+    const stopListening = onAbort(work.stopping, () => this.#endScheduling());
     // The whole loop counts as work, because a run may be claimed just as the node begins to stop.
     const endWork = work.add((errorFor) => {
-      this.#stopped.abort();
+      this.#stopped.abort(abortError());
       if (this.#runningAt !== undefined) this.#report(errorFor(this.#describe(this.#runningAt)));
     });
     this.#done = this.#run().finally(() => {
+      this.#changes.close();
       stopListening();
       endWork();
     });
@@ -161,7 +171,7 @@ export class Schedule implements AsyncDisposable {
    */
   close(): Promise<void> {
     const { closed } = this.#context;
-    this.#closed.abort();
+    this.#endScheduling();
     return new Promise((resolve, reject) => {
       if (closed.aborted) resolve();
       this.#done.then(resolve, reject).finally(onAbort(closed, resolve));
@@ -173,8 +183,8 @@ export class Schedule implements AsyncDisposable {
    * has finished.
    */
   async stop(): Promise<void> {
-    this.#closed.abort();
-    this.#stopped.abort();
+    this.#endScheduling();
+    this.#stopped.abort(abortError());
     await this.#done;
   }
 
@@ -183,22 +193,20 @@ export class Schedule implements AsyncDisposable {
   }
 
   get #isOver(): boolean {
-    return this.#closed.signal.aborted || this.#isAborted;
+    return this.#closed.reason !== undefined || this.#isAborted;
   }
 
   get #isAborted(): boolean {
-    return this.#stopped.signal.aborted || this.#context.released.aborted;
+    return this.#stopped.reason !== undefined || this.#context.released.aborted;
   }
 
   async #run(): Promise<void> {
     for (let errors = 0; !this.#isOver; ) {
       try {
-        // Make the read abortable, so that `stop` does not wait for an unreachable store.
-        const state = await abortable<ScheduleState>(this.#closed.signal, (resolve, reject) => {
-          this.#keys.read().then(resolve, reject);
-          return () => undefined;
-        });
-        if ((await this.#advance(state)) === 'exhausted') return;
+        // The state is not kept in a variable, where it would take up memory during the wait.
+        const idle = await this.#readUnlessClosed().then((state) => state && this.#advance(state));
+        if (idle?.until === Number.POSITIVE_INFINITY) return;
+        if (idle !== undefined) await this.#wait(idle.revision, idle.until);
         errors = 0;
       } catch (error) {
         if (this.#isOver) return;
@@ -209,8 +217,19 @@ export class Schedule implements AsyncDisposable {
     }
   }
 
-  /** Performs the next action that the state requires, or waits until an action may be due. */
-  async #advance(state: ScheduleState): Promise<'exhausted' | void> {
+  /** Resolves with undefined when the schedule is closed, so that `stop` does not wait for an unreachable store. */
+  #readUnlessClosed(): Promise<ScheduleState | undefined> {
+    this.#changes.beforeRead();
+    return new Promise<ScheduleState | undefined>((resolve, reject) => {
+      this.#abandonRead = () => resolve(undefined);
+      this.#keys.read().then(resolve, reject);
+    }).finally(() => {
+      this.#abandonRead = undefined;
+    });
+  }
+
+  /** Performs the next action that the state requires, or returns how long there is nothing to do. */
+  async #advance(state: ScheduleState): Promise<Idle | void> {
     const { record, requested } = state;
     const { clocks, processes } = this.#context;
     this.#handleClockJump();
@@ -242,10 +261,10 @@ export class Schedule implements AsyncDisposable {
     const nextAt = this.#times.next(Math.max(now, this.#handledUpTo));
     if (!isDeleted) this.#announce(state, nextAt);
     const until = Math.min(nextAt, now + retryInMs);
-    if (until === Number.POSITIVE_INFINITY) return 'exhausted';
+    if (until === Number.POSITIVE_INFINITY) return { revision: state.revision, until };
     const abandonedInMs = record === undefined ? 0 : this.#arbiter.untilAbandonedMs(this.#periodAfter(record));
     const abandonedAt = abandonedInMs > 0 ? now + abandonedInMs : Number.POSITIVE_INFINITY;
-    await this.#wait(state.revision, Math.min(until, abandonedAt, deployAt));
+    return { revision: state.revision, until: Math.min(until, abandonedAt, deployAt) };
   }
 
   /**
@@ -344,7 +363,7 @@ export class Schedule implements AsyncDisposable {
       // Without a recorded outcome, other processes would conclude that this one died.
       const recording = this.#awaitOutcome(attempt, calling).then((outcome) => {
         // `stop` aborts a run on purpose, and a stopping node makes its own report.
-        const isCutOff = outcome.state === 'aborted' && this.#isAborted && !this.#stopped.signal.aborted;
+        const isCutOff = outcome.state === 'aborted' && this.#isAborted && this.#stopped.reason === undefined;
         if (isCutOff && this.#maxAttempts === 1)
           this.#report(new WorkFailedError(`${this.#describe(attempt.record.at)} ${CUT_OFF}`));
         return this.#finish(attempt, outcome);
@@ -439,35 +458,32 @@ export class Schedule implements AsyncDisposable {
    * `isDone`, and stops waiting when that returns true.
    */
   async #wait(revision: Revision, until: number, isDone?: () => boolean): Promise<void> {
-    const { store, clocks, closed } = this.#context;
-    const woken = new AbortController();
-    const wake = (): void => woken.abort();
-    let refusal: string | undefined;
-    const { key, rangeEnd } = reading({ prefix: this.#keys.prefix });
-    const onOutcome = (outcome: StoreWatchOutcome): void => {
-      if (outcome.kind === 'ended') refusal = outcome.reason;
-      wake();
-    };
-    const request = { key, rangeEnd, startRevision: revision + 1, prevKv: false };
-    const unwatch = store.watch(request, onOutcome, this.#reportStall);
-    this.#closed.signal.addEventListener('abort', wake);
+    const { clocks } = this.#context;
     while (
-      !woken.signal.aborted &&
       !this.#isOver &&
+      !this.#changes.hasChangedSince(revision) &&
       !this.#handleClockJump() &&
       clocks.wall() < until &&
       isDone?.() !== true
     )
-      await this.#sleep(Math.min(until - clocks.wall(), CLOCK_CHECK_MS), woken.signal);
-    this.#closed.signal.removeEventListener('abort', wake);
-    unwatch();
-    if (refusal !== undefined && !closed.aborted) throw new StoreRefusedError(refusal);
+      await this.#changes.sleep(Math.min(until - clocks.wall(), CLOCK_CHECK_MS));
+  }
+
+  #endScheduling(): void {
+    this.#closed.abort(abortError());
+    this.#abandonRead?.();
+    this.#changes.wake();
   }
 
   async #sleep(ms: number, signal: AbortSignal = this.#closed.signal): Promise<void> {
     // An abort only ends the sleep early, and is not an error.
     await pause(this.#context, ms, signal).catch(() => undefined);
   }
+}
+
+/** Returns the reason that an `AbortController` has by default. */
+function abortError(): Error {
+  return AbortSignal.abort().reason as Error;
 }
 
 function stoppedBy({ by }: RunRecord): Outcome {
