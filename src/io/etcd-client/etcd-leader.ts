@@ -17,12 +17,18 @@ const SEARCHED_MEMBERS_MAX = 8;
 const RETRY_MS = 15_000;
 
 export class EtcdLeader {
+  readonly #onChanged: () => void;
   #member: EtcdMember | undefined;
   #term = 0;
   #writes = 0;
   #writtenAt = 0;
   #searchAt = 0;
   #isSearching = false;
+
+  /** `onChanged` is called when a leader has been found, and when it is no longer used. */
+  constructor(onChanged: () => void) {
+    this.#onChanged = onChanged;
+  }
 
   /** Returns the leader, if it is known and still listed. */
   among({ all }: EtcdMembers): EtcdMember | undefined {
@@ -59,10 +65,12 @@ export class EtcdLeader {
   }
 
   #reset(): void {
-    if (this.#member !== undefined) this.#searchAt = 0;
-    this.#member?.closeDirect();
-    this.#member = undefined;
     this.#writes = 0;
+    if (this.#member === undefined) return;
+    this.#searchAt = 0;
+    this.#member.closeDirect();
+    this.#member = undefined;
+    this.#onChanged();
   }
 
   async #search(members: EtcdMembers, token: string | undefined): Promise<void> {
@@ -73,7 +81,10 @@ export class EtcdLeader {
       const status = members.checkCluster(member, await fetchStatus(member, connection, token));
       if (status.kind === 'response') {
         const { leader, header, raftTerm } = status.response;
-        if (leader === header?.memberId && raftTerm === this.#term) this.#member ??= member;
+        if (leader === header?.memberId && raftTerm === this.#term && this.#member === undefined) {
+          this.#member = member;
+          this.#onChanged();
+        }
       } else if (isTemporary(status) && term === this.#term) this.#searchAt = performance.now() + RETRY_MS;
       if (member !== this.#member) member.closeDirect();
     };

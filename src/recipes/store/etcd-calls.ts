@@ -95,11 +95,13 @@ interface OpenConnection {
 }
 
 export class EtcdCalls {
+  /** Called when small writes start or stop going to a leader. */
+  onLeaderChanged?: () => void;
   readonly #find: () => ResolvedSource;
   readonly #onMoved: () => void;
   readonly #onReplaced: () => void;
   readonly #progress: EtcdProgress = new EtcdProgress();
-  readonly #leader: EtcdLeader = new EtcdLeader();
+  readonly #leader: EtcdLeader = new EtcdLeader(() => this.onLeaderChanged?.());
   readonly #hedges: RetryBudget = new RetryBudget(HEDGES_BURST);
   readonly #retries: RetryBudget = new RetryBudget(RETRIES_BURST);
   #opening: Promise<OpenConnection> | undefined;
@@ -163,9 +165,10 @@ export class EtcdCalls {
     return { ms, reason: reason === undefined || this.#hasResponded ? reason : reason + this.#adviceText };
   }
 
-  /** Returns the endpoint that is currently in use. */
-  async member(): Promise<EtcdMember> {
-    return (await this.#open()).members.current;
+  /** Returns the endpoint that is currently in use or, with `prefersLeader`, the one that gets the small writes. */
+  async member(prefersLeader = false): Promise<EtcdMember> {
+    const { members } = await this.#open();
+    return (prefersLeader ? this.#leader.among(members) : undefined) ?? members.current;
   }
 
   get token(): string | undefined {

@@ -68,6 +68,9 @@ export class EtcdStore implements Store {
       moveWatches();
       this.onReplaced?.();
     });
+    this.#calls.onLeaderChanged = () => {
+      for (const watch of this.#watches) if (watch.isUrgent) watch.move(0);
+    };
   }
 
   read(query: StoreQuery, limitMs: number = UNREACHABLE_AFTER_MS, caller?: Caller): Promise<ReadResult> {
@@ -146,6 +149,7 @@ export class EtcdStore implements Store {
     request: WatchRequest,
     listener: (outcome: StoreWatchOutcome) => void,
     onOutage?: (error: unknown) => void,
+    isUrgent = false,
   ): () => void {
     // The watch would otherwise wait forever for the store to respond.
     if (this.#isClosed) return () => undefined;
@@ -161,10 +165,11 @@ export class EtcdStore implements Store {
           send: (limitMs) => this.#calls.call(RPC.range, probe, { limitMs }),
         });
         const isBehind = (response.header?.revision ?? 0) < request.startRevision - 1;
-        return { member: await this.#calls.member(), mayBeRestored: wasDelayed || isBehind };
+        return { member: await this.#calls.member(isUrgent), mayBeRestored: wasDelayed || isBehind };
       },
       login: this.#calls,
       refusals: this.#tokenRefusals,
+      isUrgent,
       onOutage,
       onOutcome: (outcome) => {
         if (outcome.kind !== 'events') this.#watches.delete(watch);

@@ -23,6 +23,7 @@ export interface WatchDependencies {
   readonly member: (caller: Caller) => Promise<{ readonly member: EtcdMember; readonly mayBeRestored: boolean }>;
   readonly login: Pick<EtcdCalls, 'token' | 'expireToken'>;
   readonly refusals: TokenRefusals;
+  readonly isUrgent: boolean;
   readonly onOutage: ((error: unknown) => void) | undefined;
   readonly onOutcome: (outcome: StoreWatchOutcome) => void;
 }
@@ -42,6 +43,10 @@ export class EtcdWatch implements Caller {
     void this.#open();
   }
 
+  get isUrgent(): boolean {
+    return this.#deps.isUrgent;
+  }
+
   isOver(): boolean {
     return this.#isOver;
   }
@@ -51,11 +56,11 @@ export class EtcdWatch implements Caller {
   }
 
   /** Moves the watch off an endpoint that is no longer in use. */
-  move(): void {
+  move(delayMs?: number): void {
     if (this.#cancel === undefined) return;
     this.#cancel();
     this.#cancel = undefined;
-    this.#openLater();
+    this.#openLater(delayMs);
   }
 
   close(): void {
