@@ -1,16 +1,20 @@
 /**
- * Applies all of a process's waiting increments of one counter with a single compare-and-swap. A busy process knows the
- * current value without reading it, and would win every race. A process that has lost therefore writes to a second key,
- * which makes the winner pause.
+ * Applies all of a process's waiting increments of one counter with a single compare-and-swap. If other processes
+ * are adding too, it also tries the values that they are likely to leave (counter-guesses.ts).
+ *
+ * When those guesses fail, a busy process would win every race, because it knows the current value without reading it.
+ * A process that keeps losing therefore writes to a second key, which makes the winner pause.
  */
 import { InvalidArgumentError } from '../base/arguments.ts';
-import { utf8 } from '../base/bytes.ts';
-import type { KeyValue, Revision, StoreOperation } from '../model/kv/kv.ts';
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
+import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../model/kv/kv.ts';
 import type { Context } from './context.ts';
-import { LostError } from './errors.ts';
+import { Gaps, type Guess, type Receipt, tryingGuesses, wasCorrect } from './counter-guesses.ts';
+import { LostError, StoreRefusedError } from './errors.ts';
 import { pause } from './store/outage-retry.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
-import { decodeText, firstIn, getting, putting, reading, unchanged } from './store/store.ts';
+import type { Session } from './session.ts';
+import { decodeText, encodeText, firstIn, getting, putting, reading, unchanged } from './store/store.ts';
 
 /** The first attempt notifies the winner, and the second may still lose to the winner's last write. */
 const ATTEMPTS_PER_ROUND = 3;
@@ -29,6 +33,19 @@ interface Stored {
   readonly revision: Revision;
 }
 
+interface Sums {
+  readonly sums: readonly number[];
+  /** The last sum that is a safe integer. The other increments are skipped. */
+  readonly value: number;
+}
+
+interface Outcome {
+  /** The counter before the attempt. Its revision matters only if the attempt has failed. */
+  readonly found: Stored;
+  readonly writtenAt?: Revision;
+  readonly turn?: KeyValue | undefined;
+}
+
 export class CounterWriter {
   readonly #context: Context;
   readonly #key: string;
@@ -36,9 +53,11 @@ export class CounterWriter {
   readonly #turnKey: string;
   readonly #onIdle: () => void;
   readonly #waiting: Increment[] = [];
+  readonly #gaps: Gaps = new Gaps();
   #stored: Stored | undefined;
   /** Requests for a turn up to this revision were made before this process's last write. */
   #wroteAt: Revision = Number.POSITIVE_INFINITY;
+  #mayGuess = true;
   #conflicts = 0;
   #roundTripMs = 0;
   #pauseMs = 0;
@@ -65,7 +84,7 @@ export class CounterWriter {
     this.#pauseMs = 0;
     const batch = [...this.#waiting];
     try {
-      this.#stored ??= parseCounter((await context.store.read(reading(this.#key))).kvs[0]);
+      this.#stored ??= await this.#read();
       await this.#attempt(batch, this.#stored, wantsTurn);
     } catch (error) {
       this.#stored = undefined;
@@ -79,22 +98,19 @@ export class CounterWriter {
   async #attempt(batch: readonly Increment[], stored: Stored, wantsTurn: boolean): Promise<void> {
     const { clocks } = this.#context;
     const session = await this.#context.session();
-    let { value } = stored;
-    const sums = batch.map(({ step }) => {
-      const sum = value + step;
-      if (Number.isSafeInteger(sum)) value = sum;
-      return sum;
-    });
-    const operations: StoreOperation[] = [getting(this.#turnKey)];
-    if (sums.some(Number.isSafeInteger)) operations.push(putting(this.#key, utf8(`${value}`)));
-    const otherwise = [getting(this.#key)];
-    if (wantsTurn) otherwise.push(putting(this.#turnKey, utf8(this.#roundTripMs.toFixed(1)), session.lease));
+    const otherwise = wantsTurn
+      ? [putting(this.#turnKey, encodeText(this.#roundTripMs.toFixed(1)), session.lease)]
+      : [];
+    const guesses = this.#guess(batch, stored);
     const sentAt = clocks.monotonic();
-    const compares = [unchanged(this.#key, stored.revision)];
-    const { succeeded, revision, results } = await session.write({ compares, operations, otherwise });
+    const outcome = await (guesses.length > 1
+      ? this.#tryGuesses(session, guesses, otherwise)
+      : this.#swap(session, stored, addUp(batch, stored.value), otherwise));
     this.#roundTripMs = clocks.monotonic() - sentAt;
-    if (!succeeded) return this.#onConflict(firstIn(results[0]));
-    this.#onWritten({ value, revision }, firstIn(results[0]));
+    this.#gaps.record(outcome.found.value - stored.value);
+    if (outcome.writtenAt === undefined) return this.#onConflict(outcome.found);
+    const { sums, value } = addUp(batch, outcome.found.value);
+    this.#onWritten({ value, revision: outcome.writtenAt }, outcome.turn);
     for (const [at, { resolve, reject }] of this.#waiting.splice(0, batch.length).entries()) {
       const sum = sums[at] as number;
       if (Number.isSafeInteger(sum)) resolve(sum);
@@ -102,8 +118,73 @@ export class CounterWriter {
     }
   }
 
-  #onConflict(current: KeyValue | undefined): void {
-    this.#stored = parseCounter(current);
+  async #swap(session: Session, stored: Stored, { sums, value }: Sums, otherwise: StoreOperation[]): Promise<Outcome> {
+    const operations = [getting(this.#turnKey)];
+    if (sums.some(Number.isSafeInteger)) operations.push(putting(this.#key, encodeText(`${value}`)));
+    const { succeeded, revision, results } = await session.write({
+      compares: [unchanged(this.#key, stored.revision)],
+      operations,
+      otherwise: [getting(this.#key), ...otherwise],
+    });
+    const first = firstIn(results[0]);
+    return succeeded ? { found: stored, writtenAt: revision, turn: first } : { found: parseCounter(first) };
+  }
+
+  #guess(batch: readonly Increment[], stored: Stored): Guess[] {
+    const gaps = this.#mayGuess ? this.#gaps.likely() : [];
+    if (gaps.length === 0) return [];
+    const key = encodeText(this.#key);
+    return [0, ...gaps].flatMap((gap) => {
+      const before = stored.value + gap;
+      const { sums, value: after } = addUp(batch, before);
+      const compare: StoreCompare =
+        gap === 0
+          ? unchanged(key, stored.revision)
+          : { key, target: 'value', relation: 'equal', operand: encodeText(`${before}`) };
+      return Number.isSafeInteger(before) && sums.every(Number.isSafeInteger) ? { compare, before, after } : [];
+    });
+  }
+
+  async #tryGuesses(session: Session, guesses: readonly Guess[], otherwise: StoreOperation[]): Promise<Outcome> {
+    const number = session.takeNumber();
+    const receipt = { key: this.#context.key(`.writes/${session.lease}-receipt-${number}`), lease: session.lease };
+    const reads = [getting(this.#key), getting(this.#turnKey)];
+    const operations = [...reads, ...tryingGuesses(guesses, otherwise, receipt)];
+    const { succeeded, revision, results } = await session
+      .write({ compares: [], operations })
+      .catch((error: unknown) => {
+        if (!(error instanceof StoreRefusedError)) throw error;
+        // The store may allow too few operations, or have no space for the receipt, and still accept a plain write.
+        this.#mayGuess = false;
+        return { succeeded: false, revision: 0, results: [] };
+      });
+    const [counter, turn, tried] = results;
+    const isLost = succeeded && tried === undefined;
+    const replaced = isLost ? await this.#readReceipt(receipt, revision) : undefined;
+    // This is skipped if the outcome is unknown, because a delayed copy of the write may still change the receipt.
+    session.giveNumber(number);
+    if (replaced !== undefined) return { found: { value: replaced, revision: 0 }, writtenAt: revision };
+    if (tried === undefined) return { found: await this.#read() };
+    const found = parseCounter(firstIn(counter));
+    return wasCorrect(tried) ? { found, writtenAt: revision, turn: firstIn(turn) } : { found };
+  }
+
+  /** Returns the value that a write without a response has replaced, or undefined if it has not changed the counter. */
+  async #readReceipt({ key }: Receipt, revision: Revision): Promise<number | undefined> {
+    const why = 'an attempt got no response, and its result could not be read';
+    const { kvs } = await this.#context.store.read(reading(key)).catch((cause: unknown) => {
+      throw new OutcomeUnknownError(why, { cause });
+    });
+    if (kvs[0]?.modRevision !== revision) throw new OutcomeUnknownError(why);
+    return kvs[0].value.length === 0 ? undefined : parseCounter(kvs[0]).value;
+  }
+
+  async #read(): Promise<Stored> {
+    return parseCounter((await this.#context.store.read(reading(this.#key))).kvs[0]);
+  }
+
+  #onConflict(current: Stored): void {
+    this.#stored = current;
     this.#wroteAt = Number.POSITIVE_INFINITY;
     this.#conflicts += 1;
     if (this.#conflicts % ATTEMPTS_PER_ROUND === 0)
@@ -119,6 +200,16 @@ export class CounterWriter {
     this.#wroteAt = stored.revision;
     this.#conflicts = 0;
   }
+}
+
+function addUp(batch: readonly Increment[], before: number): Sums {
+  let value = before;
+  const sums = batch.map(({ step }) => {
+    const sum = value + step;
+    if (Number.isSafeInteger(sum)) value = sum;
+    return sum;
+  });
+  return { sums, value };
 }
 
 export function counterKey(context: Context, name: string): string {
