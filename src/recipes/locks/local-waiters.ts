@@ -2,15 +2,21 @@
  * Decides when it is the turn of each of this process's waiters for one resource. They share one list of the resource's
  * keys and one watch, so passing the resource on takes no request other than the release.
  */
-import type { KvEvent, Revision } from '../../model/kv/kv.ts';
+import type { KeyValue, KvEvent, KvResult, Revision, StoreOperation } from '../../model/kv/kv.ts';
+import type { Timer } from '../../model/ports/timers.ts';
+import type { Context } from '../context.ts';
 import { LostError, StoreRefusedError } from '../errors.ts';
-import { decodeText, reading, type Store, type StoreWatchOutcome } from '../store/store.ts';
+import { decodeText, reading, type StoreWatchOutcome } from '../store/store.ts';
 
 /**
  * A process whose first waiter is further back than this watches only one key shortly ahead of that waiter. This limits
  * the number of processes that a release notifies.
  */
 const NEAR = 8;
+/** The watch outlasts the last waiter by this long, because a process that has had to wait often waits again soon. */
+const LINGER_MS = 100;
+/** A longer list is not fetched with each new waiter, but once for all that have joined in the meantime. */
+const JOIN_KEYS_MAX = 2 * NEAR;
 
 export interface LocalWaiter {
   readonly key: string;
@@ -24,7 +30,7 @@ export interface LocalWaiter {
 }
 
 export class LocalWaiters {
-  readonly #store: Store;
+  readonly #context: Context;
   readonly #prefix: string;
   readonly #onEmpty: () => void;
   /** The waiters, oldest first. */
@@ -37,16 +43,35 @@ export class LocalWaiters {
   /** The deletions that have arrived while the keys are being listed. */
   #deletedMeanwhile: KvEvent[] | undefined;
   #watch: { readonly key: string | undefined; readonly cancel: () => void } | undefined;
+  #linger: Timer | undefined;
 
   /** The instance must not be used after it has called `onEmpty`. */
-  constructor(store: Store, prefix: string, onEmpty: () => void) {
-    this.#store = store;
+  constructor(context: Context, prefix: string, onEmpty: () => void) {
+    this.#context = context;
     this.#prefix = prefix;
     this.#onEmpty = onEmpty;
   }
 
+  /** Returns a read for the transaction that creates a waiter's key, if that is likely to save a request. */
+  listingForJoin(): StoreOperation | undefined {
+    if (this.#keys.size >= JOIN_KEYS_MAX) return undefined;
+    return { kind: 'range', ...reading({ prefix: this.#prefix }, { keysOnly: true, limit: JOIN_KEYS_MAX }) };
+  }
+
+  /** Takes the result of {@link listingForJoin}, unless it is incomplete or later deletions have been reported. */
+  onJoined(listing: KvResult | undefined, revision: Revision): void {
+    if (listing?.kind !== 'range' || listing.count > listing.kvs.length) return;
+    if (revision < this.#revision || this.#deletedMeanwhile !== undefined) return;
+    this.#onListed(
+      listing.kvs.toSorted((a, b) => a.createRevision - b.createRevision),
+      revision,
+    );
+    this.#advance();
+  }
+
   /** Returns a function that removes the waiter. The waiter is never settled synchronously. */
   add(waiter: LocalWaiter): () => void {
+    this.#linger?.cancel();
     this.#waiters.splice(this.#waiters.findLastIndex(({ token }) => token < waiter.token) + 1, 0, waiter);
     if (this.#waiters[0] === waiter) queueMicrotask(() => this.#advance());
     return () => {
@@ -58,11 +83,18 @@ export class LocalWaiters {
     const at = this.#waiters.indexOf(waiter);
     if (at === -1) return false;
     this.#waiters.splice(at, 1);
-    if (this.#waiters.length === 0) {
-      this.#stopWatching();
-      this.#onEmpty();
+    if (this.#waiters.length > 0) return true;
+    if (this.#watch === undefined || this.#watch.key !== undefined) this.#end();
+    else {
+      this.#linger = this.#context.timers.after(LINGER_MS, () => this.#end());
+      this.#linger.keepAlive(false);
     }
     return true;
+  }
+
+  #end(): void {
+    this.#stopWatching();
+    this.#onEmpty();
   }
 
   #advance(): void {
@@ -87,17 +119,21 @@ export class LocalWaiters {
     const newest = this.#waiters.at(-1)?.token ?? 0;
     try {
       const oldestFirst = { keysOnly: true, target: 'createRevision', order: 'ascend' } as const;
-      const { kvs, revision } = await this.#store.read(reading({ prefix: this.#prefix }, oldestFirst));
+      const { kvs, revision } = await this.#context.store.read(reading({ prefix: this.#prefix }, oldestFirst));
       if (revision < newest) throw new LostError('the store was restored from a backup');
-      this.#keys = new Map(kvs.map(({ key, createRevision }) => [decodeText(key), createRevision]));
-      this.#listedAt = revision;
-      this.#revision = revision;
+      this.#onListed(kvs, revision);
       this.#apply(this.#deletedMeanwhile);
     } catch (error) {
       this.#rejectAll(error);
     }
     this.#deletedMeanwhile = undefined;
     this.#advance();
+  }
+
+  #onListed(oldestFirst: readonly KeyValue[], revision: Revision): void {
+    this.#keys = new Map(oldestFirst.map(({ key, createRevision }) => [decodeText(key), createRevision]));
+    this.#listedAt = revision;
+    this.#revision = revision;
   }
 
   /** Watches for the deletion of one key, or of any key. */
@@ -109,18 +145,18 @@ export class LocalWaiters {
     const onOutage = (error: unknown): void => {
       for (const waiter of this.#waiters) waiter.onOutage?.(error);
     };
-    const cancel = this.#store.watch(request, (outcome) => this.#onOutcome(outcome, only), onOutage);
+    const cancel = this.#context.store.watch(request, (outcome) => this.#onOutcome(outcome, only), onOutage, true);
     this.#watch = { key: only, cancel };
   }
 
   #onOutcome(outcome: StoreWatchOutcome, only: string | undefined): void {
-    if (outcome.kind === 'ended') this.#rejectAll(new StoreRefusedError(outcome.reason));
-    else if (outcome.kind === 'events' && only === undefined) {
+    if (outcome.kind === 'events' && only === undefined) {
       for (const event of outcome.events) this.#deletedMeanwhile?.push(event);
       this.#apply(outcome.events);
     } else {
       this.#stopWatching();
       this.#listedAt = 0;
+      if (outcome.kind === 'ended') this.#rejectAll(new StoreRefusedError(outcome.reason));
     }
     this.#advance();
   }

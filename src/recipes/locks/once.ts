@@ -1,6 +1,7 @@
 /** Runs a job once, in whichever process gets to it first. */
 import { type Check, optional, wholeNumber } from '../../base/arguments.ts';
 import { optionFields } from '../../io/option-fields.ts';
+import type { KeyValue, Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { ResultNotStoredError, StoreRefusedError } from '../errors.ts';
 import { type Hold, toLostError, type Term } from '../hold.ts';
@@ -61,17 +62,18 @@ export async function once<Result>(
   };
   const before = await readResult();
   if (before !== undefined) return before;
-  const turn = await takeTurn(
-    context,
-    { what, name, keyPrefix: `${keyPrefix}line/`, value: context.me },
-    options,
-    waiting,
-  );
+  /** The token of a turn at whose start the job had no record. */
+  let checkedToken: Revision | undefined;
+  const onRead = (done: KeyValue | undefined, token: Revision): void => {
+    checkedToken = done === undefined ? token : undefined;
+  };
+  const waiter = { what, name, keyPrefix: `${keyPrefix}line/`, value: context.me, alsoRead: { key: doneKey, onRead } };
+  const turn = await takeTurn(context, waiter, options, waiting);
   let mustRun = false;
   // The caller gets the error if the job outlasts the node.
   const endWork = context.work.add();
   try {
-    const meanwhile = await readResult();
+    const meanwhile = checkedToken === turn.token ? undefined : await readResult();
     if (meanwhile !== undefined) return meanwhile;
     mustRun = true;
     return toResult(await run(context, job, turn, doneKey, options?.expireAfterMs), true);
@@ -101,7 +103,9 @@ async function run(
   turn.signal.throwIfAborted();
   const lease = expireAfterMs === undefined ? undefined : await sharedTimer(context, expireAfterMs);
   const write = async (value: Uint8Array): Promise<Uint8Array> => {
-    if (await context.write([created(turn.key, turn.token)], [putting(doneKey, value, lease)])) return value;
+    const compares = [created(turn.key, turn.token)];
+    const operations = [putting(doneKey, value, lease)];
+    if ((await context.commit({ compares, operations, subject: doneKey })).succeeded) return value;
     throw toLostError(turn);
   };
   try {

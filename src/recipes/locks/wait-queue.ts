@@ -5,17 +5,16 @@
 import { TimedOutError } from '../../client/client-errors.ts';
 import { toKvBytes, type KvBytes } from '../../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../../api/kv/kv-entries.ts';
+import type { KeyValue, Revision } from '../../model/kv/kv.ts';
 import type { Context } from '../context.ts';
 import { LostError } from '../errors.ts';
 import { Hold, toLostError } from '../hold.ts';
 import { LocalWaiters } from './local-waiters.ts';
 import { SharedByName } from '../shared-by-name.ts';
-import { type Caller, counting, decodeText, putting, reading } from '../store/store.ts';
+import { type Caller, counting, decodeText, firstIn, getting, putting, reading } from '../store/store.ts';
 import { Waiting, type WaitOptions } from '../waiting.ts';
 
-const LOCAL_WAITERS: SharedByName<LocalWaiters> = new SharedByName(
-  ({ store }, prefix, onUnused) => new LocalWaiters(store, prefix, onUnused),
-);
+const LOCAL_WAITERS: SharedByName<LocalWaiters> = new SharedByName((...parts) => new LocalWaiters(...parts));
 
 /** Waiters that time out together share one lookup of the holder, for which the store sorts all waiters. */
 const HOLDERS: SharedByName<Promise<string>> = new SharedByName((context, prefix, onUnused) =>
@@ -36,6 +35,8 @@ export interface Waiter {
   readonly permits?: number;
   /** The value that identifies this waiter to the others. */
   readonly value: KvBytes;
+  /** A key to read while joining. `onRead` is called only if the waiter need not wait, and gets its token. */
+  readonly alsoRead?: { readonly key: string; onRead(kv: KeyValue | undefined, token: Revision): void };
   /** Called about every 10 seconds while an outage keeps the waiter from learning of its turn. */
   readonly onOutage?: (error: unknown) => void;
 }
@@ -85,19 +86,27 @@ export function joinWaitQueue(context: Context, waiter: Waiter, waiting: Waiting
 }
 
 async function join(context: Context, waiter: Waiter, caller: Caller | undefined): Promise<Joined> {
-  const { name, keyPrefix, value, before = keyPrefix, resource = keyPrefix, permits = 1 } = waiter;
+  const { name, keyPrefix, value, before = keyPrefix, resource = keyPrefix, permits = 1, alsoRead } = waiter;
   for (;;) {
     const session = await context.session();
     const number = session.takeNumber();
     const key = `${keyPrefix}${session.lease}-${number}`;
     const operations = [counting(before), putting(key, toKvBytes(value), session.lease)];
+    const others = LOCAL_WAITERS.find(context, resource);
+    const listing = others?.listingForJoin();
+    if (listing !== undefined) operations.push(listing);
+    if (alsoRead !== undefined) operations.push(getting(alsoRead.key));
     try {
       // Waiters for the same resource have the same subject, so that each gets its own revision.
       const { revision, results } = await session.write({ compares: [], operations, subject: resource, caller });
-      const [ahead] = results;
+      const [ahead, , keys] = results;
+      if (listing !== undefined) others?.onJoined(keys, revision);
       const onRemoved = (): void => session.giveNumber(number);
       const hold = new Hold({ name, session, key, token: revision, onRemoved });
-      return { hold, isFirst: ahead?.kind === 'range' ? ahead.count < permits : undefined };
+      const isFirst = ahead?.kind === 'range' ? ahead.count < permits : undefined;
+      if (isFirst === true && alsoRead !== undefined)
+        alsoRead.onRead(firstIn(results[operations.length - 1]), revision);
+      return { hold, isFirst };
     } catch (error) {
       // Retry if the session was lost, because any key that was created is deleted with the lease.
       if (!session.signal.aborted || context.closed.aborted) throw error;

@@ -119,6 +119,26 @@ describe('a client with the endpoints of all nodes', { timeout: 5 * WAIT_MS }, (
     assert.equal(await client.shared.transaction(async (tx) => (await tx.get('large'))?.value.length), 1_400_000);
   });
 
+  it('waits for a lock at the leader, and gets it although its link to the leader freezes', async () => {
+    await using client = await ProxiedClient.behindFollower('waiting');
+    await using holder = await ProxiedClient.connect('waiting');
+    const leader = client.links[leaderIndex()] ?? assert.fail();
+    const name = 'x'.repeat(VALUE.length);
+    const lock = await holder.shared.lock(name);
+    const before = leader.bytes.down;
+    const waiting = client.shared.lock(name, { timeoutMs: WAIT_MS });
+    const check = async (): Promise<boolean> => {
+      await client.put('key', '');
+      await holder.shared.lock(name, { timeoutMs: 1 }).catch(() => undefined);
+      return leader.bytes.down - before > 5 * name.length;
+    };
+    await until('the leader reports the deleted keys', check, WAIT_MS);
+    leader.isFrozen = true;
+    await client.put('key', '');
+    await lock.release();
+    await waiting;
+  });
+
   it('keeps its watches on a follower, and moves them when a write finds it frozen', async () => {
     await using client = await ProxiedClient.connect('frozen-follower');
     await client.put('synced/large', 'x'.repeat(SYNCED_BYTES));
