@@ -105,6 +105,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/surface',
   'compat/data-sets',
   'compat/shared-queue',
+  'compat/shared-recipes',
   'compat/rollback',
   'recipes/stop-rule',
   'integration/node-failure',
