@@ -126,7 +126,7 @@ describe('requests to the store', { concurrency: true, timeout: 2 * WAIT_MS }, (
 
   for (const [problem, cause] of [
     ['a wrong port', /ECONNREFUSED/],
-    ['missing credentials', /requires TLS: pass credentials/],
+    ['missing credentials', /requires TLS: .*pass credentials/],
   ] as const)
     it(`name ${problem} as the cause, for a schedule, a singleton, an iterator and a timeout`, async () => {
       const port = problem === 'a wrong port' ? await freePort() : portOf(secured);

@@ -118,7 +118,7 @@ describe('recipes in a secured cluster', () => {
     await using shared = coordination(endpoints, { namespace: 'shop' });
     const isNamed = async (): Promise<true | string> => {
       const { reason = '' } = (await shared.health({ everyMs: 1_000 }).next()).value ?? {};
-      return /requires TLS: pass credentials/.test(reason) || reason;
+      return /requires TLS: .*pass credentials/.test(reason) || reason;
     };
     await until('the error names TLS', isNamed, LONG_TIMEOUTS.timeoutMs);
   });

@@ -15,7 +15,7 @@ const OUTAGES = ['FUNK_UNREACHABLE', 'FUNK_OUTCOME_UNKNOWN', 'FUNK_LOST'];
 const history = openSync(historyFile, 'a');
 const shared = coordination(endpoints, { namespace: 'checked', ttlMs: 3_000 });
 const queue = shared.queue('jobs', { maxAttempts: 1_000, retryDelayMs: 0, onError: () => undefined });
-const isCurrent = typeof queue.add === 'function';
+const isCurrent = moduleUrl === new URL('../../../src/recipes.js', import.meta.url).href;
 const state = { isStopped: false, items: 0 };
 const loops: Promise<void>[] = [];
 process.on('SIGUSR2', () => {
