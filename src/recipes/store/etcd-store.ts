@@ -41,6 +41,9 @@ export class EtcdStore extends QueuedStore {
       moveWatches();
       this.onReplaced?.();
     });
+    this.#calls.onLeaderChanged = () => {
+      for (const watch of this.#watches) if (watch.isUrgent) watch.move(0);
+    };
   }
 
   protected async sendRead(query: StoreQuery, limitMs: number): Promise<ReadResult> {
@@ -88,6 +91,7 @@ export class EtcdStore extends QueuedStore {
     request: WatchRequest,
     listener: (outcome: StoreWatchOutcome) => void,
     onOutage?: (error: unknown) => void,
+    isUrgent = false,
   ): () => void {
     // The watch would otherwise wait forever for the store to respond.
     if (this.isClosed) return () => undefined;
@@ -103,10 +107,11 @@ export class EtcdStore extends QueuedStore {
           send: (limitMs) => this.#calls.call(RPC.range, probe, { limitMs }),
         });
         const isBehind = (response.header?.revision ?? 0) < request.startRevision - 1;
-        return { member: await this.#calls.member(), mayBeRestored: wasDelayed || isBehind };
+        return { member: await this.#calls.member(isUrgent), mayBeRestored: wasDelayed || isBehind };
       },
       login: this.#calls,
       refusals: this.#tokenRefusals,
+      isUrgent,
       onOutage,
       onOutcome: (outcome) => {
         if (outcome.kind !== 'events') this.#watches.delete(watch);
