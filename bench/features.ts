@@ -21,7 +21,7 @@ const flags = parseOptions({
   rows: { text: 'a comma-separated list of filters; a row runs if it has all the words of one filter (all)' },
   rounds: { fallback: 3, least: 1, most: 20 },
   'cell-ms': { fallback: 300, least: 50, most: 5_000 },
-  'warm-ms': { fallback: 500, least: 50, most: 20_000 },
+  'warm-ms': { fallback: 4_000, least: 50, most: 20_000 },
 });
 
 /** One side of a row, and the process that generates its load. */

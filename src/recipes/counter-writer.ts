@@ -161,7 +161,7 @@ export class CounterWriter {
     const [counter, turn, tried] = results;
     const isLost = succeeded && tried === undefined;
     const replaced = isLost ? await this.#readReceipt(receipt, revision) : undefined;
-    // This is skipped if the outcome is unknown, because a delayed copy of the write may still change the receipt.
+    // After an unknown outcome, the number is not reused, because a delayed copy of the write may change the receipt.
     session.giveNumber(number);
     if (replaced !== undefined) return { found: { value: replaced, revision: 0 }, writtenAt: revision };
     if (tried === undefined) return { found: await this.#read() };
@@ -172,7 +172,7 @@ export class CounterWriter {
   /** Returns the value that a write without a response has replaced, or undefined if it has not changed the counter. */
   async #readReceipt({ key }: Receipt, revision: Revision): Promise<number | undefined> {
     const why = 'an attempt got no response, and its result could not be read';
-    const { kvs } = await this.#context.store.read(reading(key)).catch((cause: unknown) => {
+    const { kvs } = await this.#context.store.read(reading(key, { revision })).catch((cause: unknown) => {
       throw new OutcomeUnknownError(why, { cause });
     });
     if (kvs[0]?.modRevision !== revision) throw new OutcomeUnknownError(why);

@@ -97,9 +97,8 @@ export class ThreadHost {
     this.#queue.send({ kind: 'running', ...readings, dataDir, nowMs: handle.now() });
   }
 
-  /** Tells the application's thread if the leader or the map has changed. Call it before a turn's effects. */
-  publish(): void {
-    const placement = this.#handle?.placement;
+  /** Notifies the application's thread if the leader or the map has changed. Call it before a turn's effects. */
+  publish(placement: Placement | undefined = this.#handle?.placement): void {
     if (placement?.leader === this.#placement?.leader && placement?.shardMap === this.#placement?.shardMap) return;
     this.#placement = placement;
     Atomics.add(new Int32Array(this.#ports.memory.words), WORD_PLACEMENT, 1);
@@ -318,8 +317,12 @@ export class ThreadHost {
 
   #respond(handle: NodeHandle, syncRequest: SyncRequest): SyncResponse {
     switch (syncRequest.kind) {
-      case 'view':
-        return { kind: 'view', seq: this.#queue.seq, view: this.#views.respond(handle.view(), syncRequest.basis) };
+      case 'view': {
+        const view = handle.view();
+        // The leader also depends on the clock, so a view between two turns can differ from what both have published.
+        this.publish({ leader: view.leader, shardMap: view.shardMap });
+        return { kind: 'view', seq: this.#queue.seq, view: this.#views.respond(view, syncRequest.basis) };
+      }
       case 'stats':
         return { kind: 'stats', stats: handle.stats() };
       case 'clock':

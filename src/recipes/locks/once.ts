@@ -101,6 +101,7 @@ async function run(
   }
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
+  if (!turn.held()) throw toLostError(turn);
   const lease = expireAfterMs === undefined ? undefined : await sharedTimer(context, expireAfterMs);
   const write = async (value: Uint8Array): Promise<Uint8Array> => {
     const compares = [created(turn.key, turn.token)];

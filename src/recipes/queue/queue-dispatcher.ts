@@ -59,8 +59,9 @@ export interface Consumer {
 }
 
 interface Position {
-  /** The number of items that are reserved for the processes ahead of this one, and the number of those processes. */
+  /** The number of items that are reserved for the processes ahead of this one. */
   reserved: number;
+  /** The number of those processes. */
   position: number;
   /** The time after which one of them is skipped. */
   changesInMs: number;
@@ -396,9 +397,9 @@ export class QueueDispatcher {
   async #awaitConsumers(deliveries: readonly Delivery[], unserved: number, writeMs: number): Promise<void> {
     if (this.#consumers.size === 0) await this.#sleep(Math.min(writeMs, SHORT_JOB_MS_MAX));
     const removals = deliveries.flatMap(({ removal }) => removal ?? []);
-    if (this.#consumers.size >= unserved + removals.length) return;
+    if (this.#consumers.size >= unserved + removals.length || this.#expired.size > 0) return;
     // A worker asks as soon as its job has ended, but a loop around `take` only after `done` has resolved.
-    await this.#context.awaitAll(removals, REMOVAL_WAIT_MS);
+    await this.#context.awaitAll(removals, Math.min(REMOVAL_WAIT_MS, SHORT_JOB_MS_MAX + 2 * writeMs));
     await this.#pacer.turn();
   }
 

@@ -99,7 +99,7 @@ export class QueueView {
 
   /**
    * Returns the number of items that other processes have requested between the view's revision and this process's
-   * latest claim. That can be told only while the same processes keep requesting the same number of items.
+   * latest claim. Returns undefined unless the same processes keep requesting the same number of items.
    */
   countUnreportedWants(): number | undefined {
     if (this.revision >= this.claimedAt) return 0;

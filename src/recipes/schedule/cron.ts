@@ -43,9 +43,9 @@ const NICKNAMES: ReadonlyMap<string, string> = new Map([
 
 /**
  * A `Cron` takes 80 kB for its table of 10,000 years, so only the one that was used last is kept. A schedule looks up
- * several times in a row, and then none until its next run.
+ * several times in a row, and schedules that are due together usually have the same expression.
  */
-const latest: { expression?: CronExpression; cron?: Cron } = {};
+const latest: { key?: string; cron?: Cron } = {};
 
 export class CronExpression implements CronTimes {
   readonly #pattern: string;
@@ -82,14 +82,15 @@ export class CronExpression implements CronTimes {
   }
 
   #parse(): Cron {
-    if (latest.expression === this && latest.cron !== undefined) return latest.cron;
+    const key = `${this.#pattern} ${this.#timezone} ${this.#needsBothDays}`;
+    if (latest.key === key && latest.cron !== undefined) return latest.cron;
     latest.cron = new Cron(this.#pattern, {
       ...(this.#timezone === undefined ? { utcOffset: 0 } : { timezone: this.#timezone }),
       domAndDow: this.#needsBothDays,
       // As in Vixie cron, `30 2,14 * * *` is neither skipped nor repeated when daylight saving time starts or ends.
       fixedTimeRule: 'no-wildcard',
     });
-    latest.expression = this;
+    latest.key = key;
     return latest.cron;
   }
 }

@@ -171,6 +171,11 @@ export class EtcdCalls {
     return (prefersLeader ? this.#leader.among(members) : undefined) ?? members.current;
   }
 
+  /** Stops preferring a member, if it is the leader. */
+  forgetLeader(member: EtcdMember): void {
+    this.#leader.forget(member);
+  }
+
   get token(): string | undefined {
     return this.#token;
   }

@@ -42,7 +42,7 @@ export class EtcdStore extends QueuedStore {
       this.onReplaced?.();
     });
     this.#calls.onLeaderChanged = () => {
-      for (const watch of this.#watches) if (watch.isUrgent) watch.move(0);
+      for (const watch of this.#watches) if (watch.prefersLeader) watch.move(0);
     };
   }
 
@@ -91,7 +91,7 @@ export class EtcdStore extends QueuedStore {
     request: WatchRequest,
     listener: (outcome: StoreWatchOutcome) => void,
     onOutage?: (error: unknown) => void,
-    isUrgent = false,
+    prefersLeader = false,
   ): () => void {
     // The watch would otherwise wait forever for the store to respond.
     if (this.isClosed) return () => undefined;
@@ -107,11 +107,12 @@ export class EtcdStore extends QueuedStore {
           send: (limitMs) => this.#calls.call(RPC.range, probe, { limitMs }),
         });
         const isBehind = (response.header?.revision ?? 0) < request.startRevision - 1;
-        return { member: await this.#calls.member(isUrgent), mayBeRestored: wasDelayed || isBehind };
+        return { member: await this.#calls.member(prefersLeader), mayBeRestored: wasDelayed || isBehind };
       },
       login: this.#calls,
+      onFailed: (member) => this.#calls.forgetLeader(member),
       refusals: this.#tokenRefusals,
-      isUrgent,
+      prefersLeader,
       onOutage,
       onOutcome: (outcome) => {
         if (outcome.kind !== 'events') this.#watches.delete(watch);

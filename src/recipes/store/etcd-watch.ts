@@ -22,8 +22,10 @@ export interface WatchDependencies {
    */
   readonly member: (caller: Caller) => Promise<{ readonly member: EtcdMember; readonly mayBeRestored: boolean }>;
   readonly login: Pick<EtcdCalls, 'token' | 'expireToken'>;
+  /** Called when the stream to a member has failed. */
+  readonly onFailed: (member: EtcdMember) => void;
   readonly refusals: TokenRefusals;
-  readonly isUrgent: boolean;
+  readonly prefersLeader: boolean;
   readonly onOutage: ((error: unknown) => void) | undefined;
   readonly onOutcome: (outcome: StoreWatchOutcome) => void;
 }
@@ -43,8 +45,8 @@ export class EtcdWatch implements Caller {
     void this.#open();
   }
 
-  get isUrgent(): boolean {
-    return this.#deps.isUrgent;
+  get prefersLeader(): boolean {
+    return this.#deps.prefersLeader;
   }
 
   isOver(): boolean {
@@ -89,17 +91,20 @@ export class EtcdWatch implements Caller {
       requiresLeader: true,
       onAccepted: () => this.#deps.refusals.onAccepted(),
       onEvents: (events, revision) => this.#deps.onOutcome({ kind: 'events', revision, events }),
-      onEnd: (end) => this.#onStreamEnd(end, token),
+      onEnd: (end) => this.#onStreamEnd(end, member, token),
     });
   }
 
-  #onStreamEnd(end: WatchEnd, token: string | undefined): void {
+  #onStreamEnd(end: WatchEnd, member: EtcdMember, token: string | undefined): void {
     this.#cancel = undefined;
     if (end.kind === 'compacted') this.#end({ kind: 'compacted', compacted: end.revision });
     else if (end.kind === 'refused' && OLD_TOKEN.test(end.reason)) this.#onTokenRefused(token, end.reason);
     else if (end.kind === 'refused') this.#end({ kind: 'ended', reason: end.reason });
     else if (end.failure.isUnsupported) this.#end({ kind: 'ended', reason: end.failure.reason });
-    else this.#openLater();
+    else {
+      this.#deps.onFailed(member);
+      this.#openLater();
+    }
   }
 
   #onTokenRefused(token: string | undefined, reason: string): void {

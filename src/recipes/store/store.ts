@@ -37,14 +37,14 @@ export interface Store {
    * Starts a watch and returns a function that cancels it. Any outcome other than `events` ends the watch. The listener
    * learns of an outage only once the store responds again. Until then, `onOutage` is called about every 10 seconds.
    *
-   * With `isUrgent`, a busy client watches at the leader, because a follower learns of changes up to 10 ms later. Such a
+   * With `prefersLeader`, a busy client watches at the leader, because a follower learns of changes up to 10 ms later. Such a
    * watch also ends with `reconnected` when the client finds or leaves a leader.
    */
   watch(
     request: WatchRequest,
     listener: (outcome: StoreWatchOutcome) => void,
     onOutage?: (error: unknown) => void,
-    isUrgent?: boolean,
+    prefersLeader?: boolean,
   ): () => void;
   /** Reports for how long the store has not responded to any request. */
   silence?(): Silence;
