@@ -19,7 +19,6 @@ const NEVER_SENT = /^(?:No connection established|Name resolution failed|Channel
 
 // etcd uses the same status code for several errors, so these can only be recognized by their messages.
 export const LEASE_EXISTS: RegExp = /lease already exists/;
-export const NO_LEASE: RegExp = /requested lease not found/;
 export const NO_LEADER: RegExp = /no leader/;
 export const NO_PERMISSION: RegExp = /permission denied|user name is empty/;
 export const OLD_TOKEN: RegExp = /invalid auth token|revision of auth store is old/;
