@@ -55,7 +55,10 @@ export interface TaskStore<Config = unknown, State = unknown> {
   /** Resolves with undefined if the task has neither a config nor a state. */
   get(key: string | number): Promise<TaskRecord<Config, State> | undefined>;
   /** Lists the tasks that have a config or a state, in the order of their keys. It reads them a page at a time. */
-  list(options?: { readonly after?: string | undefined }): AsyncIterable<TaskRecord<Config, State>>;
+  list(options?: {
+    /** Lists only the tasks whose keys come after this one. */
+    readonly after?: string | undefined;
+  }): AsyncIterable<TaskRecord<Config, State>>;
 }
 
 export type TaskKv = Pick<KvClient, 'range' | 'txn'>;
