@@ -9,7 +9,7 @@ const ADAPTERS: Readonly<Record<Shell, { readonly head: string; readonly tail: s
   bash: {
     head: '# Load this with: source <(funkctl completion bash)',
     tail: `_funkctl() {
-  local candidates typed=() line=\${COMP_LINE:0:COMP_POINT} current
+  local candidates= typed=() line=\${COMP_LINE:0:COMP_POINT} current
   # COMP_WORDS is also split at colons, as in host:port.
   read -ra typed <<<"$line"
   [[ $line == *[[:space:]] ]] && typed+=('')
@@ -22,7 +22,7 @@ complete -o default -F _funkctl funkctl`,
   zsh: {
     head: '#compdef funkctl\n# Load this with: source <(funkctl completion zsh)',
     tail: `_funkctl() {
-  local candidates
+  local candidates=
   _funkctl_candidates "\${(@)words[2,CURRENT]}"
   if [[ -n $candidates ]]; then compadd -- \${=candidates}; else _files; fi
 }
@@ -33,7 +33,7 @@ if [[ $funcstack[1] == _funkctl ]]; then _funkctl "$@"; else compdef _funkctl fu
 
 /** The part that both shells run. It takes the words up to the cursor, and sets `candidates`. */
 const SEARCH = `_funkctl_candidates() {
-  local verb= commands options valued choices
+  local verb= commands= options= valued= choices=
   _funkctl_describe ''
   while [ $# -gt 1 ]; do
     case " $valued " in
@@ -44,7 +44,7 @@ const SEARCH = `_funkctl_candidates() {
     esac
     shift
   done
-  case $1 in
+  case \${1-} in
     -*) candidates=$options ;;
     *) candidates=$commands$choices ;;
   esac

@@ -1,7 +1,7 @@
 /** Reports errors from application code that the library runs, when no caller can receive them. */
 import { ContainedFailures, type ReportFailure } from '../model/node/contained-failures.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import { printable } from '../model/text/printed-text.ts';
+import { emitWarning } from '../io/process-warning.ts';
 
 /**
  * Returns a function that passes errors to `onError` and never throws. If there is no `onError`, or if it fails, errors
@@ -37,13 +37,7 @@ function warningReporter(source: string, mustPrint: boolean): ReportFailure {
   const warnings: Logger = {
     log: (_level, _event, { text, stack, suppressed }) => {
       const more = typeof suppressed === 'number' ? ` (${suppressed} earlier errors were not printed)` : '';
-      const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
-      // Escape control characters. An error message may quote the request, which must not be able to forge log lines or
-      // control the terminal.
-      const message = `${source}: ${printable(String(text))}${more}`;
-      const detail = frames.map(printable).join('\n');
-      if (mustPrint && process.listenerCount('warning') === 0) console.error('%s\n%s', message, detail);
-      else process.emitWarning(message, { type: 'FunknodeWarning', ...(detail !== '' && { detail }) });
+      emitWarning(`${source}: ${String(text)}${more}`, { stack, mustPrint });
     },
     child: () => warnings,
   };

@@ -1,6 +1,7 @@
 /** Helpers for calling application code, which may throw. */
 import { AsyncResource } from 'node:async_hooks';
 import type { NodeEvent } from '../model/node/node-event.ts';
+import { emitWarning } from '../io/process-warning.ts';
 
 /**
  * Wraps an application's listener, so that it runs in the async context in which it was added, and never throws. If it
@@ -14,7 +15,7 @@ export function guardListener<Arguments extends unknown[]>(
   const warnUnlessHandled = (...events: readonly string[]): void => {
     if (events.some((event) => process.listenerCount(event) > 0)) return;
     const text = `a listener that was passed to ${method}() has failed, which ends the process: catch errors inside the listener`;
-    process.emitWarning(text, 'FunknodeWarning');
+    emitWarning(text);
   };
   const onRejected = (error: unknown): never => {
     warnUnlessHandled('uncaughtException', 'unhandledRejection');

@@ -44,6 +44,15 @@ export const text: Check = (value, name) => {
     );
 };
 
+export function textUpTo(bytesMax: number): Check {
+  return (value, name) => {
+    // A UTF-16 code unit takes at most three bytes.
+    if (typeof value === 'string' && 3 * value.length > bytesMax && Buffer.byteLength(value) > bytesMax)
+      throw invalidArgument(name, `text of at most ${bytesMax} bytes`, value);
+    text(value, name);
+  };
+}
+
 /** Accepts a value to be sent or stored. Strings are encoded as UTF-8. */
 export const textOrBytes: Check = (value, name) => {
   if (value instanceof Uint8Array) return;

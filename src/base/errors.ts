@@ -1,3 +1,9 @@
+import { abbreviated } from './abbreviated.ts';
+
+/** A message that is longer than this quotes huge input, or lists many problems. */
+const UNCHANGED_CHARS_MAX = 2_000;
+const MESSAGE_CHARS_MAX = 8_000;
+
 /**
  * The base class for errors that callers can handle. `code` is stable, whereas the message is meant for humans and may
  * change.
@@ -6,7 +12,7 @@ export abstract class FunkError extends Error {
   abstract readonly code: string;
 
   constructor(message: string, options?: ErrorOptions) {
-    super(message, options);
+    super(message.length > UNCHANGED_CHARS_MAX ? abbreviated(message, MESSAGE_CHARS_MAX) : message, options);
     this.name = new.target.name;
   }
 }

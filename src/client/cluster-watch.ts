@@ -27,6 +27,7 @@ import { identifyNode } from './node-identity.ts';
 import { runtimeName } from '../io/runtime.ts';
 import { NodeSearch } from './node-search.ts';
 import { WatchedCluster } from './watched-cluster.ts';
+import { emitWarning } from '../io/process-warning.ts';
 
 export interface ClusterWatchOptions {
   /**
@@ -225,8 +226,7 @@ export class ClusterWatch implements ClusterSource {
   #warnIfStale(cause: string): void {
     if (performance.now() < this.#warnAt) return;
     this.#warnAt = Number.POSITIVE_INFINITY;
-    process.emitWarning(`a cluster reader gets no updates, and keeps its last known state while it retries: ${cause}`, {
-      type: 'FunknodeWarning',
+    emitWarning(`a cluster reader gets no updates, and keeps its last known state while it retries: ${cause}`, {
       /** A warning that a reader has had no updates for 30 s. It keeps its last known state, and retries. */
       code: 'FUNK_READER_STALE',
     });

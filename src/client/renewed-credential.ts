@@ -5,6 +5,7 @@ import { SystemClock } from '../io/system-clock.ts';
 import { type Credential, readCredential, writeCredential } from '../io/tls/credential-file.ts';
 import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
 import { errorMessage } from '../model/text/error-text.ts';
+import { emitWarning } from '../io/process-warning.ts';
 
 /** The minimum interval between checks of the file. */
 export const FILE_CHECK_INTERVAL_MS = 100;
@@ -148,8 +149,7 @@ export class RenewedCredential {
     if (this.#clock.wall() < this.#warnAt) return;
     this.#warnAt = this.#clock.wall() + DAY_MS;
     const where = this.#path === undefined ? '' : ` in ${this.#path}`;
-    process.emitWarning(`the credential for ${this.#current.user}${where} ${problem}`, {
-      type: 'FunknodeWarning',
+    emitWarning(`the credential for ${this.#current.user}${where} ${problem}`, {
       /** A warning that a client cannot renew its credential, or cannot save the renewed one. */
       code: 'FUNK_CREDENTIAL_EXPIRING',
     });

@@ -4,6 +4,7 @@
  */
 import { FunkError } from '../base/errors.ts';
 import type { NodeConfig } from './node-config.ts';
+import { abbreviated } from '../base/abbreviated.ts';
 
 const DNS_LABEL_BYTES_MAX = 63;
 /** With `--zeroconf`, the cluster name, kind and node ID share one DNS label: `<cluster>_<kind>_<id>`. */
@@ -22,7 +23,7 @@ export class ConfigError extends FunkError {
         ? (problems[0] as string)
         : `${problems.length} settings are invalid:\n${problems.join('\n')}`,
     );
-    this.problems = problems;
+    this.problems = problems.map((problem) => abbreviated(problem));
   }
 }
 

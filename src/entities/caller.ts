@@ -13,6 +13,7 @@ import type { MethodRun } from './hosting/method-run.ts';
 import { OutgoingCall } from './calls/outgoing-call.ts';
 import { CLOCK_SKEW_MS } from './store/receipts.ts';
 import type { EntityRuntime } from './runtime.ts';
+import { BUDGET_USED_UP, CallBudget } from './call-budget.ts';
 
 export interface CallOptions {
   /** The timeout for each call, including its retries, in milliseconds. Default: 10,000. */
@@ -42,6 +43,7 @@ export class Caller {
   readonly #runtime: EntityRuntime;
   /** The calls whose IDs are in use, by their number. */
   readonly #pending: InFlightMap<number, OutgoingCall> = new InFlightMap();
+  readonly #budget: CallBudget = new CallBudget();
   readonly #freeSlots: string[] = [];
   readonly #lanes: InFlightMap<string, Lane> = new InFlightMap();
   #laneNumber = 0;
@@ -132,6 +134,8 @@ export class Caller {
     this.checkOpen();
     if (this.#pending.size >= PENDING_MAX) throw new EntityError('FUNK_BUSY', `${PENDING_MAX} calls are unfinished`);
     const { kind, entity, method, payload } = target;
+    if (kind === 'call' && this.#budget.isUsedUp)
+      throw new EntityError('FUNK_BUSY', `this process's ${BUDGET_USED_UP}`);
     const number = this.#nextSeq++;
     const { caller, slot, seq, floor, root } = inherited ?? this.#takeId(number);
     const until = Math.min(timers.now() + timeoutMs, run?.job.nestedUntil ?? Number.POSITIVE_INFINITY);
@@ -168,12 +172,14 @@ export class Caller {
         },
         onIdFree: () => {
           this.#pending.delete(number);
+          this.#budget.release(payload);
           while (this.#floor < this.#nextSeq && !this.#pending.has(this.#floor)) this.#floor += 1;
           if (inherited === undefined) this.#freeSlots.push(slot);
           parent?.onNestedIdFree();
         },
       });
       this.#pending.set(number, call);
+      this.#budget.take(payload);
       const stopListening = onAbort(signal, () => call.abort(signal?.reason));
       lane.add(call);
     });

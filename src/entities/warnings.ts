@@ -1,8 +1,8 @@
 /** Warns once about code that probably does not do what its author expects when a saved entity is loaded. */
-import { printable } from '../model/text/printed-text.ts';
 import type { Entity } from './entity.ts';
 import { classOf } from './calls/messages.ts';
 import { isRecord } from './store/state.ts';
+import { emitWarning } from '../io/process-warning.ts';
 
 /** The keys that lead from an entity to a field. The first one is `state`. */
 export type FieldPath = readonly string[];
@@ -39,7 +39,7 @@ export class Warnings {
     const topics = this.#topics.get(group) ?? new Set();
     if (topics.has(topic) || topics.size >= WARNINGS_MAX) return;
     this.#topics.set(group, topics.add(topic));
-    process.emitWarning(printable(message), { type: 'FunknodeWarning', code });
+    emitWarning(message, { code });
   }
 }
 

@@ -2,7 +2,14 @@
  * Creates the HTTP/1.1 server of a node's port. It has no `upgrade` listener, so Node.js ignores an offer to upgrade,
  * which Java's client makes with every request. Where Node.js would send an empty refusal, it says why.
  */
-import { createServer, type RequestListener, type Server, type ServerResponse, STATUS_CODES } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerResponse,
+  STATUS_CODES,
+} from 'node:http';
 import type { Duplex } from 'node:stream';
 
 /** Why a connection has ended without a request that could be served. */
@@ -54,7 +61,7 @@ export function createHttp1Server(
   server.on('request', (request, response) => {
     if (response.socket === null) response.once('socket', (socket: Duplex) => responses.set(socket, response));
     else responses.set(response.socket, response);
-    if (request.headers.host !== undefined || request.httpVersion !== '1.1') onRequest(request, response);
+    if (request.headers.host !== undefined || request.httpVersion !== '1.1') onRequest(toOriginForm(request), response);
     else respondAndClose(response, 400, 'an HTTP/1.1 request must have a Host header');
   });
   server.on('checkExpectation', (_request, response) =>
@@ -68,6 +75,15 @@ export function createHttp1Server(
     ),
   );
   return server;
+}
+
+/** A client may send the whole URL, as it would to a proxy. Its host then replaces the header (RFC 9112 3.2.2). */
+function toOriginForm(request: IncomingMessage): IncomingMessage {
+  const [, host, target] = /^https?:\/\/([^/?#@]+)(?:\/|(?=\?)|$)(.*)$/is.exec(request.url ?? '') ?? [];
+  if (host === undefined) return request;
+  request.headers.host = host;
+  request.url = `/${target}`;
+  return request;
 }
 
 function respondAndClose(response: ServerResponse, status: number, text: string): void {

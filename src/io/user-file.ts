@@ -48,6 +48,11 @@ export async function readUserStream(
   stream: AsyncIterable<Uint8Array>,
   bytesMax: number,
 ): Promise<string | TextProblem> {
+  return decode(await readStreamStart(stream, bytesMax), bytesMax);
+}
+
+/** Reads the stream until it ends, or until the result is larger than `bytesMax`. */
+export async function readStreamStart(stream: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   for await (const chunk of stream) {
@@ -55,7 +60,7 @@ export async function readUserStream(
     size += chunk.length;
     if (size > bytesMax) break;
   }
-  return decode(Buffer.concat(chunks), bytesMax);
+  return Buffer.concat(chunks);
 }
 
 /** The text is UTF-8, unless it starts with a UTF-16 byte order mark. A wrong guess would change a name or a key. */

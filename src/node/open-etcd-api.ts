@@ -20,6 +20,7 @@ export async function openEtcdApi(
     ...dependencies,
     isOpen: config.endpoints.client.isOpen,
     requestBytesMax: effectiveRequestBytesMax(config),
+    txnPartsMax: config.maxTxnOps,
     progressIntervalMs: config.watchProgressNotifyInterval,
     clientPort: { tls12Ciphers: tls12Ciphers(config), requiresCertificate: config.clientCertAuth },
   };

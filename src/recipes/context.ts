@@ -20,6 +20,7 @@ import type { WaitOptions } from './waiting.ts';
 import { stallReporter } from './stall-reports.ts';
 import { type Caller, reading, type Store } from './store/store.ts';
 import type { Committed, LaneWrite, Write } from './store/write-batches.ts';
+import { emitWarning } from '../io/process-warning.ts';
 
 /** The largest range that `randomInt` supports. */
 const LEASE_IDS = 2 ** 48 - 1;
@@ -205,7 +206,7 @@ export class Context {
   warnOnce(topic: string, message: string): void {
     if (this.#warnedOf.has(topic)) return;
     this.#warnedOf.add(topic);
-    process.emitWarning(message, 'FunknodeWarning');
+    emitWarning(message);
   }
 
   /**

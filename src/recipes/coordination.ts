@@ -14,6 +14,7 @@ import {
   textOrBytes,
   wholeNumber,
   booleanValue,
+  textUpTo,
 } from '../base/arguments.ts';
 import { CREDENTIALS } from '../client/client-arguments.ts';
 import type { ClusterCredentials } from '../client/client-options.ts';
@@ -70,11 +71,16 @@ export interface CoordinationOptions {
 const TTL_MS = 10_000;
 const TTL_MS_MIN = 1_000;
 const TTL_MS_MAX = 86_400_000;
+/** A name is part of each of its recipe's keys, and of its metrics and errors. */
+const NAME_BYTES_MAX = 4_096;
+/** An expression that lists every value of every field is half as long. */
+const CRON_BYTES_MAX = 1_024;
 
+const recipeName: Check = textUpTo(NAME_BYTES_MAX);
 const onError: Check = optional(optionFields({ onError: optional(callback) }));
 const times: Check = either(
   'a cron expression or an object with nextRun()',
-  [isText, text],
+  [isText, textUpTo(CRON_BYTES_MAX)],
   [(value) => isObject(value) && typeof value['nextRun'] === 'function', () => undefined],
 );
 
@@ -92,15 +98,16 @@ export class Coordination implements AsyncDisposable {
   static {
     checkArguments(Coordination, {
       rejecting: {
-        lock: { name: text, options: WAIT_OPTIONS },
-        semaphore: { name: text, permits: wholeNumber(1, 10_000), options: WAIT_OPTIONS },
-        readLock: { name: text, options: WAIT_OPTIONS },
-        writeLock: { name: text, options: WAIT_OPTIONS },
-        lead: { name: text, options: optional(optionFields({ ...WAIT_CHECKS, value: optional(textOrBytes) })) },
-        once: { name: text, job: callback, options: ONCE_OPTIONS },
+        lock: { name: recipeName, options: WAIT_OPTIONS },
+        semaphore: { name: recipeName, permits: wholeNumber(1, 10_000), options: WAIT_OPTIONS },
+        readLock: { name: recipeName, options: WAIT_OPTIONS },
+        writeLock: { name: recipeName, options: WAIT_OPTIONS },
+        lead: { name: recipeName, options: optional(optionFields({ ...WAIT_CHECKS, value: optional(textOrBytes) })) },
+        once: { name: recipeName, job: callback, options: ONCE_OPTIONS },
+        // Earlier versions accepted names of any length.
         deleteSchedule: { name: text },
         ephemeral: { key: text, value: textOrBytes, options: EPHEMERAL_OPTIONS },
-        announce: { service: text, value: textOrBytes, options: EPHEMERAL_OPTIONS },
+        announce: { service: recipeName, value: textOrBytes, options: EPHEMERAL_OPTIONS },
         sync: { prefix: text, options: FOLLOW_OPTIONS },
         transaction: {
           run: callback,
@@ -108,26 +115,26 @@ export class Coordination implements AsyncDisposable {
             optionFields({ signal: optional(signal), holding: optional(aHold), readOwnWrites: optional(booleanValue) }),
           ),
         },
-        barrier: { name: text, count: wholeNumber(1, 10_000), options: WAIT_OPTIONS },
+        barrier: { name: recipeName, count: wholeNumber(1, 10_000), options: WAIT_OPTIONS },
       },
       throwing: {
-        leaders: { name: text, options: FOLLOW_OPTIONS },
-        singleton: { name: text, service: callback, options: onError },
+        leaders: { name: recipeName, options: FOLLOW_OPTIONS },
+        singleton: { name: recipeName, service: callback, options: onError },
         schedule: {
-          name: text,
+          name: recipeName,
           times,
           job: callback,
           options: optional(
             optionFields({ ...RETRY_CHECKS, catchUp: optional(booleanValue), timezone: optional(text) }),
           ),
         },
-        track: { service: text, options: FOLLOW_OPTIONS },
+        track: { service: recipeName, options: FOLLOW_OPTIONS },
         health: {
           options: optional(optionFields({ signal: optional(signal), everyMs: optional(wholeNumber(10, TTL_MS_MAX)) })),
         },
         observe: { prefix: text, options: OBSERVE_OPTIONS },
-        counter: { name: text },
-        queue: { name: text, options: optional(optionFields(RETRY_CHECKS)) },
+        counter: { name: recipeName },
+        queue: { name: recipeName, options: optional(optionFields(RETRY_CHECKS)) },
       },
     });
   }
@@ -287,7 +294,7 @@ export class Coordination implements AsyncDisposable {
 export function coordination(source: StoreSource, options: CoordinationOptions): Coordination {
   const ttl = optional(wholeNumber(TTL_MS_MIN, TTL_MS_MAX));
   const stopTimeoutMs = optional(wholeNumber(0, TTL_MS_MAX));
-  const fields = optionFields({ namespace: text, ttlMs: ttl, credentials: optional(CREDENTIALS), stopTimeoutMs });
+  const fields = optionFields({ namespace: recipeName, ttlMs: ttl, credentials: optional(CREDENTIALS), stopTimeoutMs });
   checkCall({ source: SOURCE, options: fields }, source, options);
   const { namespace, ttlMs = TTL_MS } = options;
   if (namespace === '') throw new InvalidArgumentError('options.namespace must not be empty');

@@ -1,11 +1,12 @@
 /** Reports errors from background work. Neither an error nor a failing callback may crash the process. */
 import { inspect, types } from 'node:util';
 import { errorMessage } from '../model/text/error-text.ts';
+import { emitWarning } from '../io/process-warning.ts';
 
 export type ErrorListener = (error: unknown) => void;
 
 /** The maximum length of an error message that is written to the store. */
-const STORED_CHARS_MAX = 1_000;
+export const STORED_CHARS_MAX = 1_000;
 
 /**
  * Returns a listener that passes errors to `onError`. If `onError` is not given, or if it fails itself, a process
@@ -35,6 +36,6 @@ export function describeError(error: unknown): string {
 }
 
 function warn(what: string, error: unknown): void {
-  const detail = types.isNativeError(error) && !('code' in error) ? error.stack : undefined;
-  process.emitWarning(`${what}: ${describeError(error)}`, { type: 'FunknodeWarning', ...(detail && { detail }) });
+  const stack = types.isNativeError(error) && !('code' in error) ? error.stack : undefined;
+  emitWarning(`${what}: ${describeError(error)}`, { stack });
 }

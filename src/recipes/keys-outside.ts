@@ -1,7 +1,7 @@
 /** Warns about a followed prefix that is empty only because its keys are written without the namespace. */
-import { printable } from '../model/text/printed-text.ts';
 import type { Context } from './context.ts';
 import { reading } from './store/store.ts';
+import { emitWarning } from '../io/process-warning.ts';
 
 /** Further prefixes are not checked, because an application may follow any number of empty ones. */
 const PREFIXES_MAX = 16;
@@ -52,11 +52,10 @@ export class KeysOutside implements Disposable {
 
   #warn(): void {
     this[Symbol.dispose]();
-    const [given, full] = [this.#prefix, this.#context.key(this.#prefix)].map((key) => printable(`"${key}"`));
-    process.emitWarning(
+    const [given, full] = [this.#prefix, this.#context.key(this.#prefix)].map((key) => `"${key}"`);
+    emitWarning(
       `no key starts with ${full}, but some start with ${given}. sync() and observe() add the namespace to their ` +
         'prefix, whereas node.kv, funkctl and etcd clients need the whole key.',
-      'FunknodeWarning',
     );
   }
 }

@@ -1,7 +1,7 @@
 /** The functions of `funknode/tasks`, which check their arguments and start a task set or open its records. */
 import type { KvClient } from '../api/kv/kv-client.ts';
 import { findHost, hostOf } from '../api/node-host.ts';
-import { openTaskStore, type TaskKv, type TaskStore, taskSetName } from '../api/task-store.ts';
+import { openTaskStore, type TaskKv, type TaskStore, taskSetName, TASK_KEY_BYTES_MAX } from '../api/task-store.ts';
 import {
   booleanValue,
   callback,
@@ -9,7 +9,7 @@ import {
   InvalidArgumentError,
   kind,
   optional,
-  text,
+  textUpTo,
   wholeNumber,
 } from '../base/arguments.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
@@ -22,6 +22,7 @@ import { type SetDefinition, TaskSetPart } from './task-set-part.ts';
 /** Every process keeps all keys of a set, and looks at each of them whenever shards move. */
 const KEYS_MAX = 100_000;
 const STALL_MS_MIN = 100;
+const listedKey = textUpTo(TASK_KEY_BYTES_MAX);
 
 const ARGUMENTS = {
   node: kind('a FunkNode from this version of funknode', (node) => findHost(node) !== undefined),
@@ -133,7 +134,7 @@ function checkedKeys(keys: unknown): Set<string> {
   kind('a list of strings', isIterable)(keys, 'keys');
   const checked = new Set<string>();
   for (const key of keys as Iterable<unknown>) {
-    text(key, 'each key');
+    listedKey(key, 'each key');
     if (checked.add(key as string).size > KEYS_MAX)
       throw new InvalidArgumentError(
         `a task set can have at most ${KEYS_MAX} keys: let each task handle several items`,

@@ -7,6 +7,8 @@ import { withReplica } from '../any-node.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
+import { readStreamStart } from '../../../src/io/user-file.ts';
+import { KV_REQUEST_BYTES_MAX } from '../../../src/model/kv/kv.ts';
 
 export interface GetFlags {
   readonly prefix?: boolean;
@@ -91,12 +93,9 @@ function selectKeys(key: string, isPrefix: boolean | undefined): KvKeys {
   return isPrefix === true ? { prefix: key } : key;
 }
 
-/** Returns the argument, or the content of stdin if the argument is `-`. */
+/** Returns the argument, or the content of stdin if the argument is `-`. The client rejects a value that was cut off. */
 async function readValue(text: string): Promise<string | Uint8Array> {
-  if (text !== '-') return text;
-  const pieces: Uint8Array[] = [];
-  for await (const piece of process.stdin) pieces.push(piece as Uint8Array);
-  return Buffer.concat(pieces);
+  return text === '-' ? await readStreamStart(process.stdin, KV_REQUEST_BYTES_MAX) : text;
 }
 
 /** Converts an entry for JSON output, with its key and value both as text and in base64. */

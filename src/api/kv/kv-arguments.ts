@@ -23,8 +23,18 @@ import {
 import { optionFields } from '../../io/option-fields.ts';
 import { count } from '../shared-checks.ts';
 import { EMPTY_BYTES, toOwnBytes } from '../../base/bytes.ts';
-import type { KeyRange, KvCompare, KvMutation, KvOperation, KvRelation, Revision } from '../../model/kv/kv.ts';
+import {
+  type KeyRange,
+  KV_REQUEST_BYTES_MAX,
+  KV_TXN_PARTS_MAX,
+  type KvCompare,
+  type KvMutation,
+  type KvOperation,
+  type KvRelation,
+  type Revision,
+} from '../../model/kv/kv.ts';
 import { prefixRange } from '../../model/kv/prefix-range.ts';
+import { InvalidKvRequestError, TooLargeError } from './kv-errors.ts';
 
 /** A key or a value. Strings are encoded as UTF-8. */
 export type KvBytes = string | Uint8Array;
@@ -162,14 +172,19 @@ export function toKvBytes(part: KvBytes): Uint8Array {
   return toOwnBytes(part);
 }
 
+/** Throws a `TooLargeError` if a bound is longer than any request that could have written such a key. */
 export function toKeyRange(wanted: KvKeys): KeyRange {
+  const bounds = typeof wanted === 'string' || wanted instanceof Uint8Array ? [wanted] : Object.values(wanted);
+  for (const bound of bounds) checkSize(sizeOf(bound));
   if (typeof wanted === 'string' || wanted instanceof Uint8Array)
     return { key: toKvBytes(wanted), rangeEnd: EMPTY_BYTES };
   if ('end' in wanted) return { key: toKvBytes(wanted.key), rangeEnd: toKvBytes(wanted.end) };
   return prefixRange(toKvBytes(wanted.prefix));
 }
 
+/** Applies the store's limits first, so that a request that is far beyond them is neither copied nor sent. */
 export function toKvMutation(mutation: KvMutationInput): KvMutation {
+  checkSize(measure(mutation));
   if (mutation.kind !== 'txn') return toKvOperation(mutation) as KvMutation;
   const { compares, success, failure = [] } = mutation;
   return {
@@ -178,6 +193,28 @@ export function toKvMutation(mutation: KvMutationInput): KvMutation {
     success: success.map(toKvOperation),
     failure: failure.map(toKvOperation),
   };
+}
+
+function measure(part: KvMutationInput | KvOperationInput | KvCompareInput): number {
+  if (!('kind' in part)) return sizeOf(part.key) + (part.target === 'value' ? sizeOf(part.operand) : 0);
+  if (part.kind !== 'txn') return sizeOf(part.key) + sizeOf(part.kind === 'put' ? part.value : part.rangeEnd);
+  let size = 0;
+  for (const list of [part.compares, part.success, part.failure ?? []]) {
+    if (list.length > KV_TXN_PARTS_MAX)
+      throw new InvalidKvRequestError(
+        `too many comparisons or operations in a transaction: ${list.length}, but the limit is ${KV_TXN_PARTS_MAX}`,
+      );
+    for (const one of list) size += measure(one);
+  }
+  return size;
+}
+
+function sizeOf(part: KvBytes = EMPTY_BYTES): number {
+  return typeof part === 'string' ? Buffer.byteLength(part) : part.length;
+}
+
+function checkSize(size: number): void {
+  if (size > KV_REQUEST_BYTES_MAX) throw new TooLargeError(`a request must not exceed ${KV_REQUEST_BYTES_MAX} bytes`);
 }
 
 function toKvOperation(operation: KvOperationInput): KvOperation {

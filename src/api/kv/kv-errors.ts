@@ -27,7 +27,7 @@ export class StoreFullError extends FunkError {
   readonly code = 'FUNK_STORE_FULL';
 }
 
-/** A key is empty or too long, or a transaction writes the same key twice. The request had no effect. */
+/** A key is empty, or a transaction has too many operations or writes a key twice. The request had no effect. */
 export class InvalidKvRequestError extends FunkError {
   readonly code = 'FUNK_INVALID_KV_REQUEST';
 }

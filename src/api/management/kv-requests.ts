@@ -14,11 +14,10 @@ import {
   type KvRequest,
   type RangeQuery,
   type SessionMark,
+  KV_TXN_PARTS_MAX,
 } from '../../model/kv/kv.ts';
 import { InvalidRequestError } from './errors.ts';
 
-/** The maximum number of comparisons or operations in a transaction. etcd has the same limit. */
-const TXN_PARTS_MAX = 128;
 const RELATIONS: readonly string[] = ['equal', 'notEqual', 'less', 'greater'] satisfies readonly KvRelation[];
 
 // Server side
@@ -44,8 +43,8 @@ export function fromKvRequestMessage(message: Omit<KvAsk__Output, 'id' | 'leader
   }
   if (message.txn) {
     const { compares, success, failure } = message.txn;
-    if (Math.max(compares.length, success.length, failure.length) > TXN_PARTS_MAX)
-      throw new InvalidRequestError(`a transaction can have at most ${TXN_PARTS_MAX} comparisons and operations`);
+    if (Math.max(compares.length, success.length, failure.length) > KV_TXN_PARTS_MAX)
+      throw new InvalidRequestError(`a transaction can have at most ${KV_TXN_PARTS_MAX} comparisons and operations`);
     const mutation: KvMutation = {
       kind: 'txn',
       compares: compares.map(parseCompare),

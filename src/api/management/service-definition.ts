@@ -6,6 +6,7 @@ import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import protobuf from 'protobufjs/light.js';
 import { DEFINITIONS } from '../../gen/definitions.ts';
 import { encodeColumnsDirectly } from './number-columns.ts';
+import { checkItemCount } from './item-count.ts';
 
 /** The generated types assume these options. See `scripts/generate-types.mjs`. */
 const CONVERSION_OPTIONS: protobuf.IConversionOptions = { longs: Number, enums: String, defaults: true, oneofs: true };
@@ -18,8 +19,9 @@ encodeColumnsDirectly(root.lookupType('funk.v1.ShardStandbys'), ['ownerOf']);
 export function serviceDefinition<Definition extends ServiceDefinition>(name: string): Definition {
   const service = root.lookupService(name);
   const methods = service.methodsArray.map((method): [string, MethodDefinition<object, object>] => {
-    const requestCodec = codecOf(service, method.requestType);
-    const responseCodec = codecOf(service, method.responseType);
+    const requestType = service.lookupType(method.requestType);
+    const requestCodec = codecOf(requestType);
+    const responseCodec = codecOf(service.lookupType(method.responseType));
     return [
       method.name,
       {
@@ -27,7 +29,10 @@ export function serviceDefinition<Definition extends ServiceDefinition>(name: st
         requestStream: method.requestStream === true,
         responseStream: method.responseStream === true,
         requestSerialize: requestCodec.write,
-        requestDeserialize: requestCodec.read,
+        requestDeserialize: (bytes) => {
+          checkItemCount(requestType, bytes);
+          return requestCodec.read(bytes);
+        },
         responseSerialize: responseCodec.write,
         responseDeserialize: responseCodec.read,
       },
@@ -36,11 +41,10 @@ export function serviceDefinition<Definition extends ServiceDefinition>(name: st
   return Object.fromEntries(methods) as Definition;
 }
 
-function codecOf(
-  service: protobuf.Service,
-  typeName: string,
-): { readonly write: (message: object) => Buffer; readonly read: (bytes: Buffer) => object } {
-  const type = service.lookupType(typeName);
+function codecOf(type: protobuf.Type): {
+  readonly write: (message: object) => Buffer;
+  readonly read: (bytes: Buffer) => object;
+} {
   return {
     // A buffer is a message that is already encoded.
     write: (message) =>

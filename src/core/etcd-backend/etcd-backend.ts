@@ -51,6 +51,9 @@ const TRANSFER_MS = 5_000;
 const ADVICE =
   'Only funknode may write under this prefix. After restoring etcd, stop all nodes and start one with ' +
   '--force-new-cluster. To start without the data, stop all nodes and delete the keys under the prefix';
+const NO_SPACE =
+  'is full, and has raised its NOSPACE alarm: run "etcdctl compact REVISION" and "etcdctl defrag", or raise its ' +
+  '--quota-backend-bytes, and then run "etcdctl alarm disarm"';
 const NO_VOTERS = 'this cluster uses a standalone etcd instead of Raft: it has no voters to change';
 
 interface Transfer {
@@ -184,6 +187,11 @@ export class EtcdLog implements RaftStatusView {
     return this.#requests.refusal;
   }
 
+  /** The reason why nothing can be written, with the remedy, while etcd has no space. */
+  get spaceProblem(): string | undefined {
+    return this.#requests.isFull ? `etcd at ${this.#config.where} ${NO_SPACE}` : undefined;
+  }
+
   /** Whether this node is a ready leader and is not already writing an image. */
   get takesImage(): boolean {
     return this.#leadership?.isReady === true && !this.#leadership.writer.isWritingImage;
@@ -302,7 +310,7 @@ export class EtcdLog implements RaftStatusView {
   /** Writes a state image to etcd and deletes the entries before it. Requires {@link takesImage} to be true. */
   keepImage(meta: SnapshotMeta, bytes: Uint8Array, now: MonotonicMs): void {
     assert(this.takesImage, 'a leader must write only one image at a time');
-    this.#leadership?.writer.keepImage(meta, bytes, now);
+    this.#leadership?.writer.keepImage(meta, bytes, this.#tail.imageRevision, now);
   }
 
   // LogTail callbacks
@@ -349,6 +357,7 @@ export class EtcdLog implements RaftStatusView {
       return;
     }
     const term = (leader?.createRevision ?? this.#term) as Term;
+    if (term !== this.#term) this.#requests.onSpaceFound();
     this.#election.onKeyChanged(leader, now, effects);
     if (this.#leadership !== undefined && (leader === undefined || term !== this.#leadership.term))
       this.#stepDown('the leadership key in etcd is gone', now, effects);
@@ -415,6 +424,8 @@ export class EtcdLog implements RaftStatusView {
   ): void {
     const leadership = this.#leadership;
     if (leadership === undefined) return this.#refuse(requestId, 'NOT_LEADER', 'this node is not the leader', effects);
+    const { spaceProblem } = this;
+    if (spaceProblem !== undefined) return this.#refuse(requestId, 'STORAGE_FULL', spaceProblem, effects);
     if (leadership.writer.isFull)
       return this.#refuse(requestId, 'BUSY', 'too many entries are waiting for etcd: try again later', effects);
     if (items.some((item) => item.length > ETCD_COMMAND_BYTES_MAX)) {

@@ -7,6 +7,9 @@ export type OnResponse = (response: EtcdResponse, now: MonotonicMs, effects: Etc
 /** The request types that etcd can reject independently of each other, because of permissions or limits. */
 type Refusable = 'txn' | 'lease' | 'range' | 'watch';
 
+/** etcd rejects puts and new leases with this message while its NOSPACE alarm is raised. */
+const NO_SPACE = 'database space exceeded';
+
 interface PendingRequest {
   readonly onResponse: OnResponse;
   /**
@@ -42,6 +45,16 @@ export class EtcdRequests {
    */
   get refusal(): string | undefined {
     return this.#refusals.values().next().value;
+  }
+
+  /** Whether etcd rejects this node's writes because it has reached its quota. */
+  get isFull(): boolean {
+    return this.#refusals.size > 0 && [...this.#refusals.values()].some((refusal) => refusal.includes(NO_SPACE));
+  }
+
+  /** Called when any node has become the leader. One that has lost the election sends no write that would show this. */
+  onSpaceFound(): void {
+    for (const [what, refusal] of this.#refusals) if (refusal.includes(NO_SPACE)) this.#refusals.delete(what);
   }
 
   /** Set once etcd has lost data or has been replaced by another cluster. Its responses are ignored from then on. */

@@ -21,8 +21,10 @@ import type { EtcdResponse, EtcdEvent, EtcdInput, EtcdKeyValue, EtcdLogEffect } 
 import type { EtcdRequests } from './etcd-requests.ts';
 
 const RETRY_MS = 500;
-/** The number of keys per page. It is halved after a page fails. */
+/** The number of keys in the first page. It is halved after a page fails, and doubled after a small page. */
 const KEYS_PER_PAGE = 64;
+const KEYS_PER_PAGE_MAX = 2_048;
+const SMALL_PAGE_BYTES: number = 1024 * 1024;
 const PIECES_PER_PAGE = 2;
 /** The interval between polls of `head`, which detect a silently broken watch and an unreachable etcd. */
 const POLL_MS = 1_000;
@@ -56,6 +58,7 @@ export class LogTail {
   #lastIndex: LogIndex = NO_INDEX;
   #lastTerm: Term = NO_TERM;
   #imageIndex: LogIndex = NO_INDEX;
+  #imageRevision = 0;
   #hasCluster = false;
   #leader: EtcdKeyValue | undefined;
   /** The revision of the last change to the leadership key that has been read. */
@@ -84,6 +87,11 @@ export class LogTail {
 
   get lastIndex(): LogIndex {
     return this.#lastIndex;
+  }
+
+  /** The revision at which the current image was completed, or 0 if there is none. */
+  get imageRevision(): number {
+    return this.#imageRevision;
   }
 
   nextDeadline(): MonotonicMs {
@@ -162,7 +170,8 @@ export class LogTail {
         this.#resume(true, now);
         return;
       }
-      this.#keysPerPage = Math.min(KEYS_PER_PAGE, this.#keysPerPage * 2);
+      const isSmall = response.kvs.reduce((bytes, { value }) => bytes + value.length, 0) < SMALL_PAGE_BYTES;
+      this.#keysPerPage = Math.min(isSmall ? KEYS_PER_PAGE_MAX : KEYS_PER_PAGE, this.#keysPerPage * 2);
       const kvs = [...before, ...response.kvs];
       const readRevision = revision ?? response.revision;
       if (response.more) this.#read(readRevision, kvs, out);
@@ -236,6 +245,7 @@ export class LogTail {
     const image = this.#layout.imageIndexOf(kv.key);
     if (image !== undefined && image > this.#imageIndex) {
       this.#imageIndex = image;
+      this.#imageRevision = kv.modRevision;
       effects.push({ kind: 'imageKept', index: image });
     }
     const index = this.#layout.indexOf(kv.key);

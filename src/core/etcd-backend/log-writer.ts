@@ -42,6 +42,8 @@ interface PendingImage {
   readonly meta: SnapshotMeta;
   readonly header: ImageHeader;
   readonly pieces: readonly Uint8Array[];
+  /** The revision of the image that this one replaces, or 0. */
+  readonly replaces: number;
   written: number;
 }
 
@@ -144,12 +146,12 @@ export class LogWriter {
   }
 
   /** Writes a state image, and then deletes the entries that it includes. Only one image is written at a time. */
-  keepImage(meta: SnapshotMeta, bytes: Uint8Array, now: MonotonicMs): void {
+  keepImage(meta: SnapshotMeta, bytes: Uint8Array, replaces: number, now: MonotonicMs): void {
     const pieces: Uint8Array[] = [];
     for (let at = 0; at < bytes.length; at += IMAGE_PIECE_BYTES)
       pieces.push(bytes.subarray(at, at + IMAGE_PIECE_BYTES));
     const header = { lastLog: meta.lastLog, pieces: pieces.length, crc: crc32c(bytes) };
-    this.#image = { meta, header, pieces, written: 0 };
+    this.#image = { meta, header, pieces, replaces, written: 0 };
     this.#imageAt = now;
   }
 
@@ -263,12 +265,22 @@ export class LogWriter {
     const deletes = [this.#layout.entriesBelow(index), ...this.#layout.imagesBelow(index)];
     this.#txn(
       { puts: [header], deletes },
-      (response, now) => {
-        if (response.kind === 'txn') this.#image = undefined;
+      (response, now, out) => {
+        if (response.kind === 'txn') this.#onImageWritten(image, out);
         else this.#imageAt = now + retryMs(response);
       },
       effects,
     );
+  }
+
+  /**
+   * Deleted keys free no space until etcd's history is compacted, which etcd never does by default. The history since the
+   * previous image remains for slow nodes and for other programs. A failure needs no retry, because either etcd has
+   * already compacted that far, or the next image makes up for it.
+   */
+  #onImageWritten({ replaces }: PendingImage, effects: EtcdLogEffect[]): void {
+    this.#image = undefined;
+    if (replaces > 0) this.#requests.send({ kind: 'compact', revision: replaces }, () => undefined, effects);
   }
 }
 

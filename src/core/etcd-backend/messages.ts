@@ -31,6 +31,8 @@ export type EtcdRequest =
   | { readonly kind: 'grant'; readonly lease: number; readonly ttlSeconds: number }
   | { readonly kind: 'keepAlive'; readonly lease: number }
   | { readonly kind: 'revoke'; readonly lease: number }
+  /** Discards the history of all of etcd's keys before the revision. */
+  | { readonly kind: 'compact'; readonly revision: number }
   /** Performs all writes if every guard succeeds, and none otherwise. */
   | {
       readonly kind: 'txn';
@@ -61,7 +63,7 @@ export interface EtcdKeyValue {
 export type EtcdResponse =
   /** `ttlSeconds` is the lease's remaining time, or 0 if the lease does not exist. */
   | { readonly kind: 'lease'; readonly ttlSeconds: number }
-  | { readonly kind: 'revoked' }
+  | { readonly kind: 'revoked' | 'compacted' }
   /** `store` identifies the etcd cluster that responded. */
   | { readonly kind: 'txn'; readonly succeeded: boolean; readonly revision: number; readonly store: number }
   | {

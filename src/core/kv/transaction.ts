@@ -24,7 +24,6 @@ import {
   type StoreCompare,
   type StoreOperation,
 } from '../../model/kv/kv.ts';
-import { KV_KEY_BYTES_MAX } from '../../wire/kv/limits.ts';
 import { validateStoreRequest } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { isBeforeCreation, KEY_OVERHEAD_BYTES, type Keyspace } from './keyspace.ts';
@@ -325,22 +324,14 @@ function satisfiesRelation(difference: number, relation: KvRelation): boolean {
  * valid.
  */
 function validateMutation(mutation: KvMutation): string | undefined {
-  if (mutation.kind !== 'txn') return validateOperation(mutation);
+  if (mutation.kind !== 'txn') return mutation.key.length === 0 ? 'a key is empty' : undefined;
   const { compares, success, failure } = mutation;
   if (compares.some(({ key }) => key.length === 0)) return 'a key is empty';
   for (const branch of [success, failure]) {
-    for (const operation of branch) {
-      const problem = validateOperation(operation);
-      if (problem !== undefined) return problem;
-    }
+    if (branch.some(({ key }) => key.length === 0)) return 'a key is empty';
     if (writesTwice(branch)) return 'a transaction writes one key twice';
   }
   return undefined;
-}
-
-function validateOperation({ key }: KvOperation): string | undefined {
-  if (key.length === 0) return 'a key is empty';
-  return key.length > KV_KEY_BYTES_MAX ? `a key may have ${KV_KEY_BYTES_MAX} bytes` : undefined;
 }
 
 /**

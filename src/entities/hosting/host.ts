@@ -12,6 +12,7 @@ import { CLOCK_SKEW_MS } from '../store/receipts.ts';
 import type { EntityRuntime } from '../runtime.ts';
 import { encodeError } from '../calls/sent-errors.ts';
 import { encodeValue } from '../values.ts';
+import { BUDGET_USED_UP, CallBudget } from '../call-budget.ts';
 
 /** This leaves room for a header in a line. */
 const RECORDS_BYTES_MAX = 2_000_000;
@@ -27,6 +28,7 @@ export class Host {
    * eviction quadratic.
    */
   #oldest: Iterator<Activation, undefined> | undefined;
+  readonly #budget: CallBudget = new CallBudget();
   #evictionTimer: Timer | undefined;
   #isClosed = false;
   /** The number of method runs so far, from which their IDs are derived. */
@@ -63,8 +65,17 @@ export class Host {
     if (kind === 'probe') return void this.#probe(request).then(reply, () => reply(MOVED));
     if (kind === 'inspect') return void this.#inspect(request).then(reply);
     const admitted = job.isOutOfOrder ? OUT_OF_ORDER : this.#admit(job);
-    if (admitted instanceof Activation) admitted.enqueue(job);
-    else reply(admitted);
+    if (!(admitted instanceof Activation)) return reply(admitted);
+    if (kind === 'call') this.#charge(job);
+    admitted.enqueue(job);
+  }
+
+  #charge(job: Job): void {
+    this.#budget.take(job.request.payload);
+    job.onFinished = () => {
+      job.onFinished = undefined;
+      this.#budget.release(job.request.payload);
+    };
   }
 
   /** Discards the entities that this node no longer serves. Those that are running a method finish it first. */
@@ -105,6 +116,7 @@ export class Host {
     }
     if (this.#runtime.wall() > job.lastDeadline + CLOCK_SKEW_MS)
       return refuse('FUNK_CLOCK_SKEW', `the caller's clock is over a minute behind that of the owner of ${entity}`);
+    if (kind === 'call' && this.#budget.isUsedUp) return refuse('FUNK_BUSY', `on ${placement.self}, ${BUDGET_USED_UP}`);
     const { mailboxMax, entitiesMax } = this.#runtime.settings;
     const busy = this.#busy.get(entity);
     if (busy !== undefined)

@@ -13,6 +13,7 @@ import { settledWithin } from '../with-timeout.ts';
 import { checkHealth, dial, type DialOptions } from './dial.ts';
 import type { Handshake } from './handshake.ts';
 import { type Identity, type Sighting, type StoppedCluster, Survey } from './survey.ts';
+import { emitWarning } from '../process-warning.ts';
 
 /** How long the cluster may be restarting, or a DNS cache may list its former addresses, as Kubernetes' does. */
 const FOLLOW_AFTER_MS = 30_000;
@@ -431,7 +432,7 @@ export class HomeCluster {
   }
 
   #warn(text: string): void {
-    if (this.#options.warn === undefined) process.emitWarning(text, 'FunknodeWarning');
+    if (this.#options.warn === undefined) emitWarning(text);
     else this.#options.warn(text);
   }
 }

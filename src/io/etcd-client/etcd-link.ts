@@ -176,6 +176,16 @@ export class EtcdLink {
           onEnd,
         );
         return;
+      case 'compact':
+        this.#call(
+          bulk,
+          deadline,
+          RPC.compact,
+          { revision: etcdRequest.revision },
+          () => ({ kind: 'compacted' }),
+          onEnd,
+        );
+        return;
       case 'txn':
         this.#call(bulk, deadline, RPC.txn, txnRequest(toTransaction(etcdRequest)), txnResponse, onEnd);
         return;
@@ -279,6 +289,7 @@ function timeoutsFor(etcdRequest: EtcdRequest): HedgeTimeouts {
 
 /** Describes a request for use in error messages. */
 function describeRequest(etcdRequest: EtcdRequest): string {
+  if (etcdRequest.kind === 'compact') return 'compact the history';
   if (etcdRequest.kind === 'range') return `read ${describeRange(etcdRequest.range)}`;
   const keys = etcdRequest.kind === 'txn' ? etcdRequest.puts.map(({ key }) => key) : [];
   return keys.length === 0 ? 'hold a lease' : `write ${keys.join(', ')}`;

@@ -7,8 +7,15 @@ import { ignoring } from './system-error.ts';
 /** With these variables, a command could report to systemd in the node's name (sd_notify(3)). */
 const WITHOUT_SYSTEMD = { NOTIFY_SOCKET: undefined, WATCHDOG_USEC: undefined, WATCHDOG_PID: undefined };
 
-/** Starts a command in a shell. Like `spawn`, it throws or emits `error` if the shell cannot be started. */
-export function spawnShell(command: string, options: Pick<SpawnOptions, 'env' | 'stdio'>): ChildProcess {
+/**
+ * Starts a command in a shell. Like `spawn`, it throws or emits `error` if the shell cannot be started. Only `/bin/sh`
+ * gets the `parameters`, from `$1` onward.
+ */
+export function spawnShell(
+  command: string,
+  options: Pick<SpawnOptions, 'env' | 'stdio'>,
+  parameters: readonly string[] = [],
+): ChildProcess {
   // Commands never get the cluster's secret. On Windows, the variable's name can have any case.
   const inherited = Object.entries(options.env ?? process.env).filter(
     ([name]) => name.toUpperCase() !== SECRET_VARIABLE,
@@ -16,7 +23,7 @@ export function spawnShell(command: string, options: Pick<SpawnOptions, 'env' | 
   const env = { ...Object.fromEntries(inherited), ...WITHOUT_SYSTEMD };
   if (process.platform === 'win32') return spawn(command, { ...options, env, shell: true, windowsHide: true });
   // The shell leads a new process group, so that its children can be killed with it.
-  return spawn('/bin/sh', ['-c', command], { ...options, env, detached: true });
+  return spawn('/bin/sh', ['-c', command, '/bin/sh', ...parameters], { ...options, env, detached: true });
 }
 
 /** Returns the variables whose values the shell would parse as part of the command. Only `cmd.exe` does that. */

@@ -17,6 +17,7 @@ import type { NodeId } from '../ids.ts';
  *
  * `token-floor` covers the entries that raise the fencing tokens: when a cluster is created, or another yields to it.
  * `task-table` covers maps that bind tasks to shards (task-table.ts). A cluster that raises its tokens starts with it.
+ * `long-keys` covers requests from `node.kv` whose keys exceed 16 KiB, which only etcd clients could use before.
  */
 export type FeatureName =
   | 'store'
@@ -32,7 +33,8 @@ export type FeatureName =
   | 'pipelining'
   | 'default-timing'
   | 'token-floor'
-  | 'task-table';
+  | 'task-table'
+  | 'long-keys';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -56,6 +58,7 @@ export const FEATURES: readonly Feature[] = [
   { name: 'default-timing', number: 12, since: '0.8.0' },
   { name: 'token-floor', number: 13, since: '0.11.0' },
   { name: 'task-table', number: 14, since: '0.11.0' },
+  { name: 'long-keys', number: 15, since: '0.11.0' },
 ];
 
 /** The highest feature number that this version supports. */

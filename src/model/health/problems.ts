@@ -404,7 +404,7 @@ export const PROBLEMS: Readonly<Record<ProblemName, Problem>> = {
   StoreAlarm: {
     severity: 'fault',
     check: 'store',
-    summary: 'An etcd client has raised an alarm, so the store rejects writes',
+    summary: 'An etcd client or a standalone etcd has raised an alarm, so the store rejects writes',
     advice: 'To clear it',
     command: 'etcdctl alarm disarm',
     alert: 'StoreFull',

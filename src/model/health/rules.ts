@@ -161,8 +161,9 @@ function leaderConditions(facts: ClusterFacts): Condition[] {
     const isExpected = facts.isNonMember === true || IN_TRANSITION.includes(state);
     return isExpected ? [] : [found('NoLeader', { reason: 'election', forMs: facts.stateForMs })];
   }
+  if (waiting.reason === 'conflict' || waiting.reason === 'space') return [];
   // A new learner does not know its leader until it has received the entry that adds it.
-  if (waiting.reason === 'conflict' || (waiting.reason === 'data' && facts.survey === undefined)) return [];
+  if (waiting.reason === 'data' && facts.survey === undefined) return [];
   const stopped = new Set(namesOf(members, ({ status }) => status === 'left'));
   const mayBeRunning = waiting.reason === 'quorum' ? waiting.nodes.filter((name) => !stopped.has(name)) : [];
   // If the missing voters are a majority, a network that has cut this node off looks just the same.
@@ -175,6 +176,9 @@ function waitConditions(facts: ClusterFacts, statuses: readonly NodeFacts[], isL
     source.waiting ? [{ reason: 'waiting', source, forMs: source.waiting.forMs } as const] : [],
   );
   const conflict = waits.find(({ source }) => source.waiting?.reason === 'conflict');
+  // While a standalone etcd is full, every other wait follows from that.
+  const space = waits.find(({ source }) => source.waiting?.reason === 'space');
+  if (space !== undefined) return [found('StoreAlarm', space)];
   const nodes = waits.map(({ source }) => source.node);
   const fields = waits.length === 1 ? waits[0] : ({ reason: 'severalWaiting' } as const);
   return [

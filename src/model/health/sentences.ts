@@ -316,10 +316,11 @@ function waitText({ facts, names, source: { node, waiting } = facts }: Context):
   const { reason, nodes = [] } = waiting ?? {};
   const [self, awaited] = [names.nameOf(node), listNodes(nodes, names)];
   if (reason === 'conflict') return 'Another cluster has the same name. This requires manual intervention.';
+  if (reason === 'space') return 'Nothing can be written, because the standalone etcd is full.';
   if (reason === 'leader')
     return `No leader${awaited && `; waiting for ${awaited}`}. ${self} serves no shards, and its view may be stale.`;
   if (reason !== 'quorum') return `${self} is waiting for ${reason === 'members' ? 'other members' : reason}.`;
-  if (nodes.length === 0) return 'etcd is not responding, so no shards are served.';
+  if (nodes.length === 0) return 'etcd is not responding or rejects requests, so no shards are served.';
   const share = `${nodes.length} of ${Math.max(votersOf(facts).length, nodes.length)} voters`;
   return `No quorum: ${share} ${nodes.length === 1 ? 'is' : 'are'} missing: ${awaited}. No shards are served, and nothing can be written.`;
 }

@@ -199,6 +199,10 @@ export interface WriteId {
 
 /** The maximum number of writes that a pipelined write follows directly. */
 export const EARLIER_WRITES_MAX = 16;
+/** The maximum size of an encoded request from `node.kv`, and the default limit for etcd clients. */
+export const KV_REQUEST_BYTES_MAX: number = 1_536 * 1024;
+/** The maximum number of comparisons in a transaction, and of operations in each of its branches. */
+export const KV_TXN_PARTS_MAX = 128;
 
 /** Returns the mark with each of its session IDs translated. */
 export function mapSessions(mark: SessionMark, translate: (session: number) => number): SessionMark {

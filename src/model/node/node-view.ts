@@ -117,7 +117,7 @@ export interface Waiting {
    * What the node is waiting for. `conflict` means that another cluster has the same name, and both keep running
    * separately until an operator intervenes. `data` means that the node is receiving a snapshot or the log.
    */
-  readonly reason: 'quorum' | 'members' | 'leader' | 'conflict' | 'shards' | 'data';
+  readonly reason: 'quorum' | 'members' | 'leader' | 'conflict' | 'shards' | 'data' | 'space';
   /** The nodes that this node is waiting for, as far as they are known. */
   readonly nodes: readonly NodeId[];
   /** The time at which the wait started, in monotonic milliseconds. */

@@ -3,6 +3,8 @@
  * paste into a shell.
  */
 
+export { abbreviated } from '../../base/abbreviated.ts';
+
 /**
  * Matches C0 and C1 control characters, line and paragraph separators, and the bidirectional overrides that reorder
  * displayed text.
@@ -35,22 +37,6 @@ export function printable(text: string): string {
   return text.replace(CONTROL, (character) =>
     character <= '\xff' ? `\\x${hex(character.charCodeAt(0), 2)}` : unicodeEscape(character),
   );
-}
-
-/** Matches words that are longer than any ordinary path, address or name. */
-const LONG_WORD = /\S{301,}/g;
-const MESSAGE_CHARS_MAX = 1_500;
-
-/** Shortens an error message that quotes a huge argument. The end is kept, because it usually says what is wrong. */
-export function abbreviated(message: string): string {
-  const short = message.replace(LONG_WORD, (word) => withoutMiddle(word, 60, 20));
-  return short.length > MESSAGE_CHARS_MAX ? withoutMiddle(short, 300, 300) : short;
-}
-
-function withoutMiddle(text: string, head: number, tail: number): string {
-  const start = text.slice(0, head).replace(/[\ud800-\udbff]$/, '');
-  const end = text.slice(-tail).replace(/^[\udc00-\udfff]/, '');
-  return `${start}[${text.length - start.length - end.length} characters omitted]${end}`;
 }
 
 /** Escapes the control characters that remain in the strings of a JSON text. The result parses to the same value. */

@@ -52,6 +52,7 @@ import { ownerOfKey, checkOwnership, shardOnNode, type ShardReadings, shardReadi
 import { type RunnerConfig, waitsForEndpoint } from '../own-tags.ts';
 import { Ownerships } from '../ownership/ownerships.ts';
 import { ThreadNode } from '../thread/thread-node.ts';
+import { emitWarning } from '../../io/process-warning.ts';
 
 /** The timeout for closing the key-value store's sessions. Sessions that stay open expire after an hour. */
 const SESSIONS_CLOSE_MS = 500;
@@ -541,7 +542,7 @@ export class FunkNode implements AsyncDisposable {
   /** Logs a message, or emits a process warning if there is no logger, so that a stalled start is always visible. */
   #report(level: 'info' | 'warn', topic: string, text: string): void {
     const logger = this.#logger;
-    if (logger === undefined) process.emitWarning(text, 'FunknodeWarning');
+    if (logger === undefined) emitWarning(text);
     else logger.child(topic).log(level, topic, { text });
   }
 

@@ -3,9 +3,9 @@ import { configWarnings, type NodeConfig } from '../../config/node-config.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import type { NodeView } from '../../model/node/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { printable } from '../../model/text/printed-text.ts';
 import { waitingText } from '../../model/text/waiting-text.ts';
 import { isSecuredNode } from '../log/start-facts.ts';
+import { emitWarning } from '../../io/process-warning.ts';
 
 /** The number of distinct process warnings for each kind of log event, so that one kind cannot crowd out the others. */
 const WARNINGS_MAX = 32;
@@ -27,12 +27,12 @@ export function processWarningLogger(stopping?: AbortSignal): Logger {
     log: (level, event, { text, error }) => {
       if ((level !== 'warn' && level !== 'error') || ROUTINE_EVENTS.includes(event)) return;
       if (stopping?.aborted === true && level === 'warn' && event !== 'stopped') return;
-      const message = printable(String(text ?? `${event}: ${String(error)}`));
+      const message = String(text ?? `${event}: ${String(error)}`);
       const seen = emitted.get(event) ?? new Set<string>();
       const condition = message.replace(AMOUNTS, '#');
       if (seen.has(condition) || seen.size >= WARNINGS_MAX) return;
       emitted.set(event, seen.add(condition));
-      process.emitWarning(message, 'FunknodeWarning');
+      emitWarning(message);
     },
   };
   return logger;

@@ -32,6 +32,7 @@ import {
   slotCount,
 } from '../../model/shards/shard-map.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
+import { emitWarning } from '../../io/process-warning.ts';
 
 /** How long free shards wait for held ones. Each part of a release costs the cluster another shard map. */
 export const PART_INTERVAL_MS = 100;
@@ -433,7 +434,7 @@ export class Ownerships implements HostedOwnerships {
       `a hold or a routed request is delaying the release of shard ${shards.slice(0, SHARDS_NAMED_MAX).join(', ')}${more}, ` +
       `which nobody serves for up to ${Math.ceil(leftMs / 1_000)} s more. An ownership's signal is aborted only after ` +
       'its holds have ended. For work that must stop when a release begins, use runTasks() from funknode/tasks.';
-    if (this.#observer.warn === undefined) process.emitWarning(text, 'FunknodeWarning');
+    if (this.#observer.warn === undefined) emitWarning(text);
     else this.#observer.warn(text);
   }
 

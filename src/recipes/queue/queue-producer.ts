@@ -11,9 +11,17 @@ import { isUnusedId, type QueueKeys, queueKeys, timerKey } from './queue-keys.ts
 import { puttingItem } from './queue-log.ts';
 import { encodeText, firstIn, putting, reading } from '../store/store.ts';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, type Committed, type LaneWrite } from '../store/write-batches.ts';
+import { STORED_CHARS_MAX } from '../failure-reports.ts';
 
 /** The size that the due time of a large delayed item is padded to. It exceeds the size of the item's first log. */
 const PADDED_DUE_BYTES = 128;
+/** Every store accepts a request with a smaller item, and with all that its life adds. */
+const RESERVING_ITEM_BYTES: number = 128 * 1024;
+/** The size of a dead letter's log. JSON takes up to six bytes for each character of the error. */
+const FAILURE_LOG_BYTES: number = 6 * STORED_CHARS_MAX + 100;
+/** No later request for an item has more keys than this, and none of them takes more than this beyond the item's key. */
+const LATER_KEYS_MAX = 10;
+const KEY_OVERHEAD_BYTES = 64;
 const LINGER_MS_MIN = 5;
 
 export interface NewItem {
@@ -179,6 +187,7 @@ export class QueueProducer {
       }
       if (item.due === undefined) [rank, lastId] = [rank + Number(item.id < lastId), item.id];
       const own = this.#operationsOf(item, rank);
+      if (item.value.length > RESERVING_ITEM_BYTES) own.push(reserving(this.#keys, item.id));
       bytes += item.value.length;
       if (starts.length > 0 && (bytes > BATCH_BYTES_MAX || operations.length + own.length > BATCH_PARTS_MAX)) break;
       ids.add(item.id);
@@ -201,6 +210,16 @@ export class QueueProducer {
     // delayed item's request larger than the one that later moves it, so an item that is too large is rejected now.
     return [{ kind: 'txn', compares: isUnusedId(keys, id), success, failure: [] }];
   }
+}
+
+/**
+ * Returns an operation that does nothing, but makes the request as large as the one that turns the item into a dead
+ * letter. Only the store knows its size limit, so this is how it rejects an item that could never be moved.
+ */
+function reserving({ errors }: QueueKeys, id: string): StoreOperation {
+  const key = errors + id;
+  const padding = new Uint8Array(FAILURE_LOG_BYTES + LATER_KEYS_MAX * (Buffer.byteLength(key) + KEY_OVERHEAD_BYTES));
+  return { kind: 'txn', compares: [], success: [], failure: [putting(key, padding)] };
 }
 
 function fail(members: readonly Pending[], error: unknown, outage?: Error): void {

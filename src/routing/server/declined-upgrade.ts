@@ -6,7 +6,7 @@ import { type IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex, Readable } from 'node:stream';
 import { formatFields, toHeaderPairs } from './http-headers.ts';
-import { hasParsedBody, type UpgradeRequest } from './upgrade-routing.ts';
+import { closeAfterSending, hasParsedBody, type UpgradeRequest } from './upgrade-routing.ts';
 
 /** Apache's HttpClient offers TLS (RFC 2817) in the same way. */
 const OPTIONAL_UPGRADE = /^(?:h2c|TLS\/[\d.]+)$/i;
@@ -23,7 +23,9 @@ export function declineOffer({ request, socket, head }: UpgradeRequest, server: 
   const plain = Buffer.from(`${line}\r\n${formatFields(fields)}\r\n`, 'latin1');
   const isRaw = !hasParsedBody(request);
   if (isRaw) socket.unshift(Buffer.concat([plain, head]));
-  server.emit('connection', isRaw ? socket : replayOn(socket, plain, request));
+  const connection = isRaw ? socket : replayOn(socket, plain, request);
+  // The server calls this after its response. Closing at once would reset a client that is still sending its body.
+  server.emit('connection', Object.assign(connection, { destroySoon: () => closeAfterSending(connection) }));
   return true;
 }
 
@@ -40,6 +42,7 @@ function replayOn(stream: Duplex, head: Buffer, request: IncomingMessage): Duple
   const connection = Duplex.from({ readable: Readable.from(bytes(), { objectMode: false }), writable: stream });
   const real: Socket = request.socket;
   connection.once('close', () => real.destroy());
+  real.on('timeout', () => connection.emit('timeout'));
   const { remoteAddress, remotePort, remoteFamily, localAddress, localPort } = real;
   const methods = { setTimeout: real.setTimeout.bind(real), address: real.address.bind(real) };
   const options = { setNoDelay: real.setNoDelay.bind(real), setKeepAlive: real.setKeepAlive.bind(real) };

@@ -7,6 +7,7 @@ import { timersOf } from '../../api/timers-of.ts';
 import type { ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node/node-event.ts';
 import { holdTimeMs, type Ownership } from '../../model/shards/shard-map.ts';
+import { emitWarning } from '../../io/process-warning.ts';
 
 /** Streams get this fraction of the time for a release. The rest is for `onRelease` to save the shard's state. */
 const STREAM_SHARE = 0.8;
@@ -64,9 +65,8 @@ export class OverdueRequests {
   onStopped(service: string): void {
     const warn = (): void => {
       if (this.#open.size === 0) return;
-      process.emitWarning(
+      emitWarning(
         `the node has stopped, but ${service} still has open responses (${this.#open.size}), which its server waits for when it closes; if they are endless, end them when ownership.signal is aborted`,
-        'FunknodeWarning',
       );
     };
     if (this.#open.size > 0) timersOf(this.#node).after(WARN_AFTER_STOP_MS, warn).keepAlive(false);

@@ -179,7 +179,7 @@ function decline(response: IncomingMessage, request: IncomingMessage, socket: Du
  * Closes a socket gracefully. `destroy` would drop any buffered data. If there were unread input, the kernel would also
  * reset the connection and drop the data in its own send buffer.
  */
-function closeAfterSending(socket: Duplex): void {
+export function closeAfterSending(socket: Duplex): void {
   if (socket.destroyed) return;
   socket.resume();
   socket.end();

@@ -48,6 +48,7 @@ export interface EtcdServerOptions {
   readonly failures: ContainedFailures;
   readonly admit: AdmitConnection;
   readonly requestBytesMax: number;
+  readonly txnPartsMax?: number;
   /** The interval between progress notifications to an idle watch. */
   readonly progressIntervalMs: number;
 }
@@ -84,7 +85,8 @@ export class EtcdServer {
     const leader = new LeaderRequirement(() => handle.view().leader !== undefined);
     leader.update(view.leader !== undefined);
     this.#leaderChanges = Number(view.leader !== undefined);
-    const context = { handle, store, header, writer, logins: access, identity, requestBytesMax, progressIntervalMs };
+    const limits = { requestBytesMax, txnPartsMax: options.txnPartsMax };
+    const context = { handle, store, header, writer, logins: access, identity, progressIntervalMs, ...limits };
     const guarded = guardedMethods({ ...context, leaderClients: new Map() }, access, SERVICES);
     const all = [...refuseWhenStopped(leader.guard(guarded), store), ...healthMethods(() => handle.view())];
     const methods = new Map(

@@ -13,7 +13,7 @@ import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { callStore, responseToEtcdError } from './store-responses.ts';
 
-export function kvService({ store, header, writer }: ServiceContext): Service {
+export function kvService({ store, header, writer, txnPartsMax }: ServiceContext): Service {
   const respond = (call: GrpcCall, responded: StoreResponse): void => {
     try {
       if (responded.kind !== 'done') return call.end(responseToEtcdError(responded).status);
@@ -41,7 +41,7 @@ export function kvService({ store, header, writer }: ServiceContext): Service {
     '/etcdserverpb.KV/Range': method(readRange),
     '/etcdserverpb.KV/Put': method((bytes) => toWriteRequest(readPut(bytes))),
     '/etcdserverpb.KV/DeleteRange': method((bytes) => toWriteRequest(readDelete(bytes))),
-    '/etcdserverpb.KV/Txn': method(readTransaction),
+    '/etcdserverpb.KV/Txn': method((bytes) => readTransaction(bytes, txnPartsMax)),
     ...unary('/etcdserverpb.KV/Compact', async ({ revision }) => {
       const done = await callStore(store, { kind: 'compact', revision }, 'done');
       return { header: header.at(done.revision) };

@@ -6,7 +6,7 @@ import type { StoreAccess } from '../../api/store-access.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { GrpcCall, GrpcMethod } from '../../io/grpc/grpc-call.ts';
 import { isLargeReply, type LargeReply } from '../../io/grpc/large-reply.ts';
-import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
+import { decodeRequest, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
 import type { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { endWithError } from './etcd-error.ts';
 import type { ReplyHeader } from './reply-header.ts';
@@ -35,6 +35,8 @@ export interface ServiceContext {
   readonly leaderClients?: LeaderClients;
   /** The maximum request size. Default: 1.5 MiB. */
   readonly requestBytesMax?: number;
+  /** The maximum number of operations in a transaction. Without it, only the store applies its limit. */
+  readonly txnPartsMax?: number | undefined;
   /** The interval between progress notifications to an idle watch. Default: 10 min. */
   readonly progressIntervalMs?: number;
   /** The TLS identity, if the node is secured. */
@@ -70,7 +72,7 @@ export function unary<Path extends keyof Methods>(
   const { request: requestName, response: responseName } = METHODS[path];
   const handle = async (call: GrpcCall, bytes: Uint8Array): Promise<void> => {
     try {
-      const request = decodeMessage(requestName, bytes) as Request<Path>;
+      const request = decodeRequest(requestName, bytes) as Request<Path>;
       const response = await respond(request, call);
       if (isLargeReply(response)) call.replyLarge(response);
       else call.reply(encodeMessage(responseName, response as never));

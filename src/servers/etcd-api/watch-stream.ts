@@ -12,7 +12,7 @@ import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { JobQueues } from '../../io/pacing/job-queues.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
-import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
+import { encodeMessage, type MessageInit, decodeRequest } from '../../wire/etcd/message-codec.ts';
 import { endWithError, EtcdError } from './etcd-error.ts';
 import { AccessError } from './guarded-store.ts';
 import { batchBytes } from './large-events.ts';
@@ -126,7 +126,7 @@ export class WatchStream {
 
   #onMessage(bytes: Uint8Array): void {
     try {
-      const { createRequest, cancelRequest, progressRequest } = decodeMessage('etcdserverpb.WatchRequest', bytes);
+      const { createRequest, cancelRequest, progressRequest } = decodeRequest('etcdserverpb.WatchRequest', bytes);
       if (createRequest !== undefined) this.#create(createRequest);
       else if (cancelRequest !== undefined) this.#wait(() => this.#cancel(cancelRequest.watchId));
       else if (progressRequest !== undefined) this.#wait(() => this.#respondToProgress());

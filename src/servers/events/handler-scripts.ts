@@ -3,16 +3,16 @@
  * the event in environment variables and on stdin. For a query, the script's output is the response. See
  * serf-wire.md 19.3.
  */
-import type { ChildProcessWithoutNullStreams } from 'node:child_process';
-import type { Socket } from 'node:net';
+import type { ChildProcess } from 'node:child_process';
 import type { AgentEvent, AgentEventSource } from '../../model/gossip/agent-event.ts';
 import type { Member } from '../../model/gossip/member.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { type HandlerSpec, isWanted } from '../../model/gossip/handler-spec.ts';
 import type { ReportFailure } from '../../model/node/contained-failures.ts';
-import { killShell, spawnShell } from '../../io/platform/shell.ts';
+import { killShell } from '../../io/platform/shell.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
+import { type PipedShellOptions, spawnPipedShell } from '../../io/platform/piped-shell.ts';
 
 /**
  * The maximum amount of output to keep. Only the end of longer output is kept. This corresponds to `maxBufSize` in
@@ -23,8 +23,6 @@ const OUTPUT_BYTES_MAX = 8 * 1024;
 const SLOW_MS = 1_000;
 /** The script timeout. Serf has none, but a hung script would block all later events. */
 const RUN_MS_MAX = 60_000;
-/** How long to read a script's output after it has exited, if a background process keeps that output open. */
-const OUTPUT_WAIT_MS = 50;
 /** The maximum number of queued script runs. When it is exceeded, the oldest is dropped. */
 const WAITING_MAX = 1_024;
 
@@ -117,12 +115,18 @@ export class HandlerScripts {
     return new Promise((resolve) => {
       const notRun = ({ message }: Error): void =>
         resolve({ output: Buffer.alloc(0), cut: 0, failure: `could not be run: ${message}` });
-      const child = startShell(script, env, notRun);
-      if (child === undefined) return;
       const tail = new Tail();
-      const outputs = [child.stdout, child.stderr];
-      const onOutput = (bytes: Buffer): void => tail.add(bytes);
       let killed: string | undefined;
+      const onExit: PipedShellOptions['onExit'] = (code, signal) => {
+        clearTimeout(limit);
+        this.#kill = undefined;
+        const failed = code === 0 ? undefined : `exited with code ${code}: ${tail.bytes.toString().trim()}`;
+        const failure = killed ?? (signal === null ? failed : `was terminated by ${signal}`);
+        resolve({ output: tail.bytes, cut: tail.cut, failure });
+      };
+      const onOutput = (bytes: Buffer): void => tail.add(bytes);
+      const child = startShell(script, { env: { ...process.env, ...env }, input, onOutput, onExit }, notRun);
+      if (child === undefined) return;
       const kill = (): void => {
         killed = `was killed after ${formatExactDuration(RUN_MS_MAX)}, or because the node stopped`;
         const refusal = killShell(child);
@@ -131,21 +135,6 @@ export class HandlerScripts {
       const limit = setTimeout(kill, RUN_MS_MAX);
       this.#kill = kill;
       if (this.#isClosed) kill();
-      for (const stream of outputs) stream.on('data', onOutput);
-      // The script might not read its stdin.
-      child.stdin.on('error', () => undefined);
-      child.stdin.end(input);
-      child.once('exit', (code, signal) => {
-        clearTimeout(limit);
-        this.#kill = undefined;
-        afterOutput(child, () => {
-          // Further output is read and discarded, because closing the pipe would kill its writer with SIGPIPE.
-          for (const stream of outputs) (stream as Socket).off('data', onOutput).resume().unref();
-          const failed = code === 0 ? undefined : `exited with code ${code}: ${tail.bytes.toString().trim()}`;
-          const failure = killed ?? (signal === null ? failed : `was terminated by ${signal}`);
-          resolve({ output: tail.bytes, cut: tail.cut, failure });
-        });
-      });
     });
   }
 
@@ -154,37 +143,23 @@ export class HandlerScripts {
   }
 }
 
-type Shell = ChildProcessWithoutNullStreams & { readonly pid: number };
-
 /**
  * Starts a shell. Returns undefined and calls `onError` if spawning fails, for example because there are no free file
  * descriptors or the environment is too large.
  */
 function startShell(
   script: string,
-  env: Readonly<Record<string, string>>,
+  options: PipedShellOptions,
   onError: (error: Error) => void,
-): Shell | undefined {
+): ChildProcess | undefined {
   try {
-    const child = spawnShell(script, { env: { ...process.env, ...env } });
+    const child = spawnPipedShell(script, options);
     child.on('error', onError);
-    return child.pid === undefined ? undefined : (child as Shell);
+    return child.pid === undefined ? undefined : child;
   } catch (error) {
     onError(error as Error);
     return undefined;
   }
-}
-
-/** Calls `done` once everything that an exited shell has written has been read. */
-function afterOutput(shell: Shell, done: () => void): void {
-  const finish = (): void => {
-    clearTimeout(timer);
-    shell.off('close', finish);
-    // Timers run before I/O, so after a stall the output may still be in the pipe.
-    setImmediate(done);
-  };
-  const timer = setTimeout(finish, OUTPUT_WAIT_MS);
-  shell.once('close', finish);
 }
 
 /** Keeps the last bytes of the output. */

@@ -15,7 +15,15 @@ const STATES: readonly NodeState[] = [
   'Stopping',
 ];
 const ROLES: readonly NodeRole[] = ['Unknown', 'Follower', 'Leader', 'NonVoter', 'NonMember'];
-const WAITING_REASONS: readonly Waiting['reason'][] = ['quorum', 'members', 'leader', 'conflict', 'shards', 'data'];
+const WAITING_REASONS: readonly Waiting['reason'][] = [
+  'quorum',
+  'members',
+  'leader',
+  'conflict',
+  'shards',
+  'data',
+  'space',
+];
 
 export function registerNode(families: Families): void {
   families.info('funknode_build_info', 'Build information; always 1.', ['version', 'node_version'], ({ version }) => [

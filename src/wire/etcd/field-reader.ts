@@ -105,12 +105,12 @@ export class FieldReader {
     return this.#high < SAFE_HIGH ? this.#safeText() : this.#big().toString();
   }
 
-  /** Reads a repeated numeric field, which is either packed or a single value. */
-  packed(): number[] {
+  /** Reads a repeated numeric field, which is either packed or a single value. It ignores the values beyond `max`. */
+  packed(max: number = Number.POSITIVE_INFINITY): number[] {
     if (this.#type === VARINT) return [this.uint32()];
     const reader = new FieldReader(this.bytes());
     const values: number[] = [];
-    while (reader.#at < reader.#end) {
+    while (reader.#at < reader.#end && values.length < max) {
       reader.#varint();
       values.push(reader.#low);
     }

@@ -38,6 +38,9 @@ export interface Field {
   readonly fields: () => readonly Field[];
 }
 
+/** The lists in requests hold a member's URLs or a watch's filters. */
+const REQUEST_LIST_MAX = 1_024;
+
 type Values = Record<string, unknown>;
 
 const loadFields: () => ReadonlyMap<string, readonly Field[]> = once(
@@ -54,7 +57,12 @@ export function fieldsOf(name: MessageName): readonly Field[] {
  * their depth.
  */
 export function decodeMessage<Name extends MessageName>(name: Name, bytes: Uint8Array): Messages[Name] {
-  return read(fieldsOf(name), bytes) as unknown as Messages[Name];
+  return read(fieldsOf(name), bytes, Number.POSITIVE_INFINITY) as unknown as Messages[Name];
+}
+
+/** Like {@link decodeMessage}, but treats a long list as malformed before it has decoded all of it. */
+export function decodeRequest<Name extends MessageName>(name: Name, bytes: Uint8Array): Messages[Name] {
+  return read(fieldsOf(name), bytes, REQUEST_LIST_MAX) as unknown as Messages[Name];
 }
 
 export function encodeMessage<Name extends MessageName>(name: Name, message: MessageInit<Messages[Name]>): Uint8Array {
@@ -90,29 +98,29 @@ function parseField(line: string): Field {
   };
 }
 
-function read(fields: readonly Field[], bytes: Uint8Array): Values {
+function read(fields: readonly Field[], bytes: Uint8Array, listMax: number): Values {
   const message: Values = {};
   for (const field of fields) message[field.name] = defaultOf(field);
   const reader = new FieldReader(bytes);
   while (reader.next()) {
     const field = fields.find(({ number }) => number === reader.field);
     if (field === undefined) reader.skip();
-    else if (field.isList) for (const item of readItems(reader, field)) (message[field.name] as unknown[]).push(item);
+    else if (field.isList) readItems(reader, field, message[field.name] as unknown[], listMax);
     else {
       if (field.isInGroup) for (const other of fields) if (other.isInGroup) message[other.name] = undefined;
-      message[field.name] = readValue(reader, field);
+      message[field.name] = readValue(reader, field, listMax);
     }
   }
   return message;
 }
 
-function readItems(reader: FieldReader, field: Field): unknown[] {
-  return field.values === undefined
-    ? [readValue(reader, field)]
-    : reader.packed().map((value) => nameOfValue(field, value));
+function readItems(reader: FieldReader, field: Field, list: unknown[], listMax: number): void {
+  if (field.values === undefined) list.push(readValue(reader, field, listMax));
+  else for (const value of reader.packed(listMax + 1)) list.push(nameOfValue(field, value));
+  if (list.length > listMax) throw new DecodeError(`${field.protoName} has more than ${listMax} elements`);
 }
 
-function readValue(reader: FieldReader, field: Field): unknown {
+function readValue(reader: FieldReader, field: Field, listMax: number): unknown {
   if (field.values !== undefined) return nameOfValue(field, reader.uint32());
   switch (field.type) {
     case 'bytes':
@@ -132,7 +140,7 @@ function readValue(reader: FieldReader, field: Field): unknown {
     case 'uint64-text':
       return reader.uint64Text();
     default:
-      return read(field.fields(), reader.bytes());
+      return read(field.fields(), reader.bytes(), listMax);
   }
 }
 

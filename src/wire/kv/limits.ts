@@ -3,8 +3,8 @@
  * transaction.
  */
 
-/** The maximum size of an encoded request from `node.kv`, and the default limit for etcd clients. */
-export const KV_REQUEST_BYTES_MAX: number = 1_536 * 1024;
+export { KV_REQUEST_BYTES_MAX, KV_TXN_PARTS_MAX } from '../../model/kv/kv.ts';
+
 /**
  * The highest limit that `--max-request-bytes` can set, which is also the highest that etcd recommends. Such a request
  * must fit in a command, a log entry and a peer frame.
@@ -17,9 +17,8 @@ export const LARGE_REQUEST_BYTES_MAX: number = 10 * 1024 * 1024;
 export const KV_BYTES_MAX: number = 512 * 1024 * 1024;
 /** The limit that replaces {@link KV_BYTES_MAX} once the `large-store` feature is enabled. */
 export const KV_LARGE_BYTES_MAX: number = 2 * 1024 * 1024 * 1024;
-export const KV_KEY_BYTES_MAX: number = 16 * 1024;
-/** The maximum number of comparisons in a transaction, and of operations in each of its branches. */
-export const KV_TXN_PARTS_MAX = 128;
+/** In a request from `node.kv`, a longer key requires the `long-keys` feature. */
+export const SHORT_KEY_BYTES_MAX: number = 16 * 1024;
 /** The highest limit that `--max-txn-ops` can set. */
 export const LARGE_TXN_PARTS_MAX = 65_536;
 /** The maximum number of requests in one log entry. */

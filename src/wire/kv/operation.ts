@@ -3,7 +3,7 @@ import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { KvCompare, KvMutation, KvOperation, KvTransaction, RangeQuery } from '../../model/kv/kv.ts';
-import { KV_KEY_BYTES_MAX, KV_REQUEST_BYTES_MAX, KV_TXN_PARTS_MAX } from './limits.ts';
+import { KV_REQUEST_BYTES_MAX, KV_TXN_PARTS_MAX } from './limits.ts';
 import { readList, RELATIONS } from './store-operation.ts';
 
 const PUT = 1;
@@ -44,8 +44,8 @@ export function writeQuery(out: ByteWriter, query: RangeQuery): void {
 }
 
 export function readQuery(reader: ByteReader): RangeQuery {
-  const key = readKey(reader);
-  const rangeEnd = readKey(reader);
+  const key = reader.blob();
+  const rangeEnd = reader.blob();
   const limit = reader.varint();
   const flags = reader.u8();
   if (flags > (KEYS_ONLY | COUNT_ONLY)) throw new DecodeError(`query flags ${flags} are unknown`);
@@ -73,11 +73,11 @@ function readOperationOf(kind: number, reader: ByteReader): KvOperation {
   switch (kind) {
     case PUT: {
       const prevKv = reader.bool();
-      return { kind: 'put', key: readKey(reader), value: reader.blob(KV_REQUEST_BYTES_MAX), prevKv };
+      return { kind: 'put', key: reader.blob(), value: reader.blob(KV_REQUEST_BYTES_MAX), prevKv };
     }
     case DELETE: {
       const prevKv = reader.bool();
-      return { kind: 'delete', key: readKey(reader), rangeEnd: readKey(reader), prevKv };
+      return { kind: 'delete', key: reader.blob(), rangeEnd: reader.blob(), prevKv };
     }
     case RANGE:
       return { kind: 'range', ...readQuery(reader) };
@@ -112,14 +112,7 @@ function readCompare(reader: ByteReader): KvCompare {
   const target = TARGETS[reader.u8()];
   const relation = RELATIONS[reader.u8()];
   if (target === undefined || relation === undefined) throw new DecodeError('unknown key comparison');
-  const key = readKey(reader);
+  const key = reader.blob();
   if (target === 'value') return { key, relation, target, operand: reader.blob(KV_REQUEST_BYTES_MAX) };
   return { key, relation, target, operand: reader.varint() };
-}
-
-function readKey(reader: ByteReader): Uint8Array {
-  const key = reader.blob();
-  if (key.length > KV_KEY_BYTES_MAX)
-    throw new DecodeError(`a key is ${key.length} bytes long, but the limit is ${KV_KEY_BYTES_MAX}`);
-  return key;
 }

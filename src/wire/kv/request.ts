@@ -9,6 +9,7 @@ import { readLease, writeLease } from './lease.ts';
 import { readQuery, writeQuery } from './operation.ts';
 import { isReadOnly } from './store-checks.ts';
 import { readStoreOperation, writeStoreOperation } from './store-operation.ts';
+import { SHORT_KEY_BYTES_MAX } from './limits.ts';
 
 const ITEM = 1;
 const READ = 2;
@@ -34,6 +35,21 @@ export type ForwardedKvRequest =
 
 export function isEtcdApiRequest(request: ForwardedKvRequest): boolean {
   return request.kind === 'item' ? isStoreItem(request.item) : request.kind !== 'read';
+}
+
+/** Returns true if only the nodes that support the `long-keys` feature can decode the request. */
+export function hasLongKey(request: ForwardedKvRequest): boolean {
+  if (request.kind === 'read') return isLong(request.query);
+  if (request.kind !== 'item' || request.item.length <= SHORT_KEY_BYTES_MAX || isStoreItem(request.item)) return false;
+  const item = decodeKvItem(request.item);
+  if (item.kind !== 'mutate') return false;
+  const { mutation } = item;
+  if (mutation.kind !== 'txn') return isLong(mutation);
+  return mutation.compares.some(isLong) || mutation.success.some(isLong) || mutation.failure.some(isLong);
+}
+
+function isLong({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array }): boolean {
+  return Math.max(key.length, rangeEnd?.length ?? 0) > SHORT_KEY_BYTES_MAX;
 }
 
 /** Returns the approximate size of an encoded request. */

@@ -185,6 +185,9 @@ export class SimulatedEtcd {
       case 'revoke':
         this.#end(request.lease);
         return { kind: 'revoked' };
+      case 'compact':
+        this.#compact(this.#revision - request.revision);
+        return { kind: 'compacted' };
       case 'txn': {
         const succeeded = request.guards.every((guard) => {
           const kv = this.#keys.get(guard.key);

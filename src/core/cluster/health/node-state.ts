@@ -31,6 +31,8 @@ export interface EtcdStatus {
   readonly isReachable: boolean;
   /** The last error, or an empty string if there was none. */
   readonly failure: string;
+  /** Set while etcd is full. */
+  readonly spaceProblem?: string | undefined;
   /** The reason why etcd rejects this node's requests, or undefined if it accepts them. */
   readonly refusal: string | undefined;
 }
@@ -203,6 +205,7 @@ export function buildNodeStateInput(
       isReachable: sharedLog?.isReachable === true,
       failure: sharedLog?.failure ?? '',
       refusal: sharedLog?.refusal,
+      spaceProblem: sharedLog?.spaceProblem,
     },
     catchUp: replica.isShortOfDiskSpace ? undefined : replica.catchUp.progress(now),
     conflict: clusterIdentity.conflict,

@@ -183,9 +183,10 @@ function causes(texts: readonly string[]): string {
 
 function waitingForEtcd(
   input: NodeStateInput,
-  { where, isReachable, failure, refusal }: EtcdStatus,
+  { where, isReachable, failure, refusal, spaceProblem }: EtcdStatus,
 ): Waiting | undefined {
   const since = Math.max(input.leaderLostAt, input.startedAt);
+  if (spaceProblem !== undefined) return { reason: 'space', nodes: [], since, advice: spaceProblem };
   if (refusal !== undefined) {
     const advice = `etcd at ${where} is rejecting this node's requests, and nothing can be committed without it: ${refusal}`;
     return { reason: 'quorum', nodes: [], since, advice };

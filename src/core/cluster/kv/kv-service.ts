@@ -19,7 +19,12 @@ import type { StoreRequest } from '../../../model/kv/store-request.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { decodeKvItem, encodeKvItem, isAuthItem, itemBytesMax } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_REQUEST_BYTES_MAX } from '../../../wire/kv/limits.ts';
-import { toForwardedRequest, type ForwardedKvRequest, checkForwardedRequest } from '../../../wire/kv/request.ts';
+import {
+  toForwardedRequest,
+  type ForwardedKvRequest,
+  checkForwardedRequest,
+  hasLongKey,
+} from '../../../wire/kv/request.ts';
 import type { KvMessage } from '../../../wire/peer/peer-message.ts';
 import type { WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
@@ -44,6 +49,8 @@ import {
   refused,
 } from './pending-requests.ts';
 import { type ForwardedStoreRequest, toForwardedStoreRequest } from './store-requests.ts';
+import { featureNumber } from '../../../model/cluster/features.ts';
+import { nodeIdOf } from '../../../model/ids.ts';
 
 /** The maximum number of pending requests. Additional requests are rejected as BUSY (raft.md 6.3). */
 const WAITING_MAX = 5_000;
@@ -61,6 +68,9 @@ const SLOW_NOTICE_MS = 1_000;
 /** For this long, the leader keeps a forwarded write from timing out while it waits for the commit. */
 const SLOW_COMMIT_MS_MAX = 8_000;
 
+const LONG_KEYS: number = featureNumber('long-keys');
+const LONG_KEY = 'a key is longer than 16 KiB';
+
 const PULLING_READER: Reader = { isOver: false, delivery: 'transferred' };
 
 type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs'> &
@@ -74,7 +84,7 @@ type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs
     readonly ownMember: {
       readonly replica: Pick<
         Replica,
-        'clusterId' | 'isInGroup' | 'isLeader' | 'knownLeader' | 'raft' | 'state' | 'yieldsTo'
+        'clusterId' | 'isInGroup' | 'isLeader' | 'knownLeader' | 'raft' | 'sharedLog' | 'state' | 'yieldsTo'
       >;
       readonly self: MemberId;
       readonly supersededBy: ClusterId | undefined;
@@ -418,6 +428,12 @@ export class KvService {
       return true;
     }
     if (replica.isLeader || (isInGroup && isRead)) {
+      if (!isRead && !replica.state.features.has(LONG_KEYS) && hasLongKey(request)) {
+        // The write is held until the feature's entry has been applied.
+        const refusal = this.#context.ownMember.features.enable('long-keys', now, effects);
+        if (refusal !== undefined) this.#pending.respond(open.caller, invalid(`${LONG_KEY}, so ${refusal}`));
+        return refusal !== undefined;
+      }
       if (request.kind === 'item') this.#proposals.add(open);
       else this.#reads.add(open);
       if (request.kind === 'renewLease') this.#leases.onRequestArrived(request, now);
@@ -429,6 +445,10 @@ export class KvService {
     }
     const to = isInGroup ? replica.raft?.leader : this.#outsideTarget(open, now);
     if (to === undefined || to === self) return false;
+    if (hasLongKey(request) && (this.#context.peers.peer(to)?.reads ?? LONG_KEYS) < LONG_KEYS) {
+      this.#pending.respond(open.caller, invalid(`${LONG_KEY}, but ${nodeIdOf(to)} runs an older version: upgrade it`));
+      return true;
+    }
     const isGuarded = isStale && !mayRegress && !needsVoter;
     this.#forwarding.forward(isGuarded ? this.#monotonic.forForwarding(open) : open, to, now, effects);
     return true;
@@ -473,9 +493,16 @@ export class KvService {
 
   #retryHeld(now: MonotonicMs, effects: ClusterEffect[]): void {
     for (const open of this.#pending.takeHeld(now)) {
-      if (now >= open.deadline) this.#pending.respond(open.caller, refused('NO_LEADER', 'no leader was found in time'));
+      if (now >= open.deadline) this.#pending.respond(open.caller, this.#withoutLeader(open));
       else if (!this.#dispatch(open, now, effects)) this.#pending.hold(open, now);
     }
+  }
+
+  /** No node can become the leader while a standalone etcd is full. */
+  #withoutLeader({ request }: OpenRequest): ReturnType<typeof refused> {
+    const problem = this.#context.ownMember.replica.sharedLog?.spaceProblem;
+    if (problem === undefined) return refused('NO_LEADER', 'no leader was found in time');
+    return refused(request.kind === 'item' ? 'STORAGE_FULL' : 'NO_LEADER', problem);
   }
 
   #watchLeader(now: MonotonicMs): void {

@@ -123,12 +123,14 @@ export class StoreSpace {
     const store = kv.position;
     this.#schedule.observe(store, now);
     if (!mayPropose || (store.compacted < this.#proposed.revision && now < this.#proposed.retryAt)) return;
-    const compaction = this.#schedule.next(store, this.#quotaBytes, now);
+    // A standalone etcd stores several images at a time, each of which includes the history.
+    const isShared = this.#context.config.etcd !== undefined;
+    const compaction = this.#schedule.next(store, isShared ? 0 : this.#quotaBytes, now);
     if (compaction === undefined) return;
     const { revision, isEarly } = compaction;
     this.#proposed = { revision, retryAt: now + RETRY_MS };
     this.propose({ kind: 'compact', revision }, now);
-    if (!isEarly || now < this.#warnAt) return;
+    if (!isEarly || isShared || now < this.#warnAt) return;
     this.#warnAt = now + WARNING_INTERVAL_MS;
     warn(
       `compacting history that is less than 10 minutes old, because it does not fit in the quota of ` +

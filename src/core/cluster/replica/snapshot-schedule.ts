@@ -39,6 +39,8 @@ const MEDIUM_STATE_BYTES: number = 48 * 1024 * 1024;
  * replayed at startup.
  */
 const INTERVAL_FACTOR_MAX = 12;
+/** The approximate space that a small entry takes in a standalone etcd. */
+const SHARED_ENTRY_BYTES = 256;
 /** The entries that a snapshot's receiver needs are kept up to this multiple of `bytes`, or the state size. */
 const NEEDED_FACTOR_MIN = 4;
 const MARKS_MAX = 2_048;
@@ -116,12 +118,19 @@ export class SnapshotSchedule {
     this.#isUrgent = true;
   }
 
-  /** Returns true if a snapshot should be taken now. `stateBytes` is its approximate size. */
-  isDue(applied: LogIndex, stateBytes: number): boolean {
+  /**
+   * Returns true if a snapshot should be taken now. `stateBytes` is its approximate size. A standalone etcd (`isShared`)
+   * keeps old snapshots in its history, so they should take no more space there than the entries between them.
+   */
+  isDue(applied: LogIndex, stateBytes: number, isShared = false): boolean {
     if (this.#isPending) return false;
     const entries = applied - this.#index;
     const times = intervalFactor(stateBytes, this.#quotaBytes);
-    const isOverThreshold = entries >= this.#entryThreshold * times || this.#bytesSince >= this.#byteThreshold * times;
+    const sharedTimes = isShared
+      ? Math.min(INTERVAL_FACTOR_MAX, stateBytes / SHARED_ENTRY_BYTES / this.#policy.entries)
+      : 1;
+    const isOverThreshold =
+      entries >= this.#entryThreshold * Math.max(times, sharedTimes) || this.#bytesSince >= this.#byteThreshold * times;
     return isOverThreshold || (this.#isUrgent && entries > 0);
   }
 

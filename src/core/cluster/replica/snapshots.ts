@@ -195,7 +195,7 @@ export class Snapshots {
     const isOutOfSyncWithLog = this.#committedIndex !== appliedIndex || this.#isInstalling;
     if (
       isOutOfSyncWithLog ||
-      !this.#schedule.isDue(appliedIndex, state.kv.imageBytes) ||
+      !this.#schedule.isDue(appliedIndex, state.kv.imageBytes, sharedLog !== undefined) ||
       sharedLog?.takesImage === false
     )
       return;

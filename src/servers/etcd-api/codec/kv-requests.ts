@@ -14,7 +14,7 @@ import {
   type StoreQuery,
   type StoreTransaction,
 } from '../../../model/kv/kv.ts';
-import { KV_TXN_PARTS_MAX } from '../../../wire/kv/limits.ts';
+import { KV_TXN_PARTS_MAX, LARGE_TXN_PARTS_MAX } from '../../../wire/kv/limits.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import { EtcdError } from '../etcd-error.ts';
 import { FieldReader } from '../../../wire/etcd/field-reader.ts';
@@ -131,7 +131,12 @@ export function readRange(bytes: Uint8Array): StoreRead<Range> {
   return { kind: 'store', operation, consistency: isStale ? 'stale' : 'linearizable' };
 }
 
-interface Reads {
+/** Nested transactions can have more parts than the operation limit. No more than this fit in a request of 1.5 MiB. */
+const TOTAL_PARTS_MAX = 320_000;
+
+interface Decoding {
+  readonly partsMax: number;
+  partsLeft: number;
   hasFresh: boolean;
   hasStale: boolean;
 }
@@ -141,13 +146,16 @@ interface Reads {
  * This does not apply to a transaction that contains only comparisons, because software transactional memory (STM)
  * clients use one at commit time to check that their reads are still valid.
  */
-export function readTransaction(bytes: Uint8Array): StoreRead<StoreTransaction> {
-  const reads: Reads = { hasFresh: false, hasStale: false };
-  const operation = readParts(bytes, reads, 0);
-  return { kind: 'store', operation, consistency: reads.hasStale && !reads.hasFresh ? 'stale' : 'linearizable' };
+export function readTransaction(
+  bytes: Uint8Array,
+  partsMax: number = LARGE_TXN_PARTS_MAX,
+): StoreRead<StoreTransaction> {
+  const decoding: Decoding = { partsMax, partsLeft: TOTAL_PARTS_MAX, hasFresh: false, hasStale: false };
+  const operation = readParts(bytes, decoding, 0);
+  return { kind: 'store', operation, consistency: decoding.hasStale && !decoding.hasFresh ? 'stale' : 'linearizable' };
 }
 
-function readParts(bytes: Uint8Array, reads: Reads, depth: number): StoreTransaction {
+function readParts(bytes: Uint8Array, decoding: Decoding, depth: number): StoreTransaction {
   // Each level of nesting reduces the number of operations allowed inside it, so a transaction nested this deeply
   // always exceeds the operation limit.
   if (depth > KV_TXN_PARTS_MAX) throw new EtcdError('invalidArgument', STORE_ERRORS.tooManyOperations);
@@ -157,25 +165,29 @@ function readParts(bytes: Uint8Array, reads: Reads, depth: number): StoreTransac
   const reader = new FieldReader(bytes);
   while (reader.next()) {
     if (reader.field === 1) compares.push(readCompare(reader.bytes()));
-    else if (reader.field === 2) success.push(readOperation(reader.bytes(), reads, depth));
-    else if (reader.field === 3) failure.push(readOperation(reader.bytes(), reads, depth));
+    else if (reader.field === 2) success.push(readOperation(reader.bytes(), decoding, depth));
+    else if (reader.field === 3) failure.push(readOperation(reader.bytes(), decoding, depth));
     else reader.skip();
+    // Stop at the limit, because a decoded part takes fifty times the space of an empty one in the request.
+    if (reader.field <= 3) decoding.partsLeft -= 1;
+    if (decoding.partsLeft < 0 || Math.max(compares.length, success.length, failure.length) > decoding.partsMax)
+      throw new EtcdError('invalidArgument', STORE_ERRORS.tooManyOperations);
   }
   return { kind: 'txn', compares, success, failure };
 }
 
-function readOperation(bytes: Uint8Array, reads: Reads, depth: number): StoreOperation {
+function readOperation(bytes: Uint8Array, decoding: Decoding, depth: number): StoreOperation {
   let operation: StoreOperation | undefined;
   const reader = new FieldReader(bytes);
   while (reader.next()) {
     if (reader.field === 1) {
       const range = readRange(reader.bytes());
-      if (range.consistency === 'linearizable') reads.hasFresh = true;
-      else reads.hasStale = true;
+      if (range.consistency === 'linearizable') decoding.hasFresh = true;
+      else decoding.hasStale = true;
       operation = range.operation;
     } else if (reader.field === 2) operation = readPut(reader.bytes());
     else if (reader.field === 3) operation = readDelete(reader.bytes());
-    else if (reader.field === 4) operation = readParts(reader.bytes(), reads, depth + 1);
+    else if (reader.field === 4) operation = readParts(reader.bytes(), decoding, depth + 1);
     else reader.skip();
   }
   // etcd returns this error for an empty operation.

@@ -203,6 +203,11 @@ function refuse(request: IncomingMessage, response: ServerResponse, status: Grpc
  * event loop turn.
  */
 const MESSAGES_MAX = 10_000;
+/**
+ * The maximum number of values in a body, which is enough for the highest `--max-txn-ops`. They are counted before they
+ * are parsed, because an empty object takes thirty times as much space afterward.
+ */
+const VALUES_MAX = 400_000;
 
 /**
  * Converts the body of a JSON gateway request to protobuf messages. Parses the body as a single request, or as one
@@ -210,11 +215,21 @@ const MESSAGES_MAX = 10_000;
  * EtcdError} if the body is invalid.
  */
 function parseBody(path: keyof Methods, body: string, requestBytesMax: number): Uint8Array[] {
+  if (hasTooManyValues(body))
+    throw new EtcdError('invalidArgument', `${TOO_LARGE_TEXT}: a body may contain at most ${VALUES_MAX} values`);
   const { request, streams } = METHODS[path];
   const texts = streams.startsWith('client') ? splitMessages(body) : [body];
   const messages = texts.map((text) => encodeMessage(request, jsonToMessage(request, parseJson(text)) as never));
   if (messages.some(({ length }) => length > requestBytesMax)) throw new EtcdError('invalidArgument', TOO_LARGE_TEXT);
   return messages;
+}
+
+/** Every value but the first follows one of these characters. Keys and values are in base64, which has none of them. */
+function hasTooManyValues(body: string): boolean {
+  if (body.length <= VALUES_MAX) return false;
+  const separator = /[[{,]/g;
+  for (let count = 1; separator.test(body); count++) if (count >= VALUES_MAX) return true;
+  return false;
 }
 
 /** Splits a body into one message per line, unless it is a single value that spans several lines. */

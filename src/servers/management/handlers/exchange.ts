@@ -21,18 +21,12 @@ import { whileAllowed } from '../method-permissions.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../../api/management/status.ts';
 import { callerOf, failStream, type HandlerContext, reportIfUnexpected, streamLimit } from '../rpc.ts';
 import { contained } from '../../../model/node/contained-failures.ts';
-import { CallerGoneError, InvalidRequestError } from '../../../api/management/errors.ts';
+import { CallerGoneError } from '../../../api/management/errors.ts';
 import type { KvOperationResult } from '../../../gen/funk/v1/KvOperationResult.ts';
-import { REQUEST_BYTES_MAX } from '../../../api/management/grpc-options.ts';
 
 const METHOD = 'funk.v1.Kv/Exchange';
 /** The maximum number of pending requests per stream. */
 const OPEN_MAX = 2_048;
-/**
- * The maximum number of requests per message. Real requests are larger than 16 bytes, so a valid message never exceeds
- * it. Without the limit, rejecting millions of empty requests one by one would stall the node.
- */
-const REQUESTS_PER_MESSAGE_MAX: number = REQUEST_BYTES_MAX / 16;
 /** This response is created only once, because capturing an error's stack trace costs more than handling a request. */
 const BUSY: KvTold = errorResponse(new BusyError(`${OPEN_MAX} requests are already pending on this stream`));
 /**
@@ -97,10 +91,9 @@ class Exchange {
   begin(): void {
     const call = this.#call;
     this.#forget = whileAllowed(this.#context.access, this.#caller, METHOD, (error) => this.#abort(error));
-    call.on('data', (message: KvExchangeRequest__Output) => {
+    call.on('data', (message: KvExchangeRequest__Output | Error) => {
       if (this.#isClosed || this.#abortError !== undefined) return;
-      if (message.asks.length > REQUESTS_PER_MESSAGE_MAX)
-        this.#abort(new InvalidRequestError(`a message may contain at most ${REQUESTS_PER_MESSAGE_MAX} requests`));
+      if (message instanceof Error) this.#abort(message);
       else for (const [position, requestMessage] of message.asks.entries()) this.#onRequest(requestMessage, position);
     });
     call.on('drain', () => call.resume());

@@ -88,9 +88,10 @@ export function own(
         throw new BusyError(`the application sent more than ${MESSAGES_PER_SECOND} messages in a second`);
     }
 
-    call.on('data', (request: OwnRequest__Output) => {
+    call.on('data', (request: OwnRequest__Output | Error) => {
       try {
-        if (!isOver) receive(request);
+        if (request instanceof Error) end(request);
+        else if (!isOver) receive(request);
       } catch (error) {
         end(error as Error);
       }
